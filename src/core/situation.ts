@@ -30,7 +30,7 @@ import { withActiveStorage } from './storage/active';
 /** All inputs of `decide`, including the time, ids and key fingerprints. */
 export interface ClusterSnapshot {
   readonly record: SpecRecord;
-  /** Null until the cluster's state record exists. */
+  /** The cluster's state record, or null if it has not been created yet. */
   readonly state: ClusterState | null;
   readonly observation: Observation;
   /** The current time on the monotonic clock that was used to timestamp the observations. */
@@ -50,11 +50,14 @@ export interface ClusterSnapshot {
 
 export interface ClusterView {
   readonly situation: ClusterSnapshot;
-  /** The spec with the storage locations in use. `situation.record` has the declared ones. */
+  /**
+   * The spec, with its storage locations replaced by the ones currently in use. For the declared
+   * locations, see `situation.record`.
+   */
   readonly spec: Spec;
   readonly generation: number;
   readonly state: ClusterState;
-  /** Null if Swarm has not been observed yet or the observation is stale. */
+  /** The observed Swarm state, or null if there is no recent observation. */
   readonly swarm: ObservedSwarm | null;
   readonly desired: DesiredSwarmState | null;
   /** The servers, in spec order. */
@@ -65,7 +68,7 @@ export interface ClusterView {
 }
 
 export interface DesiredSwarmState extends DesiredSwarmObjects {
-  /** Null if the spec declares no endpoint. */
+  /** The desired endpoints, or null if the spec declares none. */
   readonly endpoints: DesiredEndpoints | null;
 }
 
@@ -117,7 +120,7 @@ export function buildClusterView(situation: ClusterSnapshot, state: ClusterState
     generation: record.generation,
     state,
     swarm,
-    // Computed lazily, because most users of a view do not need it.
+    // The desired Swarm objects are computed lazily, because most callers do not need them.
     get desired() {
       return (desired ??= desiredFor(situation, state, servers));
     },

@@ -1,4 +1,7 @@
-/** The decrypted contents of a recovery file. This is a storage format: only add optional fields. */
+/**
+ * The decrypted contents of a recovery file. Existing files must remain readable, so any new field
+ * must be optional.
+ */
 import { type InstallationOptions } from '../installation/options';
 import { type PostgresCluster } from '../spec/generated';
 import { type Spec } from '../spec/spec';
@@ -16,14 +19,17 @@ export interface RecoveryContents {
     readonly mtu?: number;
   };
   readonly clusters: readonly SavedCluster[];
-  /** The included Docker secrets by name, in Base64. */
+  /** The Base64-encoded contents of the exported Docker secrets, keyed by name. */
   readonly secrets: Readonly<Record<string, string>>;
 }
 
 export interface SavedCluster {
   readonly name: string;
   readonly identity: ClusterIdentity;
-  /** The cluster file, or null if the Swarm had only the cluster's identity. */
+  /**
+   * The cluster file, or null if only the cluster's identity record existed at the time of the
+   * export.
+   */
   readonly document: PostgresCluster | null;
   /** The primary at the time of the export. */
   readonly primary: string | null;
@@ -55,7 +61,7 @@ export const listRequiredSecrets = ({
     })),
   ].flatMap(({ name, purpose }) => (name === undefined ? [] : [{ name, purpose }]));
 
-/** Describes each required secret that is not among the available ones. */
+/** Returns a message for each required secret that is missing. */
 export const describeMissingSecrets = (
   clusters: readonly SavedCluster[],
   available: readonly string[],
@@ -67,8 +73,9 @@ export const describeMissingSecrets = (
   );
 
 /**
- * Returns the cluster file for a recovery, or null if the cluster cannot be recovered from that
- * source. The original `bootstrap` is dropped, because it would restore the cluster's initial data.
+ * Builds the cluster file for a recovery, or returns null if the cluster cannot be recovered from
+ * the given source. The original `bootstrap` section is removed, because it would restore only the
+ * cluster's initial data.
  */
 export function buildRecoveryDocument(
   { name, document, primary }: SavedCluster,

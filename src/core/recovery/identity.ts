@@ -14,7 +14,10 @@ export interface ClusterIdentity {
   readonly uid: string;
   readonly systemIdentifier: string | null;
   readonly logins?: LoginRotations;
-  /** Present if the identity comes from a recovery file. Such a cluster never starts empty. */
+  /**
+   * Present if the identity was imported from a recovery file. In that case, the cluster is never
+   * initialized with an empty database.
+   */
   readonly recovery?: {
     /** The `bootstrap` from which the lost cluster was originally created, or null. */
     readonly formerBootstrap: NonNullable<Spec['bootstrap']> | null;
@@ -27,7 +30,10 @@ export function clusterIdentity(state: ClusterState): ClusterIdentity {
   return { uid, systemIdentifier, ...(logins === undefined ? {} : { logins }) };
 }
 
-/** Whether a deletion discards the identity. Data on shared storage is never removed. */
+/**
+ * Whether deleting the cluster also discards its identity. With shared storage, the identity is
+ * kept because the data is never removed.
+ */
 export const discardsIdentity = (
   { spec, deletion }: SpecRecord,
   state: ClusterState | null,
@@ -47,8 +53,9 @@ export const restoresOwnOffSiteCopy = ({ cluster, bootstrap }: Spec): boolean =>
   bootstrap?.restore.remoteOf === cluster;
 
 /**
- * Whether initializing empty volumes would replace a lost cluster with the wrong data. Repeating the
- * cluster's original bootstrap would omit everything that was written since.
+ * Whether the cluster is being recovered but its spec names no source to recover from. The original
+ * `bootstrap` does not count, because repeating it would lose everything written since the cluster
+ * was created.
  */
 export function lacksRecoverySource(spec: Spec, { predecessor }: ClusterState): boolean {
   if (predecessor?.recovery === undefined) return false;

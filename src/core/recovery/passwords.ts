@@ -1,6 +1,6 @@
 /**
- * A cluster that continues with existing data keeps the passwords in that data, even if they were
- * derived from a key that is lost. A copy of a different cluster receives new passwords instead.
+ * When a cluster is recreated from its own data, it keeps its existing passwords, even if the key
+ * from which they were derived has been lost. A copy of a different cluster gets new passwords.
  */
 import { type LoginRotation, type LoginRotations } from '../postgres/logins';
 import { type ClusterView } from '../situation';
@@ -12,7 +12,10 @@ import { type InstanceSettings } from '../protocol';
 const restoresOwnData = (spec: Spec, { predecessor }: ClusterState): boolean =>
   restoresOwnOffSiteCopy(spec) || predecessor?.recovery !== undefined;
 
-/** Decides whether to keep the existing passwords. `first` is the state with the first primary. */
+/**
+ * Decides whether to keep the existing passwords. `first` is the cluster state just after the
+ * initial primary has been chosen.
+ */
 export function withInheritedPasswords(first: ClusterState, spec: Spec): ClusterState {
   const { predecessor, ...state } = first;
   if (state.lastChange?.kind !== 'adopted' && !restoresOwnData(spec, first)) return state;
@@ -21,7 +24,10 @@ export function withInheritedPasswords(first: ClusterState, spec: Spec): Cluster
   return { ...state, inheritedPasswords: 'pending', ...(logins === undefined ? {} : { logins }) };
 }
 
-/** Merges the rotations found in the data with the recorded ones. Either may be out of date. */
+/**
+ * Merges the password rotations found in the database with those in the state record. Either source
+ * may be out of date.
+ */
 export function recordInheritedLogins(state: ClusterState, found: LoginRotations): ClusterState {
   const logins = new Map(Object.entries(state.logins ?? {}));
   for (const [role, login] of Object.entries(found)) {
@@ -39,7 +45,7 @@ function laterRotation(a: LoginRotation, b: LoginRotation): LoginRotation {
   return a.isOverlapping ? b : a;
 }
 
-/** Whether the role may have a password other than the generated one, unknown to the operator. */
+/** Whether the role's password might differ from the generated one without the operator knowing. */
 export function isPasswordUnverified(view: ClusterView, role: string): boolean {
   const { spec, state, primary } = view;
   if (state.systemIdentifier === null) {

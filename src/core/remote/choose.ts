@@ -38,7 +38,7 @@ export interface DownloadRejection {
 export interface DownloadPlan {
   /** Backup ids, including the parents of incremental backups. */
   readonly backups: readonly string[];
-  /** The item names of the complete WAL segments, in replay order. */
+  /** The names under which the complete WAL segments are stored, in replay order. */
   readonly segments: readonly string[];
   readonly end: WalEndPosition;
   readonly histories: TimelineHistories;

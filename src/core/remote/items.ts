@@ -1,4 +1,4 @@
-/** Names of the items in an off-site location. See parts.ts for the layout. */
+/** Naming of the files (items) in an off-site store. See parts.ts for the layout. */
 import {
   walSubdirectory,
   parseStoredWalFileName,
@@ -14,8 +14,8 @@ export const OWNER_MARKER_PREFIX = 'owner/';
 export const REPLACEMENT_MARKER_PREFIX = 'replaced/';
 
 /**
- * Marker objects carry all their information in their names, so they need no decryption key and
- * cannot be damaged.
+ * Whether the name refers to a marker object. A marker's name holds all of its information, so it
+ * needs no decryption key and cannot be damaged.
  */
 export const isMarkerObject = (item: string): boolean =>
   item.startsWith(OWNER_MARKER_PREFIX) || item.startsWith(REPLACEMENT_MARKER_PREFIX);

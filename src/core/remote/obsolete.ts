@@ -14,7 +14,7 @@ import {
 
 export interface ObsoleteUploads {
   readonly runs: readonly ItemUpload[];
-  /** The superseding upload, which must still exist when the obsolete uploads are deleted. */
+  /** The upload that replaces the obsolete ones. It must still exist when they are deleted. */
   readonly replacement?: ItemUpload;
 }
 

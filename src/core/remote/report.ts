@@ -55,6 +55,6 @@ export interface OffSiteStoreReport {
    */
   readonly oldKeyItems: number | null;
   readonly warnings: readonly string[];
-  /** The ID of the off-site drill whose findings the uploader has already checked. */
+  /** The ID of the last off-site restore drill whose results the uploader has checked. */
   readonly checkedDrill?: string | undefined;
 }

@@ -6,7 +6,10 @@
 import { OperatingError } from '../errors';
 
 export interface OffSiteCredentials {
-  /** New uploads are encrypted with the first key. Any of the keys can be used for decryption. */
+  /**
+   * The encryption keys. The first one encrypts new uploads, and any of them can be used for
+   * decryption.
+   */
   readonly encryption: readonly Buffer[];
   readonly accessKeyId: string | null;
   readonly secretAccessKey: string | null;
@@ -20,7 +23,10 @@ export interface OffSiteCredentials {
 const KEY_BYTES = 32;
 const LINE = /^\s*([A-Za-z][\w -]*?)\s*[=:]\s*(.*?)\s*$/;
 
-/** Throws if the secret is invalid. Error messages never include secret values. */
+/**
+ * Parses the off-site secret, and throws if it is invalid. Error messages never include secret
+ * values.
+ */
 export function parseOffSiteSecret(text: string): OffSiteCredentials {
   const values = text
     .replace(/^\uFEFF/, '')

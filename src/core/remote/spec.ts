@@ -11,7 +11,7 @@ export interface RemoteArchiveSpec {
 
 export interface S3Location {
   readonly bucket: string;
-  /** Defaults to the Amazon S3 endpoint for the region. */
+  /** The S3 endpoint URL. Defaults to the Amazon S3 endpoint for the region. */
   readonly endpoint?: string;
   readonly region: string;
   /** An optional prefix for object names. Without it, names start with the cluster name. */

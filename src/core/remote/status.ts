@@ -8,7 +8,7 @@ import { unresolvedDrillFinding } from './drill-finding';
 import { type OffSiteStoreReport } from './report';
 import { restoresOwnOffSiteCopy } from '../recovery/identity';
 
-/** The optional fields are absent if the operator is older than 0.3.0. */
+/** The status of the off-site copy. Operators older than 0.3.0 omit the optional fields. */
 export interface OffSiteStatus {
   /** The server responsible for uploads, or null if no server reports an upload status. */
   readonly server: string | null;

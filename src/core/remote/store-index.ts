@@ -22,11 +22,11 @@ import { type ListedUploadPart, type UploadPart } from './parts';
 /** Whether an upload can be decrypted with the current key, with an old key, or not at all. */
 export type EncryptionKeyState = 'current' | 'old' | 'unreadable';
 
-/** One upload of an item. */
+/** A single upload of a file or backup. */
 export interface ItemUpload {
   readonly item: string;
   readonly id: string;
-  /** Null until the upload's encryption key has been identified. */
+  /** Which key can decrypt this upload, or null if that is not known yet. */
   key: EncryptionKeyState | null;
   /** The number of consecutive parts that are stored, starting at part 0. */
   parts: number;
@@ -70,8 +70,8 @@ export const getUploadContentHash = ({ item }: ItemUpload): string | null =>
   parseWalItemName(item)?.hash ?? null;
 
 /**
- * Groups uploads into entries. An entry's key is the file name for a WAL file, and the item name
- * for anything else.
+ * An index of the uploads in the store. WAL uploads are grouped by WAL file name, and all others by
+ * item name.
  */
 export class OffSiteStoreIndex {
   readonly #segmentBytes: number;

@@ -38,13 +38,13 @@ export interface StoredDatabase {
   readonly histories: TimelineHistories;
   /** The number of readable bytes in each downloaded open segment, keyed by item name. */
   readonly openBytes: ReadonlyMap<string, number>;
-  /** The error for each item that was found to be unreadable. */
+  /** The error message for each unreadable file or backup. */
   readonly unreadable: ReadonlyMap<string, string>;
 }
 
 export interface WalItem extends StoredWalFile {
   readonly item: string;
-  /** Null for history files, backup labels and partial segments. */
+  /** The WAL segment, or null for history files, backup labels and partial segments. */
   readonly segment: WalSegment | null;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Chooses the server that uploads to the off-site store. The preferred choice is a streaming
- * standby that has a healthy archive and is not a delayed standby.
+ * Chooses the server that uploads to the off-site store, preferring a streaming, non-delayed
+ * standby with a healthy archive.
  */
 import { hasDelayedReplay } from '../replication/delayed';
 import { isStreaming, type ServerView, type ClusterView } from '../situation';
@@ -8,7 +8,10 @@ import { WAL_POSITION_MAX_AGE_MS } from './positions';
 import { type UploadContext } from './report';
 import { restoresOwnOffSiteCopy } from '../recovery/identity';
 
-/** Changing the uploader requires a full listing of the store, so brief failures are tolerated. */
+/**
+ * How long a failure is tolerated before another server takes over the uploads. Switching is
+ * expensive, because it requires a full listing of the store.
+ */
 const HANDOVER_AFTER_MS = 30_000;
 
 function hasBrokenArchive({ report }: ServerView): boolean {
@@ -20,7 +23,8 @@ function hasBrokenArchive({ report }: ServerView): boolean {
 export function chooseOffSiteUploader(view: ClusterView): string | null {
   const { spec, servers, state } = view;
   if (spec.archive.remote === undefined || state.systemIdentifier === null) return null;
-  // The restore source stays unchanged, because the original cluster may still be using it.
+  // Do not upload to the location that this cluster is restored from, because the original cluster
+  // may still be using it.
   if (restoresOwnOffSiteCopy(spec)) return null;
   const standbys = servers.filter(
     (each) => !hasDelayedReplay(each.spec) && isStreaming(each, view),
@@ -40,7 +44,8 @@ export function buildUploadContext({
   situation,
   nowMs,
 }: ClusterView): UploadContext {
-  // A reused UID must not inherit the ownership marker, because the WAL histories may differ.
+  // A recreated cluster reuses its predecessor's UID, but may have a different WAL history. Send
+  // its incarnation ID instead, so that it does not inherit ownership of the off-site location.
   const { incarnation: clusterUid = state.uid, offSiteFinding: finding } = state;
   const drill =
     finding === undefined ? {} : { drill: { id: finding.id, parts: finding.damage?.parts ?? [] } };

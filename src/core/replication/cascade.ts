@@ -287,8 +287,8 @@ function checkCurrentUpstream(view: ClusterView, name: string, brokenForMs: numb
 }
 
 /**
- * Whether commits are blocked because too few synchronous standbys are streaming, and this standby
- * is among those not streaming.
+ * Whether this standby is blocking commits. This is the case if it is not streaming and too few
+ * other synchronous standbys are.
  */
 function isBlockingCommits(name: string, { state, primary }: ClusterView): boolean {
   const { wanted } = state.sync;

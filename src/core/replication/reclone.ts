@@ -6,7 +6,7 @@ import { type ServerView, type ClusterView } from '../situation';
 export interface PendingReclone {
   readonly name: string;
   readonly id: string;
-  /** Null if the server is no longer in the spec. */
+  /** The server to reclone, or null if it is no longer in the spec. */
   readonly server: ServerView | null;
 }
 

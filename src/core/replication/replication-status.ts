@@ -29,7 +29,10 @@ export interface ReplicationStageStatus {
   readonly delayMs: number | null;
 }
 
-/** Returns null if the standby is not connected or its upstream has no recent report. */
+/**
+ * Builds a standby's replication status. Returns null if the standby is not connected or its
+ * upstream has not reported recently.
+ */
 export function buildReplicationStatus(
   { servers, primary }: ClusterView,
   { name }: Pick<ServerView, 'name'>,

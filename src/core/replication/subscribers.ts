@@ -63,7 +63,8 @@ export function synchronizedStandbySlots(
   if (!isSubscribed || hasDelayedReplay(server.spec) || !supportsLogicalSlots(server)) return {};
   if (!hasSlotSync(view)) return { subscribersAwait: null };
   const awaited = standbysAwaited(view, server).map(({ name }) => slotName(name));
-  // The record is not updated during a pause, so waiting for it would block the subscribers.
+  // Ignore the stored slot list while the cluster is paused. The state record is not updated during
+  // a pause, so an outdated list could block the subscribers.
   const isBound = server.name === view.state.primary && view.state.paused === null;
   const stored = (isBound ? storedAwaitedSlots(view) : null) ?? [];
   return {
@@ -76,7 +77,10 @@ const storedAwaitedSlots = ({
 }: ClusterView): readonly string[] | null =>
   subscribersAwait?.term === term ? subscribersAwait.slots : null;
 
-/** Returns the new list for the state record, or null if the record needs no change. */
+/**
+ * Returns the standby slots that subscribers wait for, or null if the list in the state record
+ * needs no update.
+ */
 export function findAwaitedSlotsToStore(
   view: ClusterView,
 ): { readonly slots: readonly string[] | null } | null {
@@ -86,7 +90,8 @@ export function findAwaitedSlotsToStore(
   const reported = primary.report.subscribersAwait;
   if (reported === undefined) return stored === null ? null : { slots: null };
   const { standbys } = primary.asPrimary;
-  // Subscribers may be ahead of a standby that was removed, until that standby has caught up.
+  // A standby must catch up before it is added back to the stored list, because subscribers may be
+  // ahead of it.
   const isCurrent = ({ name }: ServerView): boolean =>
     stored === null ||
     stored.includes(slotName(name)) ||
@@ -131,7 +136,7 @@ function standbysAwaited(view: ClusterView, primary: ServerView): readonly Serve
 /** Whether subscribers may have changes that `server` lacks. */
 export function mayBeBehindSubscribers(view: ClusterView, server: string): boolean {
   const lists = [view.primary?.lastReport?.subscribersAwait, storedAwaitedSlots(view)];
-  // If the user has set this parameter, pgswarm does not manage it.
+  // pgswarm does not manage `synchronized_standby_slots` if the user has set it.
   const isUserManaged =
     userParameters(view.spec.postgres)['synchronized_standby_slots'] !== undefined;
   return !isUserManaged && lists.some((slots) => slots?.includes(slotName(server)) === false);
@@ -146,8 +151,8 @@ const isFormerPrimarySlot = (own: LogicalSlotReport, present: LogicalSlotReport)
   own.name === present.name && !own.synced && present.synced;
 
 /**
- * Whether the slot on a former primary has fallen behind the slot on the current primary. Until
- * then, it is as good as a synchronized copy.
+ * Whether a former primary's slot has fallen behind the same slot on the current primary. A slot
+ * that has not fallen behind is equivalent to a synchronized copy.
  */
 const isOutdated = (own: LogicalSlotReport, present: LogicalSlotReport): boolean =>
   isFormerPrimarySlot(own, present) &&
@@ -187,8 +192,8 @@ const hasCopy = (server: ServerView, slot: LogicalSlotReport): boolean =>
   );
 
 /**
- * PostgreSQL synchronizes slots at least every 30 s, so a copy that is still missing after this
- * timeout may never appear.
+ * How long to wait for slot synchronization. PostgreSQL synchronizes slots at least every 30 s, so
+ * a slot that is still missing after this time may never appear.
  */
 export const SLOT_SYNC_TIMEOUT_MS = 45_000;
 

@@ -66,7 +66,10 @@ export function toSyncCandidate(
   };
 }
 
-/** A standby without a working disk can neither confirm commits nor answer a roll call. */
+/**
+ * Whether the server is a running standby with a working disk. A standby whose disk has failed can
+ * neither acknowledge commits nor take part in a failover.
+ */
 const isWorkingStandby = (server: ServerView): boolean =>
   server.asStandby !== null && !hasLastingDiskFault(server);
 

@@ -135,9 +135,14 @@ export interface SyncCandidate {
   readonly name: string;
   readonly priority: number;
   readonly isStreaming: boolean;
-  /** The lag is low enough for the standby to join without stalling commits. */
+  /**
+   * Whether the lag is low enough for the standby to become synchronous without stalling commits.
+   */
   readonly isClose: boolean;
-  /** The server reports that it is running as a standby, so it could take part in a failover. */
+  /**
+   * Whether the server reports that it is running as a standby and can therefore take part in a
+   * failover.
+   */
   readonly isRunning: boolean;
 }
 
@@ -191,7 +196,10 @@ const matchesSpec = ({ number, names }: SyncStandbySet, spec: SyncReplicationSpe
   number === spec.number &&
   (spec.mode === 'any' ? names.length >= number : names.length === number);
 
-/** Standbys with priority 0 are chosen only if there are too few promotable ones. */
+/**
+ * Chooses the synchronous standbys. Standbys with priority 0 are used only if there are too few
+ * promotable ones.
+ */
 function choose(
   { mode, number }: SyncReplicationSpec,
   from: readonly SyncCandidate[],
@@ -264,8 +272,8 @@ export function nextSyncStep(
 }
 
 /**
- * A new term starts without a durability guarantee, because earlier commits may exist only on the
- * new primary.
+ * Returns the synchronous replication state for a new term. There is no durability guarantee at
+ * first, because earlier commits may exist only on the new primary.
  */
 export const initialSyncState = (wanted: SyncStandbySet | null): SyncReplicationState => ({
   ...ASYNC_REPLICATION_STATE,

@@ -168,7 +168,10 @@ export function timelineRangesAfterFork(
     .filter(({ fromLsn, endLsn }) => endLsn === null || compareLsn(fromLsn, endLsn) < 0);
 }
 
-/** Diverged servers can use the same id for different timelines, so compare the start LSN too. */
+/**
+ * Whether two ranges have the same timeline ID and start LSN. The ID alone is not enough, because
+ * diverged servers can use the same ID for different timelines.
+ */
 function isSameStart(a: TimelineRange, b: TimelineRange | undefined): boolean {
   return b?.timeline === a.timeline && compareLsn(a.fromLsn, b.fromLsn) === 0;
 }

@@ -8,7 +8,7 @@ export function nextServerToRestart({ restart, primary }: ClusterState): string 
   if (restart === null) return null;
   const { servers, rollout } = restart;
   const [first = null] = servers;
-  // A user-requested restart keeps the requested order.
+  // For a manual restart, use the order that the user specified.
   if (rollout === undefined) return first;
   const isBefore = (name: string): boolean => (name === primary) === (rollout.primary === 'first');
   return servers.find(isBefore) ?? first;

@@ -33,8 +33,8 @@ export const promotableStandbys = (view: ClusterView): readonly ServerView[] =>
   candidatesOf(view).filter(({ name }) => !view.state.fenced.includes(name));
 
 /**
- * A standby that could take over if a user had not fenced it. Null if there is an unfenced
- * candidate, or no candidate at all.
+ * Returns a fenced standby that would otherwise be a switchover candidate. Returns null if there is
+ * no such standby, or if an unfenced candidate exists.
  */
 export const findFencedSwitchoverCandidate = (view: ClusterView): ServerView | null =>
   promotableStandbys(view).length > 0 ? null : (candidatesOf(view)[0] ?? null);

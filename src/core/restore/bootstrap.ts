@@ -20,7 +20,7 @@ export interface BootstrapRestore {
    * set.
    */
   readonly volume: string;
-  /** If set, `volume` is a directory below this mount point instead of a Docker volume. */
+  /** A mount point. If set, `volume` names a directory under it rather than a Docker volume. */
   readonly path?: string;
   /** The name of the source cluster, if restoring from its off-site copy instead of a volume. */
   readonly remoteOf?: string;
@@ -153,8 +153,8 @@ function checkTarget({ target }: SourceDraft): ValidationFinding[] {
 }
 
 /**
- * A bootstrap restore always promotes at the recovery target, because there is no step at which the
- * user could confirm the result.
+ * Sets the recovery target action to `promote`. A bootstrap restore never pauses, because it has no
+ * confirmation step.
  */
 const withPromoteAction = (target: RecoveryTargetDocument): RecoveryTargetDocument => ({
   ...target,

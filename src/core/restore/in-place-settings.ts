@@ -53,15 +53,15 @@ export function renderRestoreConfig(settings: RestoreSettings): string {
     // indefinitely if the WAL required a higher limit such as `max_connections`.
     hot_standby: 'off',
     max_logical_replication_workers: '0',
-    // This also disables background workers started by extensions. PostgreSQL itself can run
-    // without any.
+    // Disable all background workers, including those of extensions. PostgreSQL itself does not
+    // need any.
     max_worker_processes: '0',
     primary_conninfo: '',
     recovery_end_command: '',
     recovery_min_apply_delay: '0',
     restore_command: buildRestoreCommand(machine, 'recover'),
-    // The WAL summarizer needs the corrected history file, which is written when the restore is
-    // accepted. The summarizer then catches up from the retained WAL.
+    // Disable the WAL summarizer until the restore is accepted, because it needs the corrected
+    // history file that is written at that point. It then catches up from the retained WAL.
     ...(machine.majorVersion >= 17 ? { summarize_wal: 'off' } : {}),
     // Retain the WAL written while archiving is off, so that it can be archived once the user
     // accepts the restore.

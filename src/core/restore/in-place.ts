@@ -26,8 +26,8 @@ export const RESTORE_FILE_NAMES = {
 } as const;
 
 /**
- * In the `restored` phase, the restore waits for the user's decision. The other phases are
- * transitional.
+ * The phases of an in-place restore. `restored` lasts until the user makes a decision, and the
+ * others are transitional.
  */
 export type RestorePhase = 'swapping' | 'restored' | 'going back' | 'accepting';
 
@@ -84,7 +84,10 @@ export const nextRestoreStep = (
 ): RestoreStep | null =>
   NEXT[phase ?? 'none']((name) => present.includes(RESTORE_FILE_NAMES[name]));
 
-/** In these phases, the data directory may be briefly absent between two renames. */
+/**
+ * Whether this phase swaps directories, in which case the data directory may be briefly absent
+ * between two renames.
+ */
 export const isDirectorySwapPhase = (phase: RestorePhase): boolean =>
   phase === 'swapping' || phase === 'going back';
 

@@ -85,8 +85,9 @@ export const walEvidenceFromBackups = (backups: readonly Backup[]): readonly Wal
   });
 
 /**
- * A backup contains the history file of its own timeline, so it can be replayed along that timeline
- * even if the archive has lost the file. Such a timeline is treated as having no ancestors.
+ * Adds any backup timelines whose history files are missing from the archive, treating them as
+ * having no ancestors. Recovery can still follow these timelines, because each backup contains its
+ * own history file.
  */
 export function withBackupTimelines(
   known: TimelineHistories,

@@ -25,7 +25,10 @@ export interface RecoveryLog {
   readonly lastRestored: string | null;
   /** The WAL corruption error that stopped replay, or null if the WAL ended normally. */
   readonly damage: string | null;
-  /** The settings that are too low, with their values on the server that wrote the WAL. */
+  /**
+   * The parameters that are set too low for recovery, mapped to their values on the server that
+   * wrote the WAL.
+   */
   readonly tooLow: Readonly<Record<string, number>>;
   readonly failure: string | null;
   /**
@@ -61,7 +64,10 @@ export const EMPTY_RECOVERY_LOG: RecoveryLog = {
 
 interface LogMatcher {
   readonly pattern: RegExp;
-  /** `group` is the pattern's first capture group. */
+  /**
+   * Extracts recovery state from a matching log message. `group` is the pattern's first capture
+   * group.
+   */
   readonly read: (group: string, entry: RecoveryLogEntry, log: RecoveryLog) => Partial<RecoveryLog>;
 }
 
@@ -88,8 +94,8 @@ const LOG_MATCHERS: readonly LogMatcher[] = [
   { pattern: /^(shutdown at recovery target)$/, read: () => ({ isShutDownAtTarget: true }) },
   {
     pattern: /^restored log file "([^"]+)" from archive$/,
-    // Clear any earlier read error when a new segment is restored, because that error evidently did
-    // not end replay. The exception is after redo is done, when PostgreSQL restores the last valid
+    // Restoring another segment shows that an earlier read error did not end replay, so clear the
+    // error. Keep it if redo has already finished, because PostgreSQL then restores the last valid
     // segment again.
     read: (name, _, { redoDoneLsn }) =>
       redoDoneLsn === null && parseWalFileName(name)?.kind === 'segment'

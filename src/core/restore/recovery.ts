@@ -14,7 +14,7 @@ import { advanceLsn, formatAcceptDataLossHint } from './later-wal';
 import { postgresTimestampToIso, type RecoveryLog } from './recovery-log';
 import { describeRecoveryTarget, type RestorePoint, type RestoreTarget } from './target';
 
-/** The server's state after recovery. With `failed`, it has exited and cannot be queried. */
+/** The server's state after recovery. `failed` means that it has exited and cannot be queried. */
 export type RecoveryEndState = 'paused' | 'promoted' | 'shut down' | 'failed';
 
 export interface RecoveryProblem {
@@ -215,8 +215,9 @@ function detectPrematureEnd(
 }
 
 /**
- * WAL is flushed and streamed in pages, so the copy of an open segment can end within a record.
- * PostgreSQL then reports the first page of the zero padding as invalid.
+ * Whether replay ended in the zero padding of an open segment. WAL is flushed and streamed in
+ * pages, so a copy of an open segment can end in the middle of a record. PostgreSQL then reports
+ * the first page of padding as invalid.
  */
 function endsInPadding({ log, openEndLsn = null, segmentBytes }: RecoveryObservation): boolean {
   const zeroPage = /^invalid magic number 0000 in \w+ segment (\w+),.* offset (\d+)$/;

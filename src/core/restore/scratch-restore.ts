@@ -46,7 +46,7 @@ export interface ScratchRestoreInstruction {
 /** A pending or running drill or preview, as stored in the state record. */
 export interface ScratchRestoreTask {
   readonly request: ScratchRestoreRequest;
-  /** Null until the task starts. */
+  /** Details of the running task, or null if it has not started. */
   readonly begun: {
     readonly server: string;
     readonly order: ScratchRestoreInstruction;
@@ -64,12 +64,12 @@ export interface ScratchRestoreProgress {
    */
   readonly state: 'running' | 'ready' | 'ended' | 'given up';
   readonly words: string;
-  /** Null until recovery succeeds or fails. */
+  /** The outcome of the restore, or null while recovery is in progress. */
   readonly outcome: ScratchRestoreOutcome | null;
 }
 
 export interface ScratchRestoreOutcome {
-  /** Null if the restore failed before a backup was chosen. */
+  /** The ID of the restored backup, or null if the restore failed before one was chosen. */
   readonly backup: string | null;
   readonly restoredTo: RecoveredPosition | null;
   readonly durations: RestoreDurations;
@@ -101,7 +101,9 @@ export interface ScratchRestoreResult extends ScratchRestoreOutcome {
   readonly at: string;
 }
 
-/** A drill replays all WAL, because disaster recovery needs the newest data. */
+/**
+ * The recovery target for restore drills. Drills replay all WAL, as a real disaster recovery would.
+ */
 export const DRILL_RECOVERY_TARGET: RestoreTarget = {
   point: { kind: 'latest' },
   isExclusive: false,

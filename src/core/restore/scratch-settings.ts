@@ -94,7 +94,8 @@ export function renderScratchServerSettings(settings: ScratchServerSettings): st
 export const renderScratchServerHba = (users: readonly string[]): string =>
   text([
     'local all postgres peer',
-    // Trust is safe because only the postgres user can access the socket directory.
+    // `trust` authentication is safe here, because only the postgres user can access the socket
+    // directory.
     'local all all trust',
     'host all postgres all reject',
     'host replication all all reject',
@@ -119,8 +120,8 @@ const ISOLATION_SETTINGS: Readonly<Record<string, string>> = {
   log_destination: 'stderr',
   log_line_prefix: LOG_LINE_PREFIX,
   log_min_messages: 'warning',
-  // The server accepts no queries until it reaches consistency, so progress can only be read from
-  // the log.
+  // Log progress every second. It cannot be queried, because the server accepts no connections
+  // until it reaches a consistent state.
   log_startup_progress_interval: '1s',
   log_timezone: 'UTC',
   logging_collector: 'off',
@@ -132,7 +133,7 @@ const ISOLATION_SETTINGS: Readonly<Record<string, string>> = {
   primary_conninfo: '',
   synchronous_standby_names: '',
   unix_socket_permissions: '0700',
-  // The copy does not have to survive a crash.
+  // Skip fsync, because the temporary copy does not have to survive a crash.
   fsync: 'off',
   full_page_writes: 'off',
 };

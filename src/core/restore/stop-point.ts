@@ -18,8 +18,8 @@ export type StopPointSafety =
   | { readonly kind: 'whole' }
   | { readonly kind: 'half done'; readonly what: DropOperation['what']; readonly beforeLsn: Lsn }
   /**
-   * A transaction that started before the first available WAL event may have dropped an object, so
-   * earlier WAL must be read.
+   * The result cannot be determined without reading earlier WAL. A transaction that began before
+   * the first available event may have dropped an object.
    */
   | { readonly kind: 'unknown' };
 

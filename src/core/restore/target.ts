@@ -240,7 +240,7 @@ function toUtc(local: string, zone: string): string | null {
   const asIfUtc = new Date(`${local}Z`);
   if (Number.isNaN(asIfUtc.getTime()) || asIfUtc.toISOString().slice(0, 19) !== local) return null;
   const [, sign, hours, minutes = '0'] = /^([+-])(\d\d):?(\d\d)?$/.exec(zone) ?? [];
-  // PostgreSQL rejects larger offsets.
+  // PostgreSQL rejects time zone offsets greater than 15:59.
   if (Number(hours ?? 0) > 15 || Number(minutes) > 59) return null;
   const eastMinutes = (sign === '-' ? -1 : 1) * (Number(hours ?? 0) * 60 + Number(minutes));
   return new Date(asIfUtc.getTime() - eastMinutes * 60_000).toISOString().slice(0, 19);
@@ -255,7 +255,10 @@ function parsePosition(text: string, at: string): RestorePoint | ValidationFindi
   }
 }
 
-/** Lower transaction IDs are reserved (access/transam.h, `FirstNormalTransactionId`). */
+/**
+ * The lowest normal transaction ID (`FirstNormalTransactionId` in access/transam.h). Lower IDs are
+ * reserved.
+ */
 const MIN_XID = 3n;
 const MAX_XID = 2n ** 64n - 1n;
 const EPOCH = 2n ** 32n;
@@ -270,8 +273,8 @@ function parseXid(specified: string | number, at: string): RestorePoint | Valida
       `${hint}; put very large numbers in quotes`,
     );
   }
-  // WAL stores only the low 32 bits, and PostgreSQL compares only those. Leading zeros are removed
-  // because PostgreSQL would read the number as octal.
+  // The WAL stores only the low 32 bits of a transaction ID, so PostgreSQL ignores the rest.
+  // Leading zeros are removed because PostgreSQL would read the number as octal.
   const isNumber = /^\d{1,20}$/.test(text) && BigInt(text) <= MAX_XID;
   const xid = isNumber ? BigInt(text) % EPOCH : 0n;
   if (xid < MIN_XID) {
@@ -280,7 +283,10 @@ function parseXid(specified: string | number, at: string): RestorePoint | Valida
   return { kind: 'xid', xid: String(xid) };
 }
 
-/** `MAXFNAMELEN` minus the terminating null byte (access/xlog_internal.h). */
+/**
+ * The maximum length of a restore point name: `MAXFNAMELEN` (access/xlog_internal.h) minus the
+ * terminating null byte.
+ */
 const MAX_NAME_BYTES = 63;
 
 function parseName(name: string, at: string): RestorePoint | ValidationFinding {

@@ -20,7 +20,10 @@ export interface InPlaceRestoreRequest {
   readonly at: string;
 }
 
-/** `accepted` means that promotion has started and the restore can no longer be undone. */
+/**
+ * The user's decision on a restore. `accept` becomes `accepted` once promotion has started, after
+ * which the restore cannot be undone.
+ */
 export type RestoreDecision = 'accept' | 'accepted' | 'undo';
 
 /** An in-place restore in progress, as stored in the state record. */
@@ -56,8 +59,8 @@ export interface RestoreResult {
 }
 
 /**
- * The result of the instance manager's check that a recovery target is reachable. The check runs
- * before any data is changed.
+ * The result of checking whether a recovery target is reachable. The instance manager runs this
+ * check before changing any data.
  */
 export interface RestoreFeasibility {
   readonly id: string;

@@ -1,8 +1,9 @@
 import { parseTimelineHistory } from '../replication/timelines';
 
 /**
- * Rewrites a history file whose last line names a timeline that recovery never reached. The line of
- * the actual parent receives the switch point and the reason. Other files are returned unchanged.
+ * Removes timelines that recovery never reached from the end of a history file. The switch point
+ * and reason are moved to the entry for the actual parent timeline. A file without such timelines
+ * is returned unchanged.
  */
 export function removeUnreachedTimelines(text: string): string {
   const lines = text.trimEnd().split('\n');

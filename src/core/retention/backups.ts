@@ -35,7 +35,7 @@ export interface BackupRetentionInput extends WalRetentionInput {
 }
 
 export interface RetentionPlan {
-  /** Ordered by stop LSN. */
+  /** The retention decision for each backup, ordered by stop LSN. */
   readonly backups: readonly BackupRetentionDecision[];
   /** One entry for each timeline that has WAL. */
   readonly wal: readonly WalRetentionDecision[];

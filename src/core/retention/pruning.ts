@@ -112,9 +112,9 @@ const NO_RULE = 'no retention policy is configured';
 const endMs = ({ stoppedAt }: BackupSummary): number => Date.parse(stoppedAt);
 
 /**
- * The retention of a dump depends only on its age and on the number of newer dumps, because dumps
- * do not use WAL. A timestamp in the future indicates a clock error. Such a dump is kept but not
- * counted, so that it cannot displace dumps that were really taken later.
+ * Decides which dumps to keep. Dumps do not use WAL, so only their age and the number of newer
+ * dumps matter. A dump with a future timestamp, caused by a clock error, is kept but not counted,
+ * so that it cannot displace dumps that were actually taken later.
  */
 function dumpVerdicts(
   backups: readonly BackupSummary[],

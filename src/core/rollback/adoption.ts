@@ -1,4 +1,4 @@
-/** Carries the evidence on existing volumes over to a newly created state record. */
+/** Initializes a new state record from the rollback detection metadata on existing volumes. */
 import { type ClusterView, type ServerView } from '../situation';
 import { type ClusterState } from '../state';
 import { detectRollback, nextTerm, primaryRollback, storedLineage } from './evidence';
@@ -6,8 +6,8 @@ import { isMarkForgotten } from './ledger';
 import { appendTerm, areRelated, judgeRecord } from './lineage';
 
 /**
- * Continues the lineage and term count of the volumes in the `adopted` state. If the volumes
- * contradict each other, no server starts until a user has chosen which data to keep.
+ * Updates `adopted` so that it continues the term history stored on the volumes. If the volumes
+ * have conflicting histories, no server starts until a user has chosen which data to keep.
  */
 export function inheritLineage(
   adopted: ClusterState,

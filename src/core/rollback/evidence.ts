@@ -1,4 +1,4 @@
-/** Compares the servers' reports with the state record to find evidence of a rollback. */
+/** Detects rollbacks by comparing the servers' reports with the state record. */
 import {
   dataPositionOf,
   describeDataPosition,
@@ -14,14 +14,17 @@ import {
   type RecordVerdict,
 } from './lineage';
 
-/** A proven rollback. All servers stay stopped until a user chooses which data to keep. */
+/**
+ * A detected rollback of the state record or the primary's volume. All servers stay stopped until a
+ * user chooses which data to keep.
+ */
 export interface Rollback {
   readonly reason: 'StaleRecord' | 'PrimaryRolledBack';
-  /** The proof, as a clause. */
+  /** A description of what was detected, for use in messages. */
   readonly evidence: string;
   /**
-   * Set once a user has chosen the primary. It must start a timeline above this one before the
-   * other servers may start.
+   * Set once a user has chosen the new primary. That server must start a timeline with an ID
+   * greater than this value before the other servers may start.
    */
   readonly forkAbove?: number;
 }
@@ -33,7 +36,10 @@ function highestKnownTerm({ lastReport }: ServerView): number {
   return Math.max(stored, lastReport?.obeys?.term ?? 0);
 }
 
-/** Evidence does not expire, so the last report is used regardless of its age. */
+/**
+ * Checks whether a server's last report shows that the state record is outdated. The report's age
+ * is irrelevant, because even an old report can prove a rollback.
+ */
 export function verdictOf({ lastReport }: ServerView, { state }: ClusterView): RecordVerdict {
   if (lastReport?.volume.kind !== 'tagged') return 'current';
   if (lastReport.volume.tag.systemIdentifier !== state.systemIdentifier) return 'current';
@@ -92,6 +98,6 @@ export function describeServerData(server: ServerView, view: ClusterView): strin
 export const storedLineage = ({ lastReport }: ServerView): RecordLineage | undefined =>
   lastReport?.ledger?.lineage;
 
-/** The first term that no server has seen. */
+/** Returns a term number higher than any in the state record or the servers' reports. */
 export const nextTerm = ({ state, servers }: ClusterView): number =>
   Math.max(state.term, ...servers.map(highestKnownTerm)) + 1;

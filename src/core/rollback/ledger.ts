@@ -1,36 +1,49 @@
 /**
- * The ledger is the evidence of rollbacks that a server keeps on its data volume.
+ * The ledger is the metadata that a server stores on its data volume to detect rollbacks.
  *
  * Terms and LSNs cannot reveal that the primary's own volume was rolled back, because the primary
  * keeps its term and soon writes past its former LSN. The primary therefore increments a counter
- * while it writes WAL, and reports each value only after storing it. Standbys store the reported
- * value. A value that the primary does not remember proves that its volume was rolled back.
+ * while it writes WAL, and stores each value (a progress mark) before reporting it. Standbys store
+ * the reported value. If a standby has a value that the primary has no record of, the primary's
+ * volume was rolled back.
  */
 import { hasReportGracePeriodElapsed, type ClusterView } from '../situation';
 import { containsTerm, latestTerm, lineageOfRecord, type RecordLineage } from './lineage';
 
 export interface ProgressMark {
   readonly term: number;
-  /** The instance manager process that counted. A restored volume continues under a new ID. */
+  /**
+   * The boot ID of the instance manager that incremented the counter. It changes when a server
+   * restarts on a restored volume.
+   */
   readonly bootId: string;
   readonly tick: number;
 }
 
 export interface VolumeLedger {
   readonly lineage: RecordLineage;
-  /** The last mark of each recent process that ran this server as primary, oldest first. */
+  /**
+   * The progress marks that this server wrote as primary, oldest first. Only the latest one is kept
+   * for each recent boot ID.
+   */
   readonly written: readonly ProgressMark[];
-  /** The latest mark that this server received from a primary. */
+  /** The latest progress mark that this server received from a primary. */
   readonly witnessed?: ProgressMark;
 }
 
-/** The marks that the operator relays in a heartbeat response. */
+/**
+ * The progress marks that the operator relays between the primary and its standbys in heartbeat
+ * responses.
+ */
 export interface RelayedMarks {
-  /** For a standby, the primary's marks. Absent if the primary is not reporting any. */
+  /** The primary's progress marks, sent to standbys. Absent if the primary is not reporting any. */
   readonly written?: readonly ProgressMark[];
-  /** For the primary, the marks that its standbys have stored in this term. */
+  /** The progress marks that the standbys have stored in this term, sent to the primary. */
   readonly witnessed?: readonly ProgressMark[];
-  /** A new operator leader is still waiting for the first report from a standby. */
+  /**
+   * Set if `witnessed` may be incomplete, because a new operator leader has not yet heard from
+   * every standby.
+   */
   readonly isIncomplete?: true;
 }
 
@@ -45,7 +58,10 @@ export function appendMark(
   return [...earlier, { term, bootId, tick }].slice(-MAX_MARKS);
 }
 
-/** Whether a primary with these marks has forgotten a mark that it once reported. */
+/**
+ * Whether the primary has no record of a progress mark that it previously reported, which indicates
+ * that its volume was rolled back.
+ */
 export function isMarkForgotten(written: readonly ProgressMark[], mark: ProgressMark): boolean {
   const own = written.find(({ bootId }) => bootId === mark.bootId);
   if (own !== undefined) return mark.tick > own.tick;

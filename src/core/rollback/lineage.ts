@@ -1,15 +1,16 @@
 /**
- * Detects a state record that was rolled back. Every assignment carries the record's lineage, and
- * every server stores the latest lineage on its data volume. A record must descend from each stored
- * lineage. See docs/development/decisions/021 for the reasoning.
+ * Detects a rollback of the state record. Every assignment includes the record's lineage (its
+ * recent terms and a revision number), and every server stores the latest lineage on its data
+ * volume. If the record does not descend from a stored lineage, it was rolled back. See
+ * docs/development/decisions/021.
  */
 import { type ClusterState } from '../state';
 
 export interface TermEntry {
   readonly term: number;
   /**
-   * Distinguishes terms that have the same number after a rollback. A term that was started without
-   * an ID, for example by an earlier version, uses the record's ID.
+   * An ID that distinguishes terms whose number was reused after a rollback. It defaults to the
+   * state record's ID, for example if an earlier version started the term.
    */
   readonly id: string;
   /** The last revision of the previous term, if that term ended with a role change. */
@@ -17,7 +18,10 @@ export interface TermEntry {
 }
 
 export interface StoredLineage {
-  /** Counts the changes that would be unsafe to forget, such as a new synchronous set. */
+  /**
+   * Incremented for each state change that would be unsafe to lose, such as a change of synchronous
+   * standbys.
+   */
   readonly revision: number;
   /** The most recent terms, oldest first. */
   readonly terms: readonly TermEntry[];
@@ -30,9 +34,10 @@ export interface RecordLineage extends StoredLineage {
 }
 
 /**
- * - `current`: the volume knows nothing that the record lacks.
- * - `behind`: the record missed changes within its current term, so its primary is still correct.
- * - `stale`: the record missed a term, or chose a primary based on outdated information.
+ * How the state record compares with the lineage stored on a volume:
+ * - `current`: the record is not missing any changes.
+ * - `behind`: the record is missing changes from its current term, but names the correct primary.
+ * - `stale`: the record is missing a term, or its primary was chosen using outdated information.
  */
 export type RecordVerdict = 'current' | 'behind' | 'stale';
 
@@ -52,7 +57,10 @@ export function lineageOfRecord(state: ClusterState): RecordLineage {
   return { ...lineage, terms, recordId };
 }
 
-/** Earlier versions restart the term count in a recreated cluster, so its numbers prove nothing. */
+/**
+ * Whether two lineages share a record ID or a term. If not, their term numbers are not comparable,
+ * because earlier versions restart the numbering when a cluster is recreated.
+ */
 export const areRelated = (a: RecordLineage, b: RecordLineage): boolean =>
   a.recordId === b.recordId || a.terms.some((entry) => containsTerm(b, entry));
 
@@ -66,14 +74,18 @@ export function judgeRecord(record: RecordLineage, volume: RecordLineage): Recor
   return volume.revision > (next.afterRevision ?? Infinity) ? 'stale' : 'current';
 }
 
-/** Whether the record would still list the volume's latest term if it had ever known that term. */
+/**
+ * Whether the absence of the volume's latest term from the state record indicates a rollback. A
+ * term can be legitimately absent if it is too old, has no ID of its own, or was discarded by a
+ * user.
+ */
 function isMissingTerm(record: RecordLineage, volume: RecordLineage): boolean {
   const { term, id } = latestTerm(volume);
   const isTooOld = term < (record.terms[0]?.term ?? 0);
   return !isTooOld && id !== volume.recordId && record.discarded?.includes(id) !== true;
 }
 
-/** Appends the term of `state`, which begins at the wall-clock time `at`. */
+/** Appends a new term to the term history. `at` is the wall-clock time at which the term begins. */
 export function appendTerm(
   terms: readonly TermEntry[],
   { term, primary }: Pick<ClusterState, 'term' | 'primary'>,
@@ -82,7 +94,10 @@ export function appendTerm(
   return [...terms, { term, id: `${primary ?? ''}@${at}`, ...rest }].slice(-MAX_TERMS);
 }
 
-/** Updates the lineage for a write by the operator, unless the transition has already done so. */
+/**
+ * Updates the lineage before the operator writes the state record, unless `next` already has an
+ * updated lineage.
+ */
 export function advanceLineage(before: ClusterState, next: ClusterState, at: string): ClusterState {
   if (before.term === 0 || next.lineage !== before.lineage) return next;
   const isNewTerm = next.term !== before.term;

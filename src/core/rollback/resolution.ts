@@ -1,4 +1,4 @@
-/** Decides how a cluster continues after a rollback, based on the server that the user keeps. */
+/** Resolves a rollback once the user has chosen which server's data to keep. */
 import { initialLeaseContract } from '../failover/contract';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
 import { dataPositionOf, isAhead, isMeasuringWal } from '../servers/data-position';
@@ -35,7 +35,7 @@ export function findResolutionObstacle(view: ClusterView, kept: ServerView): str
   return reading === undefined ? null : `${reading.name} is still reading its WAL`;
 }
 
-/** Lists the reasons why keeping this server may discard acknowledged commits. */
+/** Lists the reasons why acknowledged commits could be lost if only this server's data is kept. */
 export function listDataLossRisks(view: ClusterView, kept: ServerView): readonly string[] {
   const newest = findNewestServer(view);
   const own = dataPositionOf(kept);
@@ -84,8 +84,8 @@ function sharesHistory(server: ServerView, kept: ServerView, view: ClusterView):
 }
 
 /**
- * Lists the servers that must be recloned, reachable ones first. After a rollback, two servers can
- * have different WAL at the same timeline and LSN. pg_rewind would then start too late.
+ * Lists the servers that must be recloned, reachable ones first. pg_rewind cannot repair them,
+ * because after a rollback their WAL can differ even before the timeline fork.
  */
 export function listServersToReclone(view: ClusterView, kept: ServerView): readonly string[] {
   if (usesSharedStorage(view)) return [];
@@ -96,7 +96,10 @@ export function listServersToReclone(view: ClusterView, kept: ServerView): reado
     .map(({ name }) => name);
 }
 
-/** Returns the state in which `kept` is the primary of a term that no server has seen. */
+/**
+ * Returns the updated cluster state, in which `kept` is the primary in a new, previously unused
+ * term.
+ */
 export function resolveRollback(view: ClusterView, kept: ServerView, by: string): ClusterState {
   const { state, spec, servers } = view;
   if (state.rollback === undefined) throw new Error('there is no rollback to resolve');
@@ -110,7 +113,8 @@ export function resolveRollback(view: ClusterView, kept: ServerView, by: string)
     term,
     primary,
     timeline: null,
-    // The record may have missed a password rotation.
+    // Reread the password rotations from the database, because a rolled-back state record may be
+    // missing some.
     inheritedPasswords: 'pending',
     lineage: resolvedLineage(view, kept, term),
     rollback: { ...state.rollback, forkAbove: Math.max(state.timeline ?? 0, ...timelines) },
@@ -130,7 +134,8 @@ function resolvedLineage(view: ClusterView, kept: ServerView, term: number): Sto
   const base = storedLineage(kept) ?? record;
   const abandoned = all.flatMap(({ terms }) => terms.filter((each) => !containsTerm(base, each)));
   const ids = [...all.flatMap(({ discarded = [] }) => discarded), ...abandoned.map(({ id }) => id)];
-  // The user's choice also covers the revisions that the kept lineage missed.
+  // Drop `afterRevision`, so that revisions that the user chose to discard do not trigger rollback
+  // detection again.
   const earlier = base.terms.map(({ afterRevision: _, ...entry }) => entry);
   return {
     revision: Math.max(...all.map(({ revision }) => revision)) + 1,
@@ -139,7 +144,10 @@ function resolvedLineage(view: ClusterView, kept: ServerView, term: number): Sto
   };
 }
 
-/** The record may have missed a reclone, so its volume IDs are replaced. */
+/**
+ * Returns the volume IDs that the servers report. They replace those in the state record, which may
+ * predate a reclone.
+ */
 const reportedVolumes = (
   servers: readonly ServerView[],
   view: ClusterView,

@@ -93,7 +93,7 @@ function differentClusters(tags: readonly VolumeTag[]): string | null {
   return `the volumes contain different database clusters (${held}); remove the volume that does not belong to this cluster`;
 }
 
-/** The declared primary must be the server with the most recent data. */
+/** Checks that the declared primary has the most recent data. */
 function checkNewestData(view: ClusterView, tags: readonly VolumeTag[]): string | null {
   const { primary } = view.spec;
   const declared = view.servers.find(({ name }) => name === primary);
@@ -146,7 +146,8 @@ const restoreMessages = (
 });
 
 /**
- * A restored cluster starts a new timeline without a backup, so the message suggests taking one.
+ * Builds the message that announces the first primary. For a restored cluster, it suggests taking a
+ * backup, because the new timeline has none.
  */
 function firstPrimaryText(
   { name }: ServerView,

@@ -30,7 +30,8 @@ const isUp = ({ state }: ObservedTask): boolean =>
 const isRunning = (view: ClusterView): boolean => view.swarm?.tasks.some(isUp) ?? true;
 
 /**
- * Swarm lists a container as running until its node reports otherwise or is removed from the Swarm.
+ * Describes the containers that have not stopped yet. Swarm lists a container as running until its
+ * node reports otherwise or is removed from the Swarm.
  */
 function describeRemainingTasks({ swarm }: ClusterView): string {
   if (swarm === null) return 'the state of the Swarm is not yet known';

@@ -1,4 +1,4 @@
-/** Rules that report data disks that hang or return errors. */
+/** Rules that report stalled or failing data disks. */
 import { findDiskFailoverObstacle } from '../failover/disk-failure';
 import { describeDiskFault, findDiskFault } from '../servers/disk-health';
 import { type ServerView } from '../situation';

@@ -71,8 +71,8 @@ interface LeftoverSlot {
 }
 
 /**
- * A slot that retains less WAL than this fraction of the data volume's size does not trigger a disk
- * space warning.
+ * A slot triggers a disk space warning only if its retained WAL takes up at least this fraction of
+ * the data volume.
  */
 const RETAINED_WAL_FRACTION = 0.1;
 

@@ -1,7 +1,7 @@
 /**
- * Rules that store what the next operator leader needs in order to reject a lagging standby, in
- * case the primary never reports to it. They add no events to the state record, because these would
- * displace more important ones.
+ * Rules that store failover eligibility data in the state record. This lets the next operator
+ * leader reject a lagging standby even if it never hears from the primary. The rules record no
+ * events, to avoid displacing more important ones from the history.
  */
 import { findPrimaryLsnToStore, STORE_POSITION_RULE } from '../failover/primary-position';
 import { type Lsn } from '../postgres/lsn';
@@ -10,7 +10,10 @@ import { type ClusterView } from '../situation';
 import { recordAwaitedSlots, recordPrimaryPosition } from '../transitions/eligibility';
 import { rule, type Rule } from './rule';
 
-/** The primary still accepts writes during the first phase of a switchover. */
+/**
+ * Whether failover eligibility data may be stored now. This is also allowed in the first phase of a
+ * switchover, when the primary still accepts writes.
+ */
 const canStore = ({ state: { paused, change } }: ClusterView): boolean =>
   paused === null && (change === null || change.phase === 'checkpointing');
 

@@ -11,7 +11,7 @@ import { rule, type RaisedCondition, type Rule } from './rule';
 
 const notReady = (reason: string): RaisedCondition => ({ type: 'EndpointReady', reason });
 
-/** Endpoints are not created until the cluster has been initialized. */
+/** Returns the desired endpoints. There are none until the cluster has been initialized. */
 const endpointsOf = ({
   desired,
   state,
@@ -45,7 +45,7 @@ interface Drift {
   readonly desired: DesiredService;
   readonly seen: ObservedService;
   readonly paths: readonly string[];
-  /** The endpoint cannot discover the cluster with its current server list. */
+  /** Whether the endpoint is unable to discover the cluster with its current server list. */
   readonly isStranded: boolean;
 }
 
@@ -69,7 +69,8 @@ export const hasEndpointWithOldKey = (view: ClusterView): boolean =>
  * that is down does not block the rest.
  */
 function nextUpdate(view: ClusterView): Drift | null {
-  // A stranded endpoint serves no clients, so it does not have to wait for the others.
+  // An endpoint that cannot discover the cluster serves no clients, so it can be updated
+  // immediately.
   const stranded = drifts(view).find(({ isStranded }) => isStranded);
   if (stranded !== undefined) return stranded;
   const services = endpointsOf(view)?.services ?? [];
@@ -90,7 +91,7 @@ function drifts(view: ClusterView): readonly Drift[] {
       task?.state === 'running' && isEndpointStranded(view, listEndpointServers(seen.spec), task);
     const required = isStranded ? service : preserveEndpointServerList(service, seen.spec);
     const paths = diffServiceSpec(required.spec, seen.spec, ids);
-    // Any update restarts the endpoint, so it also refreshes the server list.
+    // Every update restarts the endpoint anyway, so refresh its server list at the same time.
     return paths.length === 0 ? [] : [{ desired: service, seen, paths, isStranded }];
   });
 }

@@ -39,7 +39,10 @@ import { proveLosslessPromotion, type NoDataLossProof } from '../failover/loss-p
 import { findSubscriptionsAtRisk } from '../replication/lost-changes';
 import { describeSelfRenewalRisk } from '../failover/self-renewal';
 
-/** The evidence that the old primary can no longer acknowledge commits; null if there is none. */
+/**
+ * Returns the reason why the old primary can no longer acknowledge commits, or null if it may still
+ * be able to.
+ */
 function fencingEvidence(view: ClusterView, found: ActiveRoleChange | null): string | null {
   const { request, contract, primary } = view.state;
   const old = primary ?? '';
@@ -81,8 +84,8 @@ function election(view: ClusterView): Election | null {
  */
 function electCandidate(found: Election, view: ClusterView): FailoverCandidate | null {
   const { judgement, change, phaseAgeMs } = found;
-  // Check the fencing evidence again, because an operator that was unaware of this failover may
-  // have granted a new lease.
+  // Check again that the old primary is fenced, because an operator that was unaware of this
+  // failover may have granted it a new lease.
   if (change.harmless === null || fencingEvidence(view, found) === null) return null;
   if (describeMissingPeers(found, view) !== '') return null;
   const isAwaited = judgement.rejected.some(({ isPassing }) => isPassing);

@@ -22,7 +22,7 @@ import { isReplicatingAsDeclared } from '../servers/following';
 
 interface CurrentRestart {
   readonly name: string;
-  /** Null if the server is no longer in the spec. */
+  /** The server to restart, or null if it is no longer in the spec. */
   readonly server: ServerView | null;
   /** The remaining servers, in restart order. */
   readonly others: readonly string[];

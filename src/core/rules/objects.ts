@@ -49,7 +49,8 @@ function nextUpdate(view: ClusterView): ServiceDrift | null {
   if (requested !== undefined) return requested;
   const [drift] = findServiceDrifts(view);
   if (drift === undefined) return null;
-  // A new leading operator has no reports yet and would consider every server down.
+  // Wait for the servers to report. A new operator leader would otherwise consider all of them
+  // down.
   if (view.state.systemIdentifier !== null && !hasReportGracePeriodElapsed(view)) return null;
   if (hasEndpointWithOldKey(view)) return null;
   if (isHealthyPrimary(drift.server, view) && !isPrimaryRestartingInPlace(view)) return null;
@@ -111,7 +112,7 @@ function wrongNetwork(view: ClusterView): WrongNetwork | null {
     ...(seen.subnets.includes(network.subnet)
       ? []
       : [`has subnet ${seen.subnets.join(', ')}, but the spec requires ${network.subnet}`]),
-    // Options that the spec does not set are not compared.
+    // Compare only the options that are set in the spec.
     ...Object.entries(buildNetworkOptions(network))
       .filter(([name, value]) => seen.options?.[name] !== value)
       .map(([name, value]) => optionText(name, seen.options?.[name], value)),
@@ -138,8 +139,8 @@ function findOverlappingNetwork(view: ClusterView): ObservedNetwork | null {
 }
 
 /**
- * Only overlay networks affect Swarm's address allocation. Overlaps with the manager's local
- * networks are checked when the spec is applied.
+ * Whether an overlay network overlaps the cluster's subnet. Local networks do not affect Swarm's
+ * address allocation, and are checked when the spec is applied.
  */
 const overlapsClusterSubnet = (
   { driver, subnets }: ObservedNetwork,
@@ -148,8 +149,8 @@ const overlapsClusterSubnet = (
   driver === 'overlay' && subnets.some((subnet) => cidrsOverlap(subnet, spec.network.subnet));
 
 /**
- * The hint depends on whether the cluster's network already exists, because the subnet of an
- * existing network cannot be changed.
+ * Suggests how to fix a subnet overlap. The advice depends on whether the cluster's network already
+ * exists, because an existing network's subnet cannot be changed.
  */
 function overlapHint(view: ClusterView): string {
   if (ownNetwork(view) !== undefined) {

@@ -198,7 +198,10 @@ export const promotionRules: readonly Rule[] = [
   }),
 ];
 
-/** Evaluated after the failover rules, so that a new primary that fails can be replaced. */
+/**
+ * Rules that wait for a promotion to finish. They are evaluated after the failover rules, so that
+ * the new primary can be replaced if it fails.
+ */
 export const promotionWaitRules: readonly Rule[] = [
   rule<ActiveRoleChange>({
     id: 'promotion-await',

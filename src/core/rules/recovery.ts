@@ -1,4 +1,4 @@
-/** Rules for a cluster that continues a deleted or lost cluster. */
+/** Rules for recreating a cluster that was deleted or lost. */
 import { type LoginRotations } from '../postgres/logins';
 import { lacksRecoverySource } from '../recovery/identity';
 import { recordInheritedLogins } from '../recovery/passwords';
@@ -28,7 +28,7 @@ export const recoveryRules: readonly Rule[] = [
     when: ({ state, primary }) => {
       if (state.inheritedPasswords !== 'pending' || primary?.asPrimary == null) return null;
       const { loginsInData, workers } = primary.report ?? {};
-      // Servers before version 0.3.0 do not report rotations.
+      // Servers older than version 0.3.0 do not report password rotations.
       return loginsInData ?? (workers === undefined ? {} : null);
     },
     because: () => 'the primary has started with existing database roles',

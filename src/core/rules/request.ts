@@ -23,7 +23,7 @@ export function switchoverRetryDelayMs(attempts: number): number {
   return backoffMs(attempts, INITIAL_SWITCHOVER_RETRY_DELAY_MS, MAX_SWITCHOVER_RETRY_DELAY_MS);
 }
 
-/** A pending switchover, including why it is needed and what, if anything, is blocking it. */
+/** A pending switchover, with its reason and any obstacle that blocks it. */
 interface Request extends Pick<RoleChange, 'reason' | 'cause'> {
   readonly target: ServerView;
   readonly obstacle: SwitchoverObstacle | null;

@@ -1,7 +1,10 @@
 /**
- * Rules for a state record or a primary that was rolled back. They also act in a paused cluster.
- * Evidence takes effect only through a write to the record. A deposed operator leader also sees
- * servers that are ahead of its copy of the record, but its write fails.
+ * Rules that handle a rollback of the state record or of the primary's volume. They apply even if
+ * the cluster is paused.
+ *
+ * A detected rollback has no effect until it is written to the state record. This prevents false
+ * alarms from a former operator leader: its copy of the record is also behind the servers, but its
+ * write fails.
  */
 import {
   describeServerData,
@@ -16,7 +19,10 @@ import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { type ClusterState } from '../state';
 import { recordBackupRequest } from '../transitions/backups';
 
-/** The other rules that apply after a rollback. They start the instance managers. */
+/**
+ * The IDs of other rules that remain active after a rollback, because they are needed to start the
+ * instance managers.
+ */
 export const RULES_DURING_ROLLBACK: readonly string[] = [
   'swarm-unseen',
   'network-overlaps',

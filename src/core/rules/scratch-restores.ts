@@ -193,7 +193,10 @@ function describeProgress(view: ClusterView): string {
   return (begun === null ? null : workOf(view, begun))?.words ?? 'not started yet';
 }
 
-/** Each attempt gets a new id, so that reports about an earlier attempt are not applied to it. */
+/**
+ * Builds the instruction for a drill or preview. Each attempt gets a new ID, so that reports from
+ * earlier attempts are ignored.
+ */
 function orderFor(view: ClusterView, { request }: ScratchRestoreTask): ScratchRestoreInstruction {
   const { kind, target, backup, isRemote } = request;
   const { now } = view.situation;

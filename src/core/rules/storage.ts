@@ -19,7 +19,7 @@ interface StorageChange {
   readonly text: string;
 }
 
-/** Lists the servers whose declared locations differ from those in use. */
+/** Lists the servers whose storage locations in the spec differ from the ones currently in use. */
 function listChanges({ servers, situation }: ClusterView): readonly StorageChange[] {
   const { spec } = situation.record;
   return servers.flatMap((server) => {
@@ -30,7 +30,7 @@ function listChanges({ servers, situation }: ClusterView): readonly StorageChang
   });
 }
 
-/** Whether the server has no data that the cluster depends on. */
+/** Whether the server is new, meaning that the cluster does not depend on its data yet. */
 function isNewServer(
   { name, service, volume }: ServerView,
   { state, swarm }: ClusterView,
@@ -56,8 +56,9 @@ const findMovingServer = ({ servers, state }: ClusterView): ServerView | null =>
   servers.find(({ name }) => name === state.storageMove?.server && name !== state.primary) ?? null;
 
 /**
- * Why the server cannot be cloned to its new location yet; null if it can. Existing data is never
- * accepted there, because it may lack commits that this server has acknowledged.
+ * Returns why the server cannot be cloned to its new storage location yet, or null if it can. The
+ * location must be empty, because existing data could lack commits that this server has
+ * acknowledged.
  */
 function findMoveObstacle(server: ServerView, view: ClusterView): string | null {
   if (view.primary?.asPrimary == null || view.state.change !== null) {

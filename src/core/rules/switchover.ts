@@ -32,8 +32,8 @@ import { buildStateUpdateSteps, rule, type Rule } from './rule';
  */
 export const MAX_LAG_BEFORE_SHUTDOWN_BYTES = 1024 * 1024;
 /**
- * The timeout is generous because a CHECKPOINT can be slow on a busy server and does not interrupt
- * writes.
+ * The timeout for the CHECKPOINT before a switchover. It is generous because a checkpoint can be
+ * slow on a busy server and does not interrupt writes.
  */
 export const CHECKPOINT_TIMEOUT_MS = 5 * 60_000;
 

@@ -31,10 +31,14 @@ function reportOf({ state, primary }: ClusterView): PrimaryReport | null {
   return state.change === null && isObeying ? (primary?.asPrimary ?? null) : null;
 }
 
-/** Returns null if there is no usable report from the primary. */
+/**
+ * Returns the next step in updating the synchronous standbys, or null if there is no usable report
+ * from the primary.
+ */
 function stepOf(view: ClusterView): SyncStep | null {
   const report = reportOf(view);
-  // A primary cannot apply a change without its disk, and a failover needs the current guarantee.
+  // Do not change the synchronous standbys while the primary's disk is stalled. The primary could
+  // not apply the change, and a failover would depend on the current durability guarantee.
   if (report === null || findDiskFault(view.primary)?.state === 'stalled') return null;
   const { sync, primary } = view.state;
   // Exclude standbys that are about to switch to cascading replication, because they will stop

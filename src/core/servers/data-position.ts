@@ -1,4 +1,4 @@
-/** Determines which server has the newest data when the state record cannot tell. */
+/** Determines which server has the newest data without relying on the state record. */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type ServerView } from '../situation';
 
@@ -48,7 +48,8 @@ const furthest = (a: Lsn, b: Lsn | null): Lsn => (b !== null && compareLsn(b, a)
 
 export function isAhead(a: DataPosition, b: DataPosition): boolean {
   if (a.timeline !== b.timeline) return a.timeline > b.timeline;
-  // Two primaries can pick the same timeline ID if the first one failed right after its promotion.
+  // Compare terms, because two primaries can choose the same timeline ID if the first one failed
+  // right after its promotion.
   if (a.term !== undefined && b.term !== undefined && a.term !== b.term) return a.term > b.term;
   return !b.isOpen && (a.isOpen || compareLsn(a.lsn, b.lsn) > 0);
 }

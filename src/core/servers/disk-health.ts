@@ -2,9 +2,12 @@
 import { type ServerView } from '../situation';
 
 export interface DiskHealth {
-  /** A slow or full disk is `ok` for as long as it responds. */
+  /** The state of the disk. A slow or full disk is still considered `ok` as long as it responds. */
   readonly state: 'ok' | 'stalled' | 'failing';
-  /** How long the state has lasted. A stall is counted from the last sign of progress. */
+  /**
+   * How long the disk has been in this state. A stall is measured from the last time that I/O made
+   * progress.
+   */
   readonly stateAgeMs: number;
   /** The latest I/O error of a failing disk. */
   readonly error?: string;
@@ -12,12 +15,17 @@ export interface DiskHealth {
 
 /** A disk is reported as stalled after this long without progress. */
 export const DISK_STALLED_AFTER_MS = 5_000;
-/** The default of `failover.diskTimeout`. Specs store the value only if it differs. */
+/**
+ * The default value of `failover.diskTimeout`. Stored specs omit the field if it has this value.
+ */
 export const DEFAULT_DISK_TIMEOUT_MS = 15_000;
-/** A shorter stall may be a freeze for a snapshot, so it is only reported. */
+/**
+ * The minimum value of `failover.diskTimeout`. Shorter stalls are reported but never trigger a
+ * failover, because they can occur when a file system is frozen for a snapshot.
+ */
 export const MIN_DISK_TIMEOUT_MS = 10_000;
 
-/** Returns null if the disk works or its state is unknown. */
+/** Returns the server's disk fault, or null if the disk is healthy or its state is unknown. */
 export function findDiskFault(server: Pick<ServerView, 'report'> | null): DiskHealth | null {
   const disk = server?.report?.dataDisk;
   return disk === undefined || disk.state === 'ok' ? null : disk;
@@ -26,11 +34,17 @@ export function findDiskFault(server: Pick<ServerView, 'report'> | null): DiskHe
 export const isDiskHung = (disk: DiskHealth | undefined): boolean =>
   disk?.state === 'stalled' && disk.stateAgeMs >= MIN_DISK_TIMEOUT_MS;
 
-/** Whether the disk returns errors or has been stalled for longer than a snapshot takes. */
+/**
+ * Whether the disk is returning errors, or has been stalled for too long to be explained by a file
+ * system snapshot.
+ */
 export const hasLastingDiskFault = ({ report }: ServerView): boolean =>
   report?.dataDisk?.state === 'failing' || isDiskHung(report?.dataDisk);
 
-/** Omits the duration, so that the message stays the same for as long as the fault lasts. */
+/**
+ * Describes the server's disk fault. The duration is omitted so that the message does not change
+ * while the fault lasts.
+ */
 export function describeDiskFault(server: ServerView): string | null {
   const fault = findDiskFault(server);
   if (fault === null) return null;

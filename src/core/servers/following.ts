@@ -3,7 +3,10 @@ import { isReceivingPrimaryData } from '../replication/cascade';
 import { isDelayedStandbyKeepingUp, hasDelayedReplay } from '../replication/delayed';
 import { type ServerView, type ClusterView } from '../situation';
 
-/** A delayed standby need not stream; it only has to keep up with the archive. */
+/**
+ * Whether the standby is replicating as configured. A delayed standby does not have to stream, as
+ * long as it keeps up with the archive.
+ */
 export const isReplicatingAsDeclared = (server: ServerView, view: ClusterView): boolean =>
   hasDelayedReplay(server.spec)
     ? isDelayedStandbyKeepingUp(server, view)

@@ -28,7 +28,10 @@ const IMAGE_MISSING = /no such image|not found: manifest|pull access denied/i;
 export const isImageMissing = ({ taskError }: ServerView): boolean =>
   IMAGE_MISSING.test(taskError ?? '');
 
-/** Docker reports a missing image even if the real cause is that the registry requires a login. */
+/**
+ * Suggests how to fix a missing image. Docker reports the same error if the registry requires a
+ * login.
+ */
 function missingImageHint({ service, nodeName }: ServerView): string {
   const image = stripImageDigest(readServiceImage(service ?? undefined) ?? '');
   const load = `pgswarm image load ${image}`;

@@ -8,9 +8,11 @@ export function chooseWalToKeep(
   outdated: TimelineLineage & { readonly standbySignal: boolean },
   current: TimelineLineage,
 ): WalToKeep {
-  // A copy that was never promoted has no commits of its own.
+  // A data directory that was never promoted has no commits of its own, so none of its WAL needs to
+  // be kept.
   if (outdated.standbySignal) return { kind: 'none' };
   const fork = findForkPoint(outdated, current);
-  // If the current copy has not completed its promotion, no history file records where it ends.
+  // Keep all WAL if the fork point is unknown. No history file records it until the current data
+  // directory has been promoted.
   return typeof fork === 'string' ? { kind: 'all' } : { kind: 'after-fork', fork };
 }
