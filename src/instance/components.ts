@@ -72,7 +72,7 @@ export const createInstanceComponents = (
       follow: ({ assignment, archivePauseMs, postgres }) => {
         archive.setPeers(assignment.others);
         archive.pause(archivePauseMs);
-        // The server that was chosen after a rollback must replay only its own WAL.
+        // A server that is chosen as primary after a rollback must replay only its own WAL.
         archive.limitTimeline(
           isForkAssigned(assignment) ? 0 : (assignment.primaryTimeline ?? null),
         );

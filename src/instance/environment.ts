@@ -21,7 +21,7 @@ export interface InstanceEnvironment {
    */
   readonly sharedFolder: string | null;
   readonly archiveVolume: string;
-  /** Whether the data or the archive is on a disk that the node mounts. */
+  /** Whether the data or the archive is stored in a host directory instead of a Docker volume. */
   readonly usesHostPath: boolean;
   /** Mount point of another cluster's archive, used as a restore source. It may not exist. */
   readonly sourceVolume: string;
@@ -36,13 +36,13 @@ export interface InstanceEnvironment {
   readonly runDirectory: string;
   /** A memory-backed directory for keys and passwords. */
   readonly memoryDirectory: string;
-  /** If empty, PostgreSQL's programs are looked up in PATH. */
+  /** The directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH. */
   readonly binDirectory: string;
   readonly postgresPort: number;
   /** The port on which a restore preview listens. */
   readonly previewPort: number;
   readonly httpPort: number;
-  /** The port for requests from peers, such as lease promises. */
+  /** The port for requests from peers, such as lease extension requests. */
   readonly peerPort: number;
   /** The container's Swarm task ID, or null outside Swarm. */
   readonly taskId: string | null;

@@ -12,7 +12,7 @@ import { checkInstanceHealth, type InstanceHealth } from './health-server';
 /** Records PostgreSQL lifecycle events. */
 export interface PostgresMetricsRecorder {
   started(): void;
-  /** The postmaster exited unexpectedly. */
+  /** Records an unexpected exit of the postmaster. */
   crashed(): void;
   fenced(): void;
 }

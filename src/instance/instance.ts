@@ -278,10 +278,11 @@ export class Instance {
   }
 
   /**
-   * Answers a failover roll call. Waits until all promises to the old primary have expired, then
-   * observes PostgreSQL again. No new promises are granted during a roll call, so by the time this
-   * server answers, the old primary can no longer rely on its promise. A standby that must detach
-   * from its upstream answers only after detaching.
+   * Responds to the operator's request for this server's LSN during a failover (the roll call).
+   * Waits until all lease extensions granted to the old primary have expired, then refreshes
+   * PostgreSQL's state. No new extensions are granted in the meantime, so the old primary cannot
+   * hold one when this server responds. A standby that must detach from its upstream responds only
+   * after detaching.
    */
   async #answerRollCall(rollCall: string | null): Promise<void> {
     const isStillRequested = (): boolean => this.#state.values.assignment?.rollCall === rollCall;
@@ -303,8 +304,8 @@ export class Instance {
   }
 
   /**
-   * Whether the standby must detach from its upstream now. It keeps streaming until its promise
-   * expires, because the old primary may accept writes until then.
+   * Whether the standby must detach from its upstream now. It keeps streaming until the lease
+   * extension that it granted expires, because the old primary may accept writes until then.
    */
   get #mustDetach(): boolean {
     return this.#state.values.assignment?.leaveUpstream === true && this.#promiseLeftMs === null;

@@ -12,7 +12,9 @@ import { type ActionDecision } from './next-action/next-action';
 
 export interface LifecyclePorts {
   decide(heldBack: readonly InstanceAction['kind'][]): ActionDecision;
-  /** Rejects with an AbortError if `signal` is aborted before the action completes. */
+  /**
+   * Runs an action. Rejects with an AbortError if `signal` is aborted before the action completes.
+   */
   perform(action: InstanceAction, signal: AbortSignal): Promise<void>;
   /** Aborts work in progress and shuts PostgreSQL down within the grace period. */
   stopForGood(): Promise<void>;

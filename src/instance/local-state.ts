@@ -76,7 +76,10 @@ interface LocalStateValues {
   readonly rolesEnsured: InstanceSettings | null;
   /** Whether a user changed the owner's password. Null until this primary has checked. */
   readonly isPasswordChanged: boolean | null;
-  /** The password rotations in the data. Null unless the operator is waiting for them. */
+  /**
+   * The password rotation state found in the existing database. Null unless the operator is waiting
+   * for it.
+   */
   readonly loginsInData: NonNullable<Report['loginsInData']> | null;
   /** Networks from which a superuser may log in. Empty until a user requests access. */
   readonly superusersFrom: readonly string[];
@@ -237,14 +240,17 @@ export class LocalState {
     this.set({ interruptions: all.slice(-MAX_RETAINED_INTERRUPTIONS) });
   }
 
-  /** Any start of PostgreSQL satisfies a pending restart request. */
+  /** Marks any pending restart request as completed, regardless of why PostgreSQL was started. */
   noteRestart(): void {
     const { task } = this.#values.assignment ?? {};
     const restartFor = task !== undefined && 'restartFor' in task ? task.restartFor : null;
     if (restartFor !== null) this.set({ restartedFor: restartFor });
   }
 
-  /** Does not call `onChange`, because the caller announces the new assignment. */
+  /**
+   * Stores a new assignment. Does not call `onChange`, because the caller is responsible for
+   * signalling the change.
+   */
   assign(received: Assignment, positions: Readonly<Record<string, Lsn>>): void {
     const before = this.#values.assignment?.settings;
     // Keep the same object for equal settings, because they are compared many times a second.
@@ -326,7 +332,10 @@ export class LocalState {
     return logical !== null && isSame(logical.of, assignment?.settings.logical);
   }
 
-  /** A problem is reported even if the spec no longer declares any publication or subscription. */
+  /**
+   * Builds the logical replication part of the report. Problems are included even if the spec no
+   * longer declares any publications or subscriptions.
+   */
   #logical(): { readonly logical?: LogicalReplicationReport } {
     const { logical, assignment } = this.#values;
     const { publications = [], subscriptions = [] } = assignment?.settings.logical ?? {};

@@ -367,7 +367,8 @@ function assemble(
       onEnd: onChange,
       onReady: onChange,
       onKill: () => {
-        // The processes were killed in time, but cannot exit until the disk returns.
+        // If the disk is hung, PostgreSQL was killed in time but its processes cannot exit until
+        // the disk recovers.
         if (isDiskHung(diskHealth.report().dataDisk)) return;
         state.interrupted(
           'ManagerHung',
@@ -397,7 +398,10 @@ function assemble(
   };
 }
 
-/** Returns an empty object for node-local storage. */
+/**
+ * Creates the shared storage monitor. Returns an empty object if the server uses node-local
+ * storage.
+ */
 const createSharedStorageMonitor = (
   { environment: { sharedFolder, dataVolume }, supervisor }: BaseDependencies,
   onChange: () => void,

@@ -257,7 +257,10 @@ async function reportNewSlots(
   if (isNew) await sleep(OPERATOR_ROUND_TRIP_MS, undefined, { signal });
 }
 
-/** Uses a separate connection, so that observation continues during a long CHECKPOINT. */
+/**
+ * Runs CHECKPOINT on a separate connection, so that a long checkpoint does not block monitoring
+ * queries.
+ */
 async function checkpoint(
   context: ActionDependencies<'environment' | 'log' | 'machine' | 'postgres' | 'state'>,
   { changeId, isAboutToStop }: Extract<InstanceAction, { kind: 'checkpoint' }>,

@@ -65,7 +65,10 @@ export interface InstanceOptions {
   readonly taskId: string | null;
   readonly volume: VolumeReport;
   readonly remembered?: PersistedVolumeState;
-  /** If absent, the ledger is kept only in memory. */
+  /**
+   * Persistent storage for the rollback detection ledger. If absent, the ledger is kept only in
+   * memory.
+   */
   readonly ledger?: LedgerStorage;
   readonly stopGraceMs: number;
   readonly control: ControlClientPort;

@@ -95,7 +95,10 @@ export class ServerCertificate {
     }
   }
 
-  /** `reload` tells PostgreSQL to read the renewed certificate. */
+  /**
+   * Starts periodic certificate renewal. `reload` is called to make PostgreSQL load the renewed
+   * certificate.
+   */
   startRenewal(supervisor: WorkerSupervisor, reload: () => Promise<void>): void {
     this.#worker = supervisor.start({
       name: 'certificate',

@@ -10,7 +10,7 @@ export const OPERATOR_USAGE =
 export type OperatorInvocation =
   { readonly kind: 'run'; readonly environment: NodeJS.ProcessEnv } | { readonly kind: 'usage' };
 
-/** Throws `UsageError` for invalid arguments. */
+/** Parses the operator's command-line arguments. Throws `UsageError` if they are invalid. */
 export function parseOperatorArguments(
   args: readonly string[],
   environment: NodeJS.ProcessEnv,

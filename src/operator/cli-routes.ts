@@ -24,7 +24,7 @@ export interface DatabaseCredentials {
   readonly isUnverified?: boolean;
 }
 
-/** `page` is null if the web page is disabled. */
+/** Creates the API routes for the CLI. `page` is null if the web UI is disabled. */
 export const createCliRoutes = (
   operator: Operator,
   keyring: Keyring,

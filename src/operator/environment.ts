@@ -9,7 +9,7 @@ export interface OperatorEnvironment {
   readonly node: string;
   /** The default server image, or null to use the operator's own image. */
   readonly image: string | null;
-  /** Null if metrics are disabled. */
+  /** The metrics port, or null if metrics are disabled. */
   readonly metricsPort: number | null;
   /** Directory for the event journal, or null to keep events only in the store. */
   readonly history: string | null;
@@ -18,7 +18,7 @@ export interface OperatorEnvironment {
   readonly git: GitSource;
   /** Directory for the local copy of the Git repository. */
   readonly gitCache: string;
-  /** Null if the web page is disabled. */
+  /** The web UI settings, or null if the web UI is disabled. */
   readonly page: WebPageSettings | null;
   /** Whether to move the Swarm leadership away from nodes that run a primary. */
   readonly movesSwarmLead: boolean;

@@ -60,10 +60,13 @@ export class Keyring {
    */
   readonly nextRootKey: Buffer | null;
   readonly #ports: { readonly store: Store; readonly clock: Clock };
-  /** Caches only existing clusters, because unauthenticated requests can contain any name. */
+  /**
+   * Cached UIDs by cluster name. Only existing clusters are cached, because unauthenticated
+   * requests can contain arbitrary names.
+   */
   readonly #uids = new Map<string, KnownUid>();
   #unknownLookups = 0;
-  /** Cached because the secrets are needed for every report. */
+  /** A cache of the derived secrets, which are needed for every report. */
   readonly #secrets = new Map<string, KnownSecrets>();
 
   constructor(
@@ -185,7 +188,8 @@ export class Keyring {
       const record = await this.#ports.store.read<ClusterState>(stateRecordName(cluster));
       return record?.value.uid ?? null;
     } catch {
-      // Authentication continues with the cached uid. Leader election reports store outages.
+      // Ignore the error and keep using the cached UID. Store outages are reported by the leader
+      // election loop.
       return undefined;
     }
   }

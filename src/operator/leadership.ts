@@ -32,7 +32,10 @@ export interface LeaderElectionPorts {
    */
   readonly self: OperatorIdentity;
   readonly onLead: (epoch: number, areLeasesOver: boolean) => void;
-  /** The operator must have stopped acting as leader by the time this returns. */
+  /**
+   * Called when leadership is lost. The operator must stop acting as leader before this callback
+   * returns.
+   */
   readonly onLose: (because: string) => void;
   readonly timing?: LeadershipTiming;
 }
@@ -51,7 +54,7 @@ export class LeaderElection {
   readonly #timing: LeadershipTiming;
   readonly #stop = new AbortController();
   #loop: Promise<void> = Promise.resolve();
-  /** Null if the record must be read again. */
+  /** The cached leader record, or null if it must be read again. */
   #observed: ObservedRecord | null = null;
   #leadership: LeadershipPeriod | null = null;
   /** The highest epoch in any leader record or report that this operator has seen. */
@@ -89,9 +92,10 @@ export class LeaderElection {
   }
 
   /**
-   * Notes the epoch that a server last accepted. After a rollback of the store, it can exceed the
-   * leader's epoch, and the server would ignore every assignment. The leader then steps down, and
-   * takes over again with a higher epoch unless another operator really is the leader.
+   * Records the last epoch that a server accepted. After the store is rolled back, this epoch may
+   * be higher than the leader's, which would make the server ignore all assignments. In that case,
+   * this operator steps down and reacquires leadership with a higher epoch, unless another operator
+   * has become the leader.
    */
   noteEpoch(epoch: number): void {
     if (this.#leadership === null || epoch <= this.#leadership.epoch) return;

@@ -24,7 +24,7 @@ export interface OperatorGaugeSources {
   readonly leadingLeftMs: () => number;
   /** Names of the clusters that this operator manages. */
   readonly clusters: () => readonly string[];
-  /** Returns null if the cluster has not been loaded yet. */
+  /** Returns a cluster's status, or null if the cluster has not been loaded yet. */
   readonly statusOf: (cluster: string) => ClusterStatus | null;
 }
 

@@ -11,7 +11,7 @@ export interface WebPageAccess {
 
 export interface WebPageSettings {
   readonly port: number;
-  /** Changing the salt changes the access token. */
+  /** The salt used to derive the access token. Changing it rotates the token. */
   readonly salt: string;
 }
 
@@ -25,7 +25,10 @@ export function parseWebPageSettings(variables: NodeJS.ProcessEnv): WebPageSetti
   throw new OperatingError('refused', 'PagePort', message);
 }
 
-/** Returns null if the page is disabled or there is no root key to derive the token from yet. */
+/**
+ * Returns the access details for the web UI. The result is null if the web UI is disabled, or if
+ * the token cannot be derived because there is no root key yet.
+ */
 export function createWebPageAccess(
   settings: WebPageSettings | null,
   keyring: Keyring,

@@ -9,8 +9,8 @@ import { appendClusterEvent } from '../core/transitions/roles';
 const MAX_WRITE_ATTEMPTS = 5;
 
 /**
- * Returns true if the event was written. An event already in the state record is skipped, so that a
- * new leader does not repeat it.
+ * Adds an event to the state record and returns whether it was written. Duplicates are skipped, so
+ * that a new leader does not record the same event again.
  */
 export async function recordClusterEvent(
   store: Store,

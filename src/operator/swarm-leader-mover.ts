@@ -1,4 +1,7 @@
-/** Moves the Swarm leadership away from nodes that run a primary, if the user has enabled this. */
+/**
+ * Transfers Swarm leadership away from nodes that run a primary, if the user has enabled this
+ * feature.
+ */
 import { type Log } from '../adapters/log';
 import { errorMessage } from '../core/errors';
 import { planSwarmLeaderMove } from '../core/failover/swarm-lead';

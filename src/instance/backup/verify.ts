@@ -37,7 +37,7 @@ const IGNORE_ARGUMENTS = [TABLESPACE_MAP_FILE, TABLESPACE_LOCATIONS_FILE].map(
 
 export interface VerifyBackupOptions {
   readonly catalogue: BackupCatalogue;
-  /** If empty, PostgreSQL's programs are looked up in PATH. */
+  /** The directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH. */
   readonly binDirectory: string;
   /** The server that was backed up. */
   readonly machine: ServerEnvironment;
@@ -92,7 +92,8 @@ async function findDamage(
       const changed = batch.find(({ path, sha256 }) => found.get(path)?.sha256 !== sha256);
       if (changed !== undefined) return `${changed.path} does not match its checksum`;
     } catch (error) {
-      // If sha256sum could not start or was killed, the backup may be intact.
+      // Do not report damage if sha256sum could not start or was killed, because the backup may be
+      // intact.
       if (!(error instanceof OperatingError) || !error.message.includes(directory)) throw error;
       return `could not read a file: ${summarizeProgramErrors(error.message)}`;
     }

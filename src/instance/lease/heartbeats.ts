@@ -81,7 +81,8 @@ export class HeartbeatSender {
     this.#beatAtMs = sentAtMs;
     try {
       const answer = await control.beat(this.#ports.report());
-      // A later report was already answered, with a newer assignment and a longer lease.
+      // Ignore this response if a later report has already been answered, because its assignment
+      // and lease are out of date.
       if (number < this.#answered) return HEARTBEAT_INTERVAL_MS;
       this.#answered = number;
       return this.#accept(answer, sentAtMs);

@@ -1,8 +1,10 @@
 /**
- * Tracks the primary's lease and fences PostgreSQL when it expires. Leases from the leading
- * operator and promises from peers extend the same deadline, measured from when the request was
- * sent. While PostgreSQL can accept writes, the deadline is enforced twice: here, by an escalating
- * shutdown, and by the watchdog, which does not depend on this process.
+ * Tracks the primary's lease and fences PostgreSQL when it expires. Leases from the operator leader
+ * and lease extensions from peers advance the same deadline, and both are measured from when the
+ * request was sent.
+ *
+ * While PostgreSQL can accept writes, this module enforces the deadline with an escalating
+ * shutdown. The watchdog enforces it too, independently of this process.
  */
 import { elapsedMs, totalSuspendedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
@@ -65,7 +67,7 @@ export class LeaseKeeper {
     null;
   #isPrimary = false;
   #deadlineMs = -Infinity;
-  /** The deadline from operator leases alone, excluding peer promises. */
+  /** The lease deadline granted by the operator, excluding extensions from peers. */
   #grantedUntilMs = -Infinity;
   #timer: NodeJS.Timeout | null = null;
   #nextRequestAtMs = 0;
@@ -74,7 +76,7 @@ export class LeaseKeeper {
   #isFailsafe = false;
   #selfRenewAtMs = 0;
   #selfRenewedUntilMs = -Infinity;
-  /** The last term that a peer reported to be over. */
+  /** The most recent term that has been superseded, according to a peer. */
   #supersededTerm: number | null = null;
   #watchdogLostAtMs: number | null = null;
   #isFencing = false;
@@ -112,7 +114,7 @@ export class LeaseKeeper {
     return this.#contract === null ? null : Math.max(0, this.#deadlineMs - elapsedMs());
   }
 
-  /** Whether this former lease holder no longer relies on a lease that it renewed itself. */
+  /** Whether this server is a former primary whose last self-renewed lease has expired. */
   get isSelfRenewalOver(): boolean {
     if (this.#isPrimary || this.#contract?.selfRenewal === undefined) return false;
     return this.#grantedUntilMs > -Infinity && elapsedMs() >= this.#selfRenewedUntilMs;
@@ -130,7 +132,7 @@ export class LeaseKeeper {
     const renewAtMs = contract === null ? Infinity : this.#selfRenew(contract);
     if (contract === null || !postgres.mayWrite) {
       watchdog.release();
-      // Keep renewing, so that PostgreSQL can restart after a crash.
+      // Keep renewing the lease, so that PostgreSQL can restart after a crash.
       if (renewAtMs < Infinity) this.#refreshIn(renewAtMs - elapsedMs());
     } else this.#watch(contract, renewAtMs);
     this.#updateLeaseStatus();
@@ -176,9 +178,9 @@ export class LeaseKeeper {
   }
 
   /**
-   * Renews the lease if the contract allows it, and returns the time of the next renewal. A lease
-   * that has run out is never revived, because a user may have replaced this server while it was
-   * frozen.
+   * Renews the lease locally if self-renewal is enabled, and returns the time of the next renewal.
+   * An expired lease is never renewed, because a user may have promoted another server while this
+   * one was frozen.
    */
   #selfRenew(contract: LeaseContract): number {
     if (contract.selfRenewal !== 'active' || !this.#isPrimary) return Infinity;
@@ -202,8 +204,8 @@ export class LeaseKeeper {
     const { watchdog } = this.#ports;
     const { killAtMs } = this.#times(contract);
     const nowMs = elapsedMs();
-    // Killed processes cannot exit while their disk hangs. Setting the expired deadline again would
-    // make the watchdog fire continuously.
+    // Do not resend an expired deadline during fencing. Killed processes cannot exit while they are
+    // blocked on a hung disk, so the watchdog would fire continuously.
     if (!this.#isFencing || nowMs < killAtMs) watchdog.hold(killAtMs + WATCHDOG_DELAY_MS);
     this.#watchdogLostAtMs = watchdog.isAlive ? null : (this.#watchdogLostAtMs ?? nowMs);
     const graceEndsAtMs =

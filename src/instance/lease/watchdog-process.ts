@@ -60,7 +60,9 @@ class WatchdogProcess {
     this.#setTimer();
   }
 
-  /** The manager has exited, so the deadline can no longer be extended. */
+  /**
+   * Handles the exit of the instance manager, after which the deadline can no longer be extended.
+   */
   async orphaned(): Promise<void> {
     await killServerProcesses(this.#directory);
     process.exit(0);

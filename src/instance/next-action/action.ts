@@ -47,7 +47,10 @@ export type InstanceAction =
   | { readonly kind: 'inspect' }
   | { readonly kind: 'note-term'; readonly term: number }
   | { readonly kind: 'stop' }
-  /** Find the end of a stopped server's WAL. After a rollback, also open its archive to the peers. */
+  /**
+   * Find the end of a stopped server's WAL. After a rollback, also make the server's archive
+   * available to its peers.
+   */
   | { readonly kind: 'measure-wal'; readonly sharesArchive: boolean }
   /**
    * Replicate from `upstream`. If set, `misledBy` is an address at which the upstream was

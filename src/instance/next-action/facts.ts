@@ -43,7 +43,7 @@ export interface LocalServerFacts extends LeasePermissions {
   readonly hasSettings: boolean;
   /** Database roles have been reconciled since the server became primary. */
   readonly hasRoles: boolean;
-  /** Null until the slots have been observed. */
+  /** The physical replication slots, or null if they have not been queried yet. */
   readonly slots: readonly PhysicalSlotInfo[] | null;
   readonly logicalSlots: readonly LogicalSlotReport[];
   /** The slots in `synchronized_standby_slots`, or null if there are no logical subscribers. */

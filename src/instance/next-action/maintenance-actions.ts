@@ -68,7 +68,10 @@ export function planIdleSlotAdvance(
   return Object.keys(to).length === 0 ? [] : [{ kind: 'advance-slots', to }];
 }
 
-/** `idle` lists the slots whose standbys are not expected to reconnect soon. */
+/**
+ * Plans to release the xmin of inactive slots. `idle` lists the slots whose standbys are not
+ * expected to reconnect soon.
+ */
 export function planSlotXminRelease(
   { slots: observedSlots }: LocalServerFacts,
   idle: readonly string[] = [],

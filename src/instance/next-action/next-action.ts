@@ -122,7 +122,10 @@ function planStopActions(facts: LocalServerFacts, isHeld: boolean): readonly Ins
   return isHeld && isUnmeasured(facts) ? [{ kind: 'measure-wal', sharesArchive: true }] : [];
 }
 
-/** Before existing volumes are adopted, the operator must know which of them has the most WAL. */
+/**
+ * Plans the actions for a waiting server. The end of its WAL must be measured before existing
+ * volumes are adopted, so that the operator can choose the volume with the most WAL.
+ */
 const planWaitActions = (facts: LocalServerFacts): readonly InstanceAction[] =>
   facts.term === 0 &&
   isUnmeasured(facts) &&
@@ -134,7 +137,10 @@ const planWaitActions = (facts: LocalServerFacts): readonly InstanceAction[] =>
 const isUnmeasured = ({ postgres, volume, walEndLsn }: LocalServerFacts): boolean =>
   volume.kind === 'tagged' && postgres.state === 'stopped' && walEndLsn === null;
 
-/** With shared storage, a server is idle while another server owns the data. */
+/**
+ * Plans the actions for an idle server. On shared storage, a server is idle while another server
+ * owns the data.
+ */
 function planIdleActions(
   { postgres, volume }: LocalServerFacts,
   holder: string,
@@ -156,7 +162,7 @@ function hasUnwantedRestore({ task, term, marks: { restored } }: LocalServerFact
     case 'primary':
       return task.accepted !== restored;
     case 'wait':
-      // The state record that described the restore no longer exists.
+      // Term 0 means that the state record was recreated, so the restore request no longer exists.
       return term === 0;
     default:
       return false;
@@ -194,8 +200,8 @@ function planRestoreActions(
 }
 
 /**
- * Before the first assignment, a standby may start and serve reads. A former primary must wait,
- * because starting it could cause split-brain.
+ * Plans the actions to take before the first assignment arrives. A standby may start and serve
+ * reads, but a former primary must wait, because starting it could cause split-brain.
  */
 function planWithoutAssignment({
   volume,

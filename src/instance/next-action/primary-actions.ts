@@ -16,7 +16,10 @@ import {
   planUnresponsiveServerActions,
 } from './maintenance-actions';
 
-/** Only a promotion starts a new timeline, so a primary that needs one starts as a standby. */
+/**
+ * Whether the server must start as a standby and then be promoted. Promotion is the only way to
+ * start a new timeline.
+ */
 const needsPromotion = (
   { standbySignal, control }: Extract<PostgresReport, { state: 'stopped' }>,
   forkAbove = 0,

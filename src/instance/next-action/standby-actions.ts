@@ -37,7 +37,10 @@ export function planStandbyActions(
   ];
 }
 
-/** A requested reclone applies in any state, even if PostgreSQL cannot start. */
+/**
+ * Plans a reclone that the user requested. It can run in any state, even if PostgreSQL cannot
+ * start.
+ */
 export function planRequestedReclone(
   { marks, isToLeave }: LocalServerFacts,
   { recloneFor: requestId }: Extract<AssignedTask, { kind: 'standby' }>,
@@ -205,8 +208,8 @@ function planUpstreamChange(
 }
 
 /**
- * Also compares the primary's address, because a cascaded standby verifies its WAL against the
- * primary.
+ * Whether two upstream configurations are equal. The primary's address is also compared, because a
+ * cascading standby verifies its WAL against the primary.
  */
 function isSameUpstream(known: Upstream, upstream: Upstream): boolean {
   const [from, to] = [streamingSource(known), streamingSource(upstream)];

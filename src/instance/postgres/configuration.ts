@@ -63,7 +63,7 @@ export async function reconfigurePostgres(
   state.set({ settingsApplied: settings });
 }
 
-/** Checking pg_hba.conf requires a server that accepts connections. */
+/** Whether the server accepts connections, which is required for validating pg_hba.conf. */
 const acceptsConnections = (report: PostgresReport): boolean =>
   report.state !== 'unknown' && !(report.state === 'standby' && report.isWarm === true);
 

@@ -27,7 +27,10 @@ export interface DeclaredObjectsReconcilerOptions {
   readonly secretsDirectory: string;
   readonly state: LocalState;
   readonly postgres: LocalPostgres;
-  /** This database is skipped, because pg_restore fails if another session creates it first. */
+  /**
+   * Returns the database that is being loaded from a dump, if any. The reconciler skips it, because
+   * pg_restore fails if another session creates the database first.
+   */
   readonly loadingDatabase: () => string | null;
   readonly log: Log;
 }
@@ -55,7 +58,10 @@ export class DeclaredObjectsReconciler implements Worker {
     this.#options = options;
   }
 
-  /** The owner role must exist first, because it may own declared databases. */
+  /**
+   * Whether the reconciler can run. It waits until the owner role exists, because that role may own
+   * declared databases.
+   */
   isEnabled(): boolean {
     const { state, postgres } = this.#options;
     return postgres.report.state === 'primary' && state.values.rolesEnsured !== null;
@@ -67,7 +73,8 @@ export class DeclaredObjectsReconciler implements Worker {
 
   async run(): Promise<void> {
     const settings = this.#options.state.values.assignment?.settings;
-    // The recorded rotations may be older than the data, and would restore revoked passwords.
+    // Wait until the inherited password rotations have been recorded. Until then, the state record
+    // may be outdated, and applying it could restore revoked passwords.
     if (settings?.inheritedPasswords === 'pending') return;
     if (settings !== undefined) await this.#reconcile(settings);
     this.#dueAtMs = performance.now() + RECONCILE_INTERVAL_MS;

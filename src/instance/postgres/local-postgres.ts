@@ -68,7 +68,7 @@ export interface LocalPostgresOptions {
   readonly segmentBytes?: () => number | null;
   /** Returns the initial database and owner to look for, or null to skip the check. */
   readonly provision?: () => InitialDatabase | null;
-  /** If absent, no metrics are recorded. */
+  /** The recorder for PostgreSQL lifecycle metrics. If absent, no metrics are recorded. */
   readonly meter?: PostgresMetricsRecorder;
   readonly log: Log;
   /**
@@ -356,7 +356,8 @@ export class LocalPostgres {
     }
     this.#isStopWanted = true;
     if (this.#mayWrite && this.#options.isDiskHung?.() === true) {
-      // On any other signal, the postmaster would block on postmaster.pid and keep its port open.
+      // Use SIGKILL. With any other signal, the postmaster would block while accessing
+      // postmaster.pid and keep its port open.
       this.#options.log.error('The data disk is hung; killing all PostgreSQL processes');
       this.#enter('stopping');
       await Promise.all([postmaster.kill(), this.#ended]);
@@ -550,7 +551,7 @@ export class LocalPostgres {
       this.#lastWritten = { state: 'stopped', control, standbySignal: false };
       this.#options.onChange();
     } catch (error) {
-      // The control data is read again after PostgreSQL exits.
+      // This error is not fatal, because the control data is read again after PostgreSQL exits.
       this.#options.log.debug('Could not read the shutdown checkpoint yet', {
         error: errorMessage(error),
       });

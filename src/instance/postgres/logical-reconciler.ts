@@ -120,13 +120,14 @@ export class LogicalReplicationReconciler implements Worker {
     );
   }
 
-  /** Returns whether anything was changed. */
+  /** Reconciles the publications and subscriptions, and returns whether anything changed. */
   async #reconcile(
     desired: LogicalReplicationSettings,
     systemIdentifier: string,
   ): Promise<boolean> {
     const { machine, state, postgres, log } = this.#options;
-    // pg_restore creates publications last, and fails if they already exist.
+    // Skip publications while a dump is being loaded. pg_restore creates them last and fails if
+    // they already exist.
     const published =
       desired.publications.length > 0 && this.#options.isLoading()
         ? {

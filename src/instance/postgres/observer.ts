@@ -107,7 +107,10 @@ export class PostgresObserver {
     this.#provision = options.provision ?? (() => null);
   }
 
-  /** Null if the last poll failed. A stale observation is never returned. */
+  /**
+   * The latest report for the running server, or null if the last poll failed. A stale report is
+   * never returned.
+   */
   get running(): RunningServerReport | null {
     return this.#running;
   }
@@ -191,7 +194,10 @@ export class PostgresObserver {
     this.#onChange();
   }
 
-  /** Returns false if the sample became outdated while its timeline was being determined. */
+  /**
+   * Updates the server's current timeline. Returns false if the sample became outdated in the
+   * meantime.
+   */
   async #trackTimeline(running: RunningServerReport): Promise<boolean> {
     this.#samples += 1;
     const sample = this.#samples;
@@ -200,7 +206,8 @@ export class PostgresObserver {
     this.#publishedSample = sample;
     if (timeline > this.#timeline) {
       this.#timeline = timeline;
-      // The previous primary may have written WAL beyond the fork, which is not replication lag.
+      // Discard the previous upstream LSN. The old primary may have written WAL beyond the timeline
+      // fork, and that WAL must not count as replication lag.
       if (running.state === 'standby' && running.upstreamLsn !== null) this.#upstreamLsn = null;
     }
     return true;

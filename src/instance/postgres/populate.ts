@@ -49,7 +49,10 @@ export async function cloneFromUpstream(
   state.set({ upstream: from });
 }
 
-/** Fails early, because data created with the wrong major version would have to be discarded. */
+/**
+ * Throws if the installed PostgreSQL major version is not the required one. This is checked early,
+ * because data created with the wrong version would have to be discarded.
+ */
 function requireVersion(required: number | undefined, installed: number): void {
   if (required === undefined || required === installed) return;
   const text = `spec.postgres.version requires PostgreSQL ${required}, but this image contains PostgreSQL ${installed}. Build a matching image (pgswarm image build --postgres ${required}) and set it in spec.image`;

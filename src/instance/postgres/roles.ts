@@ -22,7 +22,8 @@ interface RoleDependencies {
 }
 
 /**
- * Uses a new connection, because privileges must be granted in the database that new sessions use.
+ * Reconciles the database roles. A new connection is opened so that privileges are granted in the
+ * same database that new sessions connect to.
  */
 export async function reconcileRoles(dependencies: RoleDependencies): Promise<void> {
   const { machine, secrets, state, loadingDatabase } = dependencies;

@@ -6,13 +6,16 @@ import { IS_STANDBY_SQL, CURRENT_SETTING_SQL } from '../../adapters/postgres/sql
 import { OperatingError } from '../../core/errors';
 
 const POLL_MS = 2;
-/** Longer than `POLL_MS`, because polling competes with the promotion for CPU time. */
+/**
+ * The polling interval during a promotion. It is longer than `POLL_MS`, because polling competes
+ * with the promotion for CPU time.
+ */
 const PROMOTED_POLL_MS = 8;
 /** The timeout is long because a promotion first replays all received WAL. */
 const PROMOTION_TIMEOUT_MS = 60_000;
 export const QUERY_TIMEOUT_MS = 5000;
 const SETTING_RELOAD_TIMEOUT_MS = 2000;
-/** The walreceiver may be blocked on disk I/O or a DNS lookup. */
+/** How long to wait for the WAL receiver to exit. It may be blocked on disk I/O or a DNS lookup. */
 const WAL_RECEIVER_EXIT_TIMEOUT_MS = 5000;
 
 /** Waits until the server accepts writes. `check` may throw to abort the wait. */

@@ -119,8 +119,8 @@ export async function startStandby(
 }
 
 /**
- * Starts with the previous settings if there is no assignment yet or the new settings are rejected.
- * Rejected settings are retried and reported once the server is running.
+ * Starts PostgreSQL. The previous settings are used if there is no assignment yet or the new
+ * settings are rejected. Rejected settings are retried and reported once the server is running.
  */
 export async function startPostgres(
   context: ActionDependencies<

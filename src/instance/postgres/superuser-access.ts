@@ -16,7 +16,7 @@ import { type ServerSecrets } from '../cluster-keys';
 const TIMEOUT_MS = 5_000;
 
 export interface SuperuserLoginRequest {
-  /** Must be unique, because the password is derived from it. */
+  /** The request ID. It must be unique, because the password is derived from it. */
   readonly id: string;
   /** The requesting user, for the log. */
   readonly by: string;

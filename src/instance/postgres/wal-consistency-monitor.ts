@@ -73,8 +73,8 @@ export class WalConsistencyMonitor implements Worker {
   }
 
   /**
-   * Also records the replay position, so that it stays current while a check is waiting for the
-   * upstream.
+   * Whether the monitor should run. As a side effect, this records the replay position, so that the
+   * position stays current while a check is waiting for the upstream.
    */
   isEnabled(): boolean {
     const { report } = this.#options.postgres;
@@ -96,8 +96,8 @@ export class WalConsistencyMonitor implements Worker {
       await this.#compare(report);
     } catch (error) {
       if (isStreaming(report)) throw error;
-      // The upstream is probably down, and the `ServersReady` condition already reports that the
-      // standby is not streaming.
+      // Log only at debug level. The upstream is probably down, and the `ServersReady` condition
+      // already reports that the standby is not streaming.
       log.debug('Could not compare WAL with the upstream', { error: errorMessage(error) });
     }
   }

@@ -31,7 +31,10 @@ const CATCH_UP_MAX_MS = 100;
 const CATCH_UP_POLL_MS = 5;
 const WAKE_EVERY_MS = 20;
 const STAY_AWAKE_EVERY_MS = 100;
-/** The time limit for signalling the summarizer, whose PID could eventually be reused. */
+/**
+ * How long to keep signalling the summarizer. The time is limited because its PID could eventually
+ * be reused.
+ */
 const STAY_AWAKE_MAX_MS = 10_000;
 
 export class WalSummarizerController implements Worker {

@@ -30,7 +30,10 @@ export class WarmStandbyObserver {
     this.#options = options;
   }
 
-  /** Null if the observer is stopped or the control data is unreadable. */
+  /**
+   * The latest standby report, or null if the observer is stopped or the control data is
+   * unreadable.
+   */
   get report(): StandbyReport | null {
     return this.#report;
   }

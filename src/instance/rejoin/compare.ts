@@ -186,8 +186,8 @@ async function extendsPastFork(
 }
 
 /**
- * A server can be ahead of its primary on the same timeline only if the primary's disk lost WAL.
- * The user must then decide which copy to discard.
+ * Throws if this server is ahead of its primary on the same timeline. This happens only if the
+ * primary has lost WAL, and the user must then decide which copy to discard.
  */
 function assertNotAhead(
   { control }: LocalWalState,

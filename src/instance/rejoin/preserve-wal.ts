@@ -5,7 +5,10 @@ import { readLocalWalState, createWalDumpSource } from './compare';
 import { saveDivergedWal } from './diverged-wal';
 import { recordNoDataLoss } from './lossless';
 
-/** The data directory must not be overwritten until this returns and the saved WAL is durable. */
+/**
+ * Durably saves the WAL written after the timeline fork. The data directory must not be overwritten
+ * until this function returns.
+ */
 export async function preserveDivergedWal(
   context: ActionDependencies<'environment' | 'postgres' | 'state'>,
   fork: ForkPoint,

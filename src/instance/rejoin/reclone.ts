@@ -25,7 +25,7 @@ export type DataDirectoryCommitter = (systemIdentifier: string) => Promise<void>
 
 export interface CloneRequest {
   readonly from: Upstream;
-  /** Why the current data directory is being replaced. Absent if there is none. */
+  /** The reason for replacing the current data directory. Absent if no data directory exists. */
   readonly because?: string;
   readonly commit: DataDirectoryCommitter;
 }
@@ -85,7 +85,7 @@ async function tryCompareWithUpstream(
   }
 }
 
-/** Unreadable control data on a stopped server does not prevent a reclone. */
+/** Ignores an error caused by unreadable control data, so that the server can still be recloned. */
 function ignoreUnreadableControlData(error: unknown): void {
   if (!(error instanceof OperatingError) || error.code !== 'ControlDataUnreadable') throw error;
 }

@@ -132,7 +132,10 @@ function findRewindObstacle({ isHalfRewound, standing }: RejoinFacts): string | 
   return standing.kind === 'diverged' ? null : 'pg_rewind can only repair a timeline divergence';
 }
 
-/** Ignores the slot, which belongs to this server and does not identify the upstream. */
+/**
+ * Whether two upstreams are the same. The replication slot is ignored, because it identifies this
+ * server rather than the upstream.
+ */
 function isSameUpstream(a: Upstream, b: Upstream): boolean {
   return a.server === b.server && a.host === b.host && a.port === b.port;
 }

@@ -34,7 +34,10 @@ import { preserveDivergedWal } from './preserve-wal';
 import { getRejoinState } from './rejoin-method';
 import { measureDirectorySize, requireDataVolumeSpace } from './disk-space';
 
-/** Before PostgreSQL 16, pg_rewind reads the source's timeline from its last checkpoint. */
+/**
+ * The first PostgreSQL version in which pg_rewind detects a promotion immediately. Earlier versions
+ * read the source's timeline from its last checkpoint.
+ */
 const SEES_PROMOTION_SINCE = 16;
 /**
  * Error codes that are not retried. Any other error is treated as a transient network or host
@@ -144,7 +147,10 @@ async function ensureCleanShutdown({
   await recoverInSingleUserMode(directory, environment.binDirectory);
 }
 
-/** pg_rewind copies WAL files in full, but only the changed or new parts of relations. */
+/**
+ * Throws if there is not enough disk space for a rewind. pg_rewind copies WAL files in full, but
+ * only the changed or new parts of relations.
+ */
 async function requireSpaceToRewind(
   { environment, secrets }: ActionDependencies<'environment' | 'secrets'>,
   upstream: Upstream,

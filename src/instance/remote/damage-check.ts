@@ -17,7 +17,7 @@ import { hasErrorCode, isUnreadableObjectError } from './failures';
 export class DamagedObjectDetector {
   readonly #reported: ReadonlySet<string> | null;
   readonly #suspects: UploadPart[] = [];
-  /** Final parts of backups, when there is no earlier size to compare with. */
+  /** The final parts of backup uploads whose size cannot be checked against an earlier listing. */
   readonly #unverified = new Set<UploadPart>();
   readonly #known: UploadPart[] = [];
 
@@ -65,7 +65,10 @@ export class DamagedObjectDetector {
     }
   }
 
-  /** An upload whose key is not in the secret is not damaged. Key detection reports it later. */
+  /**
+   * Whether the error means only that the upload's encryption key is missing from the secret. This
+   * does not count as damage, and the missing key is reported separately.
+   */
   #isOnlyKeyMissing(part: UploadPart, run: ItemUpload, error: unknown): boolean {
     return (
       this.#unverified.has(part) && run.key === null && hasErrorCode(error, 'RemoteKeyMissing')

@@ -7,13 +7,19 @@ import { getUploadPart, isUploadReadable, type ItemUpload } from '../../core/rem
 import { type WorkerRunContext } from '../workers/worker';
 import { type OffSiteLocation } from './location';
 
-/** One 4 MB part a minute is less than 6 GB a day. */
+/**
+ * The interval between downloads. At one 4 MB part per minute, less than 6 GB is downloaded per
+ * day.
+ */
 const PART_EVERY_MS = 60_000;
 const PASS_EVERY_MS = 7 * 86_400_000;
 
 interface ScrubProgress {
   readonly run: ItemUpload;
-  /** Chosen at random, so that frequent restarts do not always check the same parts. */
+  /**
+   * The part at which verification starts. It is chosen at random, so that frequent restarts do not
+   * cause the same parts to be checked every time.
+   */
   readonly firstPart: number;
   checkedParts: number;
   dueAtMs: number;
@@ -34,7 +40,7 @@ export class DumpScrubber {
     return performance.now() >= this.#checkedAtMs + this.#everyMs;
   }
 
-  /** Verifies one part of the dump that has waited longest. */
+  /** Verifies one part of the dump that has gone unchecked the longest. */
   async run(work: WorkerRunContext): Promise<void> {
     const nowMs = performance.now();
     this.#checkedAtMs = nowMs;

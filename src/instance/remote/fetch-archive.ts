@@ -141,7 +141,8 @@ async function fetchFrom(
     if ('because' in plan) throw createRestoreSourceError(order, plan.code, plan.because);
     const known = unreadable.size;
     await downloadPlannedFiles(reader, plan, { signal, onProgress });
-    // An older backup, or another copy of a segment, may replace an unreadable item.
+    // Plan again if more files turned out to be unreadable. An older backup or another copy of a
+    // segment may be usable instead.
     if (unreadable.size > known) continue;
     const skipped = readers.flatMap(listSkippedStoreItems).map(({ problem }) => problem);
     if (skipped.length > 0) {

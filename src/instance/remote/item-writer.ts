@@ -1,4 +1,4 @@
-/** Uploads items in parts, several parts at a time, and resumes interrupted uploads. */
+/** Uploads backups and WAL files as multiple concurrent parts, and resumes interrupted uploads. */
 import { splitIntoParts } from '../../adapters/remote/split-parts';
 import { OperatingError } from '../../core/errors';
 import { BACKUPS_PREFIX } from '../../core/remote/items';
@@ -8,7 +8,10 @@ import { hasErrorCode, isUnreadableObjectError } from './failures';
 import { type OffSiteLocation } from './location';
 import { type TransferRunContext } from './pacing';
 
-/** Each part in flight holds about 8 MB: its content and the encrypted copy. */
+/**
+ * Concurrency is limited because each part uses about 8 MB of memory for its plaintext and
+ * ciphertext.
+ */
 export const MAX_CONCURRENT_PART_UPLOADS = 4;
 
 interface Upload {
@@ -18,8 +21,8 @@ interface Upload {
 }
 
 /**
- * Each worker has its own uploader, so that a single upload never mixes data from different
- * sources.
+ * Performs multipart uploads. Each worker has its own instance, so that an upload never mixes data
+ * from different sources.
  */
 export class MultipartUploader {
   readonly #location: OffSiteLocation;

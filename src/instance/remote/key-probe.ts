@@ -48,8 +48,9 @@ export async function detectEncryptionKeys(
 }
 
 /**
- * Uses bisection to avoid downloading every segment. Segments are uploaded in order, so if two
- * segments use the same key, all segments between them are assumed to use it too.
+ * Determines each segment's encryption key by bisection, to avoid downloading every segment.
+ * Segments are uploaded in order, so if two use the same key, all segments between them are assumed
+ * to use it too.
  */
 async function bisect(runs: readonly ItemUpload[], probe: Probe): Promise<void> {
   const [first, last] = [runs[0], runs.at(-1)];
@@ -66,8 +67,8 @@ async function bisect(runs: readonly ItemUpload[], probe: Probe): Promise<void> 
 }
 
 /**
- * Version 0.2.0 could resume an upload after a key change, so the first and last parts may use
- * different keys.
+ * Determines an upload's encryption key. The first and last parts may use different keys, because
+ * version 0.2.0 could resume an upload after a key change.
  */
 async function keyOf(run: ItemUpload, probe: Probe): Promise<EncryptionKeyState> {
   const first = await probe(getUploadPart(run, 0));

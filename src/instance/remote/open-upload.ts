@@ -46,7 +46,10 @@ export class OpenSegmentUploader {
    * rewritten after PostgreSQL restarts.
    */
   #current: { item: string; id: string; inode: number } | null = null;
-  /** A failed PUT may still have created the object, so it is retried with the same content. */
+  /**
+   * The part whose upload has not been confirmed. It is retried with the same content, because a
+   * failed PUT may still have created the object.
+   */
   #unconfirmed: { part: UploadPart; content: Buffer; sinceMs: number } | null = null;
   readonly #confirmEveryMs: number;
   #confirmedAtMs = performance.now();
@@ -71,7 +74,7 @@ export class OpenSegmentUploader {
     return key === 'unreadable' ? 0 : (this.#ends.get(id)?.offsets[parts - 1] ?? 0);
   }
 
-  /** Returns whether new WAL was uploaded. */
+  /** Uploads any new WAL in the open segment, and returns whether there was any. */
   async run(
     segment: OpenSegment | null,
     archive: WalArchiveReader,

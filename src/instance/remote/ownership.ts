@@ -41,8 +41,8 @@ export interface WalHistoryCheckInput {
 }
 
 /**
- * The result is `unknown` if the WAL has expired locally or its copy in the store cannot be
- * decrypted.
+ * The result of comparing local and off-site WAL. It is `unknown` if the local WAL has expired or
+ * the off-site copy cannot be decrypted.
  */
 type Comparison = 'same' | 'different' | 'unknown';
 

@@ -201,7 +201,7 @@ export class OffSiteSession {
     this.#isOwner = true;
   }
 
-  /** Returns whether new WAL was uploaded. */
+  /** Uploads any new WAL in the open segment, and returns whether there was any. */
   async uploadOpenSegment(work: WorkerRunContext): Promise<boolean> {
     const archive = await this.#currentArchive();
     const hasGrown = await this.#open.run(this.#options.archive.segmentInUse, archive, work);
@@ -212,7 +212,10 @@ export class OffSiteSession {
     return hasGrown;
   }
 
-  /** Null until the location is known to hold this cluster's history. */
+  /**
+   * Returns the off-site status, or null until the location has been verified as belonging to this
+   * cluster.
+   */
   report(): Omit<OffSiteReport, 'problem'> | null {
     const { listing, backups } = this.location;
     if (listing === null || !this.#isOwner) return null;

@@ -31,7 +31,8 @@ export interface OffSiteRetentionContext {
 }
 
 /**
- * Files that are still in the local archive are not deleted, because they would be uploaded again.
+ * Deletes expired backups and WAL from the off-site store. Files that are still in the local
+ * archive are kept, because they would be uploaded again.
  */
 export async function applyOffSiteRetention(pass: OffSiteRetentionContext): Promise<void> {
   const retention = new RetentionEnforcer({

@@ -40,7 +40,9 @@ const SCAN_SHARE = 20;
 export class WalUploader {
   readonly #options: WalUploaderOptions;
   readonly #writer: MultipartUploader;
-  /** Both queues are consumed from the end. */
+  /**
+   * The queue of high-priority uploads. In both upload queues, the last element is uploaded first.
+   */
   #urgent: LocalFile[] = [];
   #backlog: LocalFile[] = [];
   #newest: WalSegment | null = null;

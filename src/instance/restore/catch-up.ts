@@ -1,4 +1,7 @@
-/** Archiving and uploading are asynchronous, so a drill briefly waits for the primary's latest WAL. */
+/**
+ * Lets a restore drill wait briefly for the primary's latest WAL, which is archived and uploaded
+ * asynchronously.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { OperatingError } from '../../core/errors';

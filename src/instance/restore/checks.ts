@@ -99,8 +99,8 @@ export async function runValidationQuery(
 async function grantReadAccess(server: ServerUnderTest, role: string): Promise<void> {
   const name = quotePgIdentifier(role);
   await queryDatabase(server, 'postgres', `grant pg_read_all_data to ${name}`);
-  // A login event trigger could reject the connection. The setting does not exist before PostgreSQL
-  // 17.
+  // Disable event triggers, because a login trigger could reject the connection. This setting does
+  // not exist before PostgreSQL 17.
   await queryDatabase(server, 'postgres', `alter role ${name} set event_triggers = off`).catch(
     () => undefined,
   );
@@ -121,7 +121,10 @@ async function runAmcheck(
   }
 }
 
-/** Continues after an unreadable table, so that all failures are found. */
+/**
+ * Reads every table in full. An unreadable table does not stop the check, so that all failures are
+ * reported.
+ */
 async function readTables(
   server: ServerUnderTest,
   database: string,

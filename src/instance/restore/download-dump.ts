@@ -8,7 +8,10 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { unpackBackupStream } from '../remote/packed-backup';
 import { OffSiteStoreReader, type StoreLocation } from './store-reader';
 
-/** Creates `destination` only when the download is complete. Returns the dump's remarks. */
+/**
+ * Downloads a dump and returns any notes about its limitations. `destination` is created only when
+ * the download is complete.
+ */
 export async function downloadDump(
   location: StoreLocation,
   id: string,

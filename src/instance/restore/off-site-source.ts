@@ -29,7 +29,7 @@ export interface OffSiteSourceOptions extends Omit<OffSiteRepositoryOptions, 'sp
 }
 
 interface DownloadContext {
-  /** Undefined if the spec no longer has an off-site destination. */
+  /** The off-site destination, or undefined if it has been removed from the spec. */
   readonly spec: RemoteArchiveSpec | undefined;
   /** The position that the download must reach; null if there is no such requirement. */
   readonly primary: WalEndPosition | null;

@@ -69,9 +69,9 @@ export interface RestoreSources {
 }
 
 /**
- * Throws `TargetUnreachable` if no backup can reach the target, and `TargetNotReached` if the
- * target is not in the WAL. Both describe the reachable range. Throws `WalMissing` if replaying all
- * WAL would omit later commits.
+ * Plans a restore to the recovery target. Throws `TargetUnreachable` if no backup can reach the
+ * target, and `TargetNotReached` if the target is not in the WAL. Both errors describe the
+ * reachable range. Throws `WalMissing` if replaying all available WAL would omit later commits.
  */
 export async function planRestore(
   request: RestoreRequest,

@@ -43,7 +43,7 @@ export interface DrillReport {
   readonly bytes: number;
   readonly durations: RestoreDurations;
   readonly checks: readonly RestoreCheckResult[];
-  /** Null if the drill succeeded. */
+  /** The reason why the drill failed, or null if it succeeded. */
   readonly problem: RecoveryProblem | null;
 }
 
@@ -92,7 +92,7 @@ class Drill {
     return this.#report;
   }
 
-  /** Keeps only the first problem. */
+  /** Records a problem, unless an earlier problem has already been recorded. */
   fail(problem: RecoveryProblem | null): void {
     this.#report = { ...this.#report, problem: this.#report.problem ?? problem };
   }
@@ -120,7 +120,10 @@ class Drill {
     });
   }
 
-  /** Always promotes, because installing the amcheck extension requires a writable server. */
+  /**
+   * Builds the recovery request. The copy is always promoted, because installing the amcheck
+   * extension requires a writable server.
+   */
   #recoveryOrder(): RecoveryRequest {
     return { ...this.#order, target: { ...this.#order.target, action: 'promote' } };
   }

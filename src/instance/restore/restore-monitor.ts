@@ -132,7 +132,7 @@ export class RestoreMonitor implements Worker {
     const { backups } = await catalogue.list();
     const damage = describeCorruptBackup(backups.filter(({ method }) => method !== 'dump'));
     if (damage === null) return error;
-    // The cached plan may name the damaged backup.
+    // Discard the cached plan, because it may use the damaged backup.
     this.#cachedPlan = null;
     const message = `${error.message}. Note that ${damage}. Start a server that has an intact copy and retry, or restore the off-site copy into a new cluster`;
     return new OperatingError(error.kind, error.code, message, error);

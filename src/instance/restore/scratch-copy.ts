@@ -22,7 +22,10 @@ export interface ScratchCopyEnvironment {
    * data volume.
    */
   readonly volume: string;
-  /** Must be a short path, because it holds Unix sockets. */
+  /**
+   * The directory for Unix sockets. Its path must be short, because socket paths have a length
+   * limit.
+   */
   readonly runDirectory: string;
   readonly walCommand: string;
   readonly binDirectory: string;

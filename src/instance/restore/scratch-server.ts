@@ -91,7 +91,10 @@ export interface RecoveryProgress {
   readonly bytesPerSecond: number;
 }
 
-/** Any port works, because the socket directory is private. */
+/**
+ * The temporary server's default port. It cannot conflict with another server, because the socket
+ * directory is private.
+ */
 const PORT = 5432;
 const POLL_MS = 100;
 const QUERY_MAX_MS = 10_000;
@@ -178,7 +181,8 @@ export class ScratchServer {
   }
 
   /**
-   * Uses an immediate shutdown, because the data is disposable. Waits for all processes to exit.
+   * Stops the server and waits for all its processes to exit. An immediate shutdown is used,
+   * because the data is disposable.
    */
   async stop(): Promise<void> {
     this.connection.close();
@@ -304,7 +308,10 @@ export class ScratchServer {
     return { end: 'exited', replayed };
   }
 
-  /** Returns null if the query fails, as it can during a promotion or shutdown. */
+  /**
+   * Queries the recovery status. Returns null if the query fails, which can happen during a
+   * promotion or shutdown.
+   */
   async #observe(): Promise<RecoveryStatusRow | null> {
     try {
       const query = { timeoutMs: QUERY_MAX_MS };

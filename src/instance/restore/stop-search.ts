@@ -41,7 +41,10 @@ const BATCH_SEGMENTS = 8;
  */
 const MAX_LOOKBACK_SEGMENTS = 256;
 
-/** Returns null if the WAL contains no stopping point for the target. */
+/**
+ * Finds the point at which recovery to the target will stop. Returns null if the WAL contains no
+ * such point.
+ */
 export async function findRecoveryStopPoint(
   records: WalReader,
   range: WalSearchRange,
@@ -121,8 +124,9 @@ function withCommits(
 }
 
 /**
- * Commit times increase with the LSN, apart from the short delay between taking a timestamp and
- * writing its record. Finds the segment by binary search, then scans forward for the record.
+ * Finds the stopping point for a target time. A binary search locates the segment, which is then
+ * scanned for the record. This works because commit times increase with the LSN, apart from the
+ * short delay between taking a timestamp and writing its record.
  */
 async function findTime(
   records: WalReader,

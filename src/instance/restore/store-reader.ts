@@ -238,7 +238,10 @@ export class OffSiteStoreReader implements StoredDatabase {
     }
   }
 
-  /** Every upload of an open segment starts at offset 0, so the longest upload is used. */
+  /**
+   * Downloads an open segment. If there are several uploads, the longest is used, because they all
+   * start at offset 0.
+   */
   async #readOpenSegment(item: string): Promise<void> {
     let longest: Buffer = Buffer.alloc(0);
     let isIntact = false;

@@ -10,7 +10,10 @@ import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/
 import { timelineHistoryFileName } from '../../core/replication/timelines';
 import { removeUnreachedTimelines } from '../../core/restore/timeline-history';
 
-/** PostgreSQL must be stopped, and the history file must not have been archived yet. */
+/**
+ * Corrects the new timeline's history file. PostgreSQL must be stopped, and the file must not have
+ * been archived yet.
+ */
 export async function correctTimelineHistory(
   directory: string,
   binDirectory: string,

@@ -225,7 +225,10 @@ export class RetentionEnforcer {
       : `PostgreSQL is on timeline ${timeline}, but the latest timeline in the archive is ${newest}`;
   }
 
-  /** Deletes the newest first, so that incremental backups are removed before their parents. */
+  /**
+   * Deletes backups from newest to oldest, so that incremental backups are removed before their
+   * parents.
+   */
   async #remove(
     catalogue: RetentionCatalogue,
     doomed: readonly BackupRetentionDecision[],
@@ -247,7 +250,10 @@ export class RetentionEnforcer {
     }
   }
 
-  /** Runs after backups are deleted, so that a crash never leaves a backup without its WAL. */
+  /**
+   * Applies the retention policy to archived WAL. Expired backups must be deleted before their WAL,
+   * so that a crash never leaves a backup without its WAL.
+   */
   async #pruneWal(
     catalogue: RetentionCatalogue,
     here: LocalWalInventory,

@@ -1,7 +1,8 @@
 /**
- * Sets aside the archive of a server whose data was discarded after a rollback. Its WAL files can
- * have the same names as different files of the kept history, and its backups can depend on them.
- * The server then refills its archive from its peers. Nothing is deleted.
+ * Moves a server's archive aside when its data is discarded after a rollback. The archived WAL
+ * files may have the same names as files in the surviving history but different contents, and the
+ * server's backups may depend on the discarded WAL. No files are deleted. The server then rebuilds
+ * its archive from its peers.
  */
 import { mkdir, readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,7 +10,10 @@ import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { type ActionDependencies } from '../action-context';
 
-/** Moves the archive once per request, even if the reclone is retried. */
+/**
+ * Moves the archive to a `discarded-*` directory. Does nothing if it was already moved for this
+ * reclone request.
+ */
 export async function moveArchiveAside(
   volume: string,
   systemIdentifier: string,

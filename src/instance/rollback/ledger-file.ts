@@ -1,6 +1,7 @@
 /**
- * Stores the ledger as a field of the volume tag. Earlier versions ignore the field, whereas 0.1.0
- * rejects a volume with an unknown file. A newly populated volume starts without a ledger.
+ * Stores the rollback detection ledger in a field of `pgswarm.json`. A separate file is not used
+ * because version 0.1.0 rejects volumes that contain unknown files, whereas unknown fields are
+ * ignored. A newly populated volume has no ledger.
  */
 import { readFile } from 'node:fs/promises';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';

@@ -1,4 +1,7 @@
-/** Maintains the volume's ledger, and refuses assignments and actions that contradict it. */
+/**
+ * Maintains the data volume's ledger, which is used to detect rollbacks. Rejects assignments and
+ * blocks actions that conflict with the ledger.
+ */
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
@@ -19,7 +22,7 @@ import { type InstanceAction } from '../next-action/action';
 
 export interface LedgerStorage {
   readonly initial: VolumeLedger | null;
-  /** Resolves once the ledger is durable. */
+  /** Writes the ledger and resolves once it has been flushed to disk. */
   readonly write: (ledger: VolumeLedger) => Promise<void>;
 }
 
@@ -33,14 +36,23 @@ export interface LedgerKeeperPorts {
 
 type ActionKinds = readonly InstanceAction['kind'][];
 
-/** A rollback of the primary's volume by less than this time can go unnoticed. */
+/**
+ * The minimum interval between progress marks. If the primary's volume is rolled back by less than
+ * this interval, the rollback may go undetected.
+ */
 const MARK_INTERVAL_MS = 5000;
 const RETRY_MS = 5000;
-/** How long a restarted standby waits for the primary's marks before it starts without them. */
+/**
+ * How long a restarted standby waits to receive the primary's progress marks before starting
+ * anyway.
+ */
 const FIRST_RESPONSE_MS = 2000;
 const NONE: ActionKinds = [];
 const PRIMARY_START: ActionKinds = ['start-primary'];
-/** Streaming is included because the WAL receiver overwrites the standby's current segment. */
+/**
+ * Actions that can overwrite local data. These include streaming, because the WAL receiver
+ * overwrites the standby's current segment.
+ */
 const OVERWRITING: ActionKinds = ['start-standby', 'follow', 'rewind', 'reclone', 'settle'];
 const TASKS_WITH_DATA: readonly string[] = ['primary', 'standby', 'restored'];
 
@@ -72,7 +84,11 @@ export class LedgerKeeper {
     return this.#blocked;
   }
 
-  /** Only durable marks are reported. Otherwise, a crash would look like a rollback. */
+  /**
+   * Returns the ledger fields of the server's report. The server's own progress marks are included
+   * only once they are on disk, because losing a reported mark in a crash would look like a
+   * rollback.
+   */
   report(): Pick<Report, 'ledger' | 'rolledBackInTerm'> {
     const written = this.#stored?.written ?? [];
     return {
@@ -95,7 +111,10 @@ export class LedgerKeeper {
     return this.#rolledBackInTerm === term ? 'this data volume was rolled back' : null;
   }
 
-  /** Updates the ledger from an accepted response. The write does not delay the assignment. */
+  /**
+   * Updates the ledger from an accepted heartbeat response. The ledger is written in the
+   * background, so that the assignment is not delayed.
+   */
   accept(response: HeartbeatResponse, postgres: PostgresReport, hasData: boolean): void {
     const { lineage, term } = response.assignment;
     if (lineage === undefined || !continuesWithData(response.assignment, hasData)) {
@@ -114,7 +133,10 @@ export class LedgerKeeper {
     this.#block(isSuspect ? OVERWRITING : this.#actionsAwaitingMarks(response));
   }
 
-  /** Must be awaited before the volume's data is deleted. */
+  /**
+   * Waits for any pending write and clears the in-memory ledger. Callers must await this before
+   * deleting the volume's data.
+   */
   async forget(): Promise<void> {
     await this.#writing;
     this.#ledger = null;
@@ -148,7 +170,10 @@ export class LedgerKeeper {
     return appendMark(written, { term, bootId: this.#ports.bootId });
   }
 
-  /** A write that is skipped or fails is repeated after a later response. */
+  /**
+   * Writes the ledger in the background. A skipped or failed write is retried after a later
+   * heartbeat response.
+   */
   #store(ledger: VolumeLedger): void {
     const { storage, log } = this.#ports;
     if (storage === undefined || this.#writing !== null) return;

@@ -1,4 +1,7 @@
-/** Finds the end of a stopped server's WAL, for which the control data has only a lower bound. */
+/**
+ * Finds the end of a stopped server's WAL. After a crash, the control file provides only a lower
+ * bound.
+ */
 import { summarizeDivergedWal } from '../../adapters/postgres/diverged-wal';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type ActionDependencies } from '../action-context';

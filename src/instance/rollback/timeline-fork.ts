@@ -1,7 +1,8 @@
 /**
- * After a rollback, the chosen primary starts a timeline above all existing ones. Archives, backups
- * and off-site copies follow the highest timeline, as they do after an in-place restore. PostgreSQL
- * picks the first ID for which it finds no history file, so it needs the files of all servers.
+ * Ensures that the primary chosen after a rollback starts a timeline with a higher ID than any
+ * existing timeline. Archives, backups and off-site copies follow the highest timeline, as they do
+ * after an in-place restore. PostgreSQL picks the first ID that has no history file, so the primary
+ * needs the history files from all servers.
  */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,7 +16,10 @@ import { dataDirectory } from '../volume/volume';
 export const isForkAssigned = (assignment: Assignment | null): boolean =>
   assignment?.task.kind === 'primary' && assignment.task.forkAbove !== undefined;
 
-/** Offers a stopped server's archive to its peers, including history files that were not archived. */
+/**
+ * Makes a stopped server's archive available to its peers, and adds any timeline history files that
+ * have not been archived yet.
+ */
 export async function shareArchive(
   context: ActionDependencies<'archive' | 'backups' | 'environment' | 'postgres'>,
 ): Promise<void> {
@@ -31,7 +35,10 @@ export async function shareArchive(
   await archive.prepare();
 }
 
-/** Copies the peers' history files. The user has accepted that some peers may be unreachable. */
+/**
+ * Fetches timeline history files from the peers. A failure is only logged, because the user has
+ * already accepted that some peers may be unreachable.
+ */
 export async function collectTimelineHistories(
   { archive, log }: ActionDependencies<'archive' | 'log'>,
   signal: AbortSignal,

@@ -12,7 +12,7 @@ import { OperatingError } from '../../core/errors';
 
 export interface IdleDirectoryCopyOptions {
   readonly from: string;
-  /** An empty directory. */
+  /** The destination directory, which must be empty. */
   readonly to: string;
   readonly signal: AbortSignal;
   readonly onProgress: (message: string) => void;
@@ -20,7 +20,8 @@ export interface IdleDirectoryCopyOptions {
 
 const ATTEMPTS_MAX = 20;
 /**
- * Longer than the file system's timestamp granularity, so that any later write changes the mtime.
+ * How long the directory must remain unchanged before it is copied. This exceeds the file system's
+ * timestamp granularity, so that any later write changes the mtime.
  */
 const TICK_MS = 50;
 /** Runtime files from the previous postmaster, which are excluded from the copy. */

@@ -19,8 +19,8 @@ import { preserveDivergedWal } from '../rejoin/preserve-wal';
 import { dataDirectory, divergedWalDirectory } from '../volume/volume';
 
 /**
- * Compares the local data directory with that of `holder`. The local directory must not be deleted
- * unless this function succeeds. It can be repeated after a crash.
+ * Saves any local WAL that is missing from `holder`'s data directory. The local directory must not
+ * be deleted unless this function succeeds. It is safe to retry after a crash.
  */
 export async function preserveOutdatedWal(
   context: ActionDependencies<'environment' | 'log' | 'postgres' | 'state'>,
@@ -40,14 +40,20 @@ export async function preserveOutdatedWal(
   }
 }
 
-/** Opens files by name, because an NFS client may return an outdated directory listing. */
+/**
+ * Reads a data directory's timeline history. Files are opened by name, because an NFS client may
+ * return a stale directory listing.
+ */
 async function readLineage(directory: string, binDirectory: string): Promise<TimelineLineage> {
   const { timeline } = await readControlData(directory, binDirectory);
   const path = join(directory, 'pg_wal', timelineHistoryFileName(timeline));
   return { timeline, history: parseTimelineHistory((await readTextFileIfExists(path)) ?? '') };
 }
 
-/** Uses hard links, which need no disk space and leave the data directory complete. */
+/**
+ * Saves all WAL files as hard links, which use no extra disk space and leave the data directory
+ * intact.
+ */
 async function saveAllWal(volume: string, signal: AbortSignal): Promise<string> {
   const folder = divergedWalDirectory(volume);
   const unfinished = join(folder, 'unfinished');

@@ -18,7 +18,10 @@ import { measureDataDirectorySize } from './copy-idle-directory';
 import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
 
 const CHECK_INTERVAL_MS = 5000;
-/** The size is measured infrequently, because that is slow when there are many files. */
+/**
+ * How often the data directory's size is measured. The interval is long because measuring many
+ * files is slow.
+ */
 const MEASURE_EVERY_MS = 10 * 60_000;
 
 export interface SharedStorageMonitorOptions {

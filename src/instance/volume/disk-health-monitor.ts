@@ -1,4 +1,4 @@
-/** Detects a data disk that hangs or returns errors, without generating WAL. */
+/** Probes the data disk to detect hangs and I/O errors. The probe does not generate WAL. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Log } from '../../adapters/log';
 import { type ProbeError, type WriteProbe } from '../../adapters/write-probe';
@@ -17,14 +17,23 @@ export interface DiskHealthMonitorOptions {
 
 const PROBE_INTERVAL_MS = 1000;
 const TICK_MS = 500;
-/** A longer gap between ticks means that this process was paused or starved of CPU time. */
+/**
+ * The maximum time that one timer tick can add to the measured stall. A longer gap between ticks
+ * means that this process was paused or starved of CPU time.
+ */
 const MAX_TICK_MS = 1000;
-/** A disk is failing only after this many consecutive errors. */
+/** The number of consecutive probe errors after which the disk is reported as failing. */
 const MAX_ATTEMPTS = 3;
 const RETRY_MS = 200;
-/** `EROFS` is included because a file system can remount itself read-only after an I/O error. */
+/**
+ * Error codes that indicate a disk failure. `EROFS` is included because a file system can be
+ * remounted read-only after an I/O error.
+ */
 const DISK_ERRORS: readonly string[] = ['EIO', 'EROFS', 'ENXIO', 'ENODEV', 'ESTALE', 'ENOTCONN'];
-/** A full disk still responds. `DiskSpaceMonitor` handles it. */
+/**
+ * Error codes that indicate a full disk. They do not count as disk failures, because
+ * `DiskSpaceMonitor` handles low disk space.
+ */
 const SPACE_ERRORS: readonly string[] = ['ENOSPC', 'EDQUOT'];
 
 const isDiskError = (error: ProbeError | null): boolean => DISK_ERRORS.includes(error?.code ?? '');
@@ -34,7 +43,7 @@ export class DiskHealthMonitor implements Worker {
   readonly intervalMs = PROBE_INTERVAL_MS;
   readonly maxBackoffMs = PROBE_INTERVAL_MS;
   readonly #options: DiskHealthMonitorOptions;
-  /** Null while the state is unknown. */
+  /** The current disk health, or null if it is unknown. */
   #health: Omit<DiskHealth, 'stateAgeMs'> | null = null;
   #sinceMs = 0;
   /** How long the current probe has waited without any progress. */
@@ -78,7 +87,11 @@ export class DiskHealthMonitor implements Worker {
     }
   }
 
-  /** On an overloaded disk, the probe can wait for a long time while PostgreSQL still flushes WAL. */
+  /**
+   * Starts a timer that reports the disk as stalled if the probe takes too long. The wait time is
+   * reset whenever PostgreSQL flushes WAL, so that an overloaded disk is not mistaken for a hung
+   * one.
+   */
   #startStallTimer(): NodeJS.Timeout {
     this.#waitedMs = 0;
     let lastTickMs = performance.now();

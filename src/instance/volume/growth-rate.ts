@@ -45,7 +45,9 @@ export class GrowthRateEstimator {
     this.#samples = [...this.#samples.slice(Math.max(covering, 0)), this.#last];
   }
 
-  /** Returns null if the rate is not yet known, and 0 if the size has decreased. */
+  /**
+   * Returns the growth rate, or null if it is not yet known. Returns 0 if the size has decreased.
+   */
   bytesPerSecond(nowMs: number): number | null {
     const [first] = this.#samples;
     if (first === undefined || this.#last === null) return null;

@@ -25,8 +25,9 @@ export interface InitialVolumeState {
 
 const RECHECK_EVERY_MS = 3000;
 /**
- * How long to wait for unusable shared storage or a host path before exiting. A file system that is
- * mounted on the node after the container starts is visible only to a new container.
+ * How long to wait before exiting if shared storage or a host directory is unusable. Exiting is
+ * necessary because a running container cannot see file systems that were mounted on the node after
+ * it started.
  */
 const REMOUNT_MS = 30_000;
 const NOTHING: PersistedVolumeState = { marks: EMPTY_VOLUME_MARKERS, divergence: null };

@@ -61,8 +61,8 @@ const REWINDING = 'rewinding';
 const STRAY = 'stray';
 const TERM = 'primary-term';
 /**
- * This flag is stored as a prefix in the `primary-term` file, because version 0.1.0 rejects a
- * volume that contains unknown files.
+ * A prefix in the `primary-term` file that indicates that no commits were lost. A separate marker
+ * file is not used, because version 0.1.0 rejects volumes that contain unknown files.
  */
 const LOSSLESS = 'lossless ';
 const DIVERGED = 'diverged';
@@ -139,7 +139,10 @@ export const EMPTY_VOLUME_MARKERS: VolumeMarkers = {
   restored: null,
 };
 
-/** The write probe reuses the lock file, because earlier versions reject unknown files. */
+/**
+ * Returns the file that the disk health probe writes to. The lock file is reused, because earlier
+ * versions reject volumes that contain unknown files.
+ */
 export const probeFilePath = (volume: string): string => join(volume, '.lock');
 export const volumeTagPath = (volume: string): string => join(volume, TAG);
 export const reserveFilePath = (volume: string): string => join(volume, RESERVE);
@@ -198,7 +201,8 @@ export async function readVolumeStatus(volume: string, owner: VolumeOwner): Prom
 /** Creates an empty staging directory. Any previous one is disposable and is deleted. */
 export async function createStagingDirectory(volume: string): Promise<string> {
   const path = join(volume, UNFINISHED);
-  // An existing directory is only emptied, because a tag without it would indicate lost data.
+  // Empty an existing staging directory instead of removing it. A volume with `pgswarm.json` but no
+  // data or staging directory would appear to have lost its data.
   await createDirectoryDurably(path);
   for (const name of await readdir(path)) await rm(join(path, name), { recursive: true });
   return path;
@@ -306,7 +310,8 @@ export async function commitReclone(volume: string, requestId: string | null): P
 /** Deletes the local data after another server has taken over. PostgreSQL must be stopped. */
 export async function discardDataDirectory(volume: string): Promise<void> {
   for (const name of [UNFINISHED, OLD]) await remove(volume, name);
-  // Keep the evidence about data loss: the diverged WAL, or the proof that there is none.
+  // Keep the files needed to report data loss: either the diverged WAL or the marker showing that
+  // no commits were lost.
   await clearPrimaryTerm(volume);
   // After this rename, a crash looks like an interrupted initialization, which `openDataVolume` cleans
   // up.

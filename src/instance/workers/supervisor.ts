@@ -36,7 +36,10 @@ export class SupervisedWorker {
     this.#send('STOP');
   }
 
-  /** Returns null while the worker is disabled, unless an earlier run is still hanging. */
+  /**
+   * Returns the worker's status. The result is null if the worker is disabled, unless an earlier
+   * run is still hung.
+   */
   report(): WorkerReport | null {
     const snapshot = this.#actor.getSnapshot();
     const { worker, failure, lastSuccessAtMs } = snapshot.context;
@@ -66,7 +69,10 @@ export class WorkerSupervisor {
     this.#log = log;
   }
 
-  /** The first run starts in a later turn of the event loop, after the caller has been set up. */
+  /**
+   * Starts a worker. Its first run is deferred to a later turn of the event loop, so that the
+   * caller can finish initializing.
+   */
   start(worker: Worker): SupervisedWorker {
     const supervised = new SupervisedWorker(worker, this.#log);
     this.#workers.push(supervised);

@@ -12,7 +12,10 @@ import { type Worker } from './worker';
 const STALL_AFTER_MS = 120_000;
 const FIRST_BACKOFF_MS = 1000;
 const MAX_BACKOFF_MS = 30_000;
-/** Failures are sent with every heartbeat, so their size is limited. */
+/**
+ * The maximum length of a failure message. It is limited because failures are sent with every
+ * heartbeat.
+ */
 const MESSAGE_MAX_LENGTH = 1000;
 
 interface WorkerInput {
@@ -29,7 +32,10 @@ interface Failure {
 
 interface Attempt {
   readonly abort: AbortController;
-  /** Updated in place, because an event for every chunk of a transfer would be too expensive. */
+  /**
+   * When the run last made progress. This field is mutated directly, because sending an event for
+   * every transferred chunk would be too expensive.
+   */
   progressAtMs: number;
 }
 

@@ -77,7 +77,7 @@ export interface ControllerPorts {
   readonly journal?: EventJournal;
   /** Called when the cluster's records have been deleted. */
   readonly onForgotten: (cluster: string) => void;
-  /** If absent, no metrics are collected. */
+  /** The recorder for reconciliation metrics. If absent, no metrics are collected. */
   readonly meter?: Pick<OperatorMetricsRecorder, 'round' | 'decided'>;
 }
 
@@ -285,7 +285,7 @@ export class ClusterController implements ClusterReconcileLoop {
     this.#problems = { ...this.#problems, source };
   }
 
-  /** Returns null until the cluster's records have been loaded. */
+  /** Returns the cluster status, or null until the cluster's records have been loaded. */
   status(): ClusterStatus | null {
     const view = this.#memory.view();
     if (view === null) return null;

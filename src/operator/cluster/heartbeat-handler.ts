@@ -21,8 +21,8 @@ export interface HeartbeatHandlerPorts {
   readonly clock: Clock;
   readonly log: Log;
   /**
-   * Returns true if no store write by this operator is unconfirmed. Only then is it safe to grant a
-   * lease based on the cached state record.
+   * Returns true if all of this operator's store writes have been confirmed. Only then is it safe
+   * to grant a lease based on the cached state record.
    */
   readonly isCertain: () => boolean;
   /**

@@ -36,7 +36,8 @@ export class ClusterHistory {
 
   /** Adds a decision to the journal after its steps have been applied. */
   recordDecision({ rule, because, steps }: Decision, view: ClusterView, durationMs: number): void {
-    // This rule repeats for as long as a standby is down, and would flood the history.
+    // Do not record this rule. It fires repeatedly while a standby is down and would flood the
+    // history.
     if (rule === STORE_POSITION_RULE) return;
     const { record, now } = view.situation;
     const known = new Set(view.state.events);

@@ -75,7 +75,7 @@ export class ClusterObservationTracker {
     return buildObservation(this.#memory, this.#ports.clock.monotonicMs());
   }
 
-  /** Returns null if there is no spec. */
+  /** Returns a snapshot of the cluster, or null if there is no spec. */
   situation(memory = this.#memory): ClusterSnapshot | null {
     const { record, state } = memory;
     if (record === null) return null;
@@ -94,7 +94,7 @@ export class ClusterObservationTracker {
     };
   }
 
-  /** Returns null until the cluster has a state record. */
+  /** Returns the cluster view, or null until the cluster has a state record. */
   view(memory = this.#memory): ClusterView | null {
     const situation = this.situation(memory);
     return situation?.state == null ? null : buildClusterView(situation, situation.state);

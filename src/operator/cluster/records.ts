@@ -56,8 +56,8 @@ export class ClusterRecords {
   }
 
   /**
-   * True if no store write by this operator is unconfirmed. Only then is it safe to grant a lease
-   * based on the cached state record.
+   * True if all of this operator's store writes have been confirmed. Only then is it safe to grant
+   * a lease based on the cached state record.
    */
   get isCertain(): boolean {
     return this.#isCertain;
@@ -113,7 +113,10 @@ export class ClusterRecords {
     if (this.#spec !== null) await store.remove(this.#spec);
   }
 
-  /** Stores or discards the identity. This must precede the removal of the state record. */
+  /**
+   * Saves or discards the identity of a cluster that is being deleted. Must be called before the
+   * state record is removed.
+   */
   async #updateIdentity(): Promise<void> {
     const { store, cluster } = this.#ports;
     const { spec, state } = this;

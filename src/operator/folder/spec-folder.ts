@@ -13,7 +13,10 @@ import { type Spec } from '../../core/spec/spec';
 import { readFileChangeToken } from '../../adapters/files/stamp';
 import { type Log } from '../../adapters/log';
 
-/** Polling is needed because editors replace files and network file systems send no events. */
+/**
+ * How often the directory is polled. File system events are unreliable here, because editors
+ * replace files and network file systems send no events.
+ */
 const POLL_MS = 1_000;
 /**
  * How long a modified file must remain unchanged before it is read, in case it is still being
@@ -40,7 +43,10 @@ export interface ValidClusterFile {
   readonly document: unknown;
 }
 
-/** Skips hidden files, which editors create next to the file being edited. */
+/**
+ * Whether the name is that of a YAML file. Hidden files are excluded, because editors use them as
+ * temporary files.
+ */
 const isClusterFile = (name: string): boolean => /^[^.].*\.ya?ml$/.test(name);
 
 export class SpecDirectoryWatcher {

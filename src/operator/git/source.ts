@@ -209,7 +209,7 @@ function summarizeOutcomes(
   return { state: 'success', ...line(text) };
 }
 
-/** GitHub limits a commit status description to 140 characters. */
+/** Builds a commit status description that fits GitHub's limit of 140 characters. */
 const line = (text: string): { readonly description: string } => ({
   description: text.slice(0, 140),
 });

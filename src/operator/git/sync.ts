@@ -61,7 +61,7 @@ export interface GitSyncPorts {
   readonly note: (cluster: string, rule: string, message: string) => Promise<void>;
 }
 
-/** Rejects when the repository cannot be read. */
+/** Fetches the branch and syncs each cluster file. Rejects if the repository cannot be read. */
 export async function syncRepository(
   ports: GitSyncPorts,
   signal: AbortSignal,
