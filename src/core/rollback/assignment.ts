@@ -1,4 +1,7 @@
-/** Adds the record's lineage to an assignment, and keeps servers stopped after a rollback. */
+/**
+ * Adds the state record's term history (lineage) to assignments, and keeps servers stopped after a
+ * rollback is detected.
+ */
 import { type Assignment } from '../protocol';
 import { type ClusterView, type ServerView } from '../situation';
 import { lineageOfRecord } from './lineage';
@@ -19,10 +22,15 @@ export function withRollbackProtection(
       ? { ...assignment, lineage, task: { ...task, forkAbove } }
       : holdAssignment(assignment, server, evidence);
   }
-  // WAL and backups of a discarded history must not spread to other archives.
+  // Exclude servers whose data was discarded, so that their WAL and backups are not copied to other
+  // archives.
   const discarded = servers.filter((each) => hasDiscardedData(each, state)).map(({ name }) => name);
   const others = assignment.others.filter((name) => !discarded.includes(name));
-  return restrictStandby({ ...assignment, lineage, others }, state, discarded.includes(server.name));
+  return restrictStandby(
+    { ...assignment, lineage, others },
+    state,
+    discarded.includes(server.name),
+  );
 }
 
 function hasDiscardedData({ name, lastReport }: ServerView, { reclones }: ClusterState): boolean {
@@ -30,11 +38,18 @@ function hasDiscardedData({ name, lastReport }: ServerView, { reclones }: Cluste
   return request?.isRequired === true && lastReport?.reclonedFor !== request.id;
 }
 
-function restrictStandby(assignment: Assignment, { timeline, change }: ClusterState, isDataDiscarded: boolean): Assignment {
+function restrictStandby(
+  assignment: Assignment,
+  { timeline, change }: ClusterState,
+  isDataDiscarded: boolean,
+): Assignment {
   const { task } = assignment;
   if (task.kind !== 'standby') return assignment;
   if (isDataDiscarded && task.recloneFor === undefined) {
-    return { ...assignment, task: { kind: 'stop', because: 'the server is waiting to be recloned' } };
+    return {
+      ...assignment,
+      task: { kind: 'stop', because: 'the server is waiting to be recloned' },
+    };
   }
   return {
     ...assignment,
@@ -44,9 +59,10 @@ function restrictStandby(assignment: Assignment, { timeline, change }: ClusterSt
 }
 
 /**
- * Builds an assignment that every server accepts, including one that is ahead of the record. It has
- * no lineage, and its term is not lower than the server's. The roll call keeps the server from
- * extending the lease of a primary that the operator cannot reach.
+ * Builds an assignment that stops a server after a rollback. Even a server that is ahead of the
+ * state record must accept it, so it omits the lineage and uses a term at least as high as the
+ * server's. Setting `rollCall` prevents the server from extending the lease of an unreachable
+ * primary.
  */
 function holdAssignment(
   { copiesOffSite: _, ...assignment }: Assignment,
