@@ -28,7 +28,7 @@ describe('allowlists for cluster files from a repository', () => {
     ]);
   });
 
-  it('restrict shared storage only if --allow-sources is set', () => {
+  it('restrict shared storage only if --allow-sources has a path or driver pattern', () => {
     for (const [sharedStorage, pattern] of [
       [{ path: '/mnt/nfs/pg' }, 'path:/mnt/nfs/*'],
       [{ driver: 'rexray' }, 'driver:rexray'],
@@ -36,7 +36,8 @@ describe('allowlists for cluster files from a repository', () => {
     ] as const) {
       expect(messages({ sharedStorage })).to.deep.equal([]);
       expect(messages({ sharedStorage }, '', pattern)).to.deep.equal([]);
-      expect(messages({ sharedStorage }, '', 'pgswarm.*.*.archive')).to.have.length(1);
+      expect(messages({ sharedStorage }, '', 'pgswarm.*.*.archive')).to.deep.equal([]);
+      expect(messages({ sharedStorage }, '', 'x,path:/other')).to.have.length(1);
     }
     const sharedStorage = { path: '/mnt/nfs/../other' };
     expect(messages({ sharedStorage }, '', 'path:/mnt/nfs/*')).to.have.length(1);

@@ -44,7 +44,8 @@ export function parseAllowlists(
   return {
     images: listIn(images),
     sources: listIn(sources) ?? [ARCHIVES],
-    sharedStorage: listIn(sources),
+    // Lists written for earlier releases have no such patterns, and must accept the same files.
+    sharedStorage: /(^|[\s,])(path|driver):/.test(sources ?? '') ? listIn(sources) : null,
     secrets: listIn(secrets) ?? [],
     ports,
   };
