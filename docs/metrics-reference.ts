@@ -17,7 +17,7 @@ Every operator exports these metrics about itself.
 
 ${renderTable({ ...operatorMetricFamilies, ...operatorEventMetricFamilies })}
 
-The leading operator exports these metrics for each cluster. They match \`pgswarm status\`.
+The operator leader exports these metrics for each cluster. They match \`pgswarm status\`.
 
 ${renderTable(clusterMetricFamilies)}
 

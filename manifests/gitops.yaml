@@ -22,7 +22,7 @@ services:
       # PGSWARM_GIT_STATUS_URL: https://api.github.com/repos/team/fleet/statuses/{commit}
       # PGSWARM_GIT_STATUS_HEADER_FILE: /run/secrets/pgswarm-git-status
     ports:
-      # Every manager accepts webhooks and forwards them to the leading operator.
+      # Every manager accepts webhooks and forwards them to the operator leader.
       - target: 7703
         published: 7703
         protocol: tcp

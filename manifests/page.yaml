@@ -1,4 +1,4 @@
-# Serves the web page on port 7780 of every manager. Deploy it with the main stack file:
+# Serves the web UI on port 7780 of every manager. Deploy it with the main stack file:
 #
 #   docker stack deploy -c manifests/pgswarm.yaml -c manifests/page.yaml pgswarm
 #

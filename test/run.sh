@@ -11,7 +11,7 @@ commit=$(git rev-parse --short=7 HEAD 2> /dev/null || echo 0)
 export PGSWARM_TURN=${PGSWARM_TURN:-$((16#$commit % TURNS + 1))}
 echo "Long tests: turn $PGSWARM_TURN (PGSWARM_TURN=1 to $TURNS, or all)"
 
-# The web page tests need a browser, and the WAL archive commands need socat.
+# The web UI tests need a browser, and the WAL archive commands need socat.
 if ! { command -v chromium && command -v socat && command -v git && command -v mkfs.xfs; } > /dev/null &&
   [ "$(id -u)" = 0 ] && command -v apt-get > /dev/null; then
   apt-get update -qq || true
@@ -63,7 +63,7 @@ export -f suite
 
 suite page 'test/page/*.test.ts' || status=1
 wait $building || { cat .build/logs/labs && exit 1; }
-took 'web page tests and startup of the first lab'
+took 'web UI tests and startup of the first lab'
 
 # The simulation is CPU-bound, so run it at the lowest priority. A nice value applies only within a
 # session, so the priority of the autogroup must be lowered too (see sched(7)).

@@ -1,7 +1,7 @@
 # Each alert indicates a problem that requires human action.
 # The `for` period allows time for automatic recovery. Runbook paths are relative to docs/.
 #
-# Only the leading operator exports cluster metrics, and leadership can move. Expressions therefore
+# Only the operator leader exports cluster metrics, and leadership can move. Expressions therefore
 # aggregate across operators first, as in `max by (cluster) (…)`.
 #
 # An unavailable server makes every per-server condition false. Those alerts ignore the reason
@@ -14,7 +14,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'pgswarm: there is no leading operator, so reconciliation and failover are unavailable'
+          summary: 'pgswarm: there is no operator leader, so reconciliation and failover are unavailable'
           runbook_url: docs/runbooks/OperatorLeader.md
 
       - alert: PgswarmNotMeasured

@@ -81,8 +81,8 @@ export function deriveOperatorKey(rootKey: Buffer): Buffer {
   return hkdf(rootKey, '', 'pgswarm/*/operators', KEY_BYTES);
 }
 
-/** Derives the access token for the web page. Changing `salt` revokes the token. */
-export function deriveWebPageToken(rootKey: Buffer, salt: string): string {
+/** Derives the access token for the web UI. Changing `salt` revokes the token. */
+export function deriveWebUiToken(rootKey: Buffer, salt: string): string {
   return hkdf(rootKey, salt, 'pgswarm/*/page', PASSWORD_BYTES).toString('hex');
 }
 

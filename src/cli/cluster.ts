@@ -1,6 +1,6 @@
 /**
  * Loads a cluster's records from the store, its objects from Swarm, and its instance reports from
- * the leading operator. The CLI evaluates the same rules as the operator on this data, so that its
+ * the operator leader. The CLI evaluates the same rules as the operator on this data, so that its
  * predictions match the operator's decisions.
  */
 import { performance } from 'node:perf_hooks';
@@ -128,7 +128,7 @@ interface OperatorQueryResult {
 }
 
 /**
- * Queries the leading operator. A failure is returned rather than thrown, so that the command can
+ * Queries the operator leader. A failure is returned rather than thrown, so that the command can
  * still show the data from the store and Swarm.
  */
 async function queryOperator(
@@ -143,7 +143,7 @@ async function queryOperator(
   }
 }
 
-/** Converts timestamps reported by the leading operator to this process's monotonic clock. */
+/** Converts timestamps reported by the operator leader to this process's monotonic clock. */
 export function toLocalObservation(
   swarm: ObservedSwarm,
   answer: ClusterStatusResponse | null,

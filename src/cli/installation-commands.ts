@@ -129,8 +129,8 @@ const addInstallOptions = (install: Command): Command =>
       '--image <NAME>',
       'operator image; defaults to the image created by pgswarm image build',
     )
-    .option('--page [PORT]', 'enable the web page; default port 7780', parsePortOption)
-    .option('--no-page', 'disable the web page')
+    .option('--page [PORT]', 'enable the web UI; default port 7780', parsePortOption)
+    .option('--no-page', 'disable the web UI')
     .option('--git <REPOSITORY>', 'apply the cluster files in this Git repository')
     .option('--git-branch <BRANCH>', 'branch to track; default main')
     .option('--git-path <PATH>', 'path to the cluster file or directory within the repository')

@@ -3,7 +3,7 @@ import { type DecisionRecording } from '../core/memory/recording';
 import { type HistoryEntry } from '../core/history';
 import { type ObservedSwarm } from '../core/observation';
 import { type ClusterStatusResponse } from '../operator/operator';
-import { type WebPageAccess } from '../operator/page';
+import { type WebUiAccess } from '../operator/page';
 import { type Store } from '../core/ports';
 import { type SwarmDiagnostics } from '../adapters/swarm/diagnostics';
 import { type ImageClient } from '../adapters/swarm/images';
@@ -29,7 +29,7 @@ export interface CliPorts {
   readonly isVerbose?: () => boolean;
 }
 
-/** Access to a Swarm through a manager's Docker daemon and the leading operator. */
+/** Access to a Swarm through a manager's Docker daemon and the operator leader. */
 export interface SwarmAccess {
   readonly store: Store;
   readonly operator: OperatorClient;
@@ -73,7 +73,7 @@ export interface LogOptions {
 }
 
 /**
- * A client for the leading operator. The CLI connects to the local operator, which forwards each
+ * A client for the operator leader. The CLI connects to the local operator, which forwards each
  * request to the leader.
  */
 export interface OperatorClient {
@@ -83,7 +83,7 @@ export interface OperatorClient {
    * `since` is null.
    */
   history(name: string, since: string | null): Promise<readonly HistoryEntry[]>;
-  /** Returns the leading operator's recent observations and decisions. */
+  /** Returns the operator leader's recent observations and decisions. */
   recordings(name: string): Promise<readonly DecisionRecording[]>;
   /**
    * Returns the credentials for a database role declared in the spec. Defaults to the database
@@ -99,12 +99,12 @@ export interface OperatorClient {
    */
   nextRootKey(): Promise<string>;
   /**
-   * Returns the leading operator's version, or null if the operator is too old to support this
+   * Returns the operator leader's version, or null if the operator is too old to support this
    * request.
    */
   version(): Promise<string | null>;
-  /** Returns the web page's port and access token. Throws if the page is disabled. */
-  page(): Promise<WebPageAccess>;
+  /** Returns the web UI's port and access token. Throws if the page is disabled. */
+  page(): Promise<WebUiAccess>;
 }
 
 export interface Credentials {

@@ -1,6 +1,6 @@
 /**
  * Submits user requests. A request is written to the state record by compare-and-set, so that it
- * survives operator restarts. The leading operator is then notified.
+ * survives operator restarts. The operator leader is then notified.
  */
 import { OperatingError } from '../core/errors';
 import { type Store } from '../core/ports';
@@ -29,7 +29,7 @@ export interface SubmitRequestResult {
 }
 
 /**
- * Maximum number of write attempts. Conflicts with the leading operator's writes are expected, but
+ * Maximum number of write attempts. Conflicts with the operator leader's writes are expected, but
  * rarely occur this many times in a row.
  */
 const MAX_ATTEMPTS = 5;
@@ -64,7 +64,7 @@ export async function submitRequest(
   return granted;
 }
 
-/** Rewrites the spec unchanged, which makes the leading operator reload the cluster's records. */
+/** Rewrites the spec unchanged, which makes the operator leader reload the cluster's records. */
 const wakeLeader = (store: Store, cluster: string): Promise<void> =>
   retryOnConflict(async () => {
     const spec = await readSpec(store, cluster);

@@ -47,8 +47,8 @@ export async function waitForCluster(
   for (;;) {
     const poll = await pollCluster(ports, goal.cluster);
     if (poll.known !== null && goal.isReached(poll.known)) return poll.known;
-    // Do not print the `steady` decision, which means that there is nothing to do. The leading
-    // operator may simply not have read the request yet.
+    // Do not print the `steady` decision, which means that there is nothing to do. The operator
+    // leader may simply not have read the request yet.
     if (poll.known?.status.decision.rule !== 'steady') show(poll.sentence);
     const refused = poll.known === null ? null : goal.refused(poll.known);
     if (refused !== null) {

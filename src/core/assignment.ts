@@ -357,7 +357,7 @@ function primaryTask(view: ClusterView, server: ServerView): AssignedTask {
 
 /**
  * Whether the old primary has reported that it shut down for this switchover and will stay down
- * until the leading operator starts it.
+ * until the operator leader starts it.
  */
 const hasOldPrimaryShutDown = ({ change }: ClusterState): boolean =>
   change?.phase === 'promoting' && change.kind === 'switchover' && change.shutdownLsn !== null;

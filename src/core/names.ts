@@ -33,8 +33,8 @@ export const INSTANCE_PORT = 7701;
  * port.
  */
 export const METRICS_PORT = INSTANCE_PORT;
-/** Default port of the web page. */
-export const WEB_PAGE_PORT = 7780;
+/** Default port of the web UI. */
+export const WEB_UI_PORT = 7780;
 /** The port on which an instance manager receives the primary's requests for a lease extension. */
 export const PEER_PORT = 7702;
 /** PostgreSQL's port inside every instance's container. */

@@ -71,7 +71,7 @@ export interface ServiceUpdateRecord {
 /** A lease as recorded by the operator that granted it. */
 export interface LeaseGrant {
   /**
-   * When the lease expires, on the leading operator's clock. This is never earlier than the
+   * When the lease expires, on the operator leader's clock. This is never earlier than the
    * primary's own deadline.
    */
   readonly endsAtMs: number;

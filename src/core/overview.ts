@@ -1,5 +1,5 @@
 /**
- * The data for the web page: a summary of every cluster and the details of the selected cluster.
+ * The data for the web UI: a summary of every cluster and the details of the selected cluster.
  */
 import { getConditionHeadline } from './conditions/headlines';
 import { type Decision, type RuleFinding } from './decide';
@@ -9,7 +9,7 @@ import { type ClusterPhase, type ServerStatus, type ClusterStatus } from './stat
 import { describeStep } from './steps';
 
 export interface Overview {
-  /** The current time on the leading operator, in ISO 8601 format. */
+  /** The current time on the operator leader, in ISO 8601 format. */
   readonly at: string;
   readonly clusters: readonly ClusterSummary[];
   /** Null if no cluster was requested or the requested one does not exist. */

@@ -1,5 +1,5 @@
 /**
- * The messages between instance managers and the leading operator. A report describes an instance's
+ * The messages between instance managers and the operator leader. A report describes an instance's
  * actual state, and the assignment in the response describes its desired state. Both are complete
  * rather than incremental, so the next message corrects any that was lost, duplicated or delayed.
  */
@@ -285,7 +285,7 @@ export interface PostgresInterruption {
 }
 
 export type InterruptionReason =
-  /** Neither the leading operator nor enough peers renewed the lease in time. */
+  /** Neither the operator leader nor enough peers renewed the lease in time. */
   | 'LeaseEnded'
   /** The watchdog process, which kills PostgreSQL when the lease expires, had exited. */
   | 'GuardGone'
@@ -785,7 +785,7 @@ export interface LeaseContract {
   readonly ttlMs: number;
   /**
    * The sorted names of the servers that may be promoted. The primary asks them to extend its lease
-   * if it cannot reach a leading operator.
+   * if it cannot reach an operator leader.
    */
   readonly peers: readonly string[];
   /**
@@ -827,10 +827,10 @@ export interface HeartbeatResponse {
    * 0.3.0.
    */
   readonly offSite?: UploadContext;
-  /** The leading operator's wall-clock time (ISO 8601); absent in earlier versions. */
+  /** The operator leader's wall-clock time (ISO 8601); absent in earlier versions. */
   readonly now?: string;
   /**
-   * When the response was created, on the leading operator's monotonic clock. Used to detect
+   * When the response was created, on the operator leader's monotonic clock. Used to detect
    * responses that arrive out of order. Absent in earlier versions, which respond only to reports.
    */
   readonly atMs?: number;
@@ -924,8 +924,8 @@ export interface LogicalReplicationSettings {
 // ── primary → peer ───────────────────────────────────────────────────────────────────────────
 
 /**
- * Asks a peer to refuse promotion for `forMs`. Sent to every peer by a primary that cannot reach a
- * leading operator.
+ * Asks a peer to refuse promotion for `forMs`. Sent to every peer by a primary that cannot reach an
+ * operator leader.
  */
 export interface PromiseRequest {
   readonly cluster: string;

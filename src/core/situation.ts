@@ -102,7 +102,7 @@ export interface ServerView {
  * is treated as unknown.
  */
 export const SWARM_STATE_MAX_AGE_MS = 60_000;
-/** How long a new leading operator waits for reports before it considers a server unresponsive. */
+/** How long a new operator leader waits for reports before it considers a server unresponsive. */
 export const INITIAL_REPORT_GRACE_MS = 4_000;
 
 /** Builds the view of a cluster that has a state record. */

@@ -14,7 +14,7 @@ import { type ServerStorage, type ServerWithStorage } from './storage/location';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator restart and cannot
- * be rediscovered by observing the cluster. The leading operator and CLI commands update it by
+ * be rediscovered by observing the cluster. The operator leader and CLI commands update it by
  * compare-and-set.
  */
 export interface ClusterState {
@@ -96,7 +96,7 @@ export interface ClusterState {
    */
   readonly image?: string;
   /**
-   * The epoch of the last leading operator that supported the `image` field. It reveals whether an
+   * The epoch of the last operator leader that supported the `image` field. It reveals whether an
    * operator running an older version has been the leader in the meantime.
    */
   readonly imageEpoch?: number;
@@ -358,7 +358,7 @@ export interface RoleChange {
   readonly knownLsn: Lsn | null;
   /** The spec generation that was in effect when the role change began. */
   readonly generation: number;
-  /** Wall-clock time, for display. Timeouts use the leading operator's monotonic clock. */
+  /** Wall-clock time, for display. Timeouts use the operator leader's monotonic clock. */
   readonly startedAt: string;
   /**
    * In a switchover, the old primary's final LSN, which is known once it has stopped. In a
@@ -400,7 +400,7 @@ export interface LastRoleChange {
   readonly to: string;
   /**
    * The write downtime, or null if it could not be measured from start to finish by the same
-   * leading operator.
+   * operator leader.
    */
   readonly writeGapMs: number | null;
   /**
@@ -429,7 +429,7 @@ export interface LastRoleChange {
 }
 
 export interface ClusterEvent {
-  /** The time of the event on the leading operator's wall clock (ISO 8601). */
+  /** The time of the event on the operator leader's wall clock (ISO 8601). */
   readonly at: string;
   readonly term: number;
   /** The ID of the rule that caused the event or, for a user's action, the name of the command. */

@@ -227,7 +227,7 @@ export interface ServerStatus {
 }
 
 /**
- * Builds the cluster status. The leading operator passes in the conditions that it tracks over
+ * Builds the cluster status. The operator leader passes in the conditions that it tracks over
  * time, which reflect the grace period and include `since`. Otherwise, the conditions are evaluated
  * from the current view.
  */

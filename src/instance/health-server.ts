@@ -18,7 +18,7 @@ export interface InstanceHealth {
   /** This instance's report. It contains no secrets. */
   readonly report: Omit<Report, 'sequence'>;
   readonly task: AssignedTask | null;
-  /** Time since the leading operator last responded, or null if it never has. */
+  /** Time since the operator leader last responded, or null if it never has. */
   readonly contactAgeMs: number | null;
   /** Time since the last iteration of the heartbeat loop. */
   readonly heartAgeMs: number;

@@ -3,14 +3,14 @@ import { type Assignment, type PostgresReport, type Report } from '../core/proto
 import { type UploadContext } from '../core/remote/report';
 
 /**
- * A response from the leading operator, together with PostgreSQL's state at the time of the
+ * A response from the operator leader, together with PostgreSQL's state at the time of the
  * response.
  */
 export interface AssignmentUpdate {
   readonly assignment: Assignment;
   /** How long to pause WAL archiving, or null if it is not paused. */
   readonly archivePauseMs: number | null;
-  /** The leading operator's wall-clock time, or null if the response omits it. */
+  /** The operator leader's wall-clock time, or null if the response omits it. */
   readonly leaderMs: number | null;
   readonly offSite?: UploadContext | undefined;
   readonly postgres: PostgresReport;

@@ -46,7 +46,7 @@ export interface PostgresObservation {
 
 interface LocalStateValues {
   readonly assignment: Assignment | null;
-  /** The flush LSN of each standby, as known to the leading operator. */
+  /** The flush LSN of each standby, as known to the operator leader. */
   readonly positions: Readonly<Record<string, Lsn>>;
   readonly volume: VolumeReport;
   readonly marks: VolumeMarkers;

@@ -237,7 +237,7 @@ async function setSync(
   state.set({ syncApplied: renderSynchronousStandbyNames(sync) });
 }
 
-/** Time for the leading operator to receive a report and respond. */
+/** Time for the operator leader to receive a report and respond. */
 const OPERATOR_ROUND_TRIP_MS = 1500;
 
 /**

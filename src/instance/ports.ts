@@ -29,7 +29,7 @@ export type PostgresPort = Pick<
   | 'fence'
 >;
 
-/** Requests lease extensions from the other servers when the leading operator is unreachable. */
+/** Requests lease extensions from the other servers when the operator leader is unreachable. */
 export interface PeersPort {
   /**
    * Resolves the peers' addresses in advance, so that they are known when a failure occurs.

@@ -1,4 +1,4 @@
-/** The leading operator's API routes for the CLI, the web page and webhooks. */
+/** The operator leader's API routes for the CLI, the web UI and webhooks. */
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { OperatingError } from '../core/errors';
 import { loginName } from '../core/postgres/logins';
 import { type Keyring } from './keyring';
 import { type Operator } from './operator';
-import { type WebPageAccess } from './page';
+import { type WebUiAccess } from './page';
 import { requestSuperuserLogin } from './superuser-access';
 
 /** Login details for a database role. `owner` is the login name. */
@@ -28,7 +28,7 @@ export interface DatabaseCredentials {
 export const createCliRoutes = (
   operator: Operator,
   keyring: Keyring,
-  page: WebPageAccess | null,
+  page: WebUiAccess | null,
 ): readonly ApiRoute[] => [
   { method: 'GET', path: '/v1/clusters', answer: () => operator.clusters() },
   {
@@ -79,7 +79,7 @@ export const createCliRoutes = (
 ];
 
 function refusePage(): never {
-  const message = 'the web page is disabled; to enable it, run: pgswarm install --page';
+  const message = 'the web UI is disabled; to enable it, run: pgswarm install --page';
   throw new OperatingError('refused', 'PageOff', message);
 }
 
@@ -93,7 +93,7 @@ export const createNextRootKeyRoute = (ensureKey: () => Promise<string>): ApiRou
   answer: async () => ({ id: await ensureKey() }),
 });
 
-/** The request that notifies the leading operator of a Git push. */
+/** The request that notifies the operator leader of a Git push. */
 export const GIT_PUSH_NOTIFICATION: ApiRequest = {
   method: 'POST',
   path: '/v1/git/look',

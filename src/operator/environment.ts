@@ -2,7 +2,7 @@
 import { parseGitSettings, type GitSettingsResult as GitSource } from '../core/git/settings';
 import { parseAllowlists, type SpecAllowlists } from '../core/spec/allowlists';
 import { parseMetricsPort } from './metrics-port';
-import { parseWebPageSettings, type WebPageSettings } from './page';
+import { parseWebUiSettings, type WebUiSettings } from './page';
 
 export interface OperatorEnvironment {
   /** Host name of the operator's node. */
@@ -19,7 +19,7 @@ export interface OperatorEnvironment {
   /** Directory for the local copy of the Git repository. */
   readonly gitCache: string;
   /** The web UI settings, or null if the web UI is disabled. */
-  readonly page: WebPageSettings | null;
+  readonly page: WebUiSettings | null;
   /** Whether to move the Swarm leadership away from nodes that run a primary. */
   readonly movesSwarmLead: boolean;
   /** Restrictions on cluster files that come from the watched directory or from Git. */
@@ -28,7 +28,7 @@ export interface OperatorEnvironment {
 
 export function parseOperatorEnvironment(variables: NodeJS.ProcessEnv): OperatorEnvironment {
   const git = parseGitSettings(variables);
-  const page = parseWebPageSettings(variables);
+  const page = parseWebUiSettings(variables);
   return {
     node: variables['PGSWARM_NODE'] ?? 'node',
     image: variables['PGSWARM_IMAGE'] ?? null,
@@ -51,7 +51,7 @@ export function parseOperatorEnvironment(variables: NodeJS.ProcessEnv): Operator
 }
 
 /** Returns the ports that the operator service publishes on every manager. */
-const publishedPorts = (git: GitSource, page: WebPageSettings | null): readonly number[] => [
+const publishedPorts = (git: GitSource, page: WebUiSettings | null): readonly number[] => [
   ...(page === null ? [] : [page.port]),
   ...(git.kind === 'settings' && git.settings.webhook !== null ? [git.settings.webhook.port] : []),
 ];

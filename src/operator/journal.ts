@@ -87,7 +87,7 @@ export class FileEventJournal implements EventJournal {
       return entries.filter(({ at }) => at >= since).slice(-MAX_ENTRIES_PER_READ);
     } catch (error) {
       this.#logError(errorMessage(error));
-      const text = `could not read the event history from the leading operator's volume: ${errorMessage(error)}`;
+      const text = `could not read the event history from the operator leader's volume: ${errorMessage(error)}`;
       throw new OperatingError('transient', 'HistoryUnreadable', text, error);
     } finally {
       isAwaited = false;

@@ -5,7 +5,7 @@
 import {
   decodeControlKey,
   deriveOperatorKey,
-  deriveWebPageToken,
+  deriveWebUiToken,
   deriveSecrets,
   computeSecretFingerprints,
   serializeNextSecrets,
@@ -85,9 +85,9 @@ export class Keyring {
     return all.map(deriveOperatorKey);
   }
 
-  /** Returns the web page's access token, or null without a root key. */
+  /** Returns the web UI's access token, or null without a root key. */
   pageToken(salt: string): string | null {
-    return this.rootKey === null ? null : deriveWebPageToken(this.rootKey, salt);
+    return this.rootKey === null ? null : deriveWebUiToken(this.rootKey, salt);
   }
 
   /**

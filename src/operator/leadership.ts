@@ -203,7 +203,7 @@ export class LeaderElection {
         if (record !== null) await this.#renew(record);
         return;
       case 'takeOver':
-        log.info('Taking over as the leading operator', { because: move.because });
+        log.info('Taking over as the operator leader', { because: move.because });
         await this.#takeOver(record, move.areLeasesOver);
         return;
     }

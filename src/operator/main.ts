@@ -39,7 +39,7 @@ import { instrumentStore } from './instrumentation';
 import { Operator } from './operator';
 import { OperatorMetrics } from './operator-metrics';
 import { SwarmLeaderMover } from './swarm-leader-mover';
-import { createWebPageAccess, serveWebPage, type WebPageAccess } from './page';
+import { createWebUiAccess, serveWebUi, type WebUiAccess } from './page';
 import { type Clock, type Swarm } from '../core/ports';
 import { resolveInstanceImage, findControlNetworkAddress, retryUntilSuccess } from './startup';
 import { watchSpecDirectory } from './folder/watched-folder';
@@ -85,11 +85,11 @@ interface Components {
   readonly leadership: LeaderElection;
   readonly keyring: Keyring;
   readonly swarm: Swarm;
-  /** The spec sources, which run only on the leading operator. */
+  /** The spec sources, which run only on the operator leader. */
   readonly sources: readonly Source[];
   readonly git: GitSource;
   readonly routes: readonly ApiRoute[];
-  readonly page: WebPageAccess | null;
+  readonly page: WebUiAccess | null;
   readonly metrics: OperatorMetrics;
   readonly log: Log;
 }
@@ -149,7 +149,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   const folders = { cache: environment.gitCache, run };
   const repository = createGitPoller(git, { ...surroundings, folders });
   const sources = [directoryWatcher, repository].filter((source) => source !== null);
-  const page = createWebPageAccess(environment.page, keyring);
+  const page = createWebUiAccess(environment.page, keyring);
   const routes = [
     ...createCliRoutes(operator, keyring, page),
     createNextRootKeyRoute(async () => await ensureNextRootKey(docker)),
@@ -213,7 +213,7 @@ interface ListenOptions {
 }
 
 /**
- * Starts the listeners for instance managers, other operators, the CLI, metrics, the web page and
+ * Starts the listeners for instance managers, other operators, the CLI, metrics, the web UI and
  * webhooks. Returns a function that closes them all.
  */
 async function serve(
@@ -242,7 +242,7 @@ async function serve(
   control.listen(OPERATOR_PORT, host);
   const metricsServer = await startMetricsServer(metrics, { port: metricsAt, host }, log);
   const socket = await openLocalServer(local);
-  const closePage = serveWebPage(page, local);
+  const closePage = serveWebUi(page, local);
   const closeWebhook = serveWebhook(git, local);
   const stopWatching = swarm.watch((what) => operator.changed(what));
   return () => {

@@ -1,5 +1,5 @@
 /**
- * The leading operator runs one controller for each cluster in the store. A follower redirects
+ * The operator leader runs one controller for each cluster in the store. A follower redirects
  * callers to the leader.
  */
 import { type WatchRequest } from '../adapters/control/server';
@@ -155,7 +155,7 @@ export class Operator {
     const controller = this.#controllers.get(cluster);
     if (controller !== undefined) return controller;
     if (this.#storedClusters?.has(cluster) !== false) {
-      const message = `the leading operator has not started managing the cluster ${cluster} yet`;
+      const message = `the operator leader has not started managing the cluster ${cluster} yet`;
       throw new OperatingError('transient', 'TakingOver', message);
     }
     const known = this.clusters().join(', ') || 'none';
@@ -203,7 +203,7 @@ export class Operator {
   }
 
   /**
-   * Returns the data for the web page. If the name is empty and only one cluster exists, that
+   * Returns the data for the web UI. If the name is empty and only one cluster exists, that
    * cluster is selected.
    */
   overview(cluster: string): Overview {

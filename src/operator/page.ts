@@ -1,22 +1,22 @@
-/** The optional web page, which every operator serves on a separate port. */
+/** The optional web UI, which every operator serves on a separate port. */
 import { createLeaderDispatcher, type LocalServerPorts } from '../adapters/control/local-server';
-import { createWebPageServer } from '../adapters/page/server';
+import { createWebUiServer } from '../adapters/page/server';
 import { OperatingError } from '../core/errors';
 import { type Keyring } from './keyring';
 
-export interface WebPageAccess {
+export interface WebUiAccess {
   readonly port: number;
   readonly token: string;
 }
 
-export interface WebPageSettings {
+export interface WebUiSettings {
   readonly port: number;
   /** The salt used to derive the access token. Changing it rotates the token. */
   readonly salt: string;
 }
 
 /** Parses the `PGSWARM_PAGE_*` variables. Returns null if the page is disabled. */
-export function parseWebPageSettings(variables: NodeJS.ProcessEnv): WebPageSettings | null {
+export function parseWebUiSettings(variables: NodeJS.ProcessEnv): WebUiSettings | null {
   const port = variables['PGSWARM_PAGE_PORT'] ?? '';
   const salt = variables['PGSWARM_PAGE_SALT'] ?? '';
   if (port === '') return null;
@@ -29,10 +29,10 @@ export function parseWebPageSettings(variables: NodeJS.ProcessEnv): WebPageSetti
  * Returns the access details for the web UI. The result is null if the web UI is disabled, or if
  * the token cannot be derived because there is no root key yet.
  */
-export function createWebPageAccess(
-  settings: WebPageSettings | null,
+export function createWebUiAccess(
+  settings: WebUiSettings | null,
   keyring: Keyring,
-): WebPageAccess | null {
+): WebUiAccess | null {
   const token = settings === null ? null : keyring.pageToken(settings.salt);
   return settings === null || token === null ? null : { port: settings.port, token };
 }
@@ -41,15 +41,15 @@ export function createWebPageAccess(
  * Starts the web server and returns a function that stops it. Failure to bind the port is not
  * fatal.
  */
-export function serveWebPage(access: WebPageAccess | null, ports: LocalServerPorts): () => void {
+export function serveWebUi(access: WebUiAccess | null, ports: LocalServerPorts): () => void {
   if (access === null) return () => undefined;
   const { log } = ports;
   const { port, token } = access;
-  const server = createWebPageServer({ token, ask: createLeaderDispatcher(ports), log });
+  const server = createWebUiServer({ token, ask: createLeaderDispatcher(ports), log });
   server.on('error', (error) => {
-    log.error('Could not serve the web page', { port, message: error.message });
+    log.error('Could not serve the web UI', { port, message: error.message });
   });
-  server.listen(port, () => log.info('Serving the web page', { port }));
+  server.listen(port, () => log.info('Serving the web UI', { port }));
   return () => {
     server.close();
     server.closeAllConnections();

@@ -1,5 +1,5 @@
 /**
- * If the leading operator has no root key, it adds the secret to the operator service and waits to
+ * If the operator leader has no root key, it adds the secret to the operator service and waits to
  * be restarted by Swarm. A concurrent stack deployment can remove the secret again, in which case
  * no restart happens. The operator therefore keeps checking the service until it is stopped.
  */

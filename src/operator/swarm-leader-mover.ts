@@ -26,7 +26,7 @@ export class SwarmLeaderMover {
   }
 
   /**
-   * Transfers Swarm leadership if needed. The leading operator calls this periodically. `isQuiet`
+   * Transfers Swarm leadership if needed. The operator leader calls this periodically. `isQuiet`
    * means that the clusters have no ongoing or recent changes.
    */
   async consider(

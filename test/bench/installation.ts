@@ -93,7 +93,7 @@ export class Installation {
     await waitFor('the operator to run with its key', operatorMaxMs, () => this.#isInstalled());
   }
 
-  /** The operators restart once, after the leading operator creates the root key. */
+  /** The operators restart once, after the operator leader creates the root key. */
   async #isInstalled(): Promise<true | undefined> {
     const format = '{{len .Spec.TaskTemplate.ContainerSpec.Secrets}} {{.UpdateStatus.State}}';
     const inspect = ['docker', 'service', 'inspect', '--format', format, operatorService];

@@ -42,7 +42,7 @@ export const targets = (results: Results): Target[] => [
   ...(['operator', 'instance'] as const).flatMap((program) => idleTargets(program, results.idle)),
 ];
 
-/** Reports the maximum, which comes from the leading operator or the primary's instance manager. */
+/** Reports the maximum, which comes from the operator leader or the primary's instance manager. */
 function idleTargets(program: Program, idle: readonly Idle[]): Target[] {
   const mine = idle.filter((each) => each.program === program);
   const name = program === 'operator' ? 'operator' : 'instance manager';

@@ -53,7 +53,7 @@ async function measure(clusters: number, options: Options): Promise<Figures> {
     }
     return { clusters, startMs, baseline, steady, rounds };
   } finally {
-    // Stop the servers first, because they would otherwise search for a new leading operator.
+    // Stop the servers first, because they would otherwise search for a new operator leader.
     for (const child of children) await programs.end(child);
     docker.close();
   }

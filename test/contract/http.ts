@@ -11,7 +11,7 @@ import { dispatchRequest } from '../../src/adapters/control/routes';
 import { createWebhookServer } from '../../src/adapters/git/webhook';
 import { MetricsRegistry } from '../../src/adapters/metrics/exposition';
 import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
-import { createWebPageServer } from '../../src/adapters/page/server';
+import { createWebUiServer } from '../../src/adapters/page/server';
 import { OperatingError, type ErrorKind } from '../../src/core/errors';
 import { startHealthServer, type InstanceHealth } from '../../src/instance/health-server';
 import {
@@ -51,7 +51,7 @@ export async function answersOffered(): Promise<Readonly<Record<string, Answers>
     refused: () => undefined,
     log: LOG,
   });
-  const page = createWebPageServer({
+  const page = createWebUiServer({
     token: TOKEN,
     ask: () => Promise.resolve(jsonResponse({})),
     log: LOG,

@@ -76,7 +76,7 @@ describeInTurn(1, 'the archives of a pair', function () {
       );
     return names.filter((name) => !isLast(name));
   };
-  /** Waits for a backup, because a new leading operator may not have received any reports yet. */
+  /** Waits for a backup, because a new operator leader may not have received any reports yet. */
   const backupThat = async (isIt: (backup: BackupStatus) => boolean): Promise<BackupStatus> => {
     const isThere = ({ backups }: ClusterStatus): boolean => backups.some(isIt);
     return (await deployment.until(CLUSTER, 'a backup', isThere)).backups.find(isIt)!;

@@ -30,7 +30,7 @@ const INSPECTION_COMMANDS: readonly string[] = [
 const DEFAULT_TIMEOUT_MS = 120_000;
 
 /** The second wording comes from operators before 0.3.0, which the upgrade tests run. */
-const NO_LEADER = /currently no leading operator|No operator leads/;
+const NO_LEADER = /currently no operator leader|No operator leads/;
 
 export class Deployment {
   /** The labs that already run the current build. All test files share one process. */
@@ -147,12 +147,12 @@ export class Deployment {
   }
 
   /**
-   * Runs the CLI and throws on failure. Inspection commands are retried while there is no leading
-   * operator, because the operators restart shortly after deployment.
+   * Runs the CLI and throws on failure. Inspection commands are retried while there is no operator
+   * leader, because the operators restart shortly after deployment.
    */
   async mustPgswarm(...args: readonly string[]): Promise<string> {
     const { code, stdout, stderr } = INSPECTION_COMMANDS.includes(args[0] ?? '')
-      ? await waitFor('a leading operator', 30_000, async () => {
+      ? await waitFor('an operator leader', 30_000, async () => {
           const result = await this.pgswarm(...args);
           return NO_LEADER.test(result.stderr) ? undefined : result;
         })
@@ -229,13 +229,13 @@ export class Deployment {
     return await this.#observer.record<T>(name);
   }
 
-  /** Returns the node of the leading operator. */
+  /** Returns the node of the operator leader. */
   async leaderNode(): Promise<string> {
     const { holder } = await this.record<LeaderRecord>(LEADER_RECORD_NAME);
     return /^(n\d+)-/.exec(holder)![1]!;
   }
 
-  /** Kills the leading operator and waits for a new leader. */
+  /** Kills the operator leader and waits for a new leader. */
   async killLeader(): Promise<void> {
     const { epoch } = await this.record<LeaderRecord>(LEADER_RECORD_NAME);
     const node = await this.leaderNode();

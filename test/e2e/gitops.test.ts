@@ -86,7 +86,7 @@ describeInTurn(4, 'an operator that follows a Git repository', function () {
     expect(stdout.replaceAll(/\s+/g, ' ')).to.include(`commit ${id.slice(0, 7)} by Jane Doe`);
   });
 
-  it('resumes syncing after a Git outage and a change of leading operator', async () => {
+  it('resumes syncing after a Git outage and a change of operator leader', async () => {
     await server.stop();
     await deployment.until(CLUSTER, 'an unreachable repository', ({ conditions }) =>
       conditions.some(({ type, status }) => type === 'SourceFollowed' && status === 'False'),

@@ -65,7 +65,7 @@ export class LabObserver {
   }
 
   /**
-   * Yields status updates from the web page's event stream, which is cheaper than polling. Ends
+   * Yields status updates from the web UI's event stream, which is cheaper than polling. Ends
    * when the stream stops, for example because the operator exits.
    */
   async *changes(cluster: string, signal: AbortSignal): AsyncGenerator<ClusterStatus, void> {

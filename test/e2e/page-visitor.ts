@@ -1,4 +1,4 @@
-/** A web page client that logs in with the link from `pgswarm page` and reads the event stream. */
+/** A web UI client that logs in with the link from `pgswarm page` and reads the event stream. */
 import { expect } from 'chai';
 import { type Overview, type OverviewChange } from '../../src/core/overview';
 

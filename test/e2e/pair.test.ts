@@ -94,7 +94,7 @@ describe('a pair on a real Swarm', function () {
       }
     });
 
-    it('shows live changes on the web page', async () => {
+    it('shows live changes on the web UI', async () => {
       const link = await deployment.mustPgswarm('page');
       const page = await openPage(link.trim());
       try {

@@ -69,7 +69,7 @@ const ofCondition = (alert: string, type: string, says: string): readonly Row[] 
 ];
 
 const NO_LEADER =
-  'pgswarm: there is no leading operator, so reconciliation and failover are unavailable';
+  'pgswarm: there is no operator leader, so reconciliation and failover are unavailable';
 const leader = (node: string, value: string): World => ({
   [`pgswarm_operator_leader{instance="pgswarm_operator@${node}"}`]: value,
 });

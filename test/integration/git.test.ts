@@ -376,7 +376,7 @@ describe('syncing with a Git repository', () => {
   });
 });
 
-/** Simulates a leading operator with a store, and captures the problems that it reports. */
+/** Simulates an operator leader with a store, and captures the problems that it reports. */
 class World {
   readonly store = new MemoryStore();
   readonly troubles = new Map<string, GitSourceProblem | null>();

@@ -11,13 +11,13 @@ const LAB = 'quickstart';
 const ROOT = join(__dirname, '../..');
 const PROGRAM = join(ROOT, 'dist/main.js');
 
-/** Deploys the operator with its web page enabled. */
+/** Deploys the operator with its web UI enabled. */
 const DEPLOY = [
   ...['docker', 'stack', 'deploy', '-c', 'manifests/pgswarm.yaml'],
   ...['-c', 'manifests/page.yaml', 'pgswarm'],
 ];
 
-/** The operators restart once, after the leading operator creates the root key. */
+/** The operators restart once, after the operator leader creates the root key. */
 const UPDATE_STATE = [
   'service',
   'inspect',

@@ -50,7 +50,7 @@ async function rearrange(
   }
   if (leaders.operator !== undefined) {
     await deployment.killLeader();
-    return 'replaced the leading operator';
+    return 'replaced the operator leader';
   }
   await deposeSwarmLeader(cluster, nodes.swarm);
   return 'moved the Swarm leader';

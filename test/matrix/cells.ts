@@ -79,7 +79,7 @@ const processes: readonly Cell[] = [
     title: 'container SIGKILL',
     fault: faults.killContainer,
     until: 'written',
-    // A new leading operator must wait out any unknown lease, so the old primary may restart first.
+    // A new operator leader must wait out any unknown lease, so the old primary may restart first.
     primary: 'either',
     gapTargetMs: exitGapMs,
   },
@@ -129,7 +129,7 @@ const nodes: readonly Cell[] = [
   },
   {
     name: 'node-kill-operator',
-    title: 'node killed with the leading operator',
+    title: 'node killed with the operator leader',
     fault: faults.killNode,
     until: 'moved',
     primary: 'moves',
@@ -410,9 +410,9 @@ const compound: readonly Cell[] = [
   },
   {
     name: 'container-and-leader-kill',
-    title: 'container and the leading operator SIGKILL at once',
+    title: 'container and the operator leader SIGKILL at once',
     fault: faults.killContainerAndLeader,
-    // The old primary's new container races against the new leading operator.
+    // The old primary's new container races against the new operator leader.
     until: 'written',
     primary: 'either',
     gapTargetMs: null,

@@ -60,7 +60,7 @@ export const killOperators: Fault = ({ lab }) => {
   });
 };
 
-/** Kills the primary's container and the leading operator simultaneously. */
+/** Kills the primary's container and the operator leader simultaneously. */
 export const killContainerAndLeader: Fault = async (scene) => {
   const name = `label=com.docker.swarm.service.name=${OPERATOR_SERVICE}`;
   const script = `docker kill $(docker ps -q --filter ${name})`;

@@ -27,7 +27,7 @@ export interface Scene {
   readonly standbys: readonly Actor[];
   /** Nodes of the lab other than the primary's. */
   readonly otherNodes: readonly string[];
-  /** The node of the leading operator. */
+  /** The node of the operator leader. */
   readonly operatorLeader: string;
   readonly swarmLeader: string;
 }

@@ -6,7 +6,7 @@ import puppeteer, { type Browser } from 'puppeteer-core';
 import { createLogger } from 'winston';
 import { jsonResponse, errorResponse } from '../../src/adapters/control/json-http';
 import { type ApiRequest } from '../../src/adapters/control/routes';
-import { createWebPageServer } from '../../src/adapters/page/server';
+import { createWebUiServer } from '../../src/adapters/page/server';
 import { type Overview } from '../../src/core/overview';
 
 export const TOKEN = '5e0cfe0b5b1f4d6a9c3e7a8f00c0ffee';
@@ -25,11 +25,11 @@ export interface ServedPage {
   readonly port: number;
   /** The URL ends with a slash. */
   readonly url: string;
-  /** Supplies the operator's response. Return null to simulate having no leading operator. */
+  /** Supplies the operator's response. Return null to simulate having no operator leader. */
   say: (cluster: string) => Overview | null;
 }
 
-export async function serveWebPage(
+export async function serveWebUi(
   say: ServedPage['say'],
   {
     now = Date.now,
@@ -38,10 +38,10 @@ export async function serveWebPage(
 ): Promise<ServedPage> {
   const ask = ({ path }: ApiRequest) => {
     const overview = page.say(decodeURIComponent(path.split('/').at(-1) ?? ''));
-    const silence = errorResponse(503, 'NoLeader', 'No leading operator is available.');
+    const silence = errorResponse(503, 'NoLeader', 'No operator leader is available.');
     return Promise.resolve(overview === null ? silence : jsonResponse(overview));
   };
-  const server = createWebPageServer({
+  const server = createWebUiServer({
     token: TOKEN,
     ask,
     log: createLogger({ silent: true }),

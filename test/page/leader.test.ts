@@ -13,7 +13,7 @@ import { empty } from '../support/world';
 const key = Buffer.alloc(32, 7);
 const log = createLogger({ silent: true });
 
-describe('overview requests from the web page', () => {
+describe('overview requests from the web UI', () => {
   let operator: InProcessOperator;
   let leader: ApiRequestHandler;
   let follower: ApiRequestHandler;
@@ -44,7 +44,7 @@ describe('overview requests from the web page', () => {
     return JSON.parse(body) as Overview;
   }
 
-  it('get the same response from the leading operator and from a follower', async () => {
+  it('get the same response from the operator leader and from a follower', async () => {
     await eventually(async () => {
       const { cluster } = await overview(leader, '');
       expect(cluster?.decision.rule).to.equal('await-servers');
@@ -64,7 +64,7 @@ describe('overview requests from the web page', () => {
     expect(cluster).to.equal(null);
   });
 
-  it('fail with an explanation if there is no leading operator', async () => {
+  it('fail with an explanation if there is no operator leader', async () => {
     const leaderless = createLeaderDispatcher({
       routes: [],
       notLeader: () => ({ notLeader: true, leader: null }),
@@ -74,7 +74,7 @@ describe('overview requests from the web page', () => {
     const { status, body } = await leaderless({ method: 'GET', path: '/v1/overview/', body: null });
     expect(status).to.equal(503);
     expect((JSON.parse(body) as { message: string }).message).to.include(
-      'There is currently no leading operator',
+      'There is currently no operator leader',
     );
   });
 });

@@ -13,7 +13,7 @@ import { empty, running, settle, withSpec } from '../support/world';
 import {
   findChromium,
   openBrowser,
-  serveWebPage,
+  serveWebUi,
   stopServing,
   TOKEN,
   type ServedPage,
@@ -39,7 +39,7 @@ const steady = (): Overview => overviewOf(detail(Date.now()), Date.now());
 const changed = (changes: Parameters<typeof detail>[1]): Overview =>
   overviewOf(detail(Date.now(), changes), Date.now());
 
-describe('the web page in a browser', function () {
+describe('the web UI in a browser', function () {
   this.timeout(60_000);
   let browser: Browser;
   let served: ServedPage;
@@ -63,7 +63,7 @@ describe('the web page in a browser', function () {
   });
 
   beforeEach(async () => {
-    served = await serveWebPage(steady);
+    served = await serveWebUi(steady);
     const context = await browser.createBrowserContext();
     page = await context.newPage();
     browserErrors = [];
@@ -420,16 +420,16 @@ describe('the web page in a browser', function () {
       /^Could not connect to the operator\. Last updated at \d\d:\d\d:\d\d\./,
     );
     expect(await text('#connection')).to.equal('disconnected');
-    served = await serveWebPage(() => changed({ phase: 'Paused' }), { port: served.port });
+    served = await serveWebUi(() => changed({ phase: 'Paused' }), { port: served.port });
     await shows('Paused');
     await page.waitForSelector('#stale[hidden]');
   });
 
-  it('reports that there is no leading operator', async () => {
+  it('reports that there is no operator leader', async () => {
     await open();
     served.say = () => null;
     await page.waitForSelector('#stale:not([hidden])');
-    expect(await text('#stale')).to.include('No leading operator is available. Last updated');
+    expect(await text('#stale')).to.include('No operator leader is available. Last updated');
     served.say = steady;
     await page.waitForSelector('#stale[hidden]');
   });

@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { overviewOf, detail, midFailover } from './sample';
-import { findChromium, openBrowser, serveWebPage, stopServing, TOKEN } from './browser';
+import { findChromium, openBrowser, serveWebUi, stopServing, TOKEN } from './browser';
 
 const FOLDER = join(__dirname, '../../docs/images');
 /** The time needed to fill the lag chart with samples. */
@@ -25,7 +25,7 @@ async function main(): Promise<void> {
   if (chromium === null) throw new Error('could not find Chromium; run apt-get install chromium');
   const browser = await openBrowser(chromium);
   let isFailing = false;
-  const served = await serveWebPage(() => {
+  const served = await serveWebUi(() => {
     const nowMs = Date.now();
     const [near, far] = lags(nowMs);
     const steady = detail(nowMs, { lease: { ttlMs: 5000, leftMs: 4100, peers: [] } });

@@ -134,7 +134,7 @@ function changeAfterPromise(world: World): Heal {
 
 /**
  * Partitions a group of nodes whose servers can still exchange promises. Their operators are
- * frozen, so the leading operator receives reports only from the other servers.
+ * frozen, so the operator leader receives reports only from the other servers.
  */
 function cutOffTogether(world: World, island: readonly SimNode[]): Heal {
   const both = (channels: readonly Channel[], one: string, other: string | null): Heal[] => [
@@ -185,7 +185,7 @@ function loseWithLeader(world: World, random: Random): Heal {
 }
 
 /**
- * After this time, an absent standby is no longer a peer, even if the leading operator has changed.
+ * After this time, an absent standby is no longer a peer, even if the operator leader has changed.
  */
 const FORGOTTEN_MS = 80_000;
 
@@ -413,13 +413,13 @@ export const FAULTS: readonly Fault[] = [
     begin: cutOffWithOne,
   },
   {
-    name: 'standby fails without a leading operator',
+    name: 'standby fails without an operator leader',
     weight: 2,
     forMs: 20_000,
     begin: loseWithLeader,
   },
   {
-    name: 'standby rejoins without a leading operator',
+    name: 'standby rejoins without an operator leader',
     // This fault runs only when selected explicitly, because it takes longer than the others.
     weight: 0,
     forMs: 105_000,
@@ -488,7 +488,7 @@ export const FAULTS: readonly Fault[] = [
   fault('manager cut off from Raft', 2, (world, random) =>
     cutNode(world, someNode(world, random).name, ['raft'], random),
   ),
-  fault('leading operator cut off from Raft', 2, (world, random) => {
+  fault('operator leader cut off from Raft', 2, (world, random) => {
     const { name } = leadingNode(world) ?? someNode(world, random);
     return cutNode(world, name, ['raft'], random);
   }),
@@ -508,15 +508,15 @@ export const FAULTS: readonly Fault[] = [
     for (const node of world.nodes) node.killOperator();
     return NOTHING;
   }),
-  fault('leading operator frozen', 3, (world) => {
+  fault('operator leader frozen', 3, (world) => {
     const process = leadingNode(world)?.freezeOperator() ?? null;
     return () => process?.thaw();
   }),
-  fault('leading operator terminated', 1, (world) => {
+  fault('operator leader terminated', 1, (world) => {
     leadingNode(world)?.terminateOperator();
     return NOTHING;
   }),
-  fault('primary cut off while the leading operator exits', 1, (world, random) => {
+  fault('primary cut off while the operator leader exits', 1, (world, random) => {
     const primary = world.nodes.find(({ postgres }) => postgres?.server === world.state?.primary);
     const leader = leadingNode(world);
     if (primary === undefined || leader === primary) return NOTHING;

@@ -63,18 +63,18 @@ describe('simulated clusters', () => {
     }
   }).timeout(10 * MINUTE);
 
-  it('keep their primary (L2) when one of two standbys fails without a leading operator', async () => {
+  it('keep their primary (L2) when one of two standbys fails without an operator leader', async () => {
     for (let seed = 1; seed <= LOST_SEEDS; seed += 1) {
-      const faults = ['standby fails without a leading operator'];
+      const faults = ['standby fails without an operator leader'];
       const course = { servers: 3, ttlMs: 5_000, faults, trace: null } as const;
       const { violation } = await runSeed(seed, { ...course, invariant: 'L2' });
       expect(violation).to.equal(null);
     }
   }).timeout(10 * MINUTE);
 
-  it('keep their primary (L2) when a standby rejoins without a leading operator', async () => {
+  it('keep their primary (L2) when a standby rejoins without an operator leader', async () => {
     for (const seed of TAKEN_BACK_SEEDS) {
-      const faults = ['standby rejoins without a leading operator'];
+      const faults = ['standby rejoins without an operator leader'];
       const course = {
         servers: 3,
         ttlMs: 5_000,

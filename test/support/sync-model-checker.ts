@@ -44,7 +44,7 @@ export interface Question {
   readonly from: SyncReplicationState;
   /** Any of these configurations can become the target at any time. */
   readonly targets: readonly Configuration[];
-  /** Lets the leading operator act on stale reports, which greatly enlarges the state space. */
+  /** Lets the operator leader act on stale reports, which greatly enlarges the state space. */
   readonly areReportsLate?: boolean;
   readonly protocol?: Partial<Protocol>;
 }
@@ -69,7 +69,7 @@ interface State {
   readonly commit: 'none' | 'written' | 'acknowledged';
   /** A bit mask of the standbys that have flushed the commit. */
   readonly holders: number;
-  /** The last report that the leading operator received, or null if reports are never stale. */
+  /** The last report that the operator leader received, or null if reports are never stale. */
   readonly report: SyncObservation | null;
 }
 
@@ -130,7 +130,7 @@ function* successors(state: State, world: World): Generator<State> {
   yield* ofTheCommit(state, world);
 }
 
-/** The leading operator can receive a report, write the state record or answer a heartbeat. */
+/** The operator leader can receive a report, write the state record or answer a heartbeat. */
 function* ofTheLeader(state: State, world: World): Generator<State> {
   if (state.report !== null) yield { ...state, report: seenBy(state, world) };
   for (const target of world.targets) {

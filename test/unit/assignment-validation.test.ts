@@ -51,7 +51,7 @@ const rows: readonly {
   {
     name: 'an older leader',
     received: { leaderEpoch: 4 },
-    because: 'former leading operator (epoch 4,',
+    because: 'former operator leader (epoch 4,',
   },
   {
     name: 'an older leader with a newer term',

@@ -112,7 +112,7 @@ describe('a standby with an upstream', () => {
     });
   });
 
-  it('keeps its upstream while a new leading operator waits for reports', () => {
+  it('keeps its upstream while a new operator leader waits for reports', () => {
     const reports = { pg3: tree.observation.reports['pg3']! };
     const observation = { ...tree.observation, reports, leadingSinceMs: NOW_MS, feeds: {} };
     expect(followed({ ...tree, observation })).to.equal('pg2');

@@ -59,7 +59,7 @@ describe('pgswarm install and upgrade', () => {
   const calls = (): readonly string[] => docker.requests.map(({ call }) => call);
 
   it('creates the network, the root key and the service', async () => {
-    expect(await pgswarm('install --page')).to.match(/^0: .*\n[^]*web page +port 7780/);
+    expect(await pgswarm('install --page')).to.match(/^0: .*\n[^]*web UI +port 7780/);
     expect(calls()).to.deep.equal([
       ...['POST /networks/create', 'POST /secrets/create', 'POST /services/create'],
     ]);
@@ -93,7 +93,7 @@ describe('pgswarm install and upgrade', () => {
   it('retries after a concurrent service update', async () => {
     await pgswarm('install');
     docker.rivals = 2;
-    expect(await pgswarm('install --page')).to.include('web page   off → port 7780');
+    expect(await pgswarm('install --page')).to.include('web UI   off → port 7780');
     expect(calls().filter((call) => call.endsWith('/update'))).to.have.length(3);
   });
 

@@ -20,12 +20,12 @@ describe('pgswarm page', () => {
     const ports = portsOf(await world(running(spec())), output);
     const access = ports.connect();
     const off = (): Promise<never> =>
-      Promise.reject(new OperatingError('refused', 'PageOff', 'the web page is not served'));
+      Promise.reject(new OperatingError('refused', 'PageOff', 'the web UI is not served'));
     const without: CliPorts = {
       ...ports,
       connect: () => ({ ...access, operator: { ...access.operator, page: off } }),
     };
     expect(await runCli(['page'], without)).to.equal(1);
-    expect(output.text()).to.equal('pgswarm: the web page is not served');
+    expect(output.text()).to.equal('pgswarm: the web UI is not served');
   });
 });

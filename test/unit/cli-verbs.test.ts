@@ -73,7 +73,7 @@ interface Ran {
   readonly code: number;
   readonly text: string;
   readonly state: ClusterState;
-  /** Whether the leading operator was notified to reload the records. */
+  /** Whether the operator leader was notified to reload the records. */
   readonly isWoken: boolean;
 }
 
@@ -891,7 +891,7 @@ describe('commands', () => {
       expect(ran.text).to.include('The request to promote pg2 has been withdrawn');
     });
 
-    it('waits for a new leading operator', async () => {
+    it('waits for a new operator leader', async () => {
       const made = { ...(await world(pair)), ...done };
       const output = recordingOutput();
       const ports = portsOf(made, output);
@@ -900,13 +900,13 @@ describe('commands', () => {
       const cluster: typeof access.operator.cluster = (name) => {
         questions += 1;
         if (questions < 4) {
-          return Promise.reject(new OperatingError('transient', 'NoLeader', 'no leading operator'));
+          return Promise.reject(new OperatingError('transient', 'NoLeader', 'no operator leader'));
         }
         return access.operator.cluster(name);
       };
       const connect = () => ({ ...access, operator: { ...access.operator, cluster } });
       expect(await runCli(['promote', 'orders', 'pg2'], { ...ports, connect })).to.equal(0);
-      expect(output.text()).to.match(/no leading operator\n.*pg2 is now the primary of orders/s);
+      expect(output.text()).to.match(/no operator leader\n.*pg2 is now the primary of orders/s);
     });
 
     it('fails without an operator', async () => {

@@ -157,7 +157,7 @@ describe('the control client', () => {
     await client.beat(REPORT);
     first!.behaviour = { kind: 'follow', leader: () => second!.endpoint };
     second!.behaviour = { kind: 'follow', leader: () => first!.endpoint };
-    expect(await failure()).to.include('is not the leading operator');
+    expect(await failure()).to.include('is not the operator leader');
     expect(first!.asked + second!.asked).to.be.lessThan(10);
   });
 
@@ -214,7 +214,7 @@ describe('the control client', () => {
     const question = { cluster: 'orders', server: 'pg1', bootId: 'b', digest: 'd' };
     const watching = client.watch(question, new AbortController().signal);
     expect(await watching.catch((error: unknown) => (error as Error).message)).to.include(
-      'leading operator is not known',
+      'operator leader is not known',
     );
   });
 

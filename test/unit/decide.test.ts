@@ -1078,7 +1078,7 @@ const CASES: readonly Case[] = [
     because: /a preview of the end of the WAL on pg2: unpacking b1/,
   },
   {
-    name: 'a preview does not expire before a new leading operator receives a report',
+    name: 'a preview does not expire before a new operator leader receives a report',
     situation: withState(pair, { rehearsal: rehearsing('preview', '2025-12-31T20:00:00.000Z') }),
     rule: 'rehearsal-waits',
     because: /not started yet/,
@@ -1227,7 +1227,7 @@ const CASES: readonly Case[] = [
     rule: 'switchover-await-checkpoint',
   },
   {
-    name: 'a new leading operator has no report from the target yet',
+    name: 'a new operator leader has no report from the target yet',
     situation: {
       ...withReport(checkpointing, 'pg2', null),
       observation: {
@@ -1538,7 +1538,7 @@ describe('decide', () => {
     expect(images).to.deep.equal(['pgswarm:none', ...new Set([pair.state!.image, pair.image])]);
   });
 
-  it('retries an image pull once per leading operator and gives a hint', () => {
+  it('retries an image pull once per operator leader and gives a hint', () => {
     const lacking = unfetched(running({ image: 'r.example.com/pg:1' }));
     const { observation, nowMs } = lacking;
     const updates = { pg2: { atMs: nowMs - 60_000, bootId: null } };

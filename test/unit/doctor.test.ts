@@ -522,7 +522,7 @@ describe('doctor', () => {
       {
         that: 'runs a different version than the CLI',
         seen: { operator: { kind: 'answers', version: '0.9.0', versionHere: '1.0.0' } },
-        says: ['warning: The leading operator runs pgswarm 0.9.0, but this CLI is pgswarm 1.0.0.'],
+        says: ['warning: The operator leader runs pgswarm 0.9.0, but this CLI is pgswarm 1.0.0.'],
       },
       {
         that: 'cannot start a server',

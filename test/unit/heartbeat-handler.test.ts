@@ -10,7 +10,7 @@ import { afterRecord, running, spec, withReport, withSpec } from '../support/wor
 const TTL_MS = 5000;
 const pair = running({ failover: { ...spec().failover, mode: 'automatic', ttlMs: TTL_MS } });
 
-/** Creates a leading operator in the given situation. Watch requests use an outdated digest. */
+/** Creates an operator leader in the given situation. Watch requests use an outdated digest. */
 function leaderOf(situation: ClusterSnapshot, isCertain = true) {
   let nowMs = 0;
   const clock = { monotonicMs: () => (nowMs += 1), now: () => new Date(0) };

@@ -6,7 +6,7 @@ import { HeartbeatSender } from '../../src/instance/lease/heartbeats';
 
 const IDENTITY = { cluster: 'orders', server: 'pg2', bootId: 'b', node: 'n2' } as never;
 
-/** Builds an operator response. `atMs` is on the leading operator's clock. */
+/** Builds an operator response. `atMs` is on the operator leader's clock. */
 const response = (because: string, atMs: number, leaderEpoch = 1): ControlResponse => ({
   assignment: { leaderEpoch, reportEveryMs: 1000, task: { kind: 'wait', because } } as Assignment,
   ...{ leaseMs: null, positions: {}, archivePauseMs: null, atMs, digest: because },
@@ -77,7 +77,7 @@ describe('heartbeats', () => {
     expect(obeyed).to.deep.equal(['first', 'third']);
   });
 
-  it('accept a new leading operator regardless of its clock', async () => {
+  it('accept a new operator leader regardless of its clock', async () => {
     reports[0]!(response('first', 1000));
     await until(() => watches.length === 1);
     watches[0]!.answer(response('second', 5, 2));

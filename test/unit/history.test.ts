@@ -83,7 +83,7 @@ describe("the operator's event journal", () => {
     first.add('orders', [entry(1), entry(2)]);
     first.add('orders', [entry(2), entry(3)]);
     await first.read('orders', '');
-    // A later leading operator on this node adds the events that are still in the state record.
+    // A later operator leader on this node adds the events that are still in the state record.
     const second = new FileEventJournal(folder, log);
     second.add('orders', [entry(3), entry(4)]);
     expect(await second.read('orders', '')).to.deep.equal([1, 2, 3, 4].map((each) => entry(each)));
@@ -169,7 +169,7 @@ describe("the operator's event journal", () => {
   });
 });
 
-describe('history recorded by the leading operator', () => {
+describe('history recorded by the operator leader', () => {
   const kept: HistoryEntry[] = [];
   const journal = {
     add: (_: string, entries: readonly HistoryEntry[]) => void kept.push(...entries),

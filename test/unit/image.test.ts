@@ -57,7 +57,7 @@ describe('the server image', () => {
     expect(recordLeaderTakeover(heeded, 3)).to.include({ image: NEWER, imageEpoch: 3 });
   });
 
-  it('is not rolled out before a new leading operator has received reports', () => {
+  it('is not rolled out before a new operator leader has received reports', () => {
     const { observation, nowMs } = upgraded;
     const unheard = { ...observation, reports: {}, leadingSinceMs: nowMs - 100 };
     const situation = withState({ ...upgraded, observation: unheard }, { image: NEWER });

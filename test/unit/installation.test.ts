@@ -186,7 +186,7 @@ describe('an invalid installation option', () => {
     [
       'a port conflict',
       { page: 7701 },
-      'Port 7701 cannot be used for both metrics and the web page',
+      'Port 7701 cannot be used for both metrics and the web UI',
     ],
   ] as const) {
     it(`is rejected with a hint: ${what}`, () => {

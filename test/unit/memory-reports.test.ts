@@ -42,7 +42,7 @@ describe('report tracking', () => {
   });
 
   it('returns to the current boot after a delayed report from an earlier boot', () => {
-    // Regression test: a new leading operator assumed that boot a had replaced b, and ignored b
+    // Regression test: a new operator leader assumed that boot a had replaced b, and ignored b
     // permanently.
     const { newest } = after(report('b', 6), report('a', 60), report('b', 7));
     expect(newest['pg1']!.report.bootId).to.equal('b');

@@ -820,7 +820,7 @@ const rows: readonly Row[] = [
     action: { kind: 'follow', upstream: at('10.0.0.7') },
   },
   {
-    name: 'a standby keeps the upstream address if a new leading operator does not know it',
+    name: 'a standby keeps the upstream address if a new operator leader does not know it',
     facts: { task: standby, postgres: runsStandby, upstream: at('10.0.0.7') },
   },
   {

@@ -132,7 +132,7 @@ describe('an operator with multiple clusters', () => {
       .with.property('kind', 'refused');
   });
 
-  // Regression: a number in a report's `archive` field crashed each leading operator in turn.
+  // Regression: a number in a report's `archive` field crashed each operator leader in turn.
   it('keeps running when a server sends malformed reports', async () => {
     await declare(['orders']);
     await operator.lead(1, true);

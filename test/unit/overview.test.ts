@@ -8,7 +8,7 @@ const NOW = Date.parse('2026-01-01T12:00:00.000Z');
 type Apply = (before: Overview | null, change: object) => Overview;
 let applyChange: Apply;
 
-describe('an overview update for the web page', () => {
+describe('an overview update for the web UI', () => {
   before(async () => {
     ({ applyChange } = (await import('../../src/page/stream.mjs')) as unknown as {
       applyChange: Apply;

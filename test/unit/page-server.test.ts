@@ -2,22 +2,22 @@ import { expect } from 'chai';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { createLogger } from 'winston';
-import { deriveWebPageToken } from '../../src/adapters/keys';
+import { deriveWebUiToken } from '../../src/adapters/keys';
 import { WebSessionManager } from '../../src/adapters/page/session';
-import { serveWebPage as servePageOn } from '../../src/operator/page';
-import { serveWebPage, stopServing, TOKEN, type ServedPage } from '../page/browser';
+import { serveWebUi as servePageOn } from '../../src/operator/page';
+import { serveWebUi, stopServing, TOKEN, type ServedPage } from '../page/browser';
 import { detail, overviewOf } from '../page/sample';
 
 const NOW = Date.parse('2026-01-01T12:00:00.000Z');
 const WEEK_MS = 7 * 24 * 3_600_000;
 
-describe('the web page server', () => {
+describe('the web UI server', () => {
   let nowMs: number;
   let page: ServedPage;
 
   beforeEach(async () => {
     nowMs = NOW;
-    page = await serveWebPage(() => overviewOf(detail(NOW), NOW), { now: () => nowMs });
+    page = await serveWebUi(() => overviewOf(detail(NOW), NOW), { now: () => nowMs });
   });
 
   afterEach(() => stopServing(page));
@@ -127,7 +127,7 @@ describe('the web page server', () => {
     expect(second).to.include('"parts":{"phase":"Failover"}').and.not.to.include('"conditions"');
     page.say = () => null;
     const trouble = await nextThat(events, (event) => event.startsWith('event: trouble'));
-    expect(trouble).to.include('No leading operator is available');
+    expect(trouble).to.include('No operator leader is available');
     page.say = () => overviewOf(detail(NOW), NOW);
     const whole = await nextThat(events, (event) => event.startsWith('data:'));
     expect(whole).to.include('"conditions"');
@@ -152,12 +152,12 @@ describe('the web page server', () => {
     await told;
     close();
     other.close();
-    expect(said).to.deep.equal(['Could not serve the web page']);
+    expect(said).to.deep.equal(['Could not serve the web UI']);
   });
 
   it('uses a different token for each root key and salt', () => {
     const keys = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)];
-    const tokens = keys.flatMap((key) => ['', 'a'].map((salt) => deriveWebPageToken(key, salt)));
+    const tokens = keys.flatMap((key) => ['', 'a'].map((salt) => deriveWebUiToken(key, salt)));
     expect(new Set(tokens).size).to.equal(4);
     expect(tokens[0]).to.match(/^[0-9a-f]{32}$/);
   });

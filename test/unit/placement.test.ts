@@ -57,7 +57,7 @@ const rows: readonly {
   { name: 'its own node is not known', own: 'n9', primaries: ['id-n1'], better: null },
 ];
 
-describe('the leading operator', () => {
+describe('the operator leader', () => {
   for (const { name, own = 'n1', nodes: seen = nodes, primaries, better } of rows) {
     it(`${better === null ? 'stays' : `moves to ${better}`} when ${name}`, () => {
       expect(findBetterLeaderNode(own, seen, primaries)).to.equal(better);

@@ -17,7 +17,7 @@ import { running, withSpec } from '../support/world';
 
 const pair = running();
 
-/** A leading operator that receives both servers' reports and decides once per second. */
+/** An operator leader that receives both servers' reports and decides once per second. */
 class Leader {
   readonly recorder = new DecisionRecorder();
   memory: ClusterMemoryState = createEmptyClusterMemory(0);

@@ -8,7 +8,7 @@ const question = (cluster: string) => ({
   body: null,
 });
 
-describe('request coalescing for the web page', () => {
+describe('request coalescing for the web UI', () => {
   it('shares one response between requests in quick succession', async () => {
     let nowMs = 0;
     let looks = 0;

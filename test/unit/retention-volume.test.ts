@@ -193,7 +193,7 @@ describe('retention on an archive volume', () => {
     );
   });
 
-  it("uses the leading operator's time if the local clock has jumped ahead", async () => {
+  it("uses the operator leader's time if the local clock has jumped ahead", async () => {
     const made = await four();
     const rules = { keep: null, maxAgeMs: 24 * HOUR_MS };
     const atMs = MORNING_MS + 10 * HOUR_MS;
@@ -245,12 +245,12 @@ describe('retention on an archive volume', () => {
       /but deletion is suspended because archiving is paused$/,
     ],
     [
-      'the leading operator is unreachable',
+      'the operator leader is unreachable',
       () => {
         const later = performance.now() + 60_001;
         sinon.stub(performance, 'now').returns(later);
       },
-      /the leading operator has not responded/,
+      /the operator leader has not responded/,
     ],
   ];
   for (const [name, happen, because] of obstacles) {

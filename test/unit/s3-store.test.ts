@@ -166,7 +166,7 @@ describe('S3Store', () => {
   });
 
   for (const status of [200, 404]) {
-    it(`rejects a web page with status ${status} in every operation`, async () => {
+    it(`rejects a web UI with status ${status} in every operation`, async () => {
       replies = [
         reply(status, '<html>Log in</html>', { 'content-type': 'text/html', etag: '"1"' }),
       ];

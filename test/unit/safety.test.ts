@@ -178,7 +178,7 @@ describe('safety in all two-server states', () => {
   });
 });
 
-describe('a new leading operator', () => {
+describe('a new operator leader', () => {
   const successor = (situation: ClusterSnapshot, epoch: number): ClusterSnapshot => ({
     ...withState(situation, { leaderEpoch: epoch }),
     leaderEpoch: epoch,

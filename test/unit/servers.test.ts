@@ -17,7 +17,7 @@ import { createWebhookServer } from '../../src/adapters/git/webhook';
 import { type Log } from '../../src/adapters/log';
 import { MetricsRegistry } from '../../src/adapters/metrics/exposition';
 import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
-import { createWebPageServer } from '../../src/adapters/page/server';
+import { createWebUiServer } from '../../src/adapters/page/server';
 import { gauge } from '../../src/core/metrics/family';
 import { startHealthServer } from '../../src/instance/health-server';
 
@@ -51,7 +51,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'page',
-    open: (log) => createWebPageServer({ token: 't', ask: broken, now: broken, log }),
+    open: (log) => createWebUiServer({ token: 't', ask: broken, now: broken, log }),
     ...{ method: 'GET', path: '/', status: 500 },
   },
   {

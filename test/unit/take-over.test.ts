@@ -1,5 +1,5 @@
 /**
- * Checks that a replaced leading operator can no longer write. Two controllers share one store, and
+ * Checks that a replaced operator leader can no longer write. Two controllers share one store, and
  * the first still considers itself the leader.
  */
 import { expect } from 'chai';

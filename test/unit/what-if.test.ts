@@ -162,7 +162,7 @@ const rows: readonly Row[] = [
     outcome: 'waits',
   },
   {
-    name: 'the only standby and the leading operator',
+    name: 'the only standby and the operator leader',
     in: pair,
     lose: 'n2',
     leadingNode: 'n2',
@@ -176,7 +176,7 @@ const rows: readonly Row[] = [
     outcome: 'pauses',
   },
   {
-    name: 'one of two standbys and the leading operator',
+    name: 'one of two standbys and the operator leader',
     in: trio,
     lose: 'n2',
     leadingNode: 'n2',

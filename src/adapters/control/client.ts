@@ -1,5 +1,5 @@
 /**
- * The instance manager's client for the leading operator. The client tries the last known leader
+ * The instance manager's client for the operator leader. The client tries the last known leader
  * first. If that operator is no longer the leader or does not respond, all operators are tried in
  * parallel, so that sequential timeouts do not delay a failover. The original request stays open in
  * case the leader is just slow.
@@ -38,7 +38,7 @@ export interface AssignmentWatchRequest {
 
 /** The interface used by the heartbeat loop. Tests implement it with a fake leader. */
 export interface ControlClientPort {
-  /** Sends a heartbeat. Rejects if no leading operator responds. */
+  /** Sends a heartbeat. Rejects if no operator leader responds. */
   beat(report: Report): Promise<ControlResponse>;
   /**
    * Resolves when the assignment may have changed. The result is the new assignment, or null if the
@@ -49,7 +49,7 @@ export interface ControlClientPort {
   close(): void;
 }
 
-/** Controls how long the client waits for the leading operator to respond. */
+/** Controls how long the client waits for the operator leader to respond. */
 export interface LeaderRequestTimeouts {
   /** Delay before the request is also sent to the other operators. */
   readonly othersMs: number;
@@ -110,7 +110,7 @@ export class ControlClient implements ControlClientPort {
       throw new OperatingError(
         'transient',
         'NoLeader',
-        'the address of the leading operator is not known',
+        'the address of the operator leader is not known',
       );
     }
     const answer = await this.#exchange.ask(leader, {
@@ -259,7 +259,7 @@ function parseLeaderRedirect({ status, body }: SignedResponse): HostPort | null 
 function responseError({ host, port }: HostPort, { status, body }: SignedResponse): OperatingError {
   const why =
     status === NOT_LEADER
-      ? 'is not the leading operator'
+      ? 'is not the operator leader'
       : `returned HTTP ${status}: ${body.slice(0, 200)}`;
   return new OperatingError('transient', 'NotLeading', `${host}:${port} ${why}`);
 }

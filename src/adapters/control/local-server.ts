@@ -1,6 +1,6 @@
 /**
  * The operator's API for the CLI, served on a Unix socket in the operator's container. Any user who
- * can run `docker exec` in that container has access. Non-leading operators forward requests to the
+ * can run `docker exec` in that container has access. Non-operator leaders forward requests to the
  * leader.
  */
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
@@ -100,7 +100,7 @@ async function forwardToLeader(
     });
     return answer.status === NOT_LEADER ? NO_LEADER_RESPONSE : answer;
   } catch (error) {
-    const text = `Could not reach the leading operator at ${leader}: ${errorMessage(error)}. If it has failed, another operator will take over within 10 s.`;
+    const text = `Could not reach the operator leader at ${leader}: ${errorMessage(error)}. If it has failed, another operator will take over within 10 s.`;
     return errorResponse(503, 'LeaderSilent', text);
   } finally {
     exchange.close();
@@ -110,5 +110,5 @@ async function forwardToLeader(
 const NO_LEADER_RESPONSE = errorResponse(
   503,
   'NoLeader',
-  'There is currently no leading operator. Electing a new leader can take up to 20 s after a manager fails. If the problem persists, run: docker service ps pgswarm_operator',
+  'There is currently no operator leader. Electing a new leader can take up to 20 s after a manager fails. If the problem persists, run: docker service ps pgswarm_operator',
 );

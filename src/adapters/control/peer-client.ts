@@ -1,5 +1,5 @@
 /**
- * The instance manager's client for its peers. When a primary cannot reach the leading operator, it
+ * The instance manager's client for its peers. When a primary cannot reach the operator leader, it
  * asks its peers to promise not to be promoted. At such times, nodes are often down and DNS lookups
  * may hang, so the client contacts each peer's cached address immediately. It also resolves the
  * peer's name in parallel, in case the container has been replaced, and uses the first signed

@@ -1,6 +1,6 @@
 /**
  * The instance manager's API for its peers. It serves WAL archive and backup files. It also lets a
- * primary that cannot reach the leading operator extend its lease, by obtaining this server's
+ * primary that cannot reach the operator leader extend its lease, by obtaining this server's
  * promise not to be promoted.
  *
  * Replayed requests are accepted, because a signature proves who sent a request but not when. A

@@ -1,4 +1,4 @@
-/** Routes CLI requests on the leading operator. Local and forwarded requests use the same table. */
+/** Routes CLI requests on the operator leader. Local and forwarded requests use the same table. */
 import { OperatingError } from '../../core/errors';
 import { jsonResponse, errorToResponse, errorResponse, type JsonResponse } from './json-http';
 

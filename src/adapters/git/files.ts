@@ -22,7 +22,7 @@ type Content = Pick<ParsedGitFile, 'cluster' | 'text' | 'document' | 'findings'>
 const MARKERS = ['pgswarm.dev/', 'PostgresCluster'];
 /**
  * Yield to the event loop after this many files, and after each parsed file (up to 1 MB), so that
- * the leading operator can keep granting leases.
+ * the operator leader can keep granting leases.
  */
 const FILES_PER_YIELD = 25;
 /** The maximum combined size of all pgswarm files, which is enough for thousands of clusters. */

@@ -23,7 +23,7 @@ const CONNECTIONS_MAX = 64;
 export interface WebhookPorts {
   readonly secret: () => Promise<string>;
   /**
-   * Notifies the leading operator of a push. Any error response is passed on to the webhook sender.
+   * Notifies the operator leader of a push. Any error response is passed on to the webhook sender.
    */
   readonly pushed: () => Promise<JsonResponse>;
   readonly refused: (because: string, from: string | undefined) => void;

@@ -1,5 +1,5 @@
 /**
- * The web page's static files: the unmodified contents of `src/page`, and the runbooks for the
+ * The web UI's static files: the unmodified contents of `src/page`, and the runbooks for the
  * conditions shown on the page. These files are loaded once, and no others are served.
  */
 import { createHash } from 'node:crypto';

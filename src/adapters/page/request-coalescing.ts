@@ -1,4 +1,4 @@
-/** Coalesces identical requests to the leading operator and caches the response briefly. */
+/** Coalesces identical requests to the operator leader and caches the response briefly. */
 import { type JsonResponse } from '../control/json-http';
 import { type ApiRequest } from '../control/routes';
 
@@ -7,7 +7,7 @@ export type ApiRequestHandler = (request: ApiRequest) => Promise<JsonResponse>;
 const CACHE_MIN_MS = 400;
 /**
  * The cache lifetime as a multiple of the time the request took, capped at CACHE_MAX_MS. This
- * limits web page requests for any one cluster to roughly 10% of the leading operator's time, even
+ * limits web UI requests for any one cluster to roughly 10% of the operator leader's time, even
  * when requests are slow.
  */
 const CACHE_FACTOR = 9;

@@ -1,4 +1,4 @@
-/** Serves the read-only web page: static files, token login and the event stream. */
+/** Serves the read-only web UI: static files, token login and the event stream. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { limitConnections } from '../control/connection-limits';
 import { withErrorHandling, readRequestBody, parseRequestUrl } from '../control/json-http';
@@ -8,10 +8,10 @@ import { WebSessionManager } from './session';
 import { coalesceRequests, type ApiRequestHandler } from './request-coalescing';
 import { streamOverview } from './stream';
 
-export interface WebPageServerPorts {
+export interface WebUiServerPorts {
   readonly token: string;
   /**
-   * Sends a request to the leading operator, or handles it locally if this operator is the leader.
+   * Sends a request to the operator leader, or handles it locally if this operator is the leader.
    */
   readonly ask: ApiRequestHandler;
   readonly log: Log;
@@ -38,7 +38,7 @@ const HEADERS: Readonly<Record<string, string>> = {
 };
 
 /** Creates the server. The caller must call `listen`. */
-export function createWebPageServer(ports: WebPageServerPorts): Server {
+export function createWebUiServer(ports: WebUiServerPorts): Server {
   const handler = new PageHandler(ports);
   const server = createServer(
     withErrorHandling(ports.log, (request, response) => handler.serve(request, response)),
@@ -47,13 +47,13 @@ export function createWebPageServer(ports: WebPageServerPorts): Server {
 }
 
 class PageHandler {
-  readonly #ports: WebPageServerPorts;
+  readonly #ports: WebUiServerPorts;
   readonly #assets = readStaticAssets();
   readonly #sessions: WebSessionManager;
   readonly #ask: ApiRequestHandler;
   #streams = 0;
 
-  constructor(ports: WebPageServerPorts) {
+  constructor(ports: WebUiServerPorts) {
     this.#ports = ports;
     this.#sessions = new WebSessionManager(ports.token);
     this.#ask = coalesceRequests(ports.ask);
@@ -88,7 +88,7 @@ class PageHandler {
     const submittedToken =
       new URLSearchParams(await readRequestBody(request, LOGIN_BYTES_MAX)).get('token') ?? '';
     if (!this.#sessions.isToken(submittedToken.trim())) {
-      this.#ports.log.info('Rejected a web page login with an invalid token', {
+      this.#ports.log.info('Rejected a web UI login with an invalid token', {
         address: request.socket.remoteAddress,
       });
       this.#askForToken(response, true);

@@ -1,5 +1,5 @@
 /**
- * Authentication for the web page. A user logs in with the token and receives a signed cookie.
+ * Authentication for the web UI. A user logs in with the token and receives a signed cookie.
  * Sessions have no server-side state, so every operator accepts the cookie.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';

@@ -1,6 +1,6 @@
 /**
  * Mounts the root key in the operator containers. `pgswarm install` normally creates the key as a
- * Docker secret along with the operator service. If the secret is missing, the leading operator
+ * Docker secret along with the operator service. If the secret is missing, the operator leader
  * creates it and adds it to the service, which restarts the operators once. This also repairs the
  * service after `docker stack deploy`, which unmounts the secret because the stack file does not
  * list it.

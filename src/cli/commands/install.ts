@@ -196,7 +196,7 @@ async function updateOperatorService(
   const after = needsRestart ? withForcedRestart(desired) : desired;
   if (isSame(before, after)) return { before, after, known: new Set() };
   const known = new Set((await installation.tasks()).map(({ id }) => id));
-  // Mount the root key in the same update. Otherwise the leading operator would add it, which would
+  // Mount the root key in the same update. Otherwise the operator leader would add it, which would
   // restart all operators a second time.
   const complete = withRootKey(after, secrets[ROOT_KEY_SECRET]);
   // Keep the credentials that Swarm stores with the service, unless the registry has changed.

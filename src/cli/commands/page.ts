@@ -1,4 +1,4 @@
-/** `pgswarm page`: prints a link to the web page, including the access token. */
+/** `pgswarm page`: prints a link to the web UI, including the access token. */
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';

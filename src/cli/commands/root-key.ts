@@ -180,7 +180,7 @@ async function pendingReason(ports: CliPorts, cluster: string): Promise<string |
   if (silence !== null) return silence;
   const { fingerprints } = view.situation;
   if (fingerprints?.next === undefined) {
-    return 'the leading operator has not loaded the new root key yet';
+    return 'the operator leader has not loaded the new root key yet';
   }
   if (view.state.key === fingerprints.next) return null;
   return findKeyRotationBlocker(view) ?? 'switching to the new root key';

@@ -50,7 +50,7 @@ function unknownStateError({ silence }: LoadedCluster, cluster: string): Error {
 }
 
 /**
- * Returns the node on which the leading operator runs. The `holder` field has the form
+ * Returns the node on which the operator leader runs. The `holder` field has the form
  * `<node>-<36-character ID>`.
  */
 async function findLeadingOperatorNode(store: Store): Promise<string | null> {

@@ -163,5 +163,5 @@ function decisionLines(
   ];
 }
 
-/** Condition reasons that come from the leading operator and cannot be computed locally. */
+/** Condition reasons that come from the operator leader and cannot be computed locally. */
 const OPERATOR_FAILURE_REASONS: readonly string[] = ['SpecRefused', 'StepFailed'];

@@ -1,5 +1,5 @@
 /**
- * Client for the leading operator. Each operator listens on a Unix socket in its container and
+ * Client for the operator leader. Each operator listens on a Unix socket in its container and
  * forwards requests to the leader. The socket is reached through `docker exec`, which restricts
  * access to users of a manager's Docker daemon.
  */
@@ -14,12 +14,12 @@ import { type HistoryEntry } from '../../core/history';
 import { type DecisionRecording } from '../../core/memory/recording';
 import { OPERATOR_SOCKET } from '../../core/names';
 import { type ClusterStatusResponse } from '../../operator/operator';
-import { type WebPageAccess } from '../../operator/page';
+import { type WebUiAccess } from '../../operator/page';
 import { type Credentials, type OperatorClient } from '../ports';
 
 /**
- * Timeout for operator requests. A response normally arrives within milliseconds if there is a
- * leading operator.
+ * Timeout for operator requests. A response normally arrives within milliseconds if there is an
+ * operator leader.
  */
 const RESPONSE_TIMEOUT_MS = 5_000;
 
@@ -61,7 +61,7 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
     },
     nextRootKey: async () => ((await get('/v1/next-root-key')) as { readonly id: string }).id,
     version: () => fetchVersion(get),
-    page: async () => (await get('/v1/page')) as WebPageAccess,
+    page: async () => (await get('/v1/page')) as WebUiAccess,
   };
 }
 

@@ -1,5 +1,5 @@
 /**
- * Retries requests to the leading operator. Electing a new leader takes only seconds, so commands
+ * Retries requests to the operator leader. Electing a new leader takes only seconds, so commands
  * wait for the election instead of failing.
  */
 import { OperatingError } from '../../core/errors';
@@ -15,7 +15,7 @@ const LEADER_TIMEOUT_MS = 20_000;
 const RETRY_INTERVAL_MS = 500;
 
 /**
- * Sends a request to the leading operator. While there is no leader, retries and shows progress.
+ * Sends a request to the operator leader. While there is no leader, retries and shows progress.
  * Throws on a permanent error, on timeout, or on Ctrl-C.
  */
 export async function queryLeaderWithRetry<T>(
@@ -39,7 +39,7 @@ export async function queryLeaderWithRetry<T>(
   }
 }
 
-/** Loads a cluster including its instance reports, waiting for a leading operator if needed. */
+/** Loads a cluster including its instance reports, waiting for an operator leader if needed. */
 export async function loadClusterWithReports(
   ports: CliPorts,
   cluster: string,

@@ -79,8 +79,8 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   page: {
-    does: 'Prints a link to the web page, which shows the live status of all clusters. Anyone with the link can view the page. Enable the page with pgswarm install --page.',
-    summary: 'print the link to the web page',
+    does: 'Prints a link to the web UI, which shows the live status of all clusters. Anyone with the link can view the page. Enable the page with pgswarm install --page.',
+    summary: 'print the link to the web UI',
     examples: ['pgswarm page', 'xdg-open "$(pgswarm page)"'],
   },
   logs: {

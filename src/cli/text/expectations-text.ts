@@ -6,7 +6,7 @@ import { wrapText, formatTable, type TextStyler } from './output';
 const FAULTS: Readonly<Record<FailureScenario, string>> = {
   container: 'primary container',
   node: 'primary node',
-  operatorLeader: 'primary node and leading operator',
+  operatorLeader: 'primary node and operator leader',
   swarmLeader: 'primary node and Swarm leader',
 };
 

@@ -37,7 +37,7 @@ function describeLsnGap(known: Lsn, received: Lsn): string {
 
 function describeLastReport({ primary, nowMs, situation }: ClusterView, name: string): string {
   if (primary?.lastSeenMs == null) {
-    return `${name} has never reported to the current leading operator.`;
+    return `${name} has never reported to the current operator leader.`;
   }
   const since = new Date(Date.parse(situation.now) - (nowMs - primary.lastSeenMs)).toISOString();
   return `${name} last reported ${formatAge(since, new Date(situation.now))} ago.`;

@@ -106,7 +106,7 @@ function facts(
         ]
       : []),
     ...(isLeadingOperatorLost && managers.haveQuorum
-      ? ['also affected: the leading operator (another operator would take over within 7 s)']
+      ? ['also affected: the operator leader (another operator would take over within 7 s)']
       : []),
     ...neighbours.map(({ cluster, server, isPrimary }) => {
       const role = isPrimary ? ' (primary)' : '';

@@ -1,6 +1,6 @@
 /**
- * Lets a user pause archiving on a server. The state record stores the expiry time, and the leading
- * operator sends the remaining duration to the instance manager. The instance manager runs its own
+ * Lets a user pause archiving on a server. The state record stores the expiry time, and the operator
+ * leader sends the remaining duration to the instance manager. The instance manager runs its own
  * timer, so the pause expires even if no operator is reachable.
  */
 

@@ -1,6 +1,6 @@
 /**
  * The lifecycle of a manual or scheduled backup: requested, assigned to a server, finished. A
- * cluster runs one backup at a time, and the task survives a change of leading operator.
+ * cluster runs one backup at a time, and the task survives a change of operator leader.
  */
 import { type BackupMethod, type BackupInstruction, type CataloguedBackup } from './backup';
 

@@ -12,7 +12,7 @@ export interface Condition {
   readonly reason: string;
   readonly message: string;
   /**
-   * When the leading operator saw `status` change (ISO 8601); absent if no operator is reachable.
+   * When the operator leader saw `status` change (ISO 8601); absent if no operator is reachable.
    */
   readonly since?: string;
 }
@@ -20,7 +20,7 @@ export interface Condition {
 export interface TrackedCondition {
   readonly condition: Condition;
   /**
-   * When the verdict became `unknown`, on the leading operator's monotonic clock; null for any
+   * When the verdict became `unknown`, on the operator leader's monotonic clock; null for any
    * other verdict.
    */
   readonly unknownSinceMs: number | null;

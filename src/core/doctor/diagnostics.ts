@@ -131,7 +131,7 @@ export type OperatorDiagnostics =
   | { readonly kind: 'silent'; readonly because: string }
   | {
       readonly kind: 'answers';
-      /** The leading operator's version, or null for older operators that do not report it. */
+      /** The operator leader's version, or null for older operators that do not report it. */
       readonly version: string | null;
       /** The CLI's version. */
       readonly versionHere: string;

@@ -220,7 +220,7 @@ export function checkOperatorHealth({
     {
       severity: 'warning',
       code: 'OtherVersion',
-      what: `The leading operator runs ${version === null ? 'an older version' : `pgswarm ${version}`}, but this CLI is pgswarm ${versionHere}.`,
+      what: `The operator leader runs ${version === null ? 'an older version' : `pgswarm ${version}`}, but this CLI is pgswarm ${versionHere}.`,
       why: 'Different versions may interpret cluster files differently, and some commands may be unsupported.',
       remedy:
         'Run `pgswarm upgrade` to upgrade the operators to the version of this CLI. If the operators are newer, upgrade the CLI instead.',

@@ -1,6 +1,6 @@
 /**
  * Chooses where an endpoint routes its clients. Each endpoint decides from the servers' own
- * reports, so routing continues without a leading operator.
+ * reports, so routing continues without an operator leader.
  */
 
 /** `rw` routes to the primary and `ro` to the standbys. */

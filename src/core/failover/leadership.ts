@@ -11,7 +11,7 @@
 /** The leader election record, stored as `pgswarm.leader`. */
 export interface LeaderRecord {
   /**
-   * The ID of the leading operator. It is unique to the process, so it changes when the operator
+   * The ID of the operator leader. It is unique to the process, so it changes when the operator
    * restarts.
    */
   readonly holder: string;

@@ -1,6 +1,6 @@
 /**
  * Timing of a primary's lease. The instance manager counts from when it sent the heartbeat, and the
- * leading operator from when it responded. The lease therefore expires on the instance first,
+ * operator leader from when it responded. The lease therefore expires on the instance first,
  * provided that clock drift stays within the allowance. The deadlines below are computed backwards
  * from expiry, so that PostgreSQL has exited before the operator may promote a standby.
  *
@@ -56,7 +56,7 @@ export interface LeaseTimes {
   readonly killAtMs: number;
   /** The time by which all PostgreSQL processes must have exited. */
   readonly goneAtMs: number;
-  /** The earliest time at which the leading operator considers the lease expired. */
+  /** The earliest time at which the operator leader considers the lease expired. */
   readonly endMs: number;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Keeps the leading operator off nodes that host a primary. If both failed together, the failover
+ * Keeps the operator leader off nodes that host a primary. If both failed together, the failover
  * could not begin until another operator had taken over as leader.
  */
 import { type ObservedNode } from '../observation';

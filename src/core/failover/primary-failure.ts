@@ -194,7 +194,7 @@ function detectUnreachablePrimary(
   if (report !== null || state.contract === null || !isLeaseExpired(view)) return null;
   if (nowMs - view.situation.observation.leadingSinceMs < LEADER_DISCOVERY_TIMEOUT_MS) return null;
   const endMs = Math.max(...view.situation.observation.grants.map(({ endsAtMs }) => endsAtMs));
-  // Peers can extend the primary's lease without a leading operator, so expiry alone is not
+  // Peers can extend the primary's lease without an operator leader, so expiry alone is not
   // sufficient.
   return nowMs >= endMs + delayMs && isRuledOut(view) ? 'its lease expired' : null;
 }

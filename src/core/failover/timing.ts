@@ -1,6 +1,6 @@
 /** How long a failover waits for reports. */
 
-/** Time allowed for a healthy primary to find a new leading operator. */
+/** Time allowed for a healthy primary to find a new operator leader. */
 export const LEADER_DISCOVERY_TIMEOUT_MS = 2_000;
 
 /**

@@ -12,8 +12,8 @@ export interface Commit {
 }
 
 /**
- * The Git revision last applied to a cluster. It is stored so that it survives a change of leading
- * operator.
+ * The Git revision last applied to a cluster. It is stored so that it survives a change of operator
+ * leader.
  */
 export interface AppliedGitRevision {
   /** The repository address, which never contains a password. */

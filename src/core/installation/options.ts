@@ -4,7 +4,7 @@
  */
 import { DEFAULT_WEBHOOK_PORT } from '../git/settings';
 import { stripImageDigest, withDefaultImageTag } from '../swarm/image-name';
-import { METRICS_PORT, OPERATOR_PORT, WEB_PAGE_PORT } from '../names';
+import { METRICS_PORT, OPERATOR_PORT, WEB_UI_PORT } from '../names';
 import { IMAGE_LABEL } from './initial-service';
 import {
   buildGitServiceEdits,
@@ -132,7 +132,7 @@ function page(chosen: InstallationOptions['page']): ServiceSpecEdit {
   return (spec) => {
     const before = getEnvPort(spec, PAGE);
     const salt = getEnvVariable(spec, SALT) ?? '';
-    const port = resolvePortOption(chosen, before, WEB_PAGE_PORT);
+    const port = resolvePortOption(chosen, before, WEB_UI_PORT);
     // Keep a non-empty salt, so that revoked links remain invalid if the page is re-enabled.
     const salted = setEnvVariable(SALT, port === null && salt === '' ? null : salt)(spec);
     return setPublishedPort(PAGE, before, port)(salted);
@@ -174,7 +174,7 @@ function portProblem(spec: ServiceSpec): string | null {
   const ports = [
     ['the operator API', OPERATOR_PORT],
     ['metrics', getEnvPort(spec, METRICS)],
-    ['the web page', getEnvPort(spec, PAGE)],
+    ['the web UI', getEnvPort(spec, PAGE)],
     [
       'the webhook',
       hasHook ? (getEnvPort(spec, WEBHOOK_PORT_VARIABLE) ?? DEFAULT_WEBHOOK_PORT) : null,
@@ -230,7 +230,7 @@ export function summarizeInstallationOptions(
   return [
     ['image', stripImageDigest(spec.TaskTemplate.ContainerSpec.Image)],
     ['logins', listRegistryLogins(spec).join(', ') || 'none'],
-    ['web page', port(PAGE) ?? 'off'],
+    ['web UI', port(PAGE) ?? 'off'],
     ['Git', repository === '' ? 'off' : [repository, ...from.filter((each) => each)].join(' ')],
     ['webhook', hasHook ? (port(WEBHOOK_PORT_VARIABLE) ?? `port ${DEFAULT_WEBHOOK_PORT}`) : 'off'],
     ['folder', getEnvVariable(spec, WATCH) ?? 'none'],

@@ -133,7 +133,7 @@ export function withContainerSpec(spec: ServiceSpec, change: Partial<ContainerSp
 // ── secrets ──────────────────────────────────────────────────────────────────────────────────
 
 /**
- * Mounts the root key if it is missing. Otherwise the leading operator would add it, restarting all
+ * Mounts the root key if it is missing. Otherwise the operator leader would add it, restarting all
  * operators again.
  */
 export function withRootKey(spec: ServiceSpec, id: string | undefined): ServiceSpec {

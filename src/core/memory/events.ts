@@ -1,4 +1,4 @@
-/** Events that update the leading operator's in-memory view of a cluster. */
+/** Events that update the operator leader's in-memory view of a cluster. */
 import { type ObservedSwarm } from '../observation';
 import { type Report } from '../protocol';
 import { type SpecRecord } from '../spec/spec';

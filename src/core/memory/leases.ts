@@ -1,5 +1,5 @@
 /**
- * Tracks the leases that the current primary may hold, using the leading operator's clock. For
+ * Tracks the leases that the current primary may hold, using the operator leader's clock. For
  * leases granted by a previous leader, only the maximum duration is known.
  */
 import { type LeaseGrant } from '../observation';

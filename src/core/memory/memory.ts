@@ -1,5 +1,5 @@
 /**
- * The leading operator's in-memory knowledge of a cluster. It is plain data that only
+ * The operator leader's in-memory knowledge of a cluster. It is plain data that only
  * `applyMemoryEvent` updates, so replaying the same events with the same timestamps produces the
  * same decisions.
  */

@@ -1,5 +1,5 @@
 /**
- * A recording of the leading operator's events and decisions. Replaying the events must produce the
+ * A recording of the operator leader's events and decisions. Replaying the events must produce the
  * same decisions.
  */
 import { decide } from '../decide';

@@ -1,5 +1,5 @@
 /**
- * Measures the write downtime of a role change on the leading operator's clock. It starts when the
+ * Measures the write downtime of a role change on the operator leader's clock. It starts when the
  * old primary is told to stop or, in a failover, when it last reported accepting writes. It ends
  * when the new primary accepts writes and its synchronous standbys stream from it.
  */

@@ -42,7 +42,7 @@ export const instanceMetricFamilies = {
     "Time until the primary's lease expires; absent if the server needs no lease.",
   ),
   pgswarm_instance_leader_silence_seconds: gauge(
-    'Time since the last response from the leading operator.',
+    'Time since the last response from the operator leader.',
   ),
   pgswarm_instance_archive_waiting_files: gauge('Number of WAL files waiting to be archived.'),
 } as const satisfies MetricFamilies;
@@ -67,11 +67,11 @@ export const instanceEventMetricFamilies = {
   pgswarm_instance_archived_bytes_total: counter('Total size of archived WAL, before compression.'),
   pgswarm_instance_archive_failures_total: counter('Number of failed attempts to archive a file.'),
   pgswarm_instance_operator_request_duration_seconds: histogram(
-    'Response time of heartbeats sent to the leading operator.',
+    'Response time of heartbeats sent to the operator leader.',
     REQUEST_SECONDS,
   ),
   pgswarm_instance_operator_request_failures_total: counter(
-    'Number of heartbeats that received no response from a leading operator.',
+    'Number of heartbeats that received no response from an operator leader.',
   ),
 } as const satisfies MetricFamilies;
 

@@ -1,4 +1,4 @@
-/** The metrics that every operator exposes, whether or not it is leading. */
+/** The metrics that every operator exposes, whether or not it is the leader. */
 import { counter, gauge, histogram, type MetricFamilies } from './family';
 
 /**
@@ -9,7 +9,7 @@ const ROUND_SECONDS = [0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 
 
 /** Gauges read from the operator's state at scrape time. */
 export const operatorMetricFamilies = {
-  pgswarm_operator_leader: gauge('1 if this operator is the leading operator.'),
+  pgswarm_operator_leader: gauge('1 if this operator is the operator leader.'),
   pgswarm_operator_leadership_left_seconds: gauge(
     "Time remaining on this operator's leader lease.",
   ),

@@ -3,7 +3,7 @@
  * cannot relay WAL, the standby switches to the next server up the chain, without a reclone. To
  * avoid flapping, it switches back only after the upstream has streamed continuously for some time.
  * An upstream that appeared healthy but sent no WAL is retried with exponential backoff. Standbys
- * report their upstream, so a new leading operator preserves the topology.
+ * report their upstream, so a new operator leader preserves the topology.
  *
  * A cascading standby cannot acknowledge commits to the primary. A standby therefore streams
  * directly from the primary for as long as it is listed as a synchronous standby. Cascading is
@@ -218,7 +218,7 @@ function checkUpstreamHealth(
   if (server === undefined) return `${name} is not in the spec`;
   if (hasDelayedReplay(server.spec)) return `${name} is a delayed standby`;
   if (view.state.fenced.includes(name)) return `${name} was fenced with \`pgswarm fence\``;
-  // A new leading operator may not have received every server's report yet.
+  // A new operator leader may not have received every server's report yet.
   if (server.report === null) {
     return isCurrentUpstream && !hasReportGracePeriodElapsed(view)
       ? null

@@ -50,7 +50,7 @@ const MAX_LOG_SHIPPING_LAG_MS = 60_000;
 
 /**
  * Whether a delayed standby is running and is replaying archived WAL within the allowed time. The
- * leading operator measures how long the standby has been behind its target LSN (see
+ * operator leader measures how long the standby has been behind its target LSN (see
  * `memory/archive-goals.ts`).
  */
 export function isDelayedStandbyKeepingUp(

@@ -1,4 +1,4 @@
-/** The replay lag shown in the status, the metrics and the web page. */
+/** The replay lag shown in the status, the metrics and the web UI. */
 import { compareLsn, lagBytes } from '../postgres/lsn';
 import { type ClusterView, type ServerView } from '../situation';
 import { isReceivingPrimaryData } from './cascade';

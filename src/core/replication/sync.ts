@@ -238,7 +238,7 @@ export type SyncObservation = Pick<
 
 /**
  * Returns the next step toward `target`. The function relies only on the state record and the
- * primary's report, because the leading operator may change between steps.
+ * primary's report, because the operator leader may change between steps.
  */
 export function nextSyncStep(
   sync: SyncReplicationState,

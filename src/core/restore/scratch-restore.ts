@@ -2,7 +2,7 @@
  * A scratch restore creates a temporary copy without affecting the cluster. There are two kinds. A
  * restore drill verifies that the data is recoverable and discards the copy immediately. A preview
  * recovers to a target and keeps the copy for inspection. A cluster runs one scratch restore at a
- * time, and the task survives a change of leading operator.
+ * time, and the task survives a change of operator leader.
  */
 import { type DamageReport } from '../remote/damage';
 import { formatDuration } from '../spec/quantities';

@@ -1,6 +1,6 @@
 /**
  * Rules that record timelines, data loss and interruptions, so that these facts survive a change of
- * leading operator.
+ * operator leader.
  */
 import { type WalDivergence, type PostgresInterruption } from '../protocol';
 import { describeSpecSource } from '../history';

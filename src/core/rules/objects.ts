@@ -77,7 +77,7 @@ interface FailedImagePull {
 /**
  * Finds a service that should be resubmitted because its image could not be pulled. Registry
  * credentials are submitted together with the service, and a newly started operator may have
- * different credentials. Each leading operator tries only once, because further attempts would use
+ * different credentials. Each operator leader tries only once, because further attempts would use
  * the same credentials.
  */
 function findFailedImagePull({ servers, desired, situation }: ClusterView): FailedImagePull | null {

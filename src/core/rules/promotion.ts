@@ -21,7 +21,7 @@ export interface ActiveRoleChange {
   readonly change: RoleChange;
   readonly from: ServerView | null;
   readonly to: ServerView | null;
-  /** The time since the leading operator first observed the current phase. */
+  /** The time since the operator leader first observed the current phase. */
   readonly phaseAgeMs: number;
 }
 
@@ -113,7 +113,7 @@ const isForRollout = (view: ClusterView, { cause }: RoleChange): boolean =>
 
 /**
  * Returns the write downtime so far. For a restore, the downtime is measured with the wall clock,
- * because the leading operator may have changed while the restore was waiting to be accepted.
+ * because the operator leader may have changed while the restore was waiting to be accepted.
  */
 function writeDowntimeMs({ kind }: RoleChange, { state, situation }: ClusterView): number | null {
   if (kind !== 'restore') return situation.observation.writeGapMs;

@@ -1,6 +1,6 @@
 /**
  * Rules for scheduled backups. Each schedule's next run time is stored in the state record, so the
- * backup is still taken if there is no leading operator at the scheduled time. A single backup
+ * backup is still taken if there is no operator leader at the scheduled time. A single backup
  * makes up for all missed runs.
  */
 import {

@@ -1,6 +1,6 @@
 /**
  * Rules for a switchover, a planned change of primary with minimal write downtime. The phase is
- * stored in the state record, so a new leading operator can resume at any point:
+ * stored in the state record, so a new operator leader can resume at any point:
  *
  *   checkpointing → stopping → promoting → done
  *         └──────────┴─→ aborted: the old primary keeps its role and no data is lost

@@ -150,8 +150,8 @@ const isSameNode = (a: ServerSpec['node'], b: ServerSpec['node'] | undefined): b
   JSON.stringify(a) === JSON.stringify(b);
 
 /**
- * Estimates the downtime for each fault except `operatorLeader`. The primary and the leading
- * operator rarely fail together, because operator leadership is moved away from nodes that run a
+ * Estimates the downtime for each fault except `operatorLeader`. The primary and the operator
+ * leader rarely fail together, because operator leadership is moved away from nodes that run a
  * primary.
  */
 function outagesOf(spec: Spec, hasCandidateOnOtherNode: boolean): readonly DowntimeEstimate[] {

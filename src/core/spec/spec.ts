@@ -351,7 +351,7 @@ export interface SpecRecord {
   readonly appliedAt: string;
   /**
    * Digests of previously applied versions of the watched file, newest last. They prevent a new
-   * leading operator with a stale file from switching back to an earlier primary.
+   * operator leader with a stale file from switching back to an earlier primary.
    */
   readonly appliedDigests: readonly string[];
   /** The last Git revision that was applied, if any. */

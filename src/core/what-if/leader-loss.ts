@@ -17,7 +17,7 @@ import { type Spec } from '../spec/spec';
 const { leaseMs, driftMs, renewEveryMs, lookEveryMs } = LEADERSHIP_TIMING;
 
 /**
- * The downtime after losing the leading operator or the Swarm leader. Without a Swarm leader, no
+ * The downtime after losing the operator leader or the Swarm leader. Without a Swarm leader, no
  * other operator can take over.
  */
 export function estimateLeaderLossDowntime(

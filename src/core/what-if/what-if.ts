@@ -21,9 +21,9 @@ import { estimateLeaderLossDowntime } from './leader-loss';
 import { simulateFailure, type SimulatedDecision, type FailureSimulation } from './simulate';
 import { findMissingPeers, predictWritesWithoutQuorum } from './quorum-loss';
 
-/** Where the leading operator runs. This information is not part of `ClusterSnapshot`. */
+/** Where the operator leader runs. This information is not part of `ClusterSnapshot`. */
 export interface OperatorPlacement {
-  /** The host name of the leading operator's node. Null if there is no leader or it is unknown. */
+  /** The host name of the operator leader's node. Null if there is no leader or it is unknown. */
   readonly leadingNode: string | null;
 }
 
@@ -240,7 +240,7 @@ function predictSurvivingPrimary(
   }
   const missing = findMissingPeers(state.contract, lost.servers).join(' and ');
   if (missing !== '' && (fault === 'swarmLeader' || fault === 'operatorLeader')) {
-    const because = `${primary} can neither renew its lease nor reach ${missing}, so it fences itself until a new leading operator is elected`;
+    const because = `${primary} can neither renew its lease nor reach ${missing}, so it fences itself until a new operator leader is elected`;
     const outage = estimateLeaderLossDowntime(fault, end.spec);
     return { ...NO_CHANGE, outcome: 'pauses', because, outage };
   }

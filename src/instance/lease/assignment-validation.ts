@@ -14,7 +14,7 @@ export function assignmentRejectionReason(
   }
   if (current === null) return null;
   if (received.leaderEpoch < current.leaderEpoch) {
-    return `the assignment is from a former leading operator (epoch ${received.leaderEpoch}, current epoch ${current.leaderEpoch})`;
+    return `the assignment is from a former operator leader (epoch ${received.leaderEpoch}, current epoch ${current.leaderEpoch})`;
   }
   if (received.term < current.term) {
     return `the assignment is for an outdated term (term ${received.term}, current term ${current.term})`;

@@ -1,5 +1,5 @@
 /**
- * Sends reports at the interval that the leading operator requests, and immediately after a
+ * Sends reports at the interval that the operator leader requests, and immediately after a
  * significant change. A late response does not block the next report. A concurrent long poll (the
  * watch) receives new assignments without delay.
  */
@@ -149,8 +149,8 @@ export class HeartbeatSender {
   }
 
   /**
-   * Long-polls for a new assignment. A failure triggers a heartbeat, which locates the new leading
-   * operator if the leader has changed.
+   * Long-polls for a new assignment. A failure triggers a heartbeat, which locates the new operator
+   * leader if the leader has changed.
    */
   async #watch(digest: string): Promise<boolean> {
     const { control, identity } = this.#ports;
@@ -181,14 +181,14 @@ export class HeartbeatSender {
     const hasContact = error === null;
     if (hasContact === this.#hasContact) return;
     this.#hasContact = hasContact;
-    if (hasContact) this.#ports.log.info('Connected to the leading operator');
+    if (hasContact) this.#ports.log.info('Connected to the operator leader');
     else {
-      this.#ports.log.warn('Could not reach the leading operator', { error: errorMessage(error) });
+      this.#ports.log.warn('Could not reach the operator leader', { error: errorMessage(error) });
     }
   }
 }
 
-/** Whether a later response from the same leading operator supersedes `answer`. */
+/** Whether a later response from the same operator leader supersedes `answer`. */
 const isStaleResponse = (answer: HeartbeatResponse, newest: HeartbeatResponse): boolean =>
   answer.assignment.leaderEpoch === newest.assignment.leaderEpoch &&
   (answer.atMs ?? Infinity) < (newest.atMs ?? -Infinity);

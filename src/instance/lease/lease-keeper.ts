@@ -29,7 +29,7 @@ export interface LeaseKeeperPorts {
   readonly onFence: (reason: 'LeaseEnded' | 'GuardGone', message: string) => void;
 }
 
-/** How long to wait for the leading operator before asking the peers to extend the lease. */
+/** How long to wait for the operator leader before asking the peers to extend the lease. */
 const SILENCE_MS = 1500;
 /**
  * How far ahead of fencing the peers must be asked to extend the lease. This matters when the lease
@@ -190,7 +190,7 @@ export class LeaseKeeper {
     if (nowMs < this.#selfRenewAtMs) return this.#selfRenewAtMs;
     if (!this.#isFailsafe) {
       this.#ports.log.warn(
-        'The leading operator is unreachable; this server renews its own lease and remains the primary',
+        'The operator leader is unreachable; this server renews its own lease and remains the primary',
       );
     }
     this.#isFailsafe = true;
@@ -249,7 +249,7 @@ export class LeaseKeeper {
     this.#isFencing = true;
     const { log, postgres, watchdog, onChange, onFence } = this.#ports;
     const because = watchdog.isAlive
-      ? 'the lease was not renewed in time by the leading operator or by a sufficient number of standbys'
+      ? 'the lease was not renewed in time by the operator leader or by a sufficient number of standbys'
       : 'the watchdog process is not running';
     const message = `was stopped after losing its lease as primary: ${because}`;
     onFence(watchdog.isAlive ? 'LeaseEnded' : 'GuardGone', message);
@@ -299,7 +299,7 @@ export class LeaseKeeper {
         if (!this.#isFailsafe) {
           const { peers: all } = contract;
           log.warn(
-            'The leading operator is unreachable; this server will remain the primary as long as enough standbys extend its lease',
+            'The operator leader is unreachable; this server will remain the primary as long as enough standbys extend its lease',
             {
               peers: all,
               needed: all.length - skipped,
@@ -309,7 +309,7 @@ export class LeaseKeeper {
         this.#isFailsafe = true;
       } else if (contract.selfRenewal !== 'active' || this.#supersededTerm === term) {
         log.warn(
-          'The leading operator is unreachable, and too few standbys agreed to extend the lease',
+          'The operator leader is unreachable, and too few standbys agreed to extend the lease',
           { refusals },
         );
       }

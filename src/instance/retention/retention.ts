@@ -22,7 +22,7 @@ import { newestTimelineLineage, type TimelineHistories } from '../../core/replic
 import { type BackupCatalogue, type BackupListing } from '../backup/catalogue';
 import { type WorkerRunContext } from '../workers/worker';
 
-/** The latest policy from the leading operator, with PostgreSQL's state. */
+/** The latest policy from the operator leader, with PostgreSQL's state. */
 export interface RetentionContext {
   readonly rules: RetentionSpec;
   /**
@@ -32,7 +32,7 @@ export interface RetentionContext {
   readonly timeline: number | null;
   /** A standby's replay position, or null on a primary. */
   readonly replayedLsn: Lsn | null;
-  /** The leading operator's time in Unix milliseconds, or null if it did not send one. */
+  /** The operator leader's time in Unix milliseconds, or null if it did not send one. */
   readonly leaderMs: number | null;
 }
 
@@ -214,7 +214,7 @@ export class RetentionEnforcer {
       return `backup ${unread.id} is unreadable (${unread.problem}). Remove its directory if the backup is no longer needed`;
     }
     if (performance.now() - atMs > CONTEXT_MAX_AGE_MS) {
-      return 'the leading operator has not responded for over a minute';
+      return 'the operator leader has not responded for over a minute';
     }
     if (timeline === null) {
       return 'this server is neither the primary nor replicating from the primary';

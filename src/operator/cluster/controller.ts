@@ -1,5 +1,5 @@
 /**
- * Runs the control loop for one cluster on the leading operator. All state that a successor needs
+ * Runs the control loop for one cluster on the operator leader. All state that a successor needs
  * is kept in the store.
  */
 import { type LoginRotation } from '../../core/postgres/logins';
@@ -294,7 +294,7 @@ export class ClusterController implements ClusterReconcileLoop {
     return buildClusterStatus(view, this.#decision ?? decide(view.situation), conditions);
   }
 
-  /** Returns the data for the web page, or null before the first decision. */
+  /** Returns the data for the web UI, or null before the first decision. */
   detail(): ClusterDetail | null {
     const [status, state] = [this.status(), this.#records.state];
     if (status === null || state === null || this.#decision === null) return null;

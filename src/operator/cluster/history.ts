@@ -1,4 +1,4 @@
-/** Writes the leading operator's decisions and the state record's events to the journal. */
+/** Writes the operator leader's decisions and the state record's events to the journal. */
 import { type Decision } from '../../core/decide';
 import { describeServerStates, describeSpecSource, type HistoryEntry } from '../../core/history';
 import { STORE_POSITION_RULE } from '../../core/failover/primary-position';

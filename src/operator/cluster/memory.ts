@@ -1,5 +1,5 @@
 /**
- * Holds the leading operator's in-memory state for one cluster and updates it with each event. The
+ * Holds the operator leader's in-memory state for one cluster and updates it with each event. The
  * core functions are pure, so this class supplies the clock.
  */
 import {

@@ -1,4 +1,4 @@
-/** Keeps the leading operator's observation of Swarm up to date for one cluster. */
+/** Keeps the operator leader's observation of Swarm up to date for one cluster. */
 import { errorMessage } from '../../core/errors';
 import { type ObservedSwarm } from '../../core/observation';
 import { type Clock, type Swarm } from '../../core/ports';

@@ -1,4 +1,4 @@
-/** Receives push webhooks on every manager and forwards them to the leading operator. */
+/** Receives push webhooks on every manager and forwards them to the operator leader. */
 import { createLeaderDispatcher, type LocalServerPorts } from '../../adapters/control/local-server';
 import { readGitSecretFile } from '../../adapters/git/repository';
 import { createWebhookServer } from '../../adapters/git/webhook';

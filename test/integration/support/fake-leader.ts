@@ -1,4 +1,4 @@
-/** A fake leading operator that sends the test's assignments and records all reports. */
+/** A fake operator leader that sends the test's assignments and records all reports. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';

@@ -29,7 +29,7 @@ export interface InProcessOperator {
   readonly leadership: LeaderElection;
   /** The port for heartbeats and forwarded requests. */
   readonly port: number;
-  /** The API routes for the CLI and the web page. */
+  /** The API routes for the CLI and the web UI. */
   readonly routes: readonly ApiRoute[];
   readonly stop: () => Promise<void>;
 }

@@ -1,6 +1,6 @@
 /**
  * L2: a healthy primary is not stopped by CPU starvation, or by the loss of one of two standbys
- * while there is no leading operator.
+ * while there is no operator leader.
  */
 import { type WorldEvent } from '../world/journal';
 import { type Checker, type Truth } from './checker';
