@@ -3,7 +3,7 @@ import { readFile, statfs } from 'node:fs/promises';
 import { hostname, networkInterfaces } from 'node:os';
 import { type HostDiagnostics } from '../core/doctor/diagnostics';
 
-export interface NodeInspectionTarget {
+export interface HostInspectionOptions {
   readonly hostname: string;
   /** The node's address in the Swarm. */
   readonly address: string;
@@ -15,8 +15,8 @@ export interface NodeInspectionTarget {
  * Inspects the local machine. Returns null if this process runs in a container or on a machine
  * other than `node`, because it cannot see the node's interfaces and directories from there.
  */
-export async function inspectLocalMachine(
-  node: NodeInspectionTarget,
+export async function inspectLocalHost(
+  node: HostInspectionOptions,
 ): Promise<HostDiagnostics | null> {
   const name = findInterface(node.address);
   if (name === null || hostname() !== node.hostname) return null;

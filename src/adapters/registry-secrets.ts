@@ -15,7 +15,7 @@ import {
   type RegistryCredentials,
   type DockerConfig,
 } from './registry-credentials';
-import { fallbackIfFileMissing } from './files/missing';
+import { defaultOnMissingFile } from './files/missing';
 
 /** Returns the X-Registry-Auth value for an image, or null if its registry has no credentials. */
 export type RegistryAuthLookup = (image: string) => string | null;
@@ -84,7 +84,7 @@ function listSecretFiles(directory: string): readonly string[] {
       .map((name) => join(directory, name));
   } catch (error) {
     // The directory does not exist if no secret is mounted.
-    return fallbackIfFileMissing([])(error);
+    return defaultOnMissingFile([])(error);
   }
 }
 

@@ -1,12 +1,12 @@
 /** Options shared by several commands, and parsers for option values. */
 import { InvalidArgumentError, Option } from 'commander';
 import { parseDuration, parseSize, type ParsedQuantity } from '../core/spec/quantities';
-import { type EventsStartTime } from './commands/events';
+import { type EventTimeFilter } from './commands/events';
 
-export const outputFormatOption = (...choices: readonly string[]): Option =>
+export const createOutputFormatOption = (...choices: readonly string[]): Option =>
   new Option('-o, --output <FORMAT>', 'machine-readable output format').choices([...choices]);
 
-export const sessionRoleOption = (): Option =>
+export const createRoleOption = (): Option =>
   new Option('--role <ROLE>', 'rw: connect to the primary; ro: prefer a standby')
     .choices(['rw', 'ro'])
     .default('rw');
@@ -30,7 +30,7 @@ export function parseCountOption(text: string): number {
  * Parses a duration or a timestamp. A timestamp must include a time zone, because the CLI and the
  * servers may be in different time zones.
  */
-export function parseSinceOption(text: string): EventsStartTime {
+export function parseSinceOption(text: string): EventTimeFilter {
   const ago = parseDuration(text);
   if (ago.kind === 'value') return { agoMs: ago.value };
   const at = new Date(text);
@@ -65,5 +65,5 @@ export function parsePortOption(text: string): number {
   throw new InvalidArgumentError('The port must be between 1 and 65535.');
 }
 
-export const parsePortOrOffOption = (text: string): string =>
+export const parseOptionalPort = (text: string): string =>
   text === 'off' ? text : String(parsePortOption(text));

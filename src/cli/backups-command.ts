@@ -1,6 +1,6 @@
 /** Defines `pgswarm backups`, which lists the backups in a running cluster or an off-site store. */
 import { type Command } from 'commander';
-import { outputFormatOption } from './arguments';
+import { createOutputFormatOption } from './arguments';
 import { type ListOffSiteBackupsOptions } from './commands/store-backups';
 import { type ExitCode } from './exit';
 import { lazyCommands } from './lazy';
@@ -13,7 +13,7 @@ export function createBackupsCommand(
 ): Command {
   return createCommandWithHelp('backups')
     .argument('<CLUSTER>', 'name of the cluster')
-    .addOption(outputFormatOption('json', 'yaml'))
+    .addOption(createOutputFormatOption('json', 'yaml'))
     .option(
       '--key-file <FILE>',
       'list the backups in the off-site store, using the keys in this file',

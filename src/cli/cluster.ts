@@ -10,7 +10,7 @@ import { errorMessage } from '../core/errors';
 import { findClosestMatch } from '../core/spec/suggestions';
 import { type UpstreamConnections } from '../core/memory/upstream-connections';
 import { specRecordName, stateRecordName, type KeyPurpose } from '../core/names';
-import { type Observation, type ObservedSwarm } from '../core/observation';
+import { type ClusterObservation, type ObservedSwarm } from '../core/observation';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../core/situation';
 import { type SpecRecord } from '../core/spec/spec';
 import { createInitialClusterState, type ClusterState } from '../core/state';
@@ -18,7 +18,7 @@ import { buildClusterStatus, type ClusterStatus } from '../core/status';
 import { type ClusterStatusResponse } from '../operator/operator';
 import { type Store, type StoredRecord } from '../core/ports';
 import { createCommandError } from './exit';
-import { type CliPorts, type SwarmAccess } from './ports';
+import { type CliPorts, type SwarmConnection } from './ports';
 
 /** The dependencies needed to load a cluster. */
 type ClusterLoadPorts = Pick<CliPorts, 'connect' | 'now'>;
@@ -132,7 +132,7 @@ interface OperatorQueryResult {
  * still show the data from the store and Swarm.
  */
 async function queryOperator(
-  { operator }: SwarmAccess,
+  { operator }: SwarmConnection,
   cluster: string,
 ): Promise<OperatorQueryResult> {
   try {
@@ -148,7 +148,7 @@ export function toLocalObservation(
   swarm: ObservedSwarm,
   answer: ClusterStatusResponse | null,
   nowMs: number,
-): Observation {
+): ClusterObservation {
   if (answer === null) return { ...EMPTY_OBSERVATION, swarm, leadingSinceMs: nowMs };
   const { observation } = answer;
   const shift = (timeMs: number): number => timeMs + nowMs - answer.nowMs;

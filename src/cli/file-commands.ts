@@ -3,7 +3,7 @@ import { type Command } from 'commander';
 import {
   collectOptionValues,
   parseCountOption,
-  outputFormatOption,
+  createOutputFormatOption,
   parseSecondsOption,
 } from './arguments';
 import { createCommandWithHelp } from './text/describe';
@@ -21,7 +21,7 @@ export function createClusterFileCommands(
 ): Command[] {
   return [
     createCommandWithHelp('doctor')
-      .addOption(outputFormatOption('json', 'yaml'))
+      .addOption(createOutputFormatOption('json', 'yaml'))
       .action(async (options: DoctorOptions) => {
         setExitCode(await lazyCommands.doctor().run(ports, options));
       }),
@@ -31,13 +31,13 @@ export function createClusterFileCommands(
         setExitCode(await lazyCommands.init().run(ports, name));
       }),
     createFileCommand('validate')
-      .addOption(outputFormatOption('json', 'yaml'))
+      .addOption(createOutputFormatOption('json', 'yaml'))
       .action(async (files: string[], options: ValidateOptions, command: Command) => {
         const all = { ...options, file: requireFiles(files, options, command) };
         setExitCode(await lazyCommands.validate().run(ports, all));
       }),
     createFileCommand('plan')
-      .addOption(outputFormatOption('json', 'yaml'))
+      .addOption(createOutputFormatOption('json', 'yaml'))
       .action(async (files: string[], options: PlanOptions, command: Command) => {
         const all = { ...options, file: requireFiles(files, options, command) };
         setExitCode(await lazyCommands.plan().run(ports, all));

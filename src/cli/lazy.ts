@@ -38,7 +38,7 @@ import type * as UpgradeServers from './commands/upgrade-servers';
 import type * as Validate from './commands/validate';
 import type * as Why from './commands/why';
 import type * as Access from './operator/swarm-access';
-import { type SwarmAccess } from './ports';
+import { type SwarmConnection } from './ports';
 import type * as RecoveryFile from './commands/recovery-file';
 import type * as RecoveryInstall from './recovery-file/install';
 
@@ -86,5 +86,5 @@ export const lazyCommands = {
 };
 
 /** Opens the Swarm client. The Docker library is large, so it is loaded only when needed. */
-export const openSwarm = (): SwarmAccess =>
-  (require('./operator/swarm-access') as typeof Access).openSwarm();
+export const connectToSwarm = (): SwarmConnection =>
+  (require('./operator/swarm-access') as typeof Access).connectToSwarm();

@@ -4,9 +4,9 @@ import { CommanderError } from 'commander';
 import { errorMessage } from '../core/errors';
 import { createClock } from './clock';
 import { EXIT_SUCCESS, EXIT_FAILURE, EXIT_USAGE, type ExitCode } from './exit';
-import { openSwarm } from './lazy';
+import { connectToSwarm } from './lazy';
 import { createStandardOutput } from './text/output';
-import { type CliPorts, type SwarmAccess } from './ports';
+import { type CliPorts, type SwarmConnection } from './ports';
 import { buildProgram } from './program';
 
 /** Aliases for command names that users know from other tools. */
@@ -52,11 +52,11 @@ function reportError(error: unknown, { output }: CliPorts): ExitCode {
 }
 
 function createDefaultPorts(): CliPorts {
-  let access: SwarmAccess | null = null;
+  let access: SwarmConnection | null = null;
   const signal = createInterruptSignal();
   return {
     output: createStandardOutput(),
-    connect: () => (access ??= openSwarm()),
+    connect: () => (access ??= connectToSwarm()),
     signal,
     now: () => new Date(),
     user: userName(),

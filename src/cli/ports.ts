@@ -18,7 +18,7 @@ export interface CliPorts {
    * Returns a client for the Swarm selected by DOCKER_HOST or the Docker context. The client
    * connects on first use.
    */
-  readonly connect: () => SwarmAccess;
+  readonly connect: () => SwarmConnection;
   /** Aborted when the user presses Ctrl-C. */
   readonly signal: AbortSignal;
   readonly now: () => Date;
@@ -30,7 +30,7 @@ export interface CliPorts {
 }
 
 /** Access to a Swarm through a manager's Docker daemon and the operator leader. */
-export interface SwarmAccess {
+export interface SwarmConnection {
   readonly store: Store;
   readonly operator: OperatorClient;
   /** Returns a client for managing the operator service. */

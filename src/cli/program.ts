@@ -3,9 +3,9 @@ import { CONNECTION_FORMATS } from './text/connection-formats';
 import { Argument, Command, Option } from 'commander';
 import {
   parseCountOption,
-  outputFormatOption,
+  createOutputFormatOption,
   collectNameList,
-  sessionRoleOption,
+  createRoleOption,
   parseSecondsOption,
   parseSinceOption,
 } from './arguments';
@@ -105,7 +105,7 @@ function inspectionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comm
   return [
     createCommandWithHelp('status')
       .argument('[CLUSTER]', 'name of the cluster')
-      .addOption(outputFormatOption('json', 'yaml'))
+      .addOption(createOutputFormatOption('json', 'yaml'))
       .option('-w, --watch', 'refresh the status until interrupted')
       .option('--replication', 'show the WAL positions and replication lag of each standby')
       .action(async (cluster: string | undefined, options: StatusOptions) => {
@@ -113,7 +113,7 @@ function inspectionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comm
       }),
     createCommandWithHelp('why')
       .argument('<CLUSTER>', 'name of the cluster')
-      .addOption(outputFormatOption('json', 'yaml'))
+      .addOption(createOutputFormatOption('json', 'yaml'))
       .action(async (cluster: string, options: WhyCommandOptions) => {
         setExitCode(await lazyCommands.why().run(ports, cluster, options));
       }),
@@ -124,13 +124,13 @@ function inspectionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comm
         'comma-separated nodes or servers to treat as failed; can be repeated',
         collectNameList,
       )
-      .addOption(outputFormatOption('json', 'yaml'))
+      .addOption(createOutputFormatOption('json', 'yaml'))
       .action(async (cluster: string, options: SimulateOptions) => {
         setExitCode(await lazyCommands.simulate().run(ports, cluster, options));
       }),
     createCommandWithHelp('connect')
       .argument('<CLUSTER>', 'name of the cluster')
-      .addOption(sessionRoleOption())
+      .addOption(createRoleOption())
       .option('--with-password', "include the role's password")
       .option(
         '--as <ROLE>',
@@ -167,7 +167,7 @@ function reportingCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comma
       )
       .option('-l, --long', 'show details, durations, and who applied the file')
       .option('-w, --watch', 'print new events until interrupted')
-      .addOption(outputFormatOption('json', 'yaml'))
+      .addOption(createOutputFormatOption('json', 'yaml'))
       .action(async (cluster: string, options: EventsOptions) => {
         setExitCode(await lazyCommands.events().run(ports, cluster, options));
       }),
@@ -206,7 +206,7 @@ function actionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[
         'arguments for psql; put -- before any that conflict with pgswarm options',
       )
       .allowUnknownOption()
-      .addOption(sessionRoleOption())
+      .addOption(createRoleOption())
       .option('--preview', 'connect to the copy created by pgswarm restore --preview')
       .addOption(
         new Option(

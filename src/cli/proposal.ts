@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs';
 import { describeSpecSource } from '../core/history';
 import { isSameSpec } from '../core/spec/compare';
-import { listChangeConsequences, type SpecChangeConsequence } from '../core/spec/consequences';
+import { listSpecChangeImpacts, type SpecChangeImpact } from '../core/spec/consequences';
 import { hasErrors } from '../core/spec/findings';
 import { NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/names';
 import { type Spec, type SpecRecord } from '../core/spec/spec';
@@ -18,7 +18,7 @@ export interface SpecProposal {
   /** The current generation, or null for a new cluster. */
   readonly before: number | null;
   readonly changes: readonly SpecChange[];
-  readonly consequences: readonly SpecChangeConsequence[];
+  readonly consequences: readonly SpecChangeImpact[];
   /** The current spec, or null for a new cluster. */
   readonly present: Spec | null;
   /** The spec record as it would be stored. */
@@ -60,7 +60,7 @@ const CLOCK_SKEW_TOLERANCE_MS = 2000;
 function staleFileWarnings(
   file: string,
   { appliedAt, source }: SpecRecord,
-): readonly SpecChangeConsequence[] {
+): readonly SpecChangeImpact[] {
   const saved = file === '-' ? undefined : statSync(file, { throwIfNoEntry: false })?.mtime;
   if (saved === undefined || saved.getTime() + CLOCK_SKEW_TOLERANCE_MS >= Date.parse(appliedAt)) {
     return [];
@@ -97,7 +97,7 @@ function compare(present: SpecRecord | null, proposed: SpecRecord): Omit<SpecPro
     };
   }
   const record = { ...proposed, generation: before + 1, deletion };
-  const consequences = listChangeConsequences(spec, proposed.spec);
+  const consequences = listSpecChangeImpacts(spec, proposed.spec);
   return { outcome: 'changed', before, present: spec, changes, consequences, record };
 }
 
@@ -117,8 +117,8 @@ export function formatSpecChanges(
 }
 
 /** Formats the consequences of a change, if there are any, preceded by a blank line. */
-export function formatSpecChangeConsequences(
-  consequences: readonly SpecChangeConsequence[],
+export function formatSpecChangeImpacts(
+  consequences: readonly SpecChangeImpact[],
   paint: TextStyler,
 ): readonly string[] {
   const lines = consequences.map(({ isFinal, text }) => {

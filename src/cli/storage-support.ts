@@ -4,7 +4,7 @@
  */
 import { OperatingError } from '../core/errors';
 import { type Spec } from '../core/spec/spec';
-import { isLaterVersion } from '../core/versions';
+import { isNewerVersion } from '../core/versions';
 import { createCommandError } from './exit';
 import { queryLeaderWithRetry } from './operator/leader';
 import { type CliPorts } from './ports';
@@ -18,7 +18,7 @@ export async function assertStorageSupported(
   if (!isUsed || (await ports.connect().operatorImage()) === null) return;
   try {
     const version = await queryLeaderWithRetry(ports, () => ports.connect().operator.version());
-    if (isLaterVersion(version ?? '', '0.2') === true) return;
+    if (isNewerVersion(version ?? '', '0.2') === true) return;
   } catch (error) {
     // Skip the check if no operator is running, because applying a cluster file does not require
     // one.

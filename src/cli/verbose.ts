@@ -28,5 +28,5 @@ export const hasVerboseOption = (program: Command): boolean =>
  * Formats a rule ID to append to a line of output. Returns an empty string unless `--verbose` is
  * set.
  */
-export const formatRuleSuffix = ({ isVerbose, output }: CliPorts, rule: string | null): string =>
+export const formatRuleIdSuffix = ({ isVerbose, output }: CliPorts, rule: string | null): string =>
   rule !== null && isVerbose?.() === true ? `  ${output.paint('dim', `[${rule}]`)}` : '';

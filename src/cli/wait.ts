@@ -9,7 +9,7 @@ import {
 import { loadCluster, type LoadedCluster } from './cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from './exit';
 import { type CliPorts } from './ports';
-import { formatRuleSuffix } from './verbose';
+import { formatRuleIdSuffix } from './verbose';
 import { createProgressPrinter } from './text/progress';
 
 export interface ClusterWaitOptions {
@@ -80,7 +80,7 @@ async function pollCluster(ports: CliPorts, cluster: string): Promise<PollResult
     const unmet = rule === 'steady' ? findUnmetRequiredCondition(known.status) : undefined;
     return {
       known,
-      sentence: known.silence ?? unmet?.message ?? because + formatRuleSuffix(ports, rule),
+      sentence: known.silence ?? unmet?.message ?? because + formatRuleIdSuffix(ports, rule),
     };
   } catch (error) {
     if (!(error instanceof OperatingError) || error.kind !== 'transient') throw error;
@@ -127,12 +127,12 @@ export async function waitUntilReady(
     });
     return printReady(ports, status);
   } catch (error) {
-    throw addStillRunningHint(error, cluster);
+    throw addOperationInProgressHint(error, cluster);
   }
 }
 
 /** Extends a timeout or Ctrl-C error with a note that the operation continues in the background. */
-export function addStillRunningHint(error: unknown, cluster: string): unknown {
+export function addOperationInProgressHint(error: unknown, cluster: string): unknown {
   if (!(error instanceof OperatingError)) return error;
   if (error.code !== 'NotReachedInTime' && error.code !== 'Interrupted') return error;
   const sentence = `${error.message}. The operation continues in the background. See: pgswarm why ${cluster}`;

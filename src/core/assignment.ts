@@ -27,11 +27,11 @@ import { chooseOffSiteUploader } from './remote/uploader';
 import { activeRecloneId } from './replication/reclone';
 import { type ScratchRestoreInstruction } from './restore/scratch-restore';
 import {
-  slotsAwaitingSync,
+  listSlotsPendingSync,
   findOutdatedLogicalSlots,
   synchronizedStandbySlots,
 } from './replication/subscribers';
-import { serversWithAbandonedSlots } from './replication/abandoned-slots';
+import { findServersWithAbandonedSlots } from './replication/abandoned-slots';
 import { findDataVolumeProblem } from './servers/volume';
 import { syncStateForNewPrimary } from './replication/sync-candidates';
 import { activeRestartId } from './restarts/rollout';
@@ -44,7 +44,7 @@ import {
 import { findPrimaryMissingFromSpec, type ServerView, type ClusterView } from './situation';
 import { type DelayedStandbySpec, type ServerSpec, type Spec } from './spec/spec';
 import { type ClusterState } from './state';
-import { lacksRecoverySource } from './recovery/identity';
+import { isRecoverySourceMissing } from './recovery/identity';
 import { buildPasswordSettings } from './recovery/passwords';
 import { withRollbackProtection } from './rollback/assignment';
 
@@ -314,7 +314,8 @@ const runsRestoredCopy = (state: ClusterState, server: string): boolean =>
  */
 function bootstrapTask({ state, spec }: ClusterView, { name, volume }: ServerView): AssignedTask {
   if (state.initialising !== name) return wait('the cluster has no primary yet');
-  if (lacksRecoverySource(spec, state)) return wait('the cluster file names no backup to restore');
+  if (isRecoverySourceMissing(spec, state))
+    return wait('the cluster file names no backup to restore');
   return volume?.kind === 'empty'
     ? { kind: 'initialise', volumeId: volumeIdForTerm(state, name), ...spec.bootstrap }
     : wait('the server is initialized and is about to become the first primary');
@@ -339,7 +340,8 @@ function primaryTask(view: ClusterView, server: ServerView): AssignedTask {
   }
   if (takeoverTask !== null) return takeoverTask;
   const slots = slotsOfOthers(view, server);
-  const isAboutToStop = change?.phase === 'checkpointing' && slotsAwaitingSync(view).length === 0;
+  const isAboutToStop =
+    change?.phase === 'checkpointing' && listSlotsPendingSync(view).length === 0;
   return {
     kind: 'primary',
     slots,
@@ -452,7 +454,7 @@ function isNeededAsSyncStandby(
  * maintain these slots, in case they are promoted.
  */
 function slotsOfOthers(view: ClusterView, server: ServerView): readonly string[] {
-  const without = [server.name, ...serversWithAbandonedSlots(view, server)];
+  const without = [server.name, ...findServersWithAbandonedSlots(view, server)];
   return view.spec.servers
     .filter((other) => !without.includes(other.name) && !usesLogShipping(other, view.state))
     .map(({ name }) => slotName(name));

@@ -5,10 +5,10 @@
  * being evaluated for conditions (`collectRuleFindings`).
  */
 import { describeCommit } from './git/source';
-import { type Step } from './steps';
+import { type ReconcileStep } from './steps';
 import { createInitialClusterState } from './state';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from './situation';
-import { type RaisedCondition, type Rule } from './rules/rule';
+import { type FailedCondition, type Rule } from './rules/rule';
 import { archiveRules } from './rules/archive';
 import { backupRules } from './rules/backup';
 import { bootstrapRules } from './rules/bootstrap';
@@ -43,7 +43,7 @@ import { restoreRules } from './rules/restore';
 import { switchoverRules } from './rules/switchover';
 import { synchronousReplicationRules } from './rules/synchronous';
 import { appendClusterEvent } from './transitions/roles';
-import { rollbackRules, RULES_DURING_ROLLBACK } from './rules/rollback';
+import { rollbackRules, RULES_ALLOWED_DURING_ROLLBACK } from './rules/rollback';
 
 /** All rules, in evaluation order. */
 export const RULES: readonly Rule[] = [
@@ -89,7 +89,7 @@ export interface Decision {
   readonly rule: string;
   readonly because: string;
   /** The steps to apply, in order; empty if the decision is to wait. */
-  readonly steps: readonly Step[];
+  readonly steps: readonly ReconcileStep[];
   /** The results of rules that matched but took no action, in evaluation order. */
   readonly findings: readonly RuleFinding[];
 }
@@ -97,7 +97,7 @@ export interface Decision {
 export interface RuleFinding {
   readonly rule: string;
   readonly because: string;
-  readonly condition: RaisedCondition | null;
+  readonly condition: FailedCondition | null;
 }
 
 /**
@@ -130,7 +130,7 @@ function registerCluster(situation: ClusterSnapshot): Decision {
   return { rule: 'declare', because, steps: [{ kind: 'record', next, summary }], findings: [] };
 }
 
-const removeRecordsSteps = (view: ClusterView): readonly Step[] => [
+const removeRecordsSteps = (view: ClusterView): readonly ReconcileStep[] => [
   { kind: 'forget', cluster: view.spec.cluster },
 ];
 
@@ -148,7 +148,7 @@ const isRollbackRule = (id: string): boolean => rollbackRules.some((rule) => rul
 function applicableRules({ situation, state }: ClusterView): readonly Rule[] {
   if (situation.record.deletion !== null) return deletionRules;
   if (state.rollback === undefined) return RULES;
-  return RULES.filter(({ id }) => isRollbackRule(id) || RULES_DURING_ROLLBACK.includes(id));
+  return RULES.filter(({ id }) => isRollbackRule(id) || RULES_ALLOWED_DURING_ROLLBACK.includes(id));
 }
 
 /**

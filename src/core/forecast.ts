@@ -4,13 +4,13 @@
  */
 import { decide, type Decision } from './decide';
 import { simulateInstances, simulateStep } from './model';
-import { describeObjectsLostInSwitchover } from './replication/subscribers';
+import { buildSwitchoverWarnings } from './replication/subscribers';
 import { buildClusterView, type ClusterSnapshot } from './situation';
 import { type LastRoleChange } from './state';
 import { describeStep } from './steps';
 
-export interface ReconciliationForecast {
-  readonly lines: readonly ForecastLine[];
+export interface ReconciliationPlan {
+  readonly lines: readonly ReconciliationPlanStep[];
   /** The last simulated decision: either `steady`, or a rule that is still waiting. */
   readonly end: Decision;
   /** The expected write downtime; null if writes are not interrupted. */
@@ -19,7 +19,7 @@ export interface ReconciliationForecast {
   readonly leftBehind: readonly string[];
 }
 
-export interface ForecastLine {
+export interface ReconciliationPlanStep {
   /** The rule that produced this step; null for an action taken by an instance manager. */
   readonly rule: string | null;
   readonly text: string;
@@ -36,8 +36,8 @@ const SWITCHOVER_GAP = 'about 0.4 s (measured: 0.3 to 1.8 s; no transaction is l
 const IN_PLACE_GAP = 'the duration of a PostgreSQL restart';
 const RESTART_GAP = "about 10 s (Swarm replaces the primary's container)";
 
-export function forecastReconciliation(situation: ClusterSnapshot): ReconciliationForecast {
-  const lines: ForecastLine[] = [];
+export function planReconciliation(situation: ClusterSnapshot): ReconciliationPlan {
+  const lines: ReconciliationPlanStep[] = [];
   let now = situation;
   for (let round = 0; round < ROUNDS_MAX; round += 1) {
     const decision = decide(now);
@@ -66,7 +66,7 @@ export function forecastReconciliation(situation: ClusterSnapshot): Reconciliati
   );
 }
 
-const includesSwitchover = (lines: readonly ForecastLine[]): boolean =>
+const includesSwitchover = (lines: readonly ReconciliationPlanStep[]): boolean =>
   lines.some(({ rule }) => rule === 'switchover-stop');
 
 /**
@@ -82,11 +82,11 @@ function describeMissingObjects(
   const view = buildClusterView(situation, situation.state);
   const others = view.servers.filter(({ name }) => name !== view.state.primary);
   const target = others.find(({ name }) => name === successor) ?? others[0];
-  return describeObjectsLostInSwitchover(view, target?.name ?? '');
+  return buildSwitchoverWarnings(view, target?.name ?? '');
 }
 
 function estimateWriteDowntime(
-  lines: readonly ForecastLine[],
+  lines: readonly ReconciliationPlanStep[],
   { state, record }: ClusterSnapshot,
 ): string | null {
   const switchovers = lines.filter(({ rule }) => rule === 'switchover-stop').length;

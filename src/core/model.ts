@@ -25,7 +25,7 @@ import {
   type ClusterSnapshot,
   type ClusterView,
 } from './situation';
-import { type Step } from './steps';
+import { type ReconcileStep } from './steps';
 import { chooseUpstream } from './replication/cascade';
 import { renderSynchronousStandbyNames } from './replication/sync';
 
@@ -35,7 +35,7 @@ const NEW_SYSTEM_IDENTIFIER = '7000000000000000001';
 const FIRST_LSN: Lsn = '0/3000000';
 
 /** Returns the cluster snapshot that results from applying `step`. */
-export function simulateStep(situation: ClusterSnapshot, step: Step): ClusterSnapshot {
+export function simulateStep(situation: ClusterSnapshot, step: ReconcileStep): ClusterSnapshot {
   if (step.kind === 'record') {
     const fingerprints = situation.fingerprints ?? NO_FINGERPRINTS;
     return { ...situation, state: step.next, fingerprints };
@@ -73,7 +73,10 @@ function simulateMove(situation: ClusterSnapshot, server: string): ClusterSnapsh
 /** Placeholder fingerprints for keys that have not been derived yet. */
 const NO_FINGERPRINTS = { control: 'new', replication: 'new', owner: 'new', endpoint: 'new' };
 
-function swarmAfter(swarm: ObservedSwarm, step: Exclude<Step, { kind: 'record' }>): ObservedSwarm {
+function swarmAfter(
+  swarm: ObservedSwarm,
+  step: Exclude<ReconcileStep, { kind: 'record' }>,
+): ObservedSwarm {
   switch (step.kind) {
     case 'create-network': {
       const { subnet, ...rest } = step.network;

@@ -41,7 +41,7 @@ export const PEER_PORT = 7702;
 export const POSTGRES_PORT = 5432;
 
 /** Port of a restore preview, inside the container of the server that hosts it. */
-export const PREVIEW_PORT = 5433;
+export const RESTORE_PREVIEW_PORT = 5433;
 
 /** Where the operator listens for the CLI, inside its container. */
 export const OPERATOR_SOCKET = '/run/pgswarm/operator.sock';

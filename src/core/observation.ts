@@ -7,7 +7,7 @@ import type { Report } from './protocol';
 import type { PrimaryPosition } from './state';
 
 /** The observed state of a cluster. Times are in milliseconds on the observer's monotonic clock. */
-export interface Observation {
+export interface ClusterObservation {
   /** The latest report from each instance manager, keyed by server name. */
   readonly reports: Readonly<Record<string, ReceivedReport>>;
   /** The observed Swarm state, or null until Swarm first responds. */

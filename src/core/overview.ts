@@ -1,14 +1,14 @@
 /**
  * The data for the web UI: a summary of every cluster and the details of the selected cluster.
  */
-import { getConditionHeadline } from './conditions/headlines';
+import { getConditionSummary } from './conditions/headlines';
 import { type Decision, type RuleFinding } from './decide';
 import { formatOffSiteSummary } from './remote/summary';
 import { type ClusterEvent, type ClusterState, type RoleChange } from './state';
 import { type ClusterPhase, type ServerStatus, type ClusterStatus } from './status';
 import { describeStep } from './steps';
 
-export interface Overview {
+export interface DashboardData {
   /** The current time on the operator leader, in ISO 8601 format. */
   readonly at: string;
   readonly clusters: readonly ClusterSummary[];
@@ -75,7 +75,7 @@ export function buildClusterDetail(
 ): ClusterDetail {
   return {
     ...status,
-    headlines: buildConditionHeadlines(status),
+    headlines: buildConditionSummaries(status),
     events,
     change,
     synchronousStandbys: sync.wanted?.names ?? [],
@@ -87,17 +87,17 @@ export function buildClusterDetail(
   };
 }
 
-export const buildConditionHeadlines = ({
+export const buildConditionSummaries = ({
   conditions,
 }: Pick<ClusterStatus, 'conditions'>): Readonly<Record<string, string>> =>
   Object.fromEntries(
     conditions
       .filter(({ status }) => status === 'False')
-      .map(({ type, reason }) => [type, getConditionHeadline({ type, reason })]),
+      .map(({ type, reason }) => [type, getConditionSummary({ type, reason })]),
   );
 
 /** An incremental update. Omitted fields are unchanged. */
-export interface OverviewChange {
+export interface DashboardUpdate {
   readonly at: string;
   readonly clusters?: readonly ClusterSummary[];
   /** Replaces the cluster details entirely; null if the cluster no longer exists. */
@@ -110,7 +110,10 @@ export interface OverviewChange {
  * Computes an update with only the changed fields of the cluster. Usually only the lag and the
  * remaining lease time change.
  */
-export function diffOverview(before: Overview | null, after: Overview): OverviewChange {
+export function diffDashboardData(
+  before: DashboardData | null,
+  after: DashboardData,
+): DashboardUpdate {
   const { at, clusters, cluster } = after;
   if (before === null) return after;
   return {
@@ -123,7 +126,7 @@ export function diffOverview(before: Overview | null, after: Overview): Overview
 function diffCluster(
   before: ClusterDetail | null,
   after: ClusterDetail | null,
-): Pick<OverviewChange, 'cluster' | 'parts'> {
+): Pick<DashboardUpdate, 'cluster' | 'parts'> {
   if (before?.cluster !== after?.cluster) return { cluster: after };
   if (before === null || after === null) return {};
   // A partial update cannot remove a field, so a removal requires the complete details.

@@ -15,7 +15,7 @@ import type { LogicalSlotReport } from './postgres/logical-slots';
 import type { LoginRotations } from './postgres/logins';
 import type { Lsn } from './postgres/lsn';
 import type { OffSiteStoreReport, UploadContext } from './remote/report';
-import type { BootstrapRestore } from './restore/bootstrap';
+import type { BootstrapRestoreConfig } from './restore/bootstrap';
 import type { ScratchRestoreInstruction, ScratchRestoreProgress } from './restore/scratch-restore';
 import type {
   ArchiveSpec,
@@ -30,7 +30,7 @@ import type { RestoreProgress, RestoreFeasibility, InPlaceRestoreRequest } from 
 import type { TimelineHistoryEntry } from './replication/timelines';
 import { type WorkerReport } from './workers';
 import { type DiskHealth } from './servers/disk-health';
-import { type RelayedMarks, type VolumeLedger } from './rollback/ledger';
+import { type ReplicatedProgressMarkers, type VolumeLedger } from './rollback/ledger';
 import { type RecordLineage } from './rollback/lineage';
 
 /**
@@ -78,7 +78,7 @@ export const MIN_PROTOCOL_FOR_EARLY_REJOIN = 6;
 /** First version that creates the roles and databases declared in the spec. */
 export const MIN_PROTOCOL_FOR_DATABASES = 4;
 /** First version in which a primary can extend its lease without reaching every peer. */
-export const MIN_PROTOCOL_FOR_PEER_SKIPPING = 8;
+export const MIN_PROTOCOL_FOR_PEER_QUORUM = 8;
 /** First version that can stream from another standby. */
 export const MIN_PROTOCOL_FOR_CASCADING = 9;
 /** First version that manages logical replication slots. */
@@ -201,7 +201,7 @@ export interface Report {
   /** Progress of a long-running operation, such as `cloning from pg1, 120 of 300 MB`. */
   readonly busy: string | null;
   /** Why the instance cannot carry out its assignment. It keeps retrying with backoff. */
-  readonly problem: Problem | null;
+  readonly problem: ServerProblem | null;
   /** The ID of the role change or backup that requested the last completed CHECKPOINT. */
   readonly checkpointedFor: string | null;
   /** The server's address on the cluster network; absent while unknown. */
@@ -362,7 +362,7 @@ export interface SettingsReport {
    * The error that prevented PostgreSQL from starting with the new settings. If set, PostgreSQL is
    * running with the previous settings.
    */
-  readonly refused: Problem | null;
+  readonly refused: ServerProblem | null;
   /**
    * The generation of the spec whose settings have been applied to PostgreSQL. Null while they are
    * being applied, and absent if unknown.
@@ -419,10 +419,10 @@ export interface OffSiteReport {
    * 0.3.0 omit this field.
    */
   readonly store?: OffSiteStoreReport;
-  readonly problem: (Problem & { readonly forMs: number }) | null;
+  readonly problem: (ServerProblem & { readonly forMs: number }) | null;
 }
 
-export interface ArchiveFailure extends Problem {
+export interface ArchiveFailure extends ServerProblem {
   readonly file: string;
   /** Time since the first failed attempt. */
   readonly forMs: number;
@@ -565,7 +565,7 @@ export interface StandbyReport {
   readonly connections?: ClientConnectionCounts;
 }
 
-export interface Problem {
+export interface ServerProblem {
   /** A stable condition reason, such as `PortInUse`, `DataVolumeFull` or `CloneFailed`. */
   readonly reason: string;
   /** States the operation, the affected object, the cause of the failure and the remedy. */
@@ -665,7 +665,11 @@ export type AssignedTask =
    * Initialize an empty volume with `initdb` or from an archive, and write its volume tag. Do not
    * start PostgreSQL.
    */
-  | { readonly kind: 'initialise'; readonly volumeId: string; readonly restore?: BootstrapRestore }
+  | {
+      readonly kind: 'initialise';
+      readonly volumeId: string;
+      readonly restore?: BootstrapRestoreConfig;
+    }
   /** Clone the upstream into an empty volume and write its volume tag. Do not start PostgreSQL. */
   | { readonly kind: 'clone'; readonly volumeId: string; readonly from: Upstream }
   /** Accept writes, by starting PostgreSQL or promoting a running standby. */
@@ -817,7 +821,7 @@ export interface HeartbeatResponse {
    */
   readonly leaseMs: number | null;
   /** Used to detect a rollback of the primary's volume; absent before 0.3.0. */
-  readonly marks?: RelayedMarks;
+  readonly marks?: ReplicatedProgressMarkers;
   /** The last reported flush LSN of each server, used to advance slots. */
   readonly positions: Readonly<Record<string, Lsn>>;
   /** How long archiving must stay paused; null if it is not paused. */
@@ -927,7 +931,7 @@ export interface LogicalReplicationSettings {
  * Asks a peer to refuse promotion for `forMs`. Sent to every peer by a primary that cannot reach an
  * operator leader.
  */
-export interface PromiseRequest {
+export interface LeaseExtensionRequest {
   readonly cluster: string;
   /** The requesting primary. */
   readonly from: string;
@@ -936,7 +940,7 @@ export interface PromiseRequest {
   readonly forMs: number;
 }
 
-export type PromiseResponse =
+export type LeaseExtensionResponse =
   | { readonly promised: true }
   | {
       readonly promised: false;

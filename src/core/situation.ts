@@ -9,7 +9,7 @@ import { nodeHostNames } from './swarm/nodes';
 import { getRecordedImage } from './swarm/image';
 import {
   type ObservedNode,
-  type Observation,
+  type ClusterObservation,
   type ObservedSwarm,
   type ObservedService,
   type ObservedTask,
@@ -32,7 +32,7 @@ export interface ClusterSnapshot {
   readonly record: SpecRecord;
   /** The cluster's state record, or null if it has not been created yet. */
   readonly state: ClusterState | null;
-  readonly observation: Observation;
+  readonly observation: ClusterObservation;
   /** The current time on the monotonic clock that was used to timestamp the observations. */
   readonly nowMs: number;
   /** The wall-clock time, in ISO 8601. */
@@ -160,7 +160,7 @@ function desiredFor(
     fingerprints,
     first:
       state.systemIdentifier === null
-        ? (serverBeingInitialized({ state, servers }) ?? spec.primary)
+        ? (findInitializingServer({ state, servers }) ?? spec.primary)
         : null,
   };
   return {
@@ -276,7 +276,7 @@ export function findPrimaryMissingFromSpec({
  * The server that is being initialized. Returns null if that server has been removed from the spec,
  * so that a different server can be chosen.
  */
-export const serverBeingInitialized = ({
+export const findInitializingServer = ({
   state: { initialising },
   servers,
 }: Pick<ClusterView, 'state' | 'servers'>): string | null =>
@@ -294,5 +294,5 @@ export function hasReportGracePeriodElapsed(view: ClusterView): boolean {
  * Returns the ownership tag stored on the server's data volume. Returns null if the volume is
  * empty, contains unrecognized files, is unusable, or has not been inspected yet.
  */
-export const serverVolumeTag = (server: ServerView): VolumeTag | null =>
+export const getServerVolumeTag = (server: ServerView): VolumeTag | null =>
   server.volume?.kind === 'tagged' ? server.volume.tag : null;

@@ -3,7 +3,7 @@ import type { ArchivePausesByServer } from './archive/pause';
 import type { DumpLoadResult, DumpLoadTask } from './backup/load';
 import type { BackupResult, BackupTask, ScheduleFailure } from './backup/task';
 import type { Lsn } from './postgres/lsn';
-import type { DrillFinding } from './remote/drill-finding';
+import type { RestoreDrillFinding } from './remote/drill-finding';
 import type { ScratchRestoreResult, ScratchRestoreTask } from './restore/scratch-restore';
 import type { RestoreResult, RestoreTask } from './restore/task';
 import type { LeaseContract, WalDivergence, SyncStandbySet } from './protocol';
@@ -40,7 +40,7 @@ export interface ClusterState {
   readonly term: number;
   /**
    * The term history and revision, which servers use to detect a rollback of this record. Read it
-   * with `lineageOfRecord`.
+   * with `getRecordLineage`.
    */
   readonly lineage?: StoredLineage;
   /**
@@ -151,7 +151,7 @@ export interface ClusterState {
    * The result of the last off-site restore drill that was conclusive. Drills from a local archive
    * do not overwrite it.
    */
-  readonly offSiteFinding?: DrillFinding;
+  readonly offSiteFinding?: RestoreDrillFinding;
   /** The active restore drill schedule. */
   readonly drillSchedule: ScheduleState | null;
   readonly lastPreview: ScratchRestoreResult | null;
@@ -383,7 +383,7 @@ export interface RoleChange {
  * The result of a data loss assessment. It is `none` only if the new primary is proven to have
  * every acknowledged commit.
  */
-export type DataLossVerdict = 'none' | 'unknown' | 'measured';
+export type DataLossStatus = 'none' | 'unknown' | 'measured';
 
 export interface AbortedSwitchover {
   readonly generation: number;
@@ -419,7 +419,7 @@ export interface LastRoleChange {
    * always `unknown`, because a positive `lostBytes` would trigger the data loss alert.
    * Measurements are stored in `ClusterState.losses`.
    */
-  readonly loss?: DataLossVerdict;
+  readonly loss?: DataLossStatus;
   /**
    * The terms that ended with this failover. There is more than one if an elected standby failed
    * during promotion.

@@ -10,24 +10,20 @@ import {
   type BackupStatus,
   type ScheduleStatus,
 } from './backup/status';
-import { archiveStatusForDisplay, dataVolumeForDisplay } from './conditions/measurements';
+import { getArchiveStatus, getDataVolumeStatus } from './conditions/measurements';
 import {
   AWAITING_EVIDENCE_REASON,
-  verdictToCondition,
+  checkResultToCondition,
   type Condition,
 } from './conditions/tracking';
 import { REQUIRED_CONDITION_TYPES, evaluateConditions } from './conditions/verdicts';
 import { collectWarnings, type ClusterWarning } from './conditions/warnings';
 import { type WorkerReport } from './workers';
-import { isReplicatingAsDeclared } from './servers/following';
+import { isReplicatingAsConfigured } from './servers/following';
 import { findDataVolumeProblem } from './servers/volume';
-import {
-  buildUpstreamStatus,
-  isReceivingPrimaryData,
-  type UpstreamStatus,
-} from './replication/cascade';
-import { describeReplicationMode, hasDelayedReplay } from './replication/delayed';
-import { findSwitchoverObstacle } from './failover/switchover-obstacle';
+import { buildUpstreamStatus, isReceivingWal, type UpstreamStatus } from './replication/cascade';
+import { describeStandbyMode, hasDelayedReplay } from './replication/delayed';
+import { findSwitchoverBlocker } from './failover/switchover-blocker';
 import { type AppliedGitRevision } from './git/source';
 import { replayLagBytes } from './replication/replay-lag';
 import { type ClientConnectionCounts } from './protocol';
@@ -234,7 +230,7 @@ export interface ServerStatus {
 export function buildClusterStatus(
   view: ClusterView,
   decision: Decision,
-  conditions: readonly Condition[] = evaluateConditions(view, decision).map(verdictToCondition),
+  conditions: readonly Condition[] = evaluateConditions(view, decision).map(checkResultToCondition),
 ): ClusterStatus {
   const { spec, state } = view;
   return {
@@ -361,15 +357,15 @@ function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
     role: isIdleOnSharedStorage(server, view) ? 'standby' : roleOf(server),
     state: diskFaultState(server) ?? stateOf(view, server),
     known: server.report !== null,
-    streaming: isReceivingPrimaryData(server, view),
+    streaming: isReceivingWal(server, view),
     ...(follows === null ? {} : { follows }),
     late: hasDelayedReplay(server.spec),
     ...positionsOf(view, server),
     ...replicationOf(view, server),
     connections: (server.asPrimary ?? server.asStandby)?.connections ?? null,
-    dataVolume: dataVolumeForDisplay(server.report),
+    dataVolume: getDataVolumeStatus(server.report),
     ...(dataDisk === undefined ? {} : { dataDisk }),
-    archive: archiveStatusForDisplay(server.report, view.situation.now),
+    archive: getArchiveStatus(server.report, view.situation.now),
     ...(workers === undefined ? {} : { workers }),
     ...(certificateExpiresAt === undefined ? {} : { certificateExpiresAt }),
     ...checkSwitchoverEligibility(view, server),
@@ -443,10 +439,10 @@ function stateOf(view: ClusterView, server: ServerView): string {
 }
 
 function standbyState(server: ServerView, view: ClusterView): string {
-  const streams = isReceivingPrimaryData(server, view);
+  const streams = isReceivingWal(server, view);
   if (!hasDelayedReplay(server.spec)) return streams ? 'streaming' : 'not streaming';
-  return isReplicatingAsDeclared(server, view)
-    ? describeReplicationMode(server.spec, streams)
+  return isReplicatingAsConfigured(server, view)
+    ? describeStandbyMode(server.spec, streams)
     : 'behind the archive';
 }
 
@@ -459,7 +455,7 @@ export function checkSwitchoverEligibility(
     return { eligible: false, because: 'the server is already the primary' };
   }
   const because =
-    findDataVolumeProblem(server, view) ?? findSwitchoverObstacle(view, server)?.because ?? null;
+    findDataVolumeProblem(server, view) ?? findSwitchoverBlocker(view, server)?.because ?? null;
   return because === null
     ? {
         eligible: true,

@@ -6,7 +6,7 @@
 import type { SecretPurpose } from './names';
 import type { ClusterState } from './state';
 
-export type Step = SwarmStep | WriteStateRecordStep | RemoveRecordsStep;
+export type ReconcileStep = SwarmStep | WriteStateRecordStep | RemoveRecordsStep;
 
 export type SwarmStep =
   | { readonly kind: 'create-network'; readonly network: DesiredNetwork }
@@ -108,7 +108,7 @@ export interface DesiredServiceSpec {
 }
 
 /** A one-line description of a step, used in plans, events and logs. */
-export function describeStep(step: Step): string {
+export function describeStep(step: ReconcileStep): string {
   switch (step.kind) {
     case 'create-network':
       return `create the overlay network ${step.network.name}${step.network.subnet === undefined ? '' : ` (${step.network.subnet})`}`;

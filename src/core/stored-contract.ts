@@ -7,7 +7,7 @@
  * waits for the primary to confirm a new contract. The same applies to `selfRenewal`, which needs
  * a field of its own because 0.2.0 reads `contractSkipping`.
  */
-import { skippablePeerCount } from './failover/contract';
+import { maxUnreachablePeers } from './failover/contract';
 import { type LeaseContract } from './protocol';
 import { type ClusterState } from './state';
 
@@ -26,7 +26,7 @@ export function encodeStoredLeaseContract(state: ClusterState): StoredClusterSta
   if (contract?.selfRenewal !== undefined) {
     return { ...state, contract: null, contractSelfRenewing: { leaderEpoch, ...contract } };
   }
-  return contract === null || skippablePeerCount(contract) === 0
+  return contract === null || maxUnreachablePeers(contract) === 0
     ? state
     : { ...state, contract: null, contractSkipping: { leaderEpoch, ...contract } };
 }

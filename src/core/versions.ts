@@ -5,7 +5,7 @@ const START = /^v?(\d+)\.(\d+)/;
 /**
  * Whether `one` is later than `other` by major and minor version; null if either cannot be parsed.
  */
-export function isLaterVersion(one: string, other: string): boolean | null {
+export function isNewerVersion(one: string, other: string): boolean | null {
   const [, major, minor] = START.exec(one) ?? [];
   const [, otherMajor, otherMinor] = START.exec(other) ?? [];
   if (major === undefined || otherMajor === undefined) return null;

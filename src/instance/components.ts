@@ -21,7 +21,7 @@ import { type SharedStorageMonitor } from './shared-storage/shared-storage-monit
 import { type DiskSpaceMonitor } from './volume/disk-space-monitor';
 import { type WorkerSupervisor } from './workers/supervisor';
 import { type DiskHealthMonitor } from './volume/disk-health-monitor';
-import { isForkAssigned } from './rollback/timeline-fork';
+import { isTimelineForkRequested } from './rollback/timeline-fork';
 
 export interface BackgroundComponents {
   readonly supervisor: WorkerSupervisor;
@@ -74,7 +74,7 @@ export const createInstanceComponents = (
         archive.pause(archivePauseMs);
         // A server that is chosen as primary after a rollback must replay only its own WAL.
         archive.limitTimeline(
-          isForkAssigned(assignment) ? 0 : (assignment.primaryTimeline ?? null),
+          isTimelineForkRequested(assignment) ? 0 : (assignment.primaryTimeline ?? null),
         );
         deferArchiveWork(archive, assignment, postgres);
       },
@@ -83,7 +83,7 @@ export const createInstanceComponents = (
       report: () => backups.report(),
       follow: ({ assignment, leaderMs, postgres }) => {
         const { others, settings, backup, load } = assignment;
-        backups.setPeers(isForkAssigned(assignment) ? [] : others);
+        backups.setPeers(isTimelineForkRequested(assignment) ? [] : others);
         backups.setRetentionContext({ ...buildRetentionContext(settings, postgres), leaderMs });
         backups.applyOrder(backup);
         backups.load(load ?? null);

@@ -6,7 +6,7 @@ import {
   OPERATOR_SERVICE,
   PEER_PORT,
   POSTGRES_PORT,
-  PREVIEW_PORT,
+  RESTORE_PREVIEW_PORT,
 } from '../core/names';
 
 export interface InstanceEnvironment {
@@ -104,7 +104,7 @@ export function parseInstanceEnvironment(variables: NodeJS.ProcessEnv): Instance
     ),
     binDirectory: variables['PGSWARM_PG_BIN'] ?? '',
     postgresPort: number('PGSWARM_PG_PORT', POSTGRES_PORT),
-    previewPort: number('PGSWARM_PREVIEW_PORT', PREVIEW_PORT),
+    previewPort: number('PGSWARM_PREVIEW_PORT', RESTORE_PREVIEW_PORT),
     httpPort: number('PGSWARM_HTTP_PORT', INSTANCE_PORT),
     peerPort: number('PGSWARM_PEER_PORT', PEER_PORT),
     taskId: variables['PGSWARM_TASK'] ?? null,

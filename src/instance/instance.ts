@@ -6,14 +6,14 @@ import { createActor, waitFor } from 'xstate';
 import { type ControlResponse } from '../adapters/control/client';
 import { errorMessage } from '../core/errors';
 import {
-  answerPromiseRequest,
-  extendPromiseDeadline,
-  remainingPromiseMs,
+  answerLeaseExtensionRequest,
+  updateLeaseExtensionDeadline,
+  remainingLeaseExtensionMs,
 } from '../core/failover/promise';
 import {
   type Assignment,
-  type PromiseResponse,
-  type PromiseRequest,
+  type LeaseExtensionResponse,
+  type LeaseExtensionRequest,
   type Report,
 } from '../core/protocol';
 import { HeartbeatSender } from './lease/heartbeats';
@@ -21,7 +21,7 @@ import { type InstanceHealth } from './health-server';
 import { lifecycleMachine, type LifecyclePorts } from './lifecycle-machine';
 import { LocalState } from './local-state';
 import { isActionSuperseded, type InstanceAction } from './next-action/action';
-import { type LocalServerFacts } from './next-action/facts';
+import { type LocalServerState } from './next-action/facts';
 import { chooseNextAction } from './next-action/next-action';
 import {
   assignmentRejectionReason,
@@ -186,10 +186,10 @@ export class Instance {
    * Handles the primary's request to extend its lease. The extension is granted and recorded
    * synchronously, so no other event can intervene.
    */
-  promise(request: PromiseRequest): PromiseResponse {
+  promise(request: LeaseExtensionRequest): LeaseExtensionResponse {
     const { identity, log } = this.#options;
     const assignment = this.#state.values.assignment;
-    const answer = answerPromiseRequest(request, {
+    const answer = answerLeaseExtensionRequest(request, {
       ...identity,
       term: assignment?.term ?? 0,
       task: assignment?.task.kind ?? null,
@@ -211,7 +211,7 @@ export class Instance {
           },
         );
       }
-      this.#promisedUntilMs = extendPromiseDeadline(
+      this.#promisedUntilMs = updateLeaseExtensionDeadline(
         this.#promisedUntilMs,
         performance.now(),
         request.forMs,
@@ -300,7 +300,12 @@ export class Instance {
 
   get #promiseLeftMs(): number | null {
     const ttlMs = this.#state.values.assignment?.ttlMs ?? 0;
-    return remainingPromiseMs(this.#promisedUntilMs, this.#bootedAtMs, ttlMs, performance.now());
+    return remainingLeaseExtensionMs(
+      this.#promisedUntilMs,
+      this.#bootedAtMs,
+      ttlMs,
+      performance.now(),
+    );
   }
 
   /**
@@ -390,7 +395,7 @@ export class Instance {
     };
   }
 
-  #facts(): LocalServerFacts {
+  #facts(): LocalServerState {
     const { mayBegin } = this.#lease;
     const task = this.#state.values.assignment?.task;
     const isHandedOver = task?.kind === 'primary' && task.isHandedOver === true;

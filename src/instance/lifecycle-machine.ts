@@ -6,7 +6,7 @@
 import { backoffMs } from '../core/backoff';
 import { assign, fromPromise, setup } from 'xstate';
 import { OperatingError, errorMessage } from '../core/errors';
-import { type Problem } from '../core/protocol';
+import { type ServerProblem } from '../core/protocol';
 import { type InstanceAction } from './next-action/action';
 import { type ActionDecision } from './next-action/next-action';
 
@@ -20,7 +20,7 @@ export interface LifecyclePorts {
   stopForGood(): Promise<void>;
   isSuperseded(action: InstanceAction): boolean;
   /** Reports the problem that blocks the task, or null if there is none. */
-  tell(problem: Problem | null): void;
+  tell(problem: ServerProblem | null): void;
   monotonicMs(): number;
 }
 
@@ -34,13 +34,13 @@ export type LifecycleEvent =
 interface ActionBackoff {
   readonly failures: number;
   readonly untilMs: number;
-  readonly problem: Problem;
+  readonly problem: ServerProblem;
 }
 
 interface LifecycleContext {
   readonly ports: LifecyclePorts;
   readonly action: InstanceAction | null;
-  readonly problem: Problem | null;
+  readonly problem: ServerProblem | null;
   /**
    * The action that just completed, which is used to detect actions that have no effect. It is
    * cleared when the machine becomes idle.
@@ -203,7 +203,7 @@ function heldBack({ held, ports }: LifecycleContext): readonly InstanceAction['k
 }
 
 /** Returns the problem reported by a failed action that is backing off or being retried. */
-function heldProblem(context: LifecycleContext): Problem | null {
+function heldProblem(context: LifecycleContext): ServerProblem | null {
   const kinds = [...heldBack(context), context.action?.kind];
   const failed = kinds.find((kind) => kind !== undefined && context.held[kind] !== undefined);
   return failed === undefined ? null : (context.held[failed]?.problem ?? null);

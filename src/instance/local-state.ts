@@ -11,7 +11,7 @@ import {
   type LogicalReplicationReport,
   type LogicalReplicationSettings,
   type PostgresReport,
-  type Problem,
+  type ServerProblem,
   type Report,
   type Upstream,
   type VolumeReport,
@@ -19,8 +19,8 @@ import {
 import { MAX_RETAINED_INTERRUPTIONS } from '../core/interruptions';
 import { type DatabaseContentsReport } from '../core/postgres/contents';
 import { type Lsn } from '../core/postgres/lsn';
-import { type InitialDatabase, type ServerDetails } from '../adapters/postgres/observe';
-import { type LocalServerFacts, type LeasePermissions } from './next-action/facts';
+import { type InitialDatabaseInfo, type ServerDetails } from '../adapters/postgres/observe';
+import { type LocalServerState, type LeasePermissions } from './next-action/facts';
 import { type InstanceComponent, type ComponentReportFields } from './instance-component';
 import { type RejoinState } from './rejoin/rejoin-method';
 import { EMPTY_VOLUME_MARKERS, type VolumeMarkers } from './volume/volume';
@@ -35,8 +35,8 @@ export interface InstanceIdentity {
 export interface PostgresObservation {
   readonly report: PostgresReport;
   readonly rare: ServerDetails | null;
-  readonly silence: Problem | null;
-  readonly streamProblem: Problem | null;
+  readonly silence: ServerProblem | null;
+  readonly streamProblem: ServerProblem | null;
   readonly isOutOfReach: boolean;
   /** Whether PostgreSQL was started with client access disabled. Defaults to false. */
   readonly isSecluded?: boolean;
@@ -68,7 +68,7 @@ interface LocalStateValues {
    */
   readonly heldBack: readonly string[];
   /** The configuration that prevented PostgreSQL from starting, and the resulting error. */
-  readonly refused: { readonly text: string; readonly problem: Problem } | null;
+  readonly refused: { readonly text: string; readonly problem: ServerProblem } | null;
   /**
    * The settings used for the last reconciliation of database roles, or null if none has run since
    * this server became primary.
@@ -113,7 +113,7 @@ interface LocalStateValues {
   readonly walEndLsn: Lsn | null;
   readonly divergence: WalDivergence | null;
   readonly busy: string | null;
-  readonly problem: Problem | null;
+  readonly problem: ServerProblem | null;
   /** Null until the databases have been inspected. */
   readonly contents: DatabaseContentsReport | null;
   /** The most recent interruptions, oldest first. */
@@ -266,7 +266,7 @@ export class LocalState {
    * The initial database and owner to create. Null if there is no assignment or they were created
    * earlier, so they are not recreated after a user drops them.
    */
-  get provision(): InitialDatabase | null {
+  get provision(): InitialDatabaseInfo | null {
     const { assignment, rolesEnsured } = this.#values;
     if (assignment === null) return null;
     const { database, owner } = assignment.settings;
@@ -277,8 +277,8 @@ export class LocalState {
   /** Collects the state needed to choose the next action. */
   facts(
     observation: PostgresObservation,
-    permissions: LeasePermissions & Pick<LocalServerFacts, 'isToLeave'>,
-  ): LocalServerFacts {
+    permissions: LeasePermissions & Pick<LocalServerState, 'isToLeave'>,
+  ): LocalServerState {
     const { assignment, volume, upstream, checkpointedFor } = this.#values;
     const { report, rare, silence, streamProblem, isOutOfReach } = observation;
     return {

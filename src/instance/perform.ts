@@ -2,7 +2,7 @@
  * Implements the actions. Each is idempotent, because an earlier attempt may have been interrupted.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { explainFailure } from '../adapters/postgres/failures';
+import { explainPostgresFailure } from '../adapters/postgres/failures';
 import { clearSlotXmins } from '../adapters/postgres/feedback';
 import { LocalConnection } from '../adapters/postgres/local-connection';
 import { initDataDirectory } from '../adapters/postgres/new-data-directory';
@@ -27,7 +27,7 @@ import {
 import {
   cloneFromUpstream,
   populateDataDirectory,
-  createVolumeCommitter,
+  createDataDirectoryInstaller,
 } from './postgres/populate';
 import { type InstanceAction } from './next-action/action';
 import { type ActionContext, type ActionDependencies } from './action-context';
@@ -49,8 +49,12 @@ import { discardOutdatedData, takeOverSharedData } from './shared-storage/take-o
 import { openArchive, startPostgres, startStandby } from './postgres/starting';
 import { configureUpstream, detachFromUpstream } from './postgres/upstream';
 import { dataDirectory, recordPrimaryTerm, readVolumeMarkers } from './volume/volume';
-import { collectTimelineHistories, isForkAssigned, shareArchive } from './rollback/timeline-fork';
-import { setAsideDiscardedArchive } from './rollback/discarded-archive';
+import {
+  collectTimelineHistories,
+  isTimelineForkRequested,
+  openArchiveForPeers,
+} from './rollback/timeline-fork';
+import { quarantineDiscardedArchive } from './rollback/discarded-archive';
 import { measureWalEnd } from './rollback/measure-wal';
 
 /** Timeouts for escalating a shutdown. A switchover is abandoned long before they expire. */
@@ -68,12 +72,17 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   initialise: async (context, { volumeId, restore }, signal) => {
     const write =
       restore === undefined ? initDataDirectory : createRestoreInitializer(context, restore);
-    await populateDataDirectory(context, signal, write, createVolumeCommitter(context, volumeId));
+    await populateDataDirectory(
+      context,
+      signal,
+      write,
+      createDataDirectoryInstaller(context, volumeId),
+    );
   },
   clone: async (context, { volumeId, from }, signal) =>
     await cloneFromUpstream(
       context,
-      { from, commit: createVolumeCommitter(context, volumeId) },
+      { from, commit: createDataDirectoryInstaller(context, volumeId) },
       signal,
     ),
   'take-over': takeOverSharedData,
@@ -81,7 +90,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   compare: runUpstreamComparison,
   rewind: rewindToUpstream,
   reclone: async (context, action, signal) => {
-    await setAsideDiscardedArchive(context);
+    await quarantineDiscardedArchive(context);
     await recloneDataDirectory(
       context,
       action,
@@ -99,17 +108,17 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   },
   'start-standby': async (context, action, signal) => {
     const { environment, machine, state } = context;
-    if (isForkAssigned(state.values.assignment)) {
+    if (isTimelineForkRequested(state.values.assignment)) {
       await writeUpstreamConfig(dataDirectory(environment.dataVolume), null, machine);
     }
     await startStandby(context, action, signal);
   },
   'measure-wal': async (context, { sharesArchive }, signal) => {
-    if (sharesArchive) await shareArchive(context);
+    if (sharesArchive) await openArchiveForPeers(context);
     context.state.set({ walEndLsn: await measureWalEnd(context, signal) });
   },
   promote: async ({ environment, postgres, archive, summaries, state, log }, _, signal) => {
-    if (isForkAssigned(state.values.assignment)) {
+    if (isTimelineForkRequested(state.values.assignment)) {
       await collectTimelineHistories({ archive, log }, signal);
     }
     await archive.whilePromoting(
@@ -287,7 +296,7 @@ async function checkpoint(
     state.set({ checkpointedFor: changeId });
   } catch (error) {
     signal.throwIfAborted();
-    throw explainFailure(error, {
+    throw explainPostgresFailure(error, {
       attempted: `could not run CHECKPOINT on ${environment.server}`,
       otherwise: 'CheckpointFailed',
     });

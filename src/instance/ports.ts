@@ -1,7 +1,11 @@
 /** The instance's external dependencies, provided by `main` and replaced in the simulation. */
 import { type Log } from '../adapters/log';
 import { type ControlClientPort } from '../adapters/control/client';
-import { type InterruptionReason, type PromiseRequest, type VolumeReport } from '../core/protocol';
+import {
+  type InterruptionReason,
+  type LeaseExtensionRequest,
+  type VolumeReport,
+} from '../core/protocol';
 import { type LocalPostgres } from './postgres/local-postgres';
 import { type InstanceIdentity, type LocalState, type PersistedVolumeState } from './local-state';
 import { type InstanceComponent } from './instance-component';
@@ -37,7 +41,7 @@ export interface PeersPort {
    */
   prepare(peers: readonly string[]): void;
   requestPromises(
-    request: Omit<PromiseRequest, 'to'>,
+    request: Omit<LeaseExtensionRequest, 'to'>,
     peers: readonly string[],
     maySkip: number,
   ): Promise<{

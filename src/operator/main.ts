@@ -4,7 +4,7 @@ import { type Server } from 'node:http';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { elapsedMs } from '../adapters/clock';
-import { openLocalServer, type LocalServerPorts } from '../adapters/control/local-server';
+import { startLocalApiServer, type LocalServerPorts } from '../adapters/control/local-server';
 import { type ApiRoute } from '../adapters/control/routes';
 import { createControlServer, OPERATOR_IDENTITY } from '../adapters/control/server';
 import { createLog, type Log } from '../adapters/log';
@@ -38,12 +38,12 @@ import { LeaderElection } from './leadership';
 import { instrumentStore } from './instrumentation';
 import { Operator } from './operator';
 import { OperatorMetrics } from './operator-metrics';
-import { SwarmLeaderMover } from './swarm-leader-mover';
+import { SwarmLeadershipBalancer } from './swarm-leadership-balancer';
 import { createWebUiAccess, serveWebUi, type WebUiAccess } from './page';
 import { type Clock, type Swarm } from '../core/ports';
 import { resolveInstanceImage, findControlNetworkAddress, retryUntilSuccess } from './startup';
 import { watchSpecDirectory } from './folder/watched-folder';
-import { keepRootKeyMounted } from './root-key-mount';
+import { ensureRootKeyMounted } from './root-key-mount';
 
 const clock: Clock = { monotonicMs: () => elapsedMs(), now: () => new Date() };
 
@@ -159,7 +159,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     if (keyring.rootKey === null) {
       const mount = async (): Promise<RootKeyMountResult> => await mountRootKey(docker);
       const isLeading = (): boolean => leadership.isLeading();
-      await keepRootKeyMounted({ mount, isLeading, log, everyMs: SETTLE_EVERY_MS });
+      await ensureRootKeyMounted({ mount, isLeading, log, everyMs: SETTLE_EVERY_MS });
       return;
     }
     await operator.lead(epoch, areLeasesOver);
@@ -187,8 +187,12 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   return { operator, leadership, keyring, swarm, sources, git, routes, page, metrics, log };
 }
 
-const createSwarmLeaderMover = (docker: Docker, log: Log, isWanted: boolean): SwarmLeaderMover =>
-  new SwarmLeaderMover({
+const createSwarmLeaderMover = (
+  docker: Docker,
+  log: Log,
+  isWanted: boolean,
+): SwarmLeadershipBalancer =>
+  new SwarmLeadershipBalancer({
     isWanted,
     move: async (id) => await transferSwarmLeadership(docker, id),
     finish: async (id) => await finishLeadershipTransfer(docker, id),
@@ -241,7 +245,7 @@ async function serve(
   const host = address.split(':')[0] ?? '';
   control.listen(OPERATOR_PORT, host);
   const metricsServer = await startMetricsServer(metrics, { port: metricsAt, host }, log);
-  const socket = await openLocalServer(local);
+  const socket = await startLocalApiServer(local);
   const closePage = serveWebUi(page, local);
   const closeWebhook = serveWebhook(git, local);
   const stopWatching = swarm.watch((what) => operator.changed(what));

@@ -2,15 +2,15 @@
  * The operator leader runs one controller for each cluster in the store. A follower redirects
  * callers to the leader.
  */
-import { type WatchRequest } from '../adapters/control/server';
-import { type Observation } from '../core/observation';
+import { type AssignmentPollRequest } from '../adapters/control/server';
+import { type ClusterObservation } from '../core/observation';
 import { OperatingError, errorMessage } from '../core/errors';
-import { buildClusterSummary, type Overview } from '../core/overview';
+import { buildClusterSummary, type DashboardData } from '../core/overview';
 import { type ObservedNode } from '../core/observation';
 import { hasClusterPrefix, type KeyFingerprints } from '../core/names';
 import {
-  attemptsAfterElection,
-  findBetterLeaderNode,
+  updateHandoverAttempts,
+  findPreferredLeaderNode,
   isHandoverDue,
   QUIET_PERIOD_MS,
   type HandoverAttempts,
@@ -20,7 +20,7 @@ import {
 import { type HeartbeatResponse, type NotLeaderResponse, type Report } from '../core/protocol';
 import { type SpecRecord } from '../core/spec/spec';
 import { type GitSourceProblem, type ClusterStatus } from '../core/status';
-import { type SwarmLeaderMover } from './swarm-leader-mover';
+import { type SwarmLeadershipBalancer } from './swarm-leadership-balancer';
 import { ClusterController, type ControllerPorts } from './cluster/controller';
 
 /** The interval for listing store records in the absence of Docker events. */
@@ -40,7 +40,7 @@ export interface OperatorPorts extends Omit<
     handOver(node: string, isStillFit: () => boolean): void;
   };
   /** Transfers Swarm leadership away from primaries. Omit it to disable such transfers. */
-  readonly swarmLead?: Pick<SwarmLeaderMover, 'consider'>;
+  readonly swarmLead?: Pick<SwarmLeadershipBalancer, 'consider'>;
   /** Host name of the operator's node. */
   readonly node: string;
 }
@@ -48,7 +48,7 @@ export interface OperatorPorts extends Omit<
 /** The response to the CLI's cluster query. Times in `observation` are compared with `nowMs`. */
 export interface ClusterStatusResponse {
   readonly status: ClusterStatus | null;
-  readonly observation: Observation;
+  readonly observation: ClusterObservation;
   /** The leader's monotonic clock reading when the response was created. */
   readonly nowMs: number;
   /** The cluster's key fingerprints, or null if it has no keys yet. Older operators omit this. */
@@ -83,7 +83,7 @@ export class Operator {
     this.#epoch = epoch;
     this.#areLeasesOver = areLeasesOver;
     this.#stablePeriod = null;
-    this.#handoverAttempts = attemptsAfterElection(
+    this.#handoverAttempts = updateHandoverAttempts(
       this.#handoverAttempts,
       this.#ports.clock.monotonicMs(),
     );
@@ -138,7 +138,7 @@ export class Operator {
 
   async waitForChange(
     cluster: string,
-    request: WatchRequest,
+    request: AssignmentPollRequest,
     signal: AbortSignal,
   ): Promise<HeartbeatResponse | null> {
     const controller = this.#controllers.get(cluster);
@@ -206,7 +206,7 @@ export class Operator {
    * Returns the data for the web UI. If the name is empty and only one cluster exists, that
    * cluster is selected.
    */
-  overview(cluster: string): Overview {
+  overview(cluster: string): DashboardData {
     const names = this.clusters();
     const [only, ...others] = names;
     const chosen = cluster === '' && others.length === 0 ? only : cluster;
@@ -255,7 +255,7 @@ export class Operator {
     const controllers = [...this.#controllers.values()];
     const primaryNodes = controllers.flatMap(({ primaryNode }) => primaryNode ?? []);
     const failures = this.#handoverAttempts?.count ?? 0;
-    const better = findBetterLeaderNode(node, this.#nodes(), primaryNodes, failures);
+    const better = findPreferredLeaderNode(node, this.#nodes(), primaryNodes, failures);
     const isQuiet = now !== null && nowMs - now.sinceMs >= QUIET_PERIOD_MS;
     void this.#ports.swarmLead?.consider(
       this.#nodes(),

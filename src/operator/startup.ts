@@ -4,7 +4,7 @@ import { networkInterfaces } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Log } from '../adapters/log';
 import { type Docker } from '../adapters/swarm/docker';
-import { findOwnServiceImage } from '../adapters/swarm/root-key';
+import { findOperatorImage } from '../adapters/swarm/root-key';
 import { OperatingError, errorMessage } from '../core/errors';
 import { OPERATOR_PORT, OPERATOR_SERVICE } from '../core/names';
 
@@ -43,7 +43,7 @@ export async function resolveInstanceImage(
   docker: Docker,
   configuredImage: string | null,
 ): Promise<string> {
-  const image = configuredImage ?? (await findOwnServiceImage(docker));
+  const image = configuredImage ?? (await findOperatorImage(docker));
   if (image !== null) return image;
   const message =
     'PGSWARM_IMAGE must be set because the operator is not running as a Swarm service';

@@ -13,7 +13,7 @@ import { promisify } from 'node:util';
 import { Command } from 'commander';
 import { type BackupInstruction } from '../../src/core/backup/backup';
 import { type Report } from '../../src/core/protocol';
-import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
+import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { FakeLeader } from '../integration/support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from '../integration/support/instance-process';
 import { isPrimary } from '../integration/support/reports';
@@ -143,7 +143,7 @@ async function restore(
   const server = copy.home.split('/').at(-1) ?? '';
   copies.assign(server, { kind: 'wait', because: 'benchmark' });
   await copies.until(server, ({ obeys }) => obeys?.task === 'wait');
-  const source = buildBootstrapRestore({
+  const source = buildBootstrapRestoreConfig({
     volume: 'pgswarm.orders.pg1.archive',
     target: { latest: true },
   });

@@ -2,9 +2,9 @@
  * Queries the lab's Swarm and operators in-process. Spawning `pgswarm` or `docker` for every poll
  * would use more CPU than the clusters under test.
  */
-import { openSwarm } from '../../src/cli/operator/swarm-access';
+import { connectToSwarm } from '../../src/cli/operator/swarm-access';
 import { loadCluster } from '../../src/cli/cluster';
-import { type SwarmAccess } from '../../src/cli/ports';
+import { type SwarmConnection } from '../../src/cli/ports';
 import { type ClusterStatus } from '../../src/core/status';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { type Lab } from '../lab/lab';
@@ -19,7 +19,7 @@ export interface Container {
 interface Manager {
   readonly address: string;
   readonly docker: Docker;
-  readonly swarm: SwarmAccess;
+  readonly swarm: SwarmConnection;
 }
 
 /** A healthy node responds in milliseconds, and its page sends several updates a second. */
@@ -49,7 +49,7 @@ export class LabObserver {
     this.#manager =
       address === null
         ? null
-        : { address, docker: new Docker(at(address)), swarm: openSwarm(at(address)) };
+        : { address, docker: new Docker(at(address)), swarm: connectToSwarm(at(address)) };
     return address;
   }
 

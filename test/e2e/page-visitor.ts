@@ -1,10 +1,10 @@
 /** A web UI client that logs in with the link from `pgswarm page` and reads the event stream. */
 import { expect } from 'chai';
-import { type Overview, type OverviewChange } from '../../src/core/overview';
+import { type DashboardData, type DashboardUpdate } from '../../src/core/overview';
 
 /** The browser module that applies stream updates. */
 interface PageScript {
-  readonly applyChange: (before: Overview | null, change: OverviewChange) => Overview;
+  readonly applyChange: (before: DashboardData | null, change: DashboardUpdate) => DashboardData;
 }
 
 export interface Address {
@@ -17,7 +17,7 @@ const PATIENCE_MS = 30_000;
 
 export interface PageVisitor {
   /** Waits for an overview that satisfies `isShown`. */
-  shows(isShown: (overview: Overview) => boolean): Promise<void>;
+  shows(isShown: (overview: DashboardData) => boolean): Promise<void>;
   close(): void;
 }
 
@@ -49,7 +49,7 @@ export async function* watchPage(
   { origin, token }: Address,
   cluster: string,
   signal: AbortSignal,
-): AsyncGenerator<Overview, void> {
+): AsyncGenerator<DashboardData, void> {
   const form = { method: 'POST', body: new URLSearchParams({ token }), signal } as const;
   const login = await fetch(`${origin}/login`, { ...form, redirect: 'manual' });
   const cookie = login.headers.get('set-cookie') ?? '';
@@ -57,14 +57,14 @@ export async function* watchPage(
   const stream = await fetch(events, { headers: { cookie }, signal });
   expect(stream.status, 'with a login').to.equal(200);
   const { applyChange } = (await import('../../src/page/stream.mjs')) as unknown as PageScript;
-  let shown: Overview | null = null;
+  let shown: DashboardData | null = null;
   for await (const change of changesIn(stream.body!)) {
     shown = applyChange(shown, change);
     yield shown;
   }
 }
 
-async function* changesIn(body: ReadableStream<Uint8Array>): AsyncGenerator<OverviewChange> {
+async function* changesIn(body: ReadableStream<Uint8Array>): AsyncGenerator<DashboardUpdate> {
   let text = '';
   const decoder = new TextDecoder();
   for await (const chunk of body as unknown as AsyncIterable<Uint8Array>) {
@@ -74,7 +74,7 @@ async function* changesIn(body: ReadableStream<Uint8Array>): AsyncGenerator<Over
     for (const event of events) {
       // Skip `trouble` events, which contain only a message for the user.
       const data = /^data: (.*)$/.exec(event)?.[1];
-      if (data !== undefined) yield JSON.parse(data) as OverviewChange;
+      if (data !== undefined) yield JSON.parse(data) as DashboardUpdate;
     }
   }
 }

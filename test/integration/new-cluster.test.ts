@@ -20,7 +20,7 @@ import { expect } from 'chai';
 import { type BackupInstruction } from '../../src/core/backup/backup';
 import { type InstanceSettings, type Report, type AssignedTask } from '../../src/core/protocol';
 import { compareLsn } from '../../src/core/postgres/lsn';
-import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
+import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { type RecoveryTargetDocument } from '../../src/core/restore/target';
 import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
@@ -101,7 +101,7 @@ describeInTurn(4, "a new cluster restored from another cluster's archive", funct
   const restoring = (target: RecoveryTargetDocument, backup?: string): AssignedTask => {
     const named = backup === undefined ? {} : { backup };
     const source = { volume: VOLUME, target: target as object, ...named };
-    return { kind: 'initialise', volumeId: 'v1', restore: buildBootstrapRestore(source) };
+    return { kind: 'initialise', volumeId: 'v1', restore: buildBootstrapRestoreConfig(source) };
   };
   const restored = async (server: string, target: RecoveryTargetDocument): Promise<Report> => {
     copies.assign(server, restoring(target));

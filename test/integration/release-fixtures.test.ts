@@ -1,7 +1,7 @@
 /** The current instance manager opens volumes that 0.2.0 wrote before its primary was killed. */
 import { expect } from 'chai';
 import { type AssignedTask } from '../../src/core/protocol';
-import { type BootstrapRestore } from '../../src/core/restore/bootstrap';
+import { type BootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { BACKUP_ID, PRIMARY, Site, type Server } from '../contract/stored/site';
 import { itInTurn } from '../support/turns';
 import { findBinDirectory, runAs } from './support/instance-process';
@@ -14,7 +14,9 @@ const ROWS = [
   '4|open segment, second part',
 ];
 
-const restoreFrom = (source: Pick<BootstrapRestore, 'volume' | 'remoteOf'>): AssignedTask => ({
+const restoreFrom = (
+  source: Pick<BootstrapRestoreConfig, 'volume' | 'remoteOf'>,
+): AssignedTask => ({
   kind: 'initialise',
   volumeId: 'v2',
   restore: {

@@ -5,7 +5,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSy
 import { basename, dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
-import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
+import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
 import { eventually } from '../support/eventually';
 import { describeInTurn } from '../support/turns';
@@ -15,7 +15,7 @@ import { isPrimary } from './support/reports';
 import { RestoringServer } from './support/restoring-server';
 import { primaryWith, settingsWith } from './support/assignments';
 
-type Target = Parameters<typeof buildBootstrapRestore>[0]['target'];
+type Target = Parameters<typeof buildBootstrapRestoreConfig>[0]['target'];
 
 const ROWS = `select string_agg(n::text, ' ' order by n) from numbers`;
 const ARCHIVE = { archive: { compression: 'gzip', timeoutMs: 300_000 } } as const;
@@ -83,7 +83,7 @@ describeInTurn(3, 'a restore to latest', function () {
       binDirectory,
     });
     const restore = (target: Target): void => {
-      const order = buildBootstrapRestore({ volume: 'source', target });
+      const order = buildBootstrapRestoreConfig({ volume: 'source', target });
       leader.assign('pg1', { kind: 'initialise', volumeId: 'v1', restore: order });
     };
     try {

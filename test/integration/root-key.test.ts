@@ -8,7 +8,7 @@ import {
   createDockerClient,
   requireSwarmManager,
 } from '../../src/adapters/swarm/docker';
-import { mountRootKey, findOwnServiceImage } from '../../src/adapters/swarm/root-key';
+import { mountRootKey, findOperatorImage } from '../../src/adapters/swarm/root-key';
 import { ROOT_KEY_SECRET } from '../../src/core/names';
 import { eventually } from '../support/eventually';
 
@@ -66,7 +66,7 @@ describe('the root key in Swarm', () => {
 
   it('is created and mounted once, which restarts the operator', async () => {
     const first = await eventually(container);
-    expect(await findOwnServiceImage(docker, first)).to.equal(IMAGE);
+    expect(await findOperatorImage(docker, first)).to.equal(IMAGE);
     expect(await mountRootKey(docker, first)).to.equal('mounted');
     expect(await mountRootKey(docker, first)).to.equal('was mounted already');
     expect(await mounts()).to.deep.equal([ROOT_KEY_SECRET]);
@@ -95,7 +95,7 @@ describe('the root key in Swarm', () => {
       let message = '';
       await mountRootKey(docker, made.Id).catch((error: unknown) => (message = String(error)));
       expect(message).to.match(/is not part of a Swarm service.*pgswarm install/);
-      expect(await findOwnServiceImage(docker, made.Id)).to.equal(null);
+      expect(await findOperatorImage(docker, made.Id)).to.equal(null);
     } finally {
       await docker.delete(`/containers/${made.Id}`);
     }

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { type BackupInstruction } from '../../src/core/backup/backup';
 import { DATA_MOUNT_PATH } from '../../src/core/swarm/desired';
-import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
+import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import {
   DRILL_RECOVERY_TARGET,
   type ScratchRestoreInstruction,
@@ -133,7 +133,7 @@ describeInTurn(4, 'restored tablespaces', function () {
     await archived();
     const PGSWARM_SOURCE_DIR = join(servers.at('pg1').home, 'archive');
     const fresh = await servers.add('fresh', { PGSWARM_SOURCE_DIR });
-    const restore = buildBootstrapRestore({ volume: 'archive', target: { latest: true } });
+    const restore = buildBootstrapRestoreConfig({ volume: 'archive', target: { latest: true } });
     servers.leader.assign('fresh', { kind: 'initialise', volumeId: 'v1', restore });
     await servers.until('fresh', ({ volume }) => volume.kind === 'tagged');
     servers.leader.assign('fresh', primaryWith());

@@ -7,7 +7,7 @@ import { createLogger } from 'winston';
 import { jsonResponse, errorResponse } from '../../src/adapters/control/json-http';
 import { type ApiRequest } from '../../src/adapters/control/routes';
 import { createWebUiServer } from '../../src/adapters/page/server';
-import { type Overview } from '../../src/core/overview';
+import { type DashboardData } from '../../src/core/overview';
 
 export const TOKEN = '5e0cfe0b5b1f4d6a9c3e7a8f00c0ffee';
 
@@ -26,7 +26,7 @@ export interface ServedPage {
   /** The URL ends with a slash. */
   readonly url: string;
   /** Supplies the operator's response. Return null to simulate having no operator leader. */
-  say: (cluster: string) => Overview | null;
+  say: (cluster: string) => DashboardData | null;
 }
 
 export async function serveWebUi(

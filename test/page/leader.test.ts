@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { createLeaderDispatcher } from '../../src/adapters/control/local-server';
 import { type ApiRequestHandler } from '../../src/adapters/page/request-coalescing';
-import { type Overview } from '../../src/core/overview';
+import { type DashboardData } from '../../src/core/overview';
 import {
   startInProcessOperator,
   type InProcessOperator,
@@ -37,11 +37,11 @@ describe('overview requests from the web UI', () => {
 
   after(() => operator.stop());
 
-  async function overview(ask: ApiRequestHandler, cluster: string): Promise<Overview> {
+  async function overview(ask: ApiRequestHandler, cluster: string): Promise<DashboardData> {
     const path = `/v1/overview/${cluster}`;
     const { status, body } = await ask({ method: 'GET', path, body: null });
     expect(status, body).to.equal(200);
-    return JSON.parse(body) as Overview;
+    return JSON.parse(body) as DashboardData;
   }
 
   it('get the same response from the operator leader and from a follower', async () => {

@@ -4,7 +4,7 @@ import {
   buildClusterDetail,
   buildClusterSummary,
   type ClusterDetail,
-  type Overview,
+  type DashboardData,
 } from '../../src/core/overview';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { createFieldError, formatFindings } from '../../src/core/spec/findings';
@@ -35,8 +35,8 @@ function simulateDetails(situation: ClusterSnapshot): readonly ClusterDetail[] {
   return seen;
 }
 
-const steady = (): Overview => overviewOf(detail(Date.now()), Date.now());
-const changed = (changes: Parameters<typeof detail>[1]): Overview =>
+const steady = (): DashboardData => overviewOf(detail(Date.now()), Date.now());
+const changed = (changes: Parameters<typeof detail>[1]): DashboardData =>
   overviewOf(detail(Date.now(), changes), Date.now());
 
 describe('the web UI in a browser', function () {

@@ -1,10 +1,10 @@
 /** Sample data for an established cluster, with content for every section of the page. */
 import { type ArchiveStatus } from '../../src/core/archive/status';
 import {
-  buildConditionHeadlines,
+  buildConditionSummaries,
   buildClusterSummary,
   type ClusterDetail,
-  type Overview,
+  type DashboardData,
 } from '../../src/core/overview';
 import { type ClusterEvent } from '../../src/core/state';
 import { type BackupStatus, type Condition, type ServerStatus } from '../../src/core/status';
@@ -266,10 +266,10 @@ export function midFailover(cluster: ClusterDetail, nowMs: number): ClusterDetai
 }
 
 /** Builds an overview that contains only this cluster, with its details. */
-export function overviewOf(cluster: ClusterDetail, nowMs: number): Overview {
+export function overviewOf(cluster: ClusterDetail, nowMs: number): DashboardData {
   return {
     at: new Date(nowMs).toISOString(),
     clusters: [buildClusterSummary(cluster.cluster, cluster)],
-    cluster: { ...cluster, headlines: buildConditionHeadlines(cluster) },
+    cluster: { ...cluster, headlines: buildConditionSummaries(cluster) },
   };
 }

@@ -191,7 +191,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof SCENARIOS, string, () =>
     'the timeout is ignored',
     'a short stall is tolerated',
     'primary stopped',
-    () => sinon.stub(diskFailure, 'findDiskFailoverObstacle').returns(null),
+    () => sinon.stub(diskFailure, 'findDiskFailoverBlocker').returns(null),
   ],
   [
     'the timeout does not restart when a standby recovers',
@@ -199,14 +199,14 @@ const MUTANTS: readonly (readonly [string, keyof typeof SCENARIOS, string, () =>
     'primary stopped',
     () =>
       sinon
-        .stub(diskFailure, 'findDiskFailoverObstacle')
+        .stub(diskFailure, 'findDiskFailoverBlocker')
         .callsFake((_, { stateAgeMs }) => (stateAgeMs < 15_000 ? 'too early' : null)),
   ],
   [
     'a stalled standby stays synchronous',
     'a frozen standby stops blocking commits',
     'downtime',
-    () => sinon.stub(diskHealth, 'hasLastingDiskFault').returns(false),
+    () => sinon.stub(diskHealth, 'hasPersistentDiskFault').returns(false),
   ],
   [
     'a stalled primary is assumed to have stopped',

@@ -206,7 +206,10 @@ export const MUTANTS: readonly Mutant[] = [
     ttlMs: 5_000,
     seedsMax: 20,
     install: (): Undo => {
-      const { currentFencingQuorum, rollCallFencingQuorum } = ruleOutModule;
+      const {
+        getCurrentFencingQuorum: currentFencingQuorum,
+        getElectionFencingQuorum: rollCallFencingQuorum,
+      } = ruleOutModule;
       const asIfNone = (view: ClusterView): ClusterView => ({
         ...view,
         state: { ...view.state, contract: needingAll(view.state.contract) },
@@ -230,7 +233,7 @@ export const MUTANTS: readonly Mutant[] = [
       const {
         assignedLeaseContract,
         desiredLeaseContract,
-        narrowLeaseContract,
+        restrictLeaseContract: narrowLeaseContract,
         initialLeaseContract,
       } = contractModule;
       return replaced(contractModule, {

@@ -14,11 +14,14 @@ const MUTANT_SEEDS_MAX = 10;
 
 type Install = () => () => void;
 
-const { judgeRecord, latestTerm } = lineageModule;
+const { checkRecordFreshness: judgeRecord, latestTerm } = lineageModule;
 const { resolveRollback } = resolutionModule;
 
 const blindOperator: Install = () => replaced(evidenceModule, { detectRollback: () => null });
-const judging = (judge: typeof judgeRecord): Install => () => replaced(lineageModule, { judgeRecord: judge });
+const judging =
+  (judge: typeof judgeRecord): Install =>
+  () =>
+    replaced(lineageModule, { judgeRecord: judge });
 const withoutFork: typeof resolveRollback = (...given) => {
   const next = resolveRollback(...given);
   return { ...next, rollback: { ...next.rollback!, forkAbove: 0 } };
@@ -27,18 +30,45 @@ const withoutFork: typeof resolveRollback = (...given) => {
 const MUTANTS: readonly (readonly [defect: string, invariant: string, Scenario, ...Install[]])[] = [
   // R2 must still hold here, because the instance managers refuse without the operator's help.
   ['the operator ignores the evidence', 'R3', 'a manager missed a failover', blindOperator],
-  ['the instance managers also ignore it', 'R2', 'a manager missed a failover', blindOperator,
-    () => replaced(LedgerKeeper.prototype, { check: () => null })],
-  ['only term numbers are compared', 'R2', 'the stale record overtakes the term',
-    judging((record, volume) => latestTerm(volume).term > latestTerm(record).term ? 'stale' : 'current')],
-  ['revisions are ignored', 'R4', 'the record repeats a request within its term',
-    judging((record, volume) => judgeRecord(record, { ...volume, revision: 0 }))],
-  ['the leader keeps its rolled-back epoch', 'R3', 'a backup is restored while the servers run',
-    () => replaced(LeaderElection.prototype, { noteEpoch: () => undefined })],
-  ["the primary's marks are ignored", 'R2', 'the primary returns from a snapshot',
-    () => replaced(ledgerModule, { isMarkForgotten: () => false })],
-  ['the kept server stays on its timeline', 'L3', 'a manager missed a failover',
-    () => replaced(resolutionModule, { resolveRollback: withoutFork })],
+  [
+    'the instance managers also ignore it',
+    'R2',
+    'a manager missed a failover',
+    blindOperator,
+    () => replaced(LedgerKeeper.prototype, { check: () => null }),
+  ],
+  [
+    'only term numbers are compared',
+    'R2',
+    'the stale record overtakes the term',
+    judging((record, volume) =>
+      latestTerm(volume).term > latestTerm(record).term ? 'stale' : 'current',
+    ),
+  ],
+  [
+    'revisions are ignored',
+    'R4',
+    'the record repeats a request within its term',
+    judging((record, volume) => judgeRecord(record, { ...volume, revision: 0 })),
+  ],
+  [
+    'the leader keeps its rolled-back epoch',
+    'R3',
+    'a backup is restored while the servers run',
+    () => replaced(LeaderElection.prototype, { noteEpoch: () => undefined }),
+  ],
+  [
+    "the primary's marks are ignored",
+    'R2',
+    'the primary returns from a snapshot',
+    () => replaced(ledgerModule, { isMarkForgotten: () => false }),
+  ],
+  [
+    'the kept server stays on its timeline',
+    'L3',
+    'a manager missed a failover',
+    () => replaced(resolutionModule, { resolveRollback: withoutFork }),
+  ],
 ];
 
 describe('simulated rollbacks', function () {

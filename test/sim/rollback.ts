@@ -3,8 +3,8 @@
  * so these runs check their own: R2 (no data is overwritten), R3 (writes stop and the newest data is
  * named), R4 (requests are not repeated) and L3 (the cluster heals).
  */
-import { findNewestServer } from '../../src/core/rollback/evidence';
-import { findResolutionObstacle, resolveRollback } from '../../src/core/rollback/resolution';
+import { findServerWithNewestData } from '../../src/core/rollback/evidence';
+import { findResolutionBlocker, resolveRollback } from '../../src/core/rollback/resolution';
 import { buildClusterView, type ClusterView } from '../../src/core/situation';
 import { recordRecloneRequest } from '../../src/core/transitions/maintenance';
 import { missing } from './checkers/recovery';
@@ -106,14 +106,14 @@ class Run {
       const { view } = this;
       if (view?.state.rollback === undefined) return 'the rollback was not detected';
       if (view.servers.some(({ report }) => report === null)) return 'a server is not reporting';
-      const named = findNewestServer(view);
+      const named = findServerWithNewestData(view);
       if (named === null || !newest.includes(named.name)) return 'the newest data is not named';
       if (world.servers().some(({ canAcknowledge }) => canAcknowledge)) return 'writes continue';
-      return findResolutionObstacle(view, named);
+      return findResolutionBlocker(view, named);
     });
     const view = this.view!;
-    const usable = view.servers.filter((each) => findResolutionObstacle(view, each) === null);
-    const kept = random.chance(0.5) ? findNewestServer(view)! : random.pick(usable);
+    const usable = view.servers.filter((each) => findResolutionBlocker(view, each) === null);
+    const kept = random.chance(0.5) ? findServerWithNewestData(view)! : random.pick(usable);
     const highest = Math.max(...world.servers().map(({ end }) => end?.branch.timeline ?? 0));
     this.protect(kept.name);
     const end = this.endOf(kept.name);

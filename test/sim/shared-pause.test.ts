@@ -1,6 +1,6 @@
 /** A directed scenario: the primary's virtual machine is paused for longer than its lease. */
 import { expect } from 'chai';
-import { getDataLossVerdict } from '../../src/core/failover/data-loss';
+import { getDataLossStatus } from '../../src/core/failover/data-loss';
 import * as lossProofModule from '../../src/core/failover/loss-proof';
 import * as outdatedCopyModule from '../../src/core/shared-storage/outdated-copy';
 import { spec } from '../support/world';
@@ -36,7 +36,7 @@ async function pausePrimary() {
   ];
   node.suspend();
   await world.scheduler.runFor(40_000);
-  const verdictDuringPause = getDataLossVerdict(world.state!.lastChange!);
+  const verdictDuringPause = getDataLossStatus(world.state!.lastChange!);
   node.resume();
   await world.scheduler.runFor(2000);
   for (const heal of heals) heal();

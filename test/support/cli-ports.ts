@@ -15,7 +15,7 @@ import {
   type CliPorts,
   type SupportBundleQuery,
   type OperatorClient,
-  type SwarmAccess,
+  type SwarmConnection,
 } from '../../src/cli/ports';
 import { MemoryStore } from './memory-store';
 import { node } from './swarm-objects';
@@ -142,7 +142,7 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
     const seen = { createdAt: '', layers: [], environment: environment ?? [] };
     return Promise.resolve(environment === undefined ? null : seen);
   };
-  const access: SwarmAccess = {
+  const access: SwarmConnection = {
     store,
     operator: {
       cluster: async (name) => {

@@ -12,7 +12,10 @@ import { formatSegmentName, parseWalFileName } from '../../src/core/archive/wal-
 import { OperatingError } from '../../src/core/errors';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { type OffSiteReport } from '../../src/core/protocol';
-import { type DrillDamageReport, type WalPositionAtTimestamp } from '../../src/core/remote/report';
+import {
+  type DrillCorruptionReport,
+  type WalPositionAtTimestamp,
+} from '../../src/core/remote/report';
 import {
   timelineHistoryFileName,
   parseTimelineHistory,
@@ -113,7 +116,7 @@ export class Uploader {
   });
   readonly backups = new Map<string, { description: Buffer; data: Buffer; sha256: string }>();
   clusterUid = 'first';
-  drill: DrillDamageReport | undefined;
+  drill: DrillCorruptionReport | undefined;
   repairedAtMs = 0;
   confirmEveryMs = Infinity;
   scrubEveryMs = Infinity;

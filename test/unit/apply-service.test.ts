@@ -4,7 +4,7 @@ import { type AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { ANONYMOUS_REGISTRY_AUTH } from '../../src/adapters/registry-credentials';
-import { applyStep } from '../../src/adapters/swarm/apply';
+import { applySwarmStep } from '../../src/adapters/swarm/apply';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { imageRegistry } from '../../src/core/swarm/image-name';
 import { type DesiredServiceSpec } from '../../src/core/steps';
@@ -55,10 +55,10 @@ describe('creating and updating a service', () => {
     imageRegistry(image) === 'r.example.com' ? 'login' : null;
   const service = (spec: DesiredServiceSpec) => ({ name: spec.Name, server: 'pg1', spec });
   const create = (spec: DesiredServiceSpec): Promise<void> =>
-    applyStep(docker, { kind: 'create-service', service: service(spec) }, () => null, authFor);
+    applySwarmStep(docker, { kind: 'create-service', service: service(spec) }, () => null, authFor);
   const update = async (spec: DesiredServiceSpec): Promise<void> => {
     const found = { id: 's', version: 1, differences: [] };
-    await applyStep(
+    await applySwarmStep(
       docker,
       { kind: 'update-service', service: service(spec), ...found },
       () => null,

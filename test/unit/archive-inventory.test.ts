@@ -4,7 +4,7 @@ import {
   containsSegment,
   countSegments,
   describeSegmentRange,
-  segmentsStartingAt,
+  filterSegmentsFrom,
   intersectSegmentInventories,
   createSegmentInventory,
   findMissingSegments,
@@ -110,7 +110,7 @@ describe('inventory operations compared with set operations', () => {
     },
     {
       name: 'fromNumber',
-      clever: (a) => segmentsStartingAt(a, 6),
+      clever: (a) => filterSegmentsFrom(a, 6),
       dumb: (inA, _, n) => inA && n >= 6,
     },
   ];

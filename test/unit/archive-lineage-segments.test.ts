@@ -1,7 +1,10 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { type SegmentInventory } from '../../src/core/archive/inventory';
-import { isSegmentInLineage, segmentsInLineage } from '../../src/core/archive/lineage-segments';
+import {
+  isSegmentInTimelineHistory,
+  filterSegmentsByTimelineHistory,
+} from '../../src/core/archive/lineage-segments';
 import {
   maxSegmentNumber,
   DEFAULT_WAL_SEGMENT_BYTES as SIZE,
@@ -74,18 +77,20 @@ describe('the segments of a lineage', () => {
   ];
 
   for (const { name, lineage, segments } of rows) {
-    it(name, () => expect(segmentsInLineage(lineage, SIZE)).to.deep.equal(segments));
+    it(name, () => expect(filterSegmentsByTimelineHistory(lineage, SIZE)).to.deep.equal(segments));
   }
 
   it('excludes segments that a former primary archived after the fork', () => {
     const lineage = { timeline: 2, history: [timelineEnd(1, 10.5)] };
     const diverged = [8, 9, 10, 11, 12].map((number) => ({ timeline: 1, number }));
-    expect(diverged.map((segment) => isSegmentInLineage(segment, lineage, SIZE))).to.deep.equal([
-      ...[true, true, false, false, false],
-    ]);
+    expect(
+      diverged.map((segment) => isSegmentInTimelineHistory(segment, lineage, SIZE)),
+    ).to.deep.equal([...[true, true, false, false, false]]);
     // The diverged segments still belong to the old timeline's own lineage.
     const old = { timeline: 1, history: [] };
-    expect(diverged.every((segment) => isSegmentInLineage(segment, old, SIZE))).to.equal(true);
+    expect(diverged.every((segment) => isSegmentInTimelineHistory(segment, old, SIZE))).to.equal(
+      true,
+    );
   });
 
   it('maps every LSN to exactly one segment, on the same or a later timeline', () => {
@@ -103,7 +108,7 @@ describe('the segments of a lineage', () => {
         const at = lsnToBytes(position(sixteenth / 16));
         const timelines = Array.from({ length: lineage.timeline }, (_, index) => index + 1);
         const found = timelines.filter((timeline) =>
-          isSegmentInLineage({ timeline, number }, lineage, SIZE),
+          isSegmentInTimelineHistory({ timeline, number }, lineage, SIZE),
         );
         expect(found).to.have.length(1);
         const stretch = timelineRanges(lineage).findLast(

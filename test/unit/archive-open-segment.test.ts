@@ -13,7 +13,7 @@ import {
 import { chooseBackup } from '../../src/core/archive/choose-backup';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import {
-  extendRecoveryWindowToOpenSegment,
+  extendWindowWithPartialWal,
   type RecoveryWindowReport,
 } from '../../src/core/archive/window-report';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
@@ -274,36 +274,32 @@ describe('a restore from an archive with an open segment', () => {
     const copied = { timeline: 1, lsn: '0/250', at };
     const holding = (
       ...names: readonly string[]
-    ): Parameters<typeof extendRecoveryWindowToOpenSegment>[2] => ({
+    ): Parameters<typeof extendWindowWithPartialWal>[2] => ({
       segmentBytes: 16 * 1024 ** 2,
       has: (file) => file.kind === 'segment' && names.includes(file.segment),
     });
     const [first, second] = ['000000010000000000000000', '000000010000000000000001'];
     const endWith = (...names: readonly string[]): string | undefined =>
-      extendRecoveryWindowToOpenSegment(report, { ...copied, lsn: '0/2000250' }, holding(...names))
-        ?.points?.latest.lsn;
+      extendWindowWithPartialWal(report, { ...copied, lsn: '0/2000250' }, holding(...names))?.points
+        ?.latest.lsn;
     expect([endWith(first), endWith(second), endWith(first, second)]).to.deep.equal([
       '0/200',
       '0/200',
       '0/2000250',
     ]);
-    expect(
-      extendRecoveryWindowToOpenSegment(report, copied, holding())?.points?.latest,
-    ).to.deep.equal({
+    expect(extendWindowWithPartialWal(report, copied, holding())?.points?.latest).to.deep.equal({
       lsn: '0/250',
       at,
     });
     expect(
-      extendRecoveryWindowToOpenSegment(report, { ...copied, lsn: '0/180' }, holding())?.points
-        ?.latest,
+      extendWindowWithPartialWal(report, { ...copied, lsn: '0/180' }, holding())?.points?.latest,
     ).to.deep.equal({ lsn: '0/200', at });
     expect(
-      extendRecoveryWindowToOpenSegment({ ...report, isDisturbed: true }, copied, holding())?.points
+      extendWindowWithPartialWal({ ...report, isDisturbed: true }, copied, holding())?.points
         ?.latest.lsn,
     ).to.equal('0/200');
     expect(
-      extendRecoveryWindowToOpenSegment(report, { ...copied, timeline: 2 }, holding())?.points
-        ?.latest.lsn,
+      extendWindowWithPartialWal(report, { ...copied, timeline: 2 }, holding())?.points?.latest.lsn,
     ).to.equal('0/200');
   });
 });

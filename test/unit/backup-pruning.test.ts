@@ -5,10 +5,7 @@ import { expect } from 'chai';
 import { findMissingWalFiles } from '../../src/core/archive/missing-files';
 import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/archive/wal-files';
 import { decideBackupRetention, computeWalCutoffs } from '../../src/core/retention/pruning';
-import {
-  backupsToVerifyBeforeDeletion,
-  markDependentBackupsCorrupt,
-} from '../../src/core/backup/damage';
+import { selectBackupsToVerify, markDependentBackupsCorrupt } from '../../src/core/backup/damage';
 import { type BackupSummary } from '../../src/core/backup/task';
 import { type RetentionSpec } from '../../src/core/spec/spec';
 import { archive, HOUR_MS, MORNING_MS, position } from './archive-world';
@@ -56,7 +53,7 @@ describe('a chain of backups', () => {
 
   it('is checked completely before it replaces an expired backup', () => {
     const remaining = [base('b', 2), ...increments, dump('e', 5)];
-    expect(backupsToVerifyBeforeDeletion(base('a', 1), remaining)).to.deep.equal(['b', 'c', 'd']);
+    expect(selectBackupsToVerify(base('a', 1), remaining)).to.deep.equal(['b', 'c', 'd']);
   });
 });
 

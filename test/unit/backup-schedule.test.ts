@@ -3,8 +3,8 @@ import { expect } from 'chai';
 import { plainTextStyler } from '../../src/cli/text/output';
 import { formatClusterStatus } from '../../src/cli/text/status-text';
 import {
-  MAX_CRON_OCCURRENCES,
-  countDueOccurrences,
+  MAX_CRON_RUNS,
+  countDueCronRuns,
   isTimeZone,
   nextCronOccurrence,
   validateCronExpression,
@@ -110,18 +110,18 @@ describe('a schedule', () => {
   ];
   for (const [now, due] of counts) {
     it(`was due ${due?.[1] ?? 0} times by ${now}`, () =>
-      expect(countDueOccurrences(nightly, first, now)).to.deep.equal(
+      expect(countDueCronRuns(nightly, first, now)).to.deep.equal(
         due && { at: due[0], count: due[1] },
       ));
   }
 
   it('caps the number of missed runs', () => {
-    const due = countDueOccurrences(
+    const due = countDueCronRuns(
       { schedule: '* * * * *', timeZone: 'UTC' },
       first,
       '2036-11-21T02:00:00Z',
     );
-    expect(due?.count).to.equal(MAX_CRON_OCCURRENCES);
+    expect(due?.count).to.equal(MAX_CRON_RUNS);
   });
 
   const wrong: readonly (readonly [schedule: string, because: RegExp])[] = [

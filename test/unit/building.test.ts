@@ -13,7 +13,7 @@ import {
   parseBuildStep,
   updateLayerProgress,
 } from '../../src/core/building/progress';
-import { getDockerBuildArguments, type ImageRecipe } from '../../src/core/building/recipe';
+import { getDockerBuildArguments, type ImageBuildConfig } from '../../src/core/building/recipe';
 import { formatLocalImageName } from '../../src/core/swarm/image-name';
 
 describe('the name of a built image', () => {
@@ -51,13 +51,13 @@ describe('the PostgreSQL version of a base image', () => {
 
 describe('the Dockerfile', () => {
   const program = { folder: PACKAGE_DIRECTORY, compiled: '/somewhere/dist', packages: [] };
-  const recipes: readonly ImageRecipe[] = [
+  const recipes: readonly ImageBuildConfig[] = [
     { kind: 'packages', postgres: 16 },
     { kind: 'image', postgres: 17, from: 'postgis/postgis:17-3.5' },
   ];
-  const parts = (recipe: ImageRecipe): ReturnType<typeof listBuildContext> =>
+  const parts = (recipe: ImageBuildConfig): ReturnType<typeof listBuildContext> =>
     listBuildContext(program, recipe);
-  const textOf = (recipe: ImageRecipe): string => {
+  const textOf = (recipe: ImageBuildConfig): string => {
     const file = parts(recipe).find(({ path }) => path === 'Dockerfile')!;
     return 'text' in file ? file.text : '';
   };

@@ -16,10 +16,10 @@ import {
 import {
   chooseUpstream,
   buildUpstreamStatus,
-  isReceivingPrimaryData,
+  isReceivingWal,
   UPSTREAM_STABILIZATION_MS,
 } from '../../src/core/replication/cascade';
-import { ancestorStandbys } from '../../src/core/replication/tree';
+import { getUpstreamChain } from '../../src/core/replication/tree';
 import {
   buildClusterView,
   type ServerView,
@@ -223,10 +223,10 @@ describe('a standby with an upstream', () => {
   });
 
   it('counts as streaming only if its upstream confirms it', () => {
-    expect(isReceivingPrimaryData(serverIn(tree), view(tree))).to.equal(true);
+    expect(isReceivingWal(serverIn(tree), view(tree))).to.equal(true);
     const { standbys: _, ...postgres } = standbyOf(tree, 'pg2');
     const refused = withReport(tree, 'pg2', { postgres });
-    expect(isReceivingPrimaryData(serverIn(refused), view(refused))).to.equal(false);
+    expect(isReceivingWal(serverIn(refused), view(refused))).to.equal(false);
   });
 });
 
@@ -327,7 +327,7 @@ describe('the ancestors of a standby', () => {
     ['pg4', ['pg2', 'pg1']],
   ] as const) {
     it(`stop before the primary ${primary}`, () => {
-      expect(ancestorStandbys('pg3', { primary, servers })).to.deep.equal(above);
+      expect(getUpstreamChain('pg3', { primary, servers })).to.deep.equal(above);
     });
   }
 });

@@ -2,14 +2,14 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
-import { locateInstalledProgram } from '../../src/adapters/package/context';
+import { locateInstalledPackage } from '../../src/adapters/package/context';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { ImageClient } from '../../src/adapters/swarm/images';
 import { PACKAGE_DIRECTORY, version } from '../../src/adapters/version';
 import * as Image from '../../src/cli/commands/image';
 import { runCli } from '../../src/cli/main';
 import { type CliOutput } from '../../src/cli/text/output';
-import { type CliPorts, type SwarmAccess } from '../../src/cli/ports';
+import { type CliPorts, type SwarmConnection } from '../../src/cli/ports';
 import { portsOf, recordingOutput, world, type World } from '../support/cli-ports';
 import { DockerImages, image } from '../support/docker-images';
 import { failureOf } from '../support/failure';
@@ -41,7 +41,7 @@ describe('pgswarm image', () => {
       const name = /\w+$/.exec(address ?? '')?.[0] ?? '';
       return address === undefined ? docker.address : (others[name]?.address ?? 'tcp://[::1]:1');
     };
-    const images: SwarmAccess['images'] = (signal, address) =>
+    const images: SwarmConnection['images'] = (signal, address) =>
       new ImageClient(new Docker({ address: at(address), certificates: null }), signal);
     return { ...ports, connect: () => ({ ...ports.connect(), images }) };
   };
@@ -83,7 +83,7 @@ describe('pgswarm image', () => {
     const build = async (options: Image.ImageOptions): Promise<string> => {
       const output = recordingOutput();
       await Image.runImageBuild(portsAt(output, await world(null)), undefined, options, () =>
-        locateInstalledProgram(program),
+        locateInstalledPackage(program),
       );
       return output.text();
     };

@@ -6,7 +6,7 @@ import { Docker } from '../../src/adapters/swarm/docker';
 import { ImageClient } from '../../src/adapters/swarm/images';
 import { InstallationClient } from '../../src/adapters/swarm/installation';
 import { runCli } from '../../src/cli/main';
-import { type SwarmAccess } from '../../src/cli/ports';
+import { type SwarmConnection } from '../../src/cli/ports';
 import { version } from '../../src/adapters/version';
 import { formatLocalImageName } from '../../src/core/swarm/image-name';
 import { type ServiceSpec } from '../../src/core/installation/service-spec';
@@ -47,7 +47,7 @@ describe('pgswarm install and upgrade', () => {
     const ports = portsOf(await world(cluster), output);
     const connection = new Docker({ address: docker.address, certificates: null });
     const installation = new InstallationClient(connection, isPrivate);
-    const connect = (): SwarmAccess => ({
+    const connect = (): SwarmConnection => ({
       ...ports.connect(),
       installation: () => installation,
       images: (signal) => new ImageClient(connection, signal),

@@ -6,7 +6,7 @@ import { specRecordName } from '../../src/core/names';
 import { withIdentity, type ClusterIdentity } from '../../src/core/recovery/identity';
 import { isPasswordUnverified, recordInheritedLogins } from '../../src/core/recovery/passwords';
 import { buildUploadContext, chooseOffSiteUploader } from '../../src/core/remote/uploader';
-import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
+import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
 import { createInitialClusterState, type ClusterState } from '../../src/core/state';
@@ -57,7 +57,7 @@ describe('the identity of a deleted cluster', () => {
 describe('a cluster from a recovery file', () => {
   const archive = { ...spec().archive, remote: { secret: 'keys', volume: 'nfs' } };
   const restoreOf = (from: string) => ({
-    restore: buildBootstrapRestore({ remote: true, from, target: { latest: true } }),
+    restore: buildBootstrapRestoreConfig({ remote: true, from, target: { latest: true } }),
   });
   const identity: ClusterIdentity = {
     uid: 'lost',

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { getConditionHeadline } from '../../src/core/conditions/headlines';
+import { getConditionSummary } from '../../src/core/conditions/headlines';
 
-const headline = (type: string, reason: string): string => getConditionHeadline({ type, reason });
+const headline = (type: string, reason: string): string => getConditionSummary({ type, reason });
 
 describe('getConditionHeadline', () => {
   it('depends on both the type and the reason', () => {

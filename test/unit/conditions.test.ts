@@ -3,13 +3,16 @@ import fc from 'fast-check';
 import { formatClusterStatus } from '../../src/cli/text/status-text';
 import { findPrimaryMismatch } from '../../src/cli/wait';
 import {
-  EVIDENCE_GRACE_PERIOD_MS,
+  MISSING_DATA_GRACE_PERIOD_MS,
   trackConditions,
   type TrackedCondition,
 } from '../../src/core/conditions/tracking';
 import { evaluateConditions } from '../../src/core/conditions/verdicts';
 import { decide } from '../../src/core/decide';
-import { NO_REPORTS, recordServerReport as remember } from '../../src/core/memory/reports';
+import {
+  EMPTY_TRACKED_REPORTS,
+  recordServerReport as remember,
+} from '../../src/core/memory/reports';
 import { collectClusterSamples } from '../../src/core/metrics/cluster';
 import { type Report } from '../../src/core/protocol';
 import { type ConditionType } from '../../src/core/rules/rule';
@@ -185,7 +188,11 @@ describe('conditions', () => {
         ...circumstances.map(([, ...types]) => types),
       ].flatMap((types) => types ?? []);
       const early = after([0, HEALTHY], [1, situation]);
-      const late = after([0, HEALTHY], [1, situation], [1 + EVIDENCE_GRACE_PERIOD_MS, situation]);
+      const late = after(
+        [0, HEALTHY],
+        [1, situation],
+        [1 + MISSING_DATA_GRACE_PERIOD_MS, situation],
+      );
       for (const type of broken) {
         expect(summary(early, type), type).to.match(/^(False|True AwaitingEvidence)/);
         expect(summary(late, type), type).to.match(/^False (?!EvaluationFailed)/);
@@ -383,6 +390,6 @@ describe('worker ages in a report', () => {
   it('do not trigger a decision', () => {
     const { report } = HEALTHY.observation.reports['pg1']!;
     const next = { ...report, sequence: 2, ...worker('disk-space', { lastSuccessAgeMs: 7 }) };
-    expect(remember(remember(NO_REPORTS, report, 0), next, 1000).news).to.equal(1);
+    expect(remember(remember(EMPTY_TRACKED_REPORTS, report, 0), next, 1000).news).to.equal(1);
   });
 });

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { listChangeConsequences } from '../../src/core/spec/consequences';
+import { listSpecChangeImpacts } from '../../src/core/spec/consequences';
 import { type RetentionSpec, type Spec } from '../../src/core/spec/spec';
 import { spec } from '../support/world';
 
 const DAY_MS = 86_400_000;
 
 const texts = (before: Spec, after: Spec): readonly string[] =>
-  listChangeConsequences(before, after).map(
+  listSpecChangeImpacts(before, after).map(
     ({ isFinal, text }) => `${isFinal ? 'final' : 'note'}: ${text}`,
   );
 
@@ -29,7 +29,7 @@ describe('the consequences of a spec change', () => {
   for (const { name, from, to, isFinal } of retention) {
     it(`retention: ${name}`, () => {
       const of = (retention: RetentionSpec): Spec => spec({ backup: { retention, schedules: [] } });
-      expect(listChangeConsequences(of(from), of(to)).map((each) => each.isFinal)).to.deep.equal(
+      expect(listSpecChangeImpacts(of(from), of(to)).map((each) => each.isFinal)).to.deep.equal(
         isFinal ? [true] : [],
       );
     });

@@ -6,7 +6,7 @@ import {
   type DatabaseContentsReport,
 } from '../../src/core/postgres/contents';
 import { decide } from '../../src/core/decide';
-import { forecastReconciliation } from '../../src/core/forecast';
+import { planReconciliation } from '../../src/core/forecast';
 import { buildClusterView } from '../../src/core/situation';
 import { isClusterServing, buildClusterStatus } from '../../src/core/status';
 import { running, withReport, withSpec } from '../support/world';
@@ -116,9 +116,9 @@ describe('warnings about unreplicated objects', () => {
 
   it('appear only in plans that change the primary', () => {
     const situation = withReport(running(), 'pg1', { contents });
-    expect(
-      forecastReconciliation(withSpec(situation, { primary: 'pg2' })).leftBehind,
-    ).to.have.length(1);
-    expect(forecastReconciliation(situation).leftBehind).to.deep.equal([]);
+    expect(planReconciliation(withSpec(situation, { primary: 'pg2' })).leftBehind).to.have.length(
+      1,
+    );
+    expect(planReconciliation(situation).leftBehind).to.deep.equal([]);
   });
 });

@@ -6,11 +6,11 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { decide } from '../../src/core/decide';
-import { assignedLeaseContract, skippablePeerCount } from '../../src/core/failover/contract';
+import { assignedLeaseContract, maxUnreachablePeers } from '../../src/core/failover/contract';
 import { simulateStep } from '../../src/core/model';
 import {
   PROTOCOL_VERSION,
-  MIN_PROTOCOL_FOR_PEER_SKIPPING,
+  MIN_PROTOCOL_FOR_PEER_QUORUM,
   type LeaseContract,
 } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
@@ -45,11 +45,11 @@ const written = (situation: ClusterSnapshot): ClusterSnapshot => {
 
 /** Whether one group of peers could extend the lease while the rest permit a promotion. */
 function canBeTwo(primary: LeaseContract, record: LeaseContract): boolean {
-  const needed = primary.peers.length - skippablePeerCount(primary);
+  const needed = primary.peers.length - maxUnreachablePeers(primary);
   return Array.from({ length: 2 ** primary.peers.length }, (_, set) => set).some((set) => {
     const promised = primary.peers.filter((_, index) => (set & (2 ** index)) !== 0);
     const free = record.peers.filter((name) => !promised.includes(name));
-    return promised.length >= needed && free.length > skippablePeerCount(record);
+    return promised.length >= needed && free.length > maxUnreachablePeers(record);
   });
 }
 
@@ -67,15 +67,15 @@ describe('a lease contract', () => {
 
   it('does not allow skipping if the primary does not support it', () => {
     const trio = withServers(NAMES.slice(0, 3));
-    const earlier = withReport(trio, 'pg1', { protocol: MIN_PROTOCOL_FOR_PEER_SKIPPING - 1 });
+    const earlier = withReport(trio, 'pg1', { protocol: MIN_PROTOCOL_FOR_PEER_QUORUM - 1 });
     const settled = written(heard(earlier));
     expect(settled.state!.contract).to.deep.equal({ ttlMs: 5000, peers: ['pg2', 'pg3'] });
     const renewed = withReport(settled, 'pg1', { protocol: PROTOCOL_VERSION });
     // The state record must be updated before the primary.
-    expect(skippablePeerCount(told(heard(renewed)))).to.equal(0);
+    expect(maxUnreachablePeers(told(heard(renewed)))).to.equal(0);
     const later = heard(written(renewed));
-    expect(skippablePeerCount(later.state!.contract)).to.equal(1);
-    expect(skippablePeerCount(told(later))).to.equal(1);
+    expect(maxUnreachablePeers(later.state!.contract)).to.equal(1);
+    expect(maxUnreachablePeers(told(later))).to.equal(1);
   });
 
   it('does not enable skipping while the primary is not reporting', () => {
@@ -97,7 +97,7 @@ describe('a lease contract', () => {
             withSpec(now, { servers: ['pg1', ...peers].map(serverOf) }),
         ),
       fc
-        .constantFrom(PROTOCOL_VERSION, MIN_PROTOCOL_FOR_PEER_SKIPPING - 1)
+        .constantFrom(PROTOCOL_VERSION, MIN_PROTOCOL_FOR_PEER_QUORUM - 1)
         .map((protocol) => (now: ClusterSnapshot) => withReport(now, 'pg1', { protocol })),
     );
     fc.assert(

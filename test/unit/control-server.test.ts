@@ -7,7 +7,7 @@ import { connect, createServer as createProxy, type AddressInfo, type Socket } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createLogger } from 'winston';
-import { openLocalServer } from '../../src/adapters/control/local-server';
+import { startLocalApiServer } from '../../src/adapters/control/local-server';
 import { type ApiRoute } from '../../src/adapters/control/routes';
 import { createControlServer, OPERATOR_IDENTITY } from '../../src/adapters/control/server';
 import { SignedHttpClient } from '../../src/adapters/control/signed-client';
@@ -367,7 +367,7 @@ describe("the operator's control API", () => {
       leader = null;
       const log = createLogger({ silent: true });
       const ports = { routes, notLeader: () => leader, operatorKey: () => operatorKey, log };
-      local = await openLocalServer(ports, socket);
+      local = await startLocalApiServer(ports, socket);
     });
     afterEach(async () => {
       local.closeAllConnections();

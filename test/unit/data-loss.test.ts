@@ -2,7 +2,10 @@
 import { expect } from 'chai';
 import { formatDataLossHistory, summarizeDataLoss } from '../../src/cli/text/data-loss-text';
 import { upgradeStoredRecord } from '../../src/core/earlier-records';
-import { proveLosslessPromotion, type NoDataLossProof } from '../../src/core/failover/loss-proof';
+import {
+  proveLosslessPromotion,
+  type LosslessFailoverProof,
+} from '../../src/core/failover/loss-proof';
 import { type WalDivergence, type Report } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type ClusterState } from '../../src/core/state';
@@ -39,7 +42,7 @@ const electing = (state: ClusterState, knownLsn: string | null = LSN): ClusterSt
 function promoting(
   state: ClusterState,
   primary: string,
-  proof: NoDataLossProof | null,
+  proof: LosslessFailoverProof | null,
 ): ClusterState {
   const change = { ...state.change!, shutdownLsn: LSN };
   const named = recordNewPrimary(state, change, {
@@ -53,8 +56,10 @@ function promoting(
 
 const finished = (state: ClusterState): ClusterState =>
   finishRoleChange(state, state.change!, { timeline: state.term, writeGapMs: null, at });
-const failedOver = (proof: NoDataLossProof | null, knownLsn: string | null = LSN): ClusterState =>
-  finished(promoting(electing(pair.state!, knownLsn), 'pg2', proof));
+const failedOver = (
+  proof: LosslessFailoverProof | null,
+  knownLsn: string | null = LSN,
+): ClusterState => finished(promoting(electing(pair.state!, knownLsn), 'pg2', proof));
 const summary = ({ lastChange }: ClusterState): string => summarizeDataLoss(lastChange!);
 const lines = ({ cluster, losses }: ClusterState): string =>
   formatDataLossHistory({ cluster, losses, givenUp: [] }, new Date(at)).join('\n');
@@ -160,7 +165,7 @@ describe('the proof that a promotion loses nothing', () => {
   const proof = (
     situation: ClusterSnapshot,
     changes: Partial<ClusterState> = {},
-  ): NoDataLossProof | null => {
+  ): LosslessFailoverProof | null => {
     const changed = withState(situation, { ...state, ...changes });
     return proveLosslessPromotion(buildClusterView(changed, changed.state!), LSN);
   };

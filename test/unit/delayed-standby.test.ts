@@ -12,7 +12,7 @@ import {
   type StreamingStandby,
   type AssignedTask,
 } from '../../src/core/protocol';
-import { findSwitchoverObstacle } from '../../src/core/failover/switchover-obstacle';
+import { findSwitchoverBlocker } from '../../src/core/failover/switchover-blocker';
 import { syncStateForNewPrimary } from '../../src/core/replication/sync-candidates';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
 import { type DelayedStandbySpec, type Spec } from '../../src/core/spec/spec';
@@ -130,7 +130,7 @@ describe('a delayed standby', () => {
 
       it('is rejected as a switchover target, with a hint', () => {
         const seen = view(cluster);
-        const obstacle = findSwitchoverObstacle(seen, serverOf(seen, 'pg3'));
+        const obstacle = findSwitchoverBlocker(seen, serverOf(seen, 'pg3'));
         expect(obstacle?.reason).to.equal('TargetLate');
         expect(obstacle?.because).to.match(/remove .* from pg3 in spec.servers/);
       });

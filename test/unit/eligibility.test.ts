@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
-import { isExitLate } from '../../src/core/memory/container-exits';
+import { isExitReportLate } from '../../src/core/memory/container-exits';
 import { advancePrimaryPosition } from '../../src/core/memory/primary-position';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { type PrimaryReport, type Report, type StandbyReport } from '../../src/core/protocol';
@@ -177,7 +177,7 @@ describe('a container exit', () => {
   it('is late if Swarm reports it more than one lease after the last heartbeat', () => {
     const reports = { pg1: { report: { ...reportOf('pg1'), taskId: 'a' }, seenAtMs: 1000 } };
     const isLateAt = (endedAtMs: number): boolean =>
-      isExitLate(
+      isExitReportLate(
         { a: { endedAtMs, isMistaken: false } },
         { taskId: 'a', endsAtMs: 4000 },
         { reports, swarm: null },

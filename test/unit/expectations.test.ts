@@ -1,7 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { computeClusterEstimates, type FailureScenario } from '../../src/core/spec/expectations';
+import {
+  computeReliabilityEstimates,
+  type FailureScenario,
+} from '../../src/core/spec/expectations';
 import { type ServerSpec, type Spec } from '../../src/core/spec/spec';
 import { spec } from '../support/world';
 import { estimateLeaderLossDowntime } from '../../src/core/what-if/leader-loss';
@@ -19,7 +22,7 @@ function withParameters(parameters: Readonly<Record<string, string>>): Spec {
 }
 
 const outage = (of: Spec, fault: FailureScenario): readonly number[] => {
-  const found = computeClusterEstimates(of).outages.find((each) => each.fault === fault);
+  const found = computeReliabilityEstimates(of).outages.find((each) => each.fault === fault);
   return found === undefined ? [] : [found.bestMs, found.typicalMs, found.worstMs];
 };
 
@@ -48,7 +51,7 @@ describe('estimated write downtime', () => {
   it('covers a container failure on a single node', () => {
     const onOne = automatic({ servers: servers('n1', 'n1') });
     expect(outage(onOne, 'container')).to.deep.equal([400, 1000, 6500]);
-    expect(computeClusterEstimates(onOne).caveat).to.match(/same node as pg1/);
+    expect(computeReliabilityEstimates(onOne).caveat).to.match(/same node as pg1/);
   });
 
   it("is determined by a failover delay that exceeds Swarm's detection time", () => {
@@ -97,9 +100,9 @@ describe('estimated data loss', () => {
     automatic({ replication: { synchronous: { mode: 'any', number: 1, durability } } });
 
   it('is zero with required durability', () =>
-    expect(computeClusterEstimates(synchronous('required')).loss.bytesMax).to.equal(0));
+    expect(computeReliabilityEstimates(synchronous('required')).loss.bytesMax).to.equal(0));
   it('is unbounded with preferred durability', () => {
-    const { bytesMax, because } = computeClusterEstimates(synchronous('preferred')).loss;
+    const { bytesMax, because } = computeReliabilityEstimates(synchronous('preferred')).loss;
     expect(bytesMax).to.equal(null);
     expect(because).to.match(
       /^each commit waits for a standby as long as a standby is streaming; .*16MB/,
@@ -108,7 +111,7 @@ describe('estimated data loss', () => {
   it('includes roles and databases that override synchronous_commit', () => {
     const role = { name: 'feed', password: 'none', memberOf: [], connectionLimit: -1 } as const;
     const database = { name: 'logs', owner: 'app', extensions: [], connectionLimit: -1 };
-    const { bytesMax, because } = computeClusterEstimates({
+    const { bytesMax, because } = computeReliabilityEstimates({
       ...synchronous('required'),
       roles: [{ ...role, settings: { synchronous_commit: 'remote_apply' } }],
       databases: [{ ...database, settings: { Synchronous_Commit: 'local' } }],
@@ -119,14 +122,14 @@ describe('estimated data loss', () => {
     );
   });
   it('is unbounded with asynchronous replication', () =>
-    expect(computeClusterEstimates(automatic()).loss.bytesMax).to.equal(null));
+    expect(computeReliabilityEstimates(automatic()).loss.bytesMax).to.equal(null));
   it('is zero with manual failover', () =>
-    expect(computeClusterEstimates(spec()).loss.bytesMax).to.equal(0));
+    expect(computeReliabilityEstimates(spec()).loss.bytesMax).to.equal(0));
 });
 
 describe('estimated disk space for WAL', () => {
   const wal = (of: Spec, volumeBytes: number | null = null): number | null =>
-    computeClusterEstimates(of, volumeBytes).wal.bytesMax;
+    computeReliabilityEstimates(of, volumeBytes).wal.bytesMax;
 
   const rows: readonly { name: string; bytes: number | null; expected: number | null }[] = [
     { name: 'is unknown if the volume size is unknown', bytes: null, expected: null },
@@ -143,13 +146,15 @@ describe('estimated disk space for WAL', () => {
   it('can be unlimited', () => {
     const unlimited = withParameters({ max_slot_wal_keep_size: '-1' });
     expect(wal(unlimited)).to.equal(null);
-    expect(computeClusterEstimates(unlimited).wal.because).to.match(/unlimited/);
+    expect(computeReliabilityEstimates(unlimited).wal.because).to.match(/unlimited/);
   });
 });
 
 describe('limits of the estimates', () => {
   it('does not promise zero data loss on shared storage', () => {
-    const { loss } = computeClusterEstimates(automatic({ sharedStorage: { path: '/mnt/data' } }));
+    const { loss } = computeReliabilityEstimates(
+      automatic({ sharedStorage: { path: '/mnt/data' } }),
+    );
     expect(loss.bytesMax).to.equal(null);
     expect(loss.because).to.include('machine freezes');
   });
@@ -164,6 +169,6 @@ describe('limits of the estimates', () => {
 
   it('ignores the case of parameter names', () => {
     const mixed = withParameters({ Max_WAL_Size: '8GB', Max_Slot_WAL_Keep_Size: '2GB' });
-    expect(computeClusterEstimates(mixed).wal.bytesMax).to.equal(8 * GIGABYTE);
+    expect(computeReliabilityEstimates(mixed).wal.bytesMax).to.equal(8 * GIGABYTE);
   });
 });

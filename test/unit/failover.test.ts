@@ -13,7 +13,7 @@ import { type LeaseGrant, type ObservedTask } from '../../src/core/observation';
 import {
   type LeaseContract,
   type PostgresInterruption,
-  type Problem,
+  type ServerProblem,
   type Report,
 } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
@@ -79,7 +79,7 @@ const task = (state: string): ObservedTask => ({
 });
 
 /** PostgreSQL is still stopped one second after the primary received its assignment. */
-function justTold(situation: ClusterSnapshot, problem: Problem | null): ClusterSnapshot {
+function justTold(situation: ClusterSnapshot, problem: ServerProblem | null): ClusterSnapshot {
   const postgres = stoppedReport('in production');
   const stopped = withReport(situation, 'pg1', { postgres, problem });
   const observation = { ...stopped.observation, obeyingSinceMs: NOW_MS - 1000 };

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { classifyGitError, suggestsCorruptClone } from '../../src/adapters/git/failures';
+import { classifyGitError, isCorruptRepositoryError } from '../../src/adapters/git/failures';
 import { runGit } from '../../src/adapters/git/git';
 
 describe('a git command', () => {
@@ -17,11 +17,11 @@ describe('a git command', () => {
 
   it('requires a new clone after finding a stale lock', () => {
     const text = `error: cannot lock ref 'refs/remotes/origin/main': Unable to create '/c/main.lock': File exists.`;
-    expect(suggestsCorruptClone(classifyGitError('fetch', text))).to.equal(true);
+    expect(isCorruptRepositoryError(classifyGitError('fetch', text))).to.equal(true);
   });
 
   it('does not require a new clone after a network failure', () => {
     const text = 'fatal: unable to access: Connection refused';
-    expect(suggestsCorruptClone(classifyGitError('fetch', text))).to.equal(false);
+    expect(isCorruptRepositoryError(classifyGitError('fetch', text))).to.equal(false);
   });
 });

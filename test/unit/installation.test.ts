@@ -183,11 +183,7 @@ describe('an invalid installation option', () => {
     ['a key that does not exist', { git: 'git@h:fleet' }, 'docker secret create pgswarm-git-key'],
     ['a webhook without a secret', { ...GIT, git: 'git://h/fleet' }, 'secret pgswarm-git-webhook'],
     ['a relative directory', { watch: 'clusters' }, 'not an absolute path'],
-    [
-      'a port conflict',
-      { page: 7701 },
-      'Port 7701 cannot be used for both metrics and the web UI',
-    ],
+    ['a port conflict', { page: 7701 }, 'Port 7701 cannot be used for both metrics and the web UI'],
   ] as const) {
     it(`is rejected with a hint: ${what}`, () => {
       expect(refused(choices, {})).to.include(says);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { explainFailure } from '../../src/adapters/postgres/failures';
+import { explainPostgresFailure } from '../../src/adapters/postgres/failures';
 import { OperatingError } from '../../src/core/errors';
 import { type LogEntry } from '../../src/adapters/postgres/log-line';
 import { RepeatedMessageFilter } from '../../src/instance/postgres/repeated-messages';
@@ -72,14 +72,14 @@ describe('a PostgreSQL error', () => {
   for (const { words, reason } of rows) {
     it(`is ${reason}: ${words}`, () => {
       const error = new OperatingError('transient', 'ProgramFailed', words);
-      const explained = explainFailure(error, { attempted: 'x', otherwise: 'StartFailed' });
+      const explained = explainPostgresFailure(error, { attempted: 'x', otherwise: 'StartFailed' });
       expect(explained).to.have.property('code', reason);
     });
   }
 
   it('is returned unchanged if it is an abort', () => {
     const error = new DOMException('aborted', 'AbortError');
-    expect(explainFailure(error, { attempted: 'x', otherwise: 'y' })).to.equal(error);
+    expect(explainPostgresFailure(error, { attempted: 'x', otherwise: 'y' })).to.equal(error);
   });
 });
 

@@ -5,7 +5,7 @@ import {
   checkLeaseTtl,
   clockDriftAllowanceMs,
   MAX_MISSED_HEARTBEATS,
-  computeLeaseTimes,
+  computeLeaseTimings,
   FENCING_SHUTDOWN_BUDGET_MS,
   MAX_LEASE_TTL_MS,
   requiredLeaseTtlMs,
@@ -38,7 +38,7 @@ describe('lease', () => {
   }
 
   it('starts the shutdown after 4 s by default', () => {
-    expect(computeLeaseTimes(5000)).to.deep.equal({
+    expect(computeLeaseTimings(5000)).to.deep.equal({
       stopAtMs: 4000,
       quitAtMs: 4400,
       killAtMs: 4650,
@@ -53,7 +53,7 @@ describe('lease', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: MAX_LEASE_TTL_MS }), (ttlMs) => {
         fc.pre(checkLeaseTtl('ttl', ttlMs).length === 0);
-        const times = computeLeaseTimes(ttlMs);
+        const times = computeLeaseTimings(ttlMs);
         expect(times.stopAtMs).to.be.at.least(MAX_MISSED_HEARTBEATS * HEARTBEAT_INTERVAL_MS);
         expect(times.quitAtMs - times.stopAtMs).to.equal(FENCING_SHUTDOWN_BUDGET_MS);
         expect(times.quitAtMs).to.be.below(times.killAtMs);
@@ -68,7 +68,7 @@ describe('lease', () => {
       fc.property(fc.integer({ min: 1, max: MAX_LEASE_TTL_MS }), (ttlMs) => {
         const needed =
           MAX_MISSED_HEARTBEATS * HEARTBEAT_INTERVAL_MS + HEARTBEAT_LATENCY_ALLOWANCE_MS;
-        const holds = computeLeaseTimes(ttlMs).stopAtMs >= needed;
+        const holds = computeLeaseTimings(ttlMs).stopAtMs >= needed;
         expect(checkLeaseTtl('ttl', ttlMs).length === 0).to.equal(holds);
         expect(ttlMs >= requiredLeaseTtlMs(ttlMs)).to.equal(holds);
       }),

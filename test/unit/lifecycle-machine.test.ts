@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { createActor, SimulatedClock, waitFor } from 'xstate';
 import { OperatingError } from '../../src/core/errors';
-import { type Problem } from '../../src/core/protocol';
+import { type ServerProblem } from '../../src/core/protocol';
 import { lifecycleMachine, type LifecyclePorts } from '../../src/instance/lifecycle-machine';
 import { type InstanceAction } from '../../src/instance/next-action/action';
 import { type ActionDecision } from '../../src/instance/next-action/next-action';
@@ -10,7 +10,7 @@ import { type ActionDecision } from '../../src/instance/next-action/next-action'
 class FakeLifecyclePorts implements LifecyclePorts {
   wanted: readonly InstanceAction['kind'][] = [];
   readonly begun: InstanceAction['kind'][] = [];
-  problem: Problem | null = null;
+  problem: ServerProblem | null = null;
   superseded = false;
   stopped = 0;
   nowMs = 0;
@@ -41,7 +41,7 @@ class FakeLifecyclePorts implements LifecyclePorts {
     return this.superseded;
   }
 
-  tell(problem: Problem | null): void {
+  tell(problem: ServerProblem | null): void {
     this.problem = problem;
   }
 

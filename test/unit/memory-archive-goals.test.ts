@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import {
   updateArchiveReplayTargets,
-  NO_ARCHIVE_REPLAY_TARGETS,
+  EMPTY_ARCHIVE_REPLAY_TARGETS,
 } from '../../src/core/memory/archive-goals';
 import { type Report } from '../../src/core/protocol';
 import { running, withReport } from '../support/world';
@@ -23,7 +23,7 @@ const standby = (replayedLsn: string): Report => {
 function since(...heard: readonly (readonly [Report, number])[]): Record<string, number> {
   const { goals } = heard.reduce(
     (before, [report, nowMs]) => updateArchiveReplayTargets(before, report, nowMs),
-    NO_ARCHIVE_REPLAY_TARGETS,
+    EMPTY_ARCHIVE_REPLAY_TARGETS,
   );
   return Object.fromEntries(Object.entries(goals).map(([name, { sinceMs }]) => [name, sinceMs]));
 }

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import {
   recordContainerExit,
-  mayContainerBeRunning,
+  isContainerPossiblyRunning,
   type InstanceConnections,
   type ContainerExits,
 } from '../../src/core/memory/container-exits';
-import { type Observation } from '../../src/core/observation';
+import { type ClusterObservation } from '../../src/core/observation';
 import { running, withReport, withSwarm } from '../support/world';
 
 const task = (state: string) => ({
@@ -13,7 +13,7 @@ const task = (state: string) => ({
   ...{ desiredState: 'running', error: null, createdAt: '' },
 });
 
-type Seen = Pick<Observation, 'reports' | 'swarm'>;
+type Seen = Pick<ClusterObservation, 'reports' | 'swarm'>;
 
 /** Builds an observation from the time of the primary's last report and its Swarm task state. */
 function seen(reportedAtMs: number, state = 'failed'): Seen {
@@ -34,7 +34,7 @@ const isAlive = (
   nowMs: number,
   before: ContainerExits = {},
 ): boolean =>
-  mayContainerBeRunning(
+  isContainerPossiblyRunning(
     recordContainerExit(before, 't1', what, contacts, nowMs),
     't1',
     what,

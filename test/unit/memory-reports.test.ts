@@ -1,5 +1,9 @@
 import { expect } from 'chai';
-import { NO_REPORTS, recordServerReport, type TrackedReports } from '../../src/core/memory/reports';
+import {
+  EMPTY_TRACKED_REPORTS,
+  recordServerReport,
+  type TrackedReports,
+} from '../../src/core/memory/reports';
 import { type Report } from '../../src/core/protocol';
 import { running } from '../support/world';
 
@@ -11,7 +15,10 @@ const report = (bootId: string, sequence: number, more: Partial<Report> = {}): R
   ...more,
 });
 const after = (...reports: readonly Report[]): TrackedReports =>
-  reports.reduce((all, each, index) => recordServerReport(all, each, 10 * (index + 1)), NO_REPORTS);
+  reports.reduce(
+    (all, each, index) => recordServerReport(all, each, 10 * (index + 1)),
+    EMPTY_TRACKED_REPORTS,
+  );
 
 describe('report tracking', () => {
   it('keeps the latest report and counts only significant changes', () => {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import {
-  startWriteDowntime,
+  recordWriteDowntimeStart,
   updateWriteDowntime,
   NO_WRITE_DOWNTIME,
   type WriteDowntime,
@@ -21,7 +21,10 @@ const heard = (
 
 describe('measured write downtime', () => {
   it('lasts from the stop order until the new primary reports', () => {
-    const stopping = startWriteDowntime(startWriteDowntime(NO_WRITE_DOWNTIME, 1_000), 1_050);
+    const stopping = recordWriteDowntimeStart(
+      recordWriteDowntimeStart(NO_WRITE_DOWNTIME, 1_000),
+      1_050,
+    );
     const gap = heard(stopping, 1_120);
     expect(gap).to.include({ measuredMs: 120, answeredMs: 120 });
     expect(heard(gap, 2_000)).to.include({ measuredMs: 120, answeredMs: 120 });
@@ -35,20 +38,23 @@ describe('measured write downtime', () => {
     const postgres = { state: 'starting', recoveryBytes: null } as const;
     const starting = withReport(promoting, 'pg2', { postgres });
     expect(
-      heard(startWriteDowntime(NO_WRITE_DOWNTIME, 1_000), 1_500, starting).measuredMs,
+      heard(recordWriteDowntimeStart(NO_WRITE_DOWNTIME, 1_000), 1_500, starting).measuredMs,
     ).to.equal(null);
   });
 
   it('is reset for every role change', () => {
     const between = { ...promoting, state: { ...promoting.state!, change: null } };
-    const gap = heard(heard(startWriteDowntime(NO_WRITE_DOWNTIME, 1_000), 1_100, between), 1_500);
+    const gap = heard(
+      heard(recordWriteDowntimeStart(NO_WRITE_DOWNTIME, 1_000), 1_100, between),
+      1_500,
+    );
     expect(gap.measuredMs).to.equal(null);
   });
 
   it('continues while commits wait for a synchronous standby', () => {
     const sync = { wanted: { number: 1, names: ['pg1'] }, guaranteed: null, barrier: null };
     const waiting = withState(promoting, { sync });
-    const gap = heard(startWriteDowntime(NO_WRITE_DOWNTIME, 1_000), 1_200, waiting);
+    const gap = heard(recordWriteDowntimeStart(NO_WRITE_DOWNTIME, 1_000), 1_200, waiting);
     expect(gap).to.include({ measuredMs: 200, answeredMs: null });
     const { term, lastChange } = waiting.state!;
     const recorded = withState(waiting, {

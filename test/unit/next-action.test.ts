@@ -4,7 +4,7 @@ import { expect } from 'chai';
 import { type PostgresReport, type AssignedTask, type Upstream } from '../../src/core/protocol';
 import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
 import { isActionSuperseded, type InstanceAction } from '../../src/instance/next-action/action';
-import { type LocalServerFacts } from '../../src/instance/next-action/facts';
+import { type LocalServerState } from '../../src/instance/next-action/facts';
 import { chooseNextAction } from '../../src/instance/next-action/next-action';
 import { type UpstreamComparison } from '../../src/instance/rejoin/rejoin-method';
 import { EMPTY_VOLUME_MARKERS } from '../../src/instance/volume/volume';
@@ -91,7 +91,7 @@ const primary = (
 const SILENCE = { reason: 'NotAnswering', message: 'role "postgres" is not permitted to log in' };
 
 /** The facts of a healthy, fully configured server. */
-const facts = (changes: Partial<LocalServerFacts>): LocalServerFacts => ({
+const facts = (changes: Partial<LocalServerState>): LocalServerState => ({
   task: null,
   term: 4,
   marks: { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4 },
@@ -130,7 +130,7 @@ const foreign = { volume: { kind: 'foreign', detail: 'not ours' }, postgres: not
 
 interface Row {
   readonly name: string;
-  readonly facts: Partial<LocalServerFacts>;
+  readonly facts: Partial<LocalServerState>;
   readonly heldBack?: readonly InstanceAction['kind'][];
   readonly action?: InstanceAction;
   readonly problem?: string;

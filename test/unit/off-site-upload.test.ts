@@ -6,7 +6,7 @@ import { expect } from 'chai';
 import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
 import { encryptPart, decryptPart } from '../../src/adapters/remote/encryption';
 import { errorMessage } from '../../src/core/errors';
-import { buildDamageReport } from '../../src/core/remote/damage';
+import { buildCorruptionReport } from '../../src/core/remote/damage';
 import { parsePartName, UPLOAD_PART_SIZE_BYTES } from '../../src/core/remote/parts';
 import { MAX_CONCURRENT_PART_UPLOADS } from '../../src/instance/remote/item-writer';
 import { LongRunningTransfer } from '../../src/instance/remote/pacing';
@@ -105,7 +105,7 @@ describe('off-site uploads', () => {
     const reportByDrill = (name: string): void => {
       server.drill = {
         id: 'd1',
-        parts: buildDamageReport(new Map([[name, parsePartName(name)!]])).parts,
+        parts: buildCorruptionReport(new Map([[name, parsePartName(name)!]])).parts,
       };
     };
     const changes = {

@@ -6,7 +6,10 @@ import sinon from 'sinon';
 import { errorMessage } from '../../src/core/errors';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { OpenSegmentArchiver } from '../../src/instance/archive/open-segment-archiver';
-import { listPartialSegments, openSegmentDirectory } from '../../src/instance/archive/open-segment';
+import {
+  listPartialSegments,
+  getOpenSegmentDirectory,
+} from '../../src/instance/archive/open-segment';
 
 const segmentBytes = 1024 ** 2;
 const HISTORY = '1\t0/100100\tno recovery target specified\n';
@@ -111,7 +114,7 @@ describe('open segment archiving', () => {
   it('does not mistake an unreadable directory of open segments for an empty one', async () => {
     await store.open();
     expect(await listPartialSegments(store)).to.deep.equal([]);
-    writeFileSync(openSegmentDirectory(store.directory), '');
+    writeFileSync(getOpenSegmentDirectory(store.directory), '');
     expect(await listPartialSegments(store).catch(errorMessage)).to.include('ENOTDIR');
   });
 });

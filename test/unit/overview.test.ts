@@ -1,11 +1,15 @@
 import { expect } from 'chai';
-import { diffOverview, buildClusterSummary, type Overview } from '../../src/core/overview';
+import {
+  diffDashboardData,
+  buildClusterSummary,
+  type DashboardData,
+} from '../../src/core/overview';
 import { detail, overviewOf } from '../page/sample';
 
 const NOW = Date.parse('2026-01-01T12:00:00.000Z');
 
 /** The type of the function that browsers use to apply an update. */
-type Apply = (before: Overview | null, change: object) => Overview;
+type Apply = (before: DashboardData | null, change: object) => DashboardData;
 let applyChange: Apply;
 
 describe('an overview update for the web UI', () => {
@@ -17,17 +21,20 @@ describe('an overview update for the web UI', () => {
 
   it('contains the complete overview initially', () => {
     const overview = overviewOf(detail(NOW), NOW);
-    expect(diffOverview(null, overview)).to.deep.equal(overview);
+    expect(diffDashboardData(null, overview)).to.deep.equal(overview);
   });
 
   it('contains only the time if nothing has changed', () => {
-    const change = diffOverview(overviewOf(detail(NOW), NOW), overviewOf(detail(NOW), NOW + 1000));
+    const change = diffDashboardData(
+      overviewOf(detail(NOW), NOW),
+      overviewOf(detail(NOW), NOW + 1000),
+    );
     expect(change).to.deep.equal({ at: '2026-01-01T12:00:01.000Z', parts: {} });
   });
 
   it('contains only the changed fields of a cluster', () => {
     const lease = { ttlMs: 5000, leftMs: 100, peers: [] };
-    const change = diffOverview(
+    const change = diffDashboardData(
       overviewOf(detail(NOW), NOW),
       overviewOf(detail(NOW, { lease }), NOW),
     );
@@ -38,13 +45,13 @@ describe('an overview update for the web UI', () => {
   it('removes an optional field that is no longer present', () => {
     const before = overviewOf(detail(NOW, { swarmLead: 'n1' }), NOW);
     const after = overviewOf(detail(NOW), NOW);
-    const update = JSON.parse(JSON.stringify(diffOverview(before, after))) as object;
+    const update = JSON.parse(JSON.stringify(diffDashboardData(before, after))) as object;
     expect(applyChange(before, update)).to.deep.equal(after);
   });
 
-  const none: Overview = { at: '2026-01-01T12:00:00.000Z', clusters: [], cluster: null };
+  const none: DashboardData = { at: '2026-01-01T12:00:00.000Z', clusters: [], cluster: null };
   const other = overviewOf(detail(NOW, { cluster: 'billing', term: 9 }), NOW);
-  const journey: readonly (readonly [string, Overview])[] = [
+  const journey: readonly (readonly [string, DashboardData])[] = [
     ['none', none],
     ['the first cluster', overviewOf(detail(NOW), NOW)],
     ['a different phase', overviewOf(detail(NOW, { phase: 'Failover', steps: ['x'] }), NOW)],
@@ -55,7 +62,7 @@ describe('an overview update for the web UI', () => {
   for (const [index, [name, after]] of journey.entries()) {
     it(`takes the page from ${journey.at(index - 1)?.[0] ?? ''} to ${name}`, () => {
       const before = journey.at(index - 1)?.[1] ?? none;
-      expect(applyChange(before, diffOverview(before, after))).to.deep.equal(after);
+      expect(applyChange(before, diffDashboardData(before, after))).to.deep.equal(after);
     });
   }
 

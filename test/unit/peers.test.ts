@@ -7,16 +7,16 @@ import { createLogger } from 'winston';
 import {
   PEER_TIMEOUT_MS,
   PeerClient,
-  type PromiseRoundResult,
+  type LeaseExtensionRoundResult,
 } from '../../src/adapters/control/peer-client';
 import {
   createPeerServer,
-  LEASE_PROMISE_API_PATH,
+  LEASE_EXTENSION_API_PATH,
   type ArchiveReaderPort,
   type BackupReaderPort,
 } from '../../src/adapters/control/peer-server';
 import { SignedHttpClient } from '../../src/adapters/control/signed-client';
-import { type PromiseResponse, type PromiseRequest } from '../../src/core/protocol';
+import { type LeaseExtensionResponse, type LeaseExtensionRequest } from '../../src/core/protocol';
 import { expectQuick, msOf } from '../support/quick';
 
 const key = Buffer.alloc(32, 1);
@@ -25,9 +25,9 @@ const next = otherKey;
 const log = createLogger({ silent: true });
 
 const question = { cluster: 'orders', from: 'pg1', term: 4, forMs: 5000 };
-const promised: PromiseResponse = { promised: true };
-const refused: PromiseResponse = { promised: false, because: 'pg3 answers a roll call' };
-const all: PromiseRoundResult = { isPromised: true, refusals: [] };
+const promised: LeaseExtensionResponse = { promised: true };
+const refused: LeaseExtensionResponse = { promised: false, because: 'pg3 answers a roll call' };
+const all: LeaseExtensionRoundResult = { isPromised: true, refusals: [] };
 const NO_BACKUPS: BackupReaderPort = {
   ids: () => [],
   files: () => Promise.reject(new Error('none')),
@@ -44,7 +44,7 @@ describe('requesting promises from peers', () => {
   /** Fake DNS records. Lookups of other names fail. */
   let names: Map<string, Promise<readonly string[]>>;
   let lookUps: string[];
-  let asked: PromiseRequest[];
+  let asked: LeaseExtensionRequest[];
 
   beforeEach(() => {
     port = 0;
@@ -68,7 +68,7 @@ describe('requesting promises from peers', () => {
   }
 
   interface Peer {
-    readonly answer?: PromiseResponse;
+    readonly answer?: LeaseExtensionResponse;
     readonly with?: Buffer;
   }
   const peer = (
@@ -115,11 +115,13 @@ describe('requesting promises from peers', () => {
     return client;
   }
 
-  const ask = (...peers: readonly string[]): Promise<PromiseRoundResult> =>
+  const ask = (...peers: readonly string[]): Promise<LeaseExtensionRoundResult> =>
     client.requestPromises(question, peers);
-  const askBut = (maySkip: number, ...peers: readonly string[]): Promise<PromiseRoundResult> =>
-    client.requestPromises(question, peers, maySkip);
-  const becauseOf = (round: PromiseRoundResult): readonly string[] =>
+  const askBut = (
+    maySkip: number,
+    ...peers: readonly string[]
+  ): Promise<LeaseExtensionRoundResult> => client.requestPromises(question, peers, maySkip);
+  const becauseOf = (round: LeaseExtensionRoundResult): readonly string[] =>
     round.refusals.map(({ because }) => because);
 
   it('succeeds if all peers promise', async () => {
@@ -345,7 +347,7 @@ describe('requesting promises from peers', () => {
       it(`returns ${each.status} for ${each.name} without calling the handler`, async () => {
         await peer('pg2', '127.0.0.2');
         open();
-        const path = 'path' in each ? each.path : LEASE_PROMISE_API_PATH;
+        const path = 'path' in each ? each.path : LEASE_EXTENSION_API_PATH;
         const answer = await askByHand('orders', key, { path, body: each.body });
         expect(answer.status).to.equal(each.status);
         expect(JSON.parse(answer.body)).to.have.property('code', each.code);
@@ -357,7 +359,7 @@ describe('requesting promises from peers', () => {
       await peer('pg2', '127.0.0.2');
       open();
       const body = { ...question, to: 'pg2' };
-      const answer = askByHand('invoices', key, { path: LEASE_PROMISE_API_PATH, body });
+      const answer = askByHand('invoices', key, { path: LEASE_EXTENSION_API_PATH, body });
       expect(await answer.catch(String)).to.include('returned HTTP 401 without a valid signature');
     });
 

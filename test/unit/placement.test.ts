@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { type ObservedNode } from '../../src/core/observation';
 import {
-  attemptsAfterElection,
-  findBetterLeaderNode,
+  updateHandoverAttempts,
+  findPreferredLeaderNode,
   isHandoverDue,
   topologyKey,
   trackTopologyStability,
@@ -60,7 +60,7 @@ const rows: readonly {
 describe('the operator leader', () => {
   for (const { name, own = 'n1', nodes: seen = nodes, primaries, better } of rows) {
     it(`${better === null ? 'stays' : `moves to ${better}`} when ${name}`, () => {
-      expect(findBetterLeaderNode(own, seen, primaries)).to.equal(better);
+      expect(findPreferredLeaderNode(own, seen, primaries)).to.equal(better);
     });
   }
 });
@@ -69,17 +69,19 @@ describe('a leadership transfer', () => {
   const attempts = { count: 3, lastMs: 0 };
 
   it('is retried with backoff and a different target after a failure', () => {
-    const failed = attemptsAfterElection(attempts, 2500);
+    const failed = updateHandoverAttempts(attempts, 2500);
     expect([isHandoverDue(failed, 239_000), isHandoverDue(failed, 240_000)]).to.deep.equal([
       false,
       true,
     ]);
-    const targets = [0, 1, 2].map((count) => findBetterLeaderNode('n1', nodes, ['id-n1'], count));
+    const targets = [0, 1, 2].map((count) =>
+      findPreferredLeaderNode('n1', nodes, ['id-n1'], count),
+    );
     expect(targets).to.deep.equal(['n2', 'n3', 'n2']);
   });
 
   it('is not delayed by earlier successful transfers', () => {
-    expect(isHandoverDue(attemptsAfterElection(attempts, 45_000), 75_000)).to.equal(true);
+    expect(isHandoverDue(updateHandoverAttempts(attempts, 45_000), 75_000)).to.equal(true);
   });
 });
 

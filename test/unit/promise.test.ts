@@ -2,21 +2,21 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { MAX_LEASE_TTL_MS } from '../../src/core/failover/lease';
 import {
-  answerPromiseRequest,
-  extendPromiseDeadline,
-  remainingPromiseMs,
-  type PromiseResponderState,
+  answerLeaseExtensionRequest,
+  updateLeaseExtensionDeadline,
+  remainingLeaseExtensionMs,
+  type LeaseExtensionContext,
 } from '../../src/core/failover/promise';
-import { type PromiseRequest } from '../../src/core/protocol';
+import { type LeaseExtensionRequest } from '../../src/core/protocol';
 
-const request: PromiseRequest = {
+const request: LeaseExtensionRequest = {
   cluster: 'orders',
   from: 'pg1',
   to: 'pg2',
   term: 4,
   forMs: 5000,
 };
-const standby: PromiseResponderState = {
+const standby: LeaseExtensionContext = {
   cluster: 'orders',
   server: 'pg2',
   term: 4,
@@ -27,8 +27,8 @@ const standby: PromiseResponderState = {
 describe('a promise', () => {
   const given: readonly {
     readonly name: string;
-    readonly self?: Partial<PromiseResponderState>;
-    readonly asked?: Partial<PromiseRequest>;
+    readonly self?: Partial<LeaseExtensionContext>;
+    readonly asked?: Partial<LeaseExtensionRequest>;
   }[] = [
     { name: 'a standby of the same term' },
     { name: 'a waiting server', self: { task: 'wait' } },
@@ -38,15 +38,15 @@ describe('a promise', () => {
   ];
   for (const { name, self, asked } of given) {
     it(`is given by ${name}`, () => {
-      const answer = answerPromiseRequest({ ...request, ...asked }, { ...standby, ...self });
+      const answer = answerLeaseExtensionRequest({ ...request, ...asked }, { ...standby, ...self });
       expect(answer).to.deep.equal({ promised: true });
     });
   }
 
   const refused: readonly {
     readonly because: string;
-    readonly self?: Partial<PromiseResponderState>;
-    readonly asked?: Partial<PromiseRequest>;
+    readonly self?: Partial<LeaseExtensionContext>;
+    readonly asked?: Partial<LeaseExtensionRequest>;
   }[] = [
     {
       because: 'pg2 has just started and has not received an assignment from the operator',
@@ -81,20 +81,20 @@ describe('a promise', () => {
   ];
   for (const { because, self, asked } of refused) {
     it(`is refused: ${because}`, () => {
-      const answer = answerPromiseRequest({ ...request, ...asked }, { ...standby, ...self });
+      const answer = answerLeaseExtensionRequest({ ...request, ...asked }, { ...standby, ...self });
       const superseded = because.includes('already in term') ? { isSuperseded: true } : {};
       expect(answer).to.deep.equal({ promised: false, because, ...superseded });
     });
   }
 
   it('prevents promotion exactly until it expires', () => {
-    const untilMs = extendPromiseDeadline(null, 10_000, 5000);
-    const leftAt = (nowMs: number) => remainingPromiseMs(untilMs, 0, 5000, nowMs);
+    const untilMs = updateLeaseExtensionDeadline(null, 10_000, 5000);
+    const leftAt = (nowMs: number) => remainingLeaseExtensionMs(untilMs, 0, 5000, nowMs);
     expect([10_000, 14_999.5, 15_000].map(leftAt)).to.deep.equal([5000, 1, null]);
   });
 
   it('is assumed for one lease duration after startup', () => {
-    const leftAt = (nowMs: number) => remainingPromiseMs(null, 1000, 5000, nowMs);
+    const leftAt = (nowMs: number) => remainingLeaseExtensionMs(null, 1000, 5000, nowMs);
     expect([1000, 5999, 6000].map(leftAt)).to.deep.equal([5000, 1, null]);
   });
 
@@ -107,14 +107,14 @@ describe('a promise', () => {
       const ends: number[] = [ttlMs];
       for (const { afterMs, forMs } of asked) {
         nowMs += afterMs;
-        untilMs = extendPromiseDeadline(untilMs, nowMs, forMs);
+        untilMs = updateLeaseExtensionDeadline(untilMs, nowMs, forMs);
         ends.push(nowMs + forMs);
-        const leftMs = remainingPromiseMs(untilMs, 0, ttlMs, nowMs) ?? 0;
+        const leftMs = remainingLeaseExtensionMs(untilMs, 0, ttlMs, nowMs) ?? 0;
         expect(nowMs + leftMs).to.equal(Math.max(...ends));
       }
       nowMs += waitedMs;
       const isBound = ends.some((end) => end > nowMs);
-      expect(remainingPromiseMs(untilMs, 0, ttlMs, nowMs) !== null).to.equal(isBound);
+      expect(remainingLeaseExtensionMs(untilMs, 0, ttlMs, nowMs) !== null).to.equal(isBound);
     });
     fc.assert(run);
   });

@@ -2,10 +2,10 @@ import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
 import {
-  createEmptyClusterMemory,
+  createEmptyClusterCache,
   buildObservation,
-  applyMemoryEvent,
-  type ClusterMemoryState,
+  applyCacheEvent,
+  type ClusterCacheState,
 } from '../../src/core/memory/memory';
 import {
   matchesRecordedDecision,
@@ -20,7 +20,7 @@ const pair = running();
 /** An operator leader that receives both servers' reports and decides once per second. */
 class Leader {
   readonly recorder = new DecisionRecorder();
-  memory: ClusterMemoryState = createEmptyClusterMemory(0);
+  memory: ClusterCacheState = createEmptyClusterCache(0);
   #nowMs = 0;
 
   pass(seconds: number, record = pair.record): void {
@@ -38,9 +38,9 @@ class Leader {
     }
   }
 
-  note(event: Parameters<typeof applyMemoryEvent>[1]): void {
+  note(event: Parameters<typeof applyCacheEvent>[1]): void {
     this.recorder.recordEvent(this.memory, event, this.#nowMs);
-    this.memory = applyMemoryEvent(this.memory, event, this.#nowMs);
+    this.memory = applyCacheEvent(this.memory, event, this.#nowMs);
   }
 
   async recordings(): Promise<readonly DecisionRecording[]> {

@@ -7,7 +7,7 @@ import { Docker } from '../../src/adapters/swarm/docker';
 import { InstallationClient } from '../../src/adapters/swarm/installation';
 import { validateClusterFile } from '../../src/cli/documents';
 import { runCli } from '../../src/cli/main';
-import { type SwarmAccess } from '../../src/cli/ports';
+import { type SwarmConnection } from '../../src/cli/ports';
 import { readInstallationOptions } from '../../src/core/installation/options';
 import { getEnvVariable } from '../../src/core/installation/service-spec';
 import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../src/core/names';
@@ -61,7 +61,7 @@ describe('the recovery file', function () {
   ): Promise<string> {
     const output = recordingOutput(answer);
     const ports = portsOf({ store, situation: null, images: { 'pgswarm:test': [] } }, output);
-    const connect = (): SwarmAccess => ({
+    const connect = (): SwarmConnection => ({
       ...ports.connect(),
       installation: () => client(isPrivate),
       execute: ({ command, streams }) => {

@@ -3,10 +3,10 @@ import { type Upstream } from '../../src/core/protocol';
 import {
   applyComparisonResult,
   clearComparisonResult,
-  hasRejoinFindings,
+  hasWalComparisonResult,
   chooseRejoinMethod,
   getRejoinState,
-  type RejoinFacts,
+  type RejoinContext,
   type RejoinState,
   type RejoinMethodName,
   type UpstreamComparison,
@@ -21,14 +21,14 @@ const UPSTREAM: Upstream = {
   ...{ server: 'pg2', host: 'pg2', port: 5432, slot: 'pgswarm_pg1', systemIdentifier: '7' },
 };
 
-const facts = (changes: Partial<RejoinFacts>): RejoinFacts => ({
+const facts = (changes: Partial<RejoinContext>): RejoinContext => ({
   ...{ upstream: 'pg2', isHalfRewound: false, standing: { kind: 'aligned' }, failed: {} },
   ...changes,
 });
 
 const rows: readonly {
   readonly name: string;
-  readonly facts: Partial<RejoinFacts>;
+  readonly facts: Partial<RejoinContext>;
   readonly rung: RejoinMethodName;
   readonly because: string;
 }[] = [
@@ -128,8 +128,8 @@ describe('the rejoin state', () => {
 
   it('has no findings at the first start', () => {
     const first = applyComparisonResult(getRejoinState(null, UPSTREAM), { kind: 'aligned' });
-    expect(hasRejoinFindings(first)).to.equal(true);
-    expect(hasRejoinFindings(clearComparisonResult(first))).to.equal(false);
-    expect(hasRejoinFindings(clearComparisonResult(known))).to.equal(true);
+    expect(hasWalComparisonResult(first)).to.equal(true);
+    expect(hasWalComparisonResult(clearComparisonResult(first))).to.equal(false);
+    expect(hasWalComparisonResult(clearComparisonResult(known))).to.equal(true);
   });
 });

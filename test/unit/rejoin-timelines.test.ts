@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import {
-  addRecordToSummary,
+  addWalRecordToSummary,
   type DivergedWalSummary,
 } from '../../src/adapters/postgres/diverged-wal';
 import { parseRewindProgress } from '../../src/adapters/postgres/rewind';
@@ -137,7 +137,7 @@ describe('parsing pg_waldump output', () => {
     `prev 0/03000028, desc: ${text}`;
   const read = (...lines: readonly string[]): DivergedWalSummary =>
     lines.reduce<DivergedWalSummary>(
-      (before, line) => addRecordToSummary(before, line, stretch, SEGMENT_BYTES),
+      (before, line) => addWalRecordToSummary(before, line, stretch, SEGMENT_BYTES),
       {
         ...{ isWhole: true, ends: [], commits: 0, prepared: 0 },
         ...{ firstCommitAt: null, lastCommitAt: null },

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
 import { encryptPart, decryptPart } from '../../src/adapters/remote/encryption';
-import { groupObjectsByItem } from '../../src/core/remote/parts';
+import { groupPartsByFile } from '../../src/core/remote/parts';
 import { parseOffSiteSecret } from '../../src/core/remote/secret';
 
 const KEY = randomBytes(32);
@@ -64,7 +64,7 @@ describe('the off-site secret', () => {
 describe('a stored item', () => {
   it('is complete if its final part and all earlier parts exist', () => {
     const run = '0123456789abcdef';
-    const items = groupObjectsByItem([
+    const items = groupPartsByFile([
       ...[`wal/x/${run}/000000`, `wal/x/${run}/000001.end`],
       ...[`wal/y/${run}/000001.end`, `wal/z/${run}/000000`, 'a/person’s/notes.txt'],
     ]);

@@ -4,14 +4,14 @@ import { validateDocument } from '../../src/adapters/files/documents';
 import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { buildDesiredSwarmObjects } from '../../src/core/swarm/desired';
-import { type BootstrapRestore } from '../../src/core/restore/bootstrap';
+import { type BootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { isActionSuperseded } from '../../src/instance/next-action/action';
 import { surroundings, spec as plainSpec } from '../support/swarm-objects';
 import { afterRecord, empty, settle, withSpec, withState } from '../support/world';
 
 const TARGET = { time: '2026-11-21T17:14:59Z' };
-const ORDER: BootstrapRestore = {
+const ORDER: BootstrapRestoreConfig = {
   volume: 'pgswarm.shop.pg1.archive',
   target: {
     point: { kind: 'time', time: '2026-11-21T17:14:59Z' },

@@ -26,8 +26,8 @@ import { OperatingError } from '../../src/core/errors';
 import { type StoreListing } from '../../src/core/remote/listing';
 import { type UploadPart } from '../../src/core/remote/parts';
 import { timelineHistoryFileName } from '../../src/core/replication/timelines';
-import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
-import { checkDrillReachedPrimaryLsn } from '../../src/core/restore/drill-position';
+import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
+import { verifyDrillEndLsn } from '../../src/core/restore/drill-position';
 import { downloadOffSiteArchive } from '../../src/instance/remote/fetch-archive';
 import { pruneDirectory } from '../../src/instance/restore/download';
 import { downloadDump } from '../../src/instance/restore/download-dump';
@@ -120,10 +120,10 @@ describe('reading an off-site store', () => {
     await put(`backups/${id}`, await buffer(tar), { ...upload, ...data });
   };
   const fetch = async (
-    source: Partial<Parameters<typeof buildBootstrapRestore>[0]> = {},
+    source: Partial<Parameters<typeof buildBootstrapRestoreConfig>[0]> = {},
     remote = new OffSiteRepository(store, [KEY]),
   ): Promise<string> => {
-    const order = buildBootstrapRestore({
+    const order = buildBootstrapRestoreConfig({
       remote: true,
       from: 'a',
       target: { latest: true },
@@ -290,7 +290,7 @@ describe('reading an off-site store', () => {
   it('reports damage to the last segment of a backup, which does not stop the download', async () => {
     const name = await truncate(nameOf(1, 2));
     const { damaged } = await downloadOffSiteArchive(
-      buildBootstrapRestore({ remote: true, from: 'a', target: { latest: true } }),
+      buildBootstrapRestoreConfig({ remote: true, from: 'a', target: { latest: true } }),
       {
         remote: new OffSiteRepository(store, [KEY]),
         directory: join(root, 'fetched'),
@@ -436,9 +436,7 @@ describe('the end of a drill', () => {
     ['fails on a timeline that forked earlier', at(2, 9), at(1, 6), false],
   ] as const) {
     it(title, () => {
-      expect(checkDrillReachedPrimaryLsn(reached, primary, histories) === null).to.equal(
-        isComplete,
-      );
+      expect(verifyDrillEndLsn(reached, primary, histories) === null).to.equal(isComplete);
     });
   }
 });

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { formatDataLossHistory } from '../../src/cli/text/data-loss-text';
 import { lastKnownPrimaryLsn } from '../../src/core/failover/candidates';
-import { findRuledOutDataLoss } from '../../src/core/failover/loss-proof';
+import { findDisprovedDataLoss } from '../../src/core/failover/loss-proof';
 import { decide } from '../../src/core/decide';
 import { type WalDivergence } from '../../src/core/protocol';
 import { type RestoreTask, type InPlaceRestoreRequest } from '../../src/core/restore/task';
@@ -88,7 +88,7 @@ describe('an in-place restore', () => {
     expect(formatDataLossHistory(status, new Date(wish.at)).join()).to.match(
       /^data discarded by a restore .*\(amount unknown\)$/,
     );
-    expect(findRuledOutDataLoss(view)).to.equal(null);
+    expect(findDisprovedDataLoss(view)).to.equal(null);
     // The data loss alert is derived from these two fields.
     expect(status.losses).to.deep.equal([]);
     expect(status.lastChange).to.include({ loss: 'unknown', lostBytes: 0 });

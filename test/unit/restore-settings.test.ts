@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import {
-  extractLimitSettings,
+  extractHotStandbyLimits,
   renderRestoreConfig,
 } from '../../src/core/restore/in-place-settings';
 import { type ServerEnvironment } from '../../src/core/postgres/settings';
@@ -38,7 +38,7 @@ describe('the settings of a restored copy under inspection', () => {
   });
 
   it('are reduced to the raised limits when the restore is accepted', () => {
-    expect(extractLimitSettings(render({}))).to.equal(
+    expect(extractHotStandbyLimits(render({}))).to.equal(
       "max_connections = '300'\nmax_prepared_transactions = '10'\n",
     );
   });

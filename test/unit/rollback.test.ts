@@ -10,15 +10,15 @@ import { stateRecordName } from '../../src/core/names';
 import { timelineHistoryDirectory } from '../../src/core/postgres/settings';
 import { type HeartbeatResponse } from '../../src/core/protocol';
 import {
-  appendMark,
-  isMarkForgotten,
-  type ProgressMark,
+  appendProgressMarker,
+  isProgressMarkerMissing,
+  type ProgressMarker,
   type VolumeLedger,
 } from '../../src/core/rollback/ledger';
 import {
   advanceLineage,
-  judgeRecord,
-  lineageOfRecord,
+  checkRecordFreshness,
+  getRecordLineage,
   type RecordLineage,
 } from '../../src/core/rollback/lineage';
 import { listDataLossRisks, resolveRollback } from '../../src/core/rollback/resolution';
@@ -65,26 +65,30 @@ describe('a state record compared with a volume', () => {
     ['stale', 'it predates delete and apply', lineage('a'), lineage('ab', { recordId: 'n' })],
   ] as const;
   for (const [verdict, when, record, volume] of cases) {
-    it(`is ${verdict} if ${when}`, () => expect(judgeRecord(record, volume)).to.equal(verdict));
+    it(`is ${verdict} if ${when}`, () =>
+      expect(checkRecordFreshness(record, volume)).to.equal(verdict));
   }
 });
 
 describe("a primary's marks", () => {
-  const after = (boots: string): readonly ProgressMark[] =>
+  const after = (boots: string): readonly ProgressMarker[] =>
     boots
       .split('')
-      .reduce<readonly ProgressMark[]>((all, bootId) => appendMark(all, { term: 1, bootId }), []);
+      .reduce<readonly ProgressMarker[]>(
+        (all, bootId) => appendProgressMarker(all, { term: 1, bootId }),
+        [],
+      );
   const witnessed = after('aab').at(-1)!;
 
   it('survive any number of restarts', () => {
     for (const boots of ['aab', 'aabbc', 'aabcdefghijklm']) {
-      expect(isMarkForgotten(after(boots), witnessed), boots).to.equal(false);
+      expect(isProgressMarkerMissing(after(boots), witnessed), boots).to.equal(false);
     }
   });
 
   it('reveal a snapshot even after the counter has passed its former value', () => {
-    expect(isMarkForgotten(after('axxxxx'), witnessed)).to.equal(true);
-    expect(isMarkForgotten(after('axxxxx'), after('aa').at(-1)!)).to.equal(true);
+    expect(isProgressMarkerMissing(after('axxxxx'), witnessed)).to.equal(true);
+    expect(isProgressMarkerMissing(after('axxxxx'), after('aa').at(-1)!)).to.equal(true);
   });
 });
 
@@ -105,9 +109,9 @@ function stopped(
 /** The record missed the promotion of pg2, and both servers are stopped. */
 function held(): ClusterSnapshot {
   const { pair, promoting } = switchover();
-  const old = stopped(pair, 'pg1', { lineage: lineageOfRecord(pair.state!), written: [] });
+  const old = stopped(pair, 'pg1', { lineage: getRecordLineage(pair.state!), written: [] });
   return afterRecord(
-    stopped(old, 'pg2', { lineage: lineageOfRecord(promoting.state!), written: [] }),
+    stopped(old, 'pg2', { lineage: getRecordLineage(promoting.state!), written: [] }),
   );
 }
 
@@ -136,7 +140,7 @@ describe('a rolled-back record', () => {
     const old = withState(switchover().stopping, {
       sync: { wanted: set, guaranteed: set, barrier: null },
     });
-    const ledger = { lineage: { ...lineageOfRecord(old.state!), revision: 50 }, written: [] };
+    const ledger = { lineage: { ...getRecordLineage(old.state!), revision: 50 }, written: [] };
     const { sync, change, contract, rollback } = afterRecord(
       withReport(old, 'pg2', { ledger }),
     ).state!;
@@ -287,7 +291,9 @@ describe('a rollback combined with a move to new storage', () => {
   it('detects a record that missed the move', () => {
     const before = running().state!;
     const after = advanceLineage(before, commitStorageMove(before, { server: 'pg2', to }), '');
-    expect(judgeRecord(lineageOfRecord(before), lineageOfRecord(after))).to.equal('behind');
+    expect(checkRecordFreshness(getRecordLineage(before), getRecordLineage(after))).to.equal(
+      'behind',
+    );
   });
 });
 

@@ -12,7 +12,7 @@ import {
   findNextRootKeySecret,
   findRootKeySecret,
   withNextRootKey,
-  withOnlyRootKey,
+  withSingleRootKey,
   withRootKey,
 } from '../../src/core/installation/service-spec';
 import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../src/core/names';
@@ -43,7 +43,7 @@ describe('the root key in Docker', () => {
   async function replace(): Promise<Buffer> {
     const id = await ensureNextRootKey(docker);
     service.spec = withNextRootKey(service.spec!, id);
-    service.spec = withOnlyRootKey(service.spec, { id, name: NEXT_ROOT_KEY_SECRET });
+    service.spec = withSingleRootKey(service.spec, { id, name: NEXT_ROOT_KEY_SECRET });
     return valueOf(NEXT_ROOT_KEY_SECRET);
   }
 

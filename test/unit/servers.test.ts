@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stub, type SinonStub } from 'sinon';
 import { createLogger } from 'winston';
-import { openLocalServer } from '../../src/adapters/control/local-server';
+import { startLocalApiServer } from '../../src/adapters/control/local-server';
 import { createSignedServer } from '../../src/adapters/control/signed-server';
 import { createWebhookServer } from '../../src/adapters/git/webhook';
 import { type Log } from '../../src/adapters/log';
@@ -74,7 +74,7 @@ const ROWS: readonly Row[] = [
   {
     name: 'CLI',
     open: (log, socket) =>
-      openLocalServer({ routes: [], notLeader: broken, operatorKey: broken, log }, socket),
+      startLocalApiServer({ routes: [], notLeader: broken, operatorKey: broken, log }, socket),
     ...{ method: 'GET', path: '/v1/clusters', status: 500 },
   },
 ];

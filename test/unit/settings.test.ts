@@ -9,7 +9,7 @@ import {
   parseSynchronizedStandbySlots,
   renderSlotSyncConfig,
   renderUpstreamConfig,
-  raiseToPrimaryLimits,
+  applyRequiredStandbyLimits,
   type ServerEnvironment,
 } from '../../src/core/postgres/settings';
 
@@ -54,7 +54,7 @@ function valueOf(text: string, name: string): string | undefined {
 describe('limits in an existing configuration', () => {
   const before = renderSettings(settings({ parameters: { Max_Connections: '40' } }), machine());
   const raised = (primary: Readonly<Record<string, number>>, name: string): string | undefined =>
-    valueOf(raiseToPrimaryLimits(primary, before), name);
+    valueOf(applyRequiredStandbyLimits(primary, before), name);
 
   it("are raised to the primary's values", () => {
     expect(raised({ max_connections: 60 }, 'max_connections')).to.equal("'60'");
@@ -64,10 +64,10 @@ describe('limits in an existing configuration', () => {
 
   it('are unchanged if they are high enough', () => {
     const enough = { max_connections: 40, max_worker_processes: 8, max_wal_senders: 10 };
-    expect(raiseToPrimaryLimits(enough, before)).to.equal(before);
-    const twice = raiseToPrimaryLimits({ max_connections: 60 }, before);
-    expect(raiseToPrimaryLimits({ max_connections: 60 }, twice)).to.equal(twice);
-    expect(raiseToPrimaryLimits({}, before)).to.equal(before);
+    expect(applyRequiredStandbyLimits(enough, before)).to.equal(before);
+    const twice = applyRequiredStandbyLimits({ max_connections: 60 }, before);
+    expect(applyRequiredStandbyLimits({ max_connections: 60 }, twice)).to.equal(twice);
+    expect(applyRequiredStandbyLimits({}, before)).to.equal(before);
   });
 });
 

@@ -18,7 +18,7 @@ import { volumeIdForTerm } from '../../src/core/shared-storage/shared-storage';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { checkSpec } from '../../src/core/spec/checks';
 import { buildDesiredSwarmObjects } from '../../src/core/swarm/desired';
-import { copyIdleDataDirectory } from '../../src/instance/shared-storage/copy-idle-directory';
+import { copyQuiescedDataDirectory } from '../../src/instance/shared-storage/copy-idle-directory';
 import { discardDataDirectory, readVolumeStatus } from '../../src/instance/volume/volume';
 import { document } from '../support/documents';
 import { running, switchover, withReport, withSpec, withState } from '../support/world';
@@ -125,7 +125,7 @@ describe('copying an idle data directory', () => {
   let root = '';
   const [from, to] = ['from', 'to'];
   const copy = async (): Promise<void> =>
-    await copyIdleDataDirectory({
+    await copyQuiescedDataDirectory({
       ...{ from: join(root, from), to: join(root, to) },
       signal: new AbortController().signal,
       onProgress: () => undefined,

@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import { expect } from 'chai';
 import { createSandbox } from 'sinon';
 import { type ServerDetails, type RunningServerReport } from '../../src/adapters/postgres/observe';
-import { SlotSyncAccelerator } from '../../src/instance/postgres/slot-sync';
+import { SlotSyncTrigger } from '../../src/instance/postgres/slot-sync';
 
 const SLOT = { name: 'feed', failover: true, synced: false, usable: true, active: true };
 
@@ -14,8 +14,8 @@ describe('logical slot synchronization', () => {
 
   let logged = 0;
   let connected = 0;
-  const open = (): SlotSyncAccelerator =>
-    new SlotSyncAccelerator({
+  const open = (): SlotSyncTrigger =>
+    new SlotSyncTrigger({
       logSnapshot: async () => {
         logged += 1;
         await Promise.resolve();
@@ -27,7 +27,7 @@ describe('logical slot synchronization', () => {
     });
   /** Processes one observation and returns the number of standby snapshots logged. */
   const hurried = async (
-    copies: SlotSyncAccelerator,
+    copies: SlotSyncTrigger,
     state: 'primary' | 'standby',
     rare: Partial<ServerDetails>,
   ): Promise<number> => {

@@ -9,7 +9,7 @@ import { type NodeDiagnostics } from '../../src/core/doctor/diagnostics';
 import { checkCriticalNodes } from '../../src/core/doctor/managers';
 import { isLeaseExpired } from '../../src/core/failover/primary-failure';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
-import { computeClusterEstimates } from '../../src/core/spec/expectations';
+import { computeReliabilityEstimates } from '../../src/core/spec/expectations';
 import {
   decodeStoredLeaseContract,
   encodeStoredLeaseContract,
@@ -105,7 +105,7 @@ describe('self-renewal of the lease', () => {
 describe('the predictions for a small Swarm', () => {
   it('include only the failover times that the Swarm can deliver', () => {
     const faults = (managers: string) =>
-      computeClusterEstimates(pairSpec, null, plannedLayout(pairSpec, nodesWith(managers)))
+      computeReliabilityEstimates(pairSpec, null, plannedLayout(pairSpec, nodesWith(managers)))
         .outages.map(({ fault }) => fault)
         .join();
     expect(['n1', 'n1 n2', 'n2', 'n1 n2 n3'].map(faults)).to.deep.equal([

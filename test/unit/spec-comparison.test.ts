@@ -8,7 +8,7 @@ import { runCli } from '../../src/cli/main';
 import { listSpecChanges, type SpecChange } from '../../src/cli/text/spec-changes';
 import { specRecordName } from '../../src/core/names';
 import { listSpecDifferences } from '../../src/core/spec/compare';
-import { listChangeConsequences } from '../../src/core/spec/consequences';
+import { listSpecChangeImpacts } from '../../src/core/spec/consequences';
 import { type SpecRecord } from '../../src/core/spec/spec';
 import { recorded, recordFolder } from '../contract/recorded';
 import { specsRead } from '../contract/spec';
@@ -101,8 +101,8 @@ describe('spec comparison', () => {
 
   it('warns that a new shared-storage path does not move the data', () => {
     const at = (path: string) => ({ ...spec, sharedStorage: { path } });
-    expect(listChangeConsequences(at('/a'), at('/b'))[0]?.text).to.include('does not move data');
-    expect(listChangeConsequences(at('/a'), at('/a'))).to.deep.equal([]);
+    expect(listSpecChangeImpacts(at('/a'), at('/b'))[0]?.text).to.include('does not move data');
+    expect(listSpecChangeImpacts(at('/a'), at('/a'))).to.deep.equal([]);
   });
 
   it('ignores the order of keys', () => {

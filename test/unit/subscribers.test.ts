@@ -6,11 +6,11 @@ import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
-import { forecastReconciliation } from '../../src/core/forecast';
+import { planReconciliation } from '../../src/core/forecast';
 import { isSlotSyncEnabled, type LogicalSlotReport } from '../../src/core/postgres/logical-slots';
 import { type PrimaryReport, type AssignedTask } from '../../src/core/protocol';
 import {
-  describeObjectsLostInSwitchover,
+  buildSwitchoverWarnings,
   SLOT_SYNC_TIMEOUT_MS,
   findUnsynchronizedSlots,
 } from '../../src/core/replication/subscribers';
@@ -200,7 +200,7 @@ describe('a switchover with logical subscribers', () => {
 
   it('names the slots that the target will not have, and why', () => {
     const said = (situation: ClusterSnapshot): string =>
-      describeObjectsLostInSwitchover(viewIn(situation), 'pg2').join();
+      buildSwitchoverWarnings(viewIn(situation), 'pg2').join();
     expect(said(subscribed)).to.equal('');
     expect(said(incomplete)).to.match(
       /slots \(feed\)\. The slots have not been synchronized to pg2 yet\./,
@@ -215,13 +215,13 @@ describe('a switchover with logical subscribers', () => {
     expect(said(copied(before, []))).to.match(
       /slots \(feed, old\)\. PostgreSQL 16 cannot synchronize slots/,
     );
-    expect(
-      forecastReconciliation(withSpec(plain, { primary: 'pg2' })).leftBehind.join(),
-    ).to.include('(old)');
+    expect(planReconciliation(withSpec(plain, { primary: 'pg2' })).leftBehind.join()).to.include(
+      '(old)',
+    );
   });
 
   it('completes in a plan, which models slot synchronization', () => {
-    const { lines } = forecastReconciliation(withSpec(copied(subscribed, []), { primary: 'pg2' }));
+    const { lines } = planReconciliation(withSpec(copied(subscribed, []), { primary: 'pg2' }));
     expect(lines.map(({ rule }) => rule)).to.include('switchover-promote');
   });
 });

@@ -5,13 +5,13 @@ import { expect } from 'chai';
 import {
   findSwarmLeaderOnPrimaryNode,
   SWARM_LEADER_LABEL,
-  planSwarmLeaderMove,
-  formatLeaderMoveFinishedLabel,
-  formatLeaderMoveStartedLabel,
+  planSwarmLeadershipTransfer,
+  formatTransferFinishedLabel,
+  formatTransferStartedLabel,
 } from '../../src/core/failover/swarm-lead';
 import { type Log } from '../../src/adapters/log';
 import { type ObservedNode } from '../../src/core/observation';
-import { SwarmLeaderMover } from '../../src/operator/swarm-leader-mover';
+import { SwarmLeadershipBalancer } from '../../src/operator/swarm-leadership-balancer';
 
 const NOW = '2026-01-01T12:00:00.000Z';
 const EARLIER = '2026-01-01T11:55:00.000Z';
@@ -52,30 +52,30 @@ describe('Swarm leader placement', () => {
   }
 
   const kindOf = (nodes: readonly ObservedNode[], mayBegin: boolean): string | null =>
-    planSwarmLeaderMove(nodes, on(1), { mayBegin, now: NOW })?.kind ?? null;
+    planSwarmLeadershipTransfer(nodes, on(1), { mayBegin, now: NOW })?.kind ?? null;
 
   it('moves the leader only when allowed, and not twice within a few minutes', () => {
     expect(kindOf(THREE, true)).to.equal('begin');
     expect(kindOf(THREE, false)).to.equal(null);
     expect(
-      kindOf([node(1), node(2, labelled(formatLeaderMoveFinishedLabel(EARLIER))), node(3)], true),
+      kindOf([node(1), node(2, labelled(formatTransferFinishedLabel(EARLIER))), node(3)], true),
     ).to.equal(null);
     expect(
-      kindOf([node(1), node(2, labelled(formatLeaderMoveFinishedLabel(LONG_AGO))), node(3)], true),
+      kindOf([node(1), node(2, labelled(formatTransferFinishedLabel(LONG_AGO))), node(3)], true),
     ).to.equal('begin');
   });
 
   it('promotes a worker only if an interrupted move demoted it', () => {
-    const left = { isManager: false, ...labelled(formatLeaderMoveStartedLabel(LONG_AGO)) };
+    const left = { isManager: false, ...labelled(formatTransferStartedLabel(LONG_AGO)) };
     expect(kindOf([node(1), node(2, left), node(3)], false)).to.equal('finish');
-    const demoted = { isManager: false, ...labelled(formatLeaderMoveFinishedLabel(LONG_AGO)) };
+    const demoted = { isManager: false, ...labelled(formatTransferFinishedLabel(LONG_AGO)) };
     expect(kindOf([node(1), node(2, demoted), node(3)], true)).to.equal(null);
   });
 
   it('runs one move at a time and resumes after an error', async () => {
     const calls: string[] = [];
     let fail: (error: Error) => void = () => undefined;
-    const lead = new SwarmLeaderMover({
+    const lead = new SwarmLeadershipBalancer({
       isWanted: true,
       move: async (id) => {
         calls.push(`move ${id}`);
@@ -92,7 +92,7 @@ describe('Swarm leader placement', () => {
     expect(calls).to.deep.equal(['move id1']);
     fail(new Error('the connection broke'));
     await first;
-    const left = node(1, { isManager: false, ...labelled(formatLeaderMoveStartedLabel(NOW)) });
+    const left = node(1, { isManager: false, ...labelled(formatTransferStartedLabel(NOW)) });
     await lead.consider([left, node(2), node(3)], on(1), false);
     expect(calls.slice(1)).to.deep.equal(['Could not transfer Swarm leadership', 'finish id1']);
   });

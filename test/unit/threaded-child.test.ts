@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { buffer, text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { hasNetworkMount } from '../../src/adapters/child-process/spawn';
-import { ThreadedChild } from '../../src/adapters/child-process/threaded-child';
+import { ThreadedChildProcess } from '../../src/adapters/child-process/threaded-child';
 
-const shell = (script: string, signal?: AbortSignal): ThreadedChild =>
-  new ThreadedChild('sh', ['-c', script], { stdio: ['pipe', 'pipe', 'pipe'], signal });
+const shell = (script: string, signal?: AbortSignal): ThreadedChildProcess =>
+  new ThreadedChildProcess('sh', ['-c', script], { stdio: ['pipe', 'pipe', 'pipe'], signal });
 
 describe('a program that is started from a separate thread', () => {
   it('is needed only if a network file system is mounted', () => {
@@ -56,7 +56,7 @@ describe('a program that is started from a separate thread', () => {
   });
 
   it('reports a missing executable', async () => {
-    const child = new ThreadedChild('/missing', [], { stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = new ThreadedChildProcess('/missing', [], { stdio: ['ignore', 'pipe', 'pipe'] });
     expect((await once(child, 'error'))[0]).to.include({ code: 'ENOENT' });
   });
 });

@@ -20,7 +20,7 @@ import {
   readVolumeMarkers,
   readVolumeStatus,
   removeOldDataDirectory,
-  recordNoDataLossForTerm,
+  markTermLossless,
 } from '../../src/instance/volume/volume';
 import { addTablespace, tablespaceOf } from '../support/fake-tablespace';
 import { FileSteps } from '../support/file-steps';
@@ -350,7 +350,7 @@ describe('a data volume', () => {
   it('remembers a lossless term until the server is primary again', async () => {
     await recordPrimaryTerm(volume, 12);
     const names = await readdir(volume);
-    await recordNoDataLossForTerm(volume);
+    await markTermLossless(volume);
     expect(await readdir(volume), 'version 0.1.0 refuses unknown files').to.deep.equal(names);
     expect(await readVolumeMarkers(volume)).to.deep.equal({
       ...EMPTY_VOLUME_MARKERS,

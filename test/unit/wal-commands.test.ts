@@ -20,7 +20,7 @@ import { Archiver } from '../../src/instance/archive/archiver';
 import { WalRestorer, type PeerFetchResult } from '../../src/instance/archive/restorer';
 import {
   SUCCESS_RESPONSE,
-  retryLaterResponse,
+  createRetryResponse,
   SHUTDOWN_RESPONSE,
   openWalSocket,
   type WalRequestHandler,
@@ -181,7 +181,7 @@ describe('archive_command and restore_command', () => {
         return await asked;
       };
       expect(await fail('ArchiveVolumeFull')).to.deep.equal(
-        retryLaterResponse('ArchiveVolumeFull!'),
+        createRetryResponse('ArchiveVolumeFull!'),
       );
       const { sinceMs } = archiver.state.failure!;
       await fail('ArchiveVolumeFull');
@@ -220,7 +220,7 @@ describe('archive_command and restore_command', () => {
       clock.tick(30_500);
       expect(archiver.state.pausedForMs).to.equal(59_500);
       expect(await ask(segmentName(1))).to.deep.equal(
-        retryLaterResponse('archiving is paused for another 60 s'),
+        createRetryResponse('archiving is paused for another 60 s'),
       );
       clock.tick(59_500);
       expect(archiver.state.pausedForMs).to.equal(null);
@@ -528,13 +528,13 @@ describe('archive_command and restore_command', () => {
     });
 
     const rows: readonly (readonly [string, WalResponse, number])[] = [
-      ['archive', retryLaterResponse('the volume is full:\nfree disk space'), 1],
+      ['archive', createRetryResponse('the volume is full:\nfree disk space'), 1],
       ['archive', SHUTDOWN_RESPONSE, 130],
       ['restore', { kind: 'absent' }, 1],
-      ['restore', retryLaterResponse('no peer answers'), 1],
+      ['restore', createRetryResponse('no peer answers'), 1],
       ['restore', SHUTDOWN_RESPONSE, 1],
       ['recover', { kind: 'absent' }, 1],
-      ['recover', retryLaterResponse('no peer answers'), 130],
+      ['recover', createRetryResponse('no peer answers'), 130],
       ['recover', SHUTDOWN_RESPONSE, 130],
     ];
     for (const [verb, given, status] of rows) {

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { measureWalAfterLsn } from '../../src/adapters/postgres/wal-end';
+import { countWalBytesAfterLsn } from '../../src/adapters/postgres/wal-end';
 
 const PAGE_BYTES = 8192;
 const SEGMENT_BYTES = 4 * PAGE_BYTES;
@@ -29,7 +29,7 @@ describe('the end of the WAL', () => {
 
   const position = (bytes: number): string => `0/${bytes.toString(16).toUpperCase()}`;
   const bytesFrom = async (bytes: number): Promise<number | null> =>
-    await measureWalAfterLsn(directory, position(bytes));
+    await countWalBytesAfterLsn(directory, position(bytes));
 
   for (let pages = 1; pages <= 12; pages += 1) {
     it(`is found after page ${pages} in three segments followed by a recycled segment`, async () => {
@@ -51,6 +51,6 @@ describe('the end of the WAL', () => {
     expect(await bytesFrom(5 * SEGMENT_BYTES)).to.equal(null);
     write(6, 4);
     expect(await bytesFrom(5 * SEGMENT_BYTES)).to.equal(null);
-    expect(await measureWalAfterLsn(join(directory, 'missing'), '0/1')).to.equal(null);
+    expect(await countWalBytesAfterLsn(join(directory, 'missing'), '0/1')).to.equal(null);
   });
 });

@@ -2,7 +2,7 @@ import { type EventEmitter } from 'node:events';
 import { type Readable, type Writable } from 'node:stream';
 import { type MessagePort } from 'node:worker_threads';
 
-export interface ChildOptions {
+export interface ChildProcessOptions {
   readonly stdio: ('pipe' | 'ignore' | number)[];
   readonly env?: NodeJS.ProcessEnv;
   readonly detached?: boolean;
@@ -13,7 +13,7 @@ export interface ChildOptions {
  * A subset of Node's `ChildProcess` that emits `spawn`, `error` and `close`. Use a stream only if
  * its entry in `stdio` is `pipe`.
  */
-export interface Child extends EventEmitter {
+export interface ChildProcessHandle extends EventEmitter {
   /** May be undefined until `spawn` is emitted. */
   readonly pid?: number | undefined;
   readonly stdin: Writable;
@@ -27,22 +27,22 @@ export interface Child extends EventEmitter {
 export interface SpawnRequest {
   readonly program: string;
   readonly args: readonly string[];
-  readonly options: Omit<ChildOptions, 'signal'>;
+  readonly options: Omit<ChildProcessOptions, 'signal'>;
   readonly port: MessagePort;
 }
 
-export type OutputName = 'stdout' | 'stderr';
+export type OutputStreamName = 'stdout' | 'stderr';
 
-export type ChildCommand =
+export type ChildProcessCommand =
   | { readonly kind: 'write'; readonly chunk: Uint8Array }
   | { readonly kind: 'end' }
-  | { readonly kind: 'read' | 'destroy'; readonly name: OutputName };
+  | { readonly kind: 'read' | 'destroy'; readonly name: OutputStreamName };
 
-export type ChildEvent =
+export type ChildProcessEvent =
   | { readonly kind: 'spawn'; readonly pid: number | undefined }
   | { readonly kind: 'error'; readonly message: string; readonly code: string | undefined }
   | { readonly kind: 'written'; readonly error: Error | null }
-  | { readonly kind: 'data'; readonly name: OutputName; readonly chunk: Uint8Array }
+  | { readonly kind: 'data'; readonly name: OutputStreamName; readonly chunk: Uint8Array }
   | {
       readonly kind: 'close';
       readonly code: number | null;

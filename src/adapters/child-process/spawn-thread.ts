@@ -4,10 +4,10 @@
  */
 import { spawn } from 'node:child_process';
 import { parentPort } from 'node:worker_threads';
-import { type ChildCommand, type ChildEvent, type SpawnRequest } from './child';
+import { type ChildProcessCommand, type ChildProcessEvent, type SpawnRequest } from './child';
 
 function start({ program, args, options, port }: SpawnRequest): void {
-  const send = (event: ChildEvent): void => port.postMessage(event);
+  const send = (event: ChildProcessEvent): void => port.postMessage(event);
   const fail = ({ message, code }: NodeJS.ErrnoException): void =>
     send({ kind: 'error', message, code });
   try {
@@ -24,7 +24,7 @@ function start({ program, args, options, port }: SpawnRequest): void {
         send({ kind: 'data', name, chunk });
       });
     }
-    port.on('message', (command: ChildCommand) => {
+    port.on('message', (command: ChildProcessCommand) => {
       if (command.kind === 'read') child[command.name]?.resume();
       if (command.kind === 'destroy') child[command.name]?.destroy();
       if (command.kind === 'end') child.stdin?.end();

@@ -8,8 +8,8 @@
  */
 import { spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
-import { ThreadedChild } from './threaded-child';
-import { type Child, type ChildOptions } from './child';
+import { ThreadedChildProcess } from './threaded-child';
+import { type ChildProcessHandle, type ChildProcessOptions } from './child';
 
 const NETWORK_MOUNT = /^\S+ \S+ (nfs4?|cifs|smb3|fuse(blk|\.\S+)?|virtiofs|9p|ceph|lustre) /m;
 
@@ -26,8 +26,12 @@ export async function chooseSpawnMethod(): Promise<void> {
   usesThread = hasNetworkMount(await readFile('/proc/self/mounts', 'utf8'));
 }
 
-export function spawnChild(program: string, args: readonly string[], options: ChildOptions): Child {
+export function spawnChild(
+  program: string,
+  args: readonly string[],
+  options: ChildProcessOptions,
+): ChildProcessHandle {
   return usesThread
-    ? new ThreadedChild(program, args, options)
-    : (spawn(program, args, options) as Child);
+    ? new ThreadedChildProcess(program, args, options)
+    : (spawn(program, args, options) as ChildProcessHandle);
 }

@@ -7,11 +7,11 @@ import { extname, join } from 'node:path';
 import { Readable, Writable } from 'node:stream';
 import { MessageChannel, Worker, type MessagePort } from 'node:worker_threads';
 import {
-  type Child,
-  type ChildCommand,
-  type ChildEvent,
-  type ChildOptions,
-  type OutputName,
+  type ChildProcessHandle,
+  type ChildProcessCommand,
+  type ChildProcessEvent,
+  type ChildProcessOptions,
+  type OutputStreamName,
   type SpawnRequest,
 } from './child';
 
@@ -37,7 +37,7 @@ function getThread(): Worker {
   return thread;
 }
 
-export class ThreadedChild extends EventEmitter implements Child {
+export class ThreadedChildProcess extends EventEmitter implements ChildProcessHandle {
   pid: number | undefined;
   exitCode: number | null = null;
   signalCode: NodeJS.Signals | null = null;
@@ -55,14 +55,14 @@ export class ThreadedChild extends EventEmitter implements Child {
     },
   });
   readonly #port: MessagePort;
-  readonly #pendingCommands: ChildCommand[] = [];
+  readonly #pendingCommands: ChildProcessCommand[] = [];
   #pendingSignal: NodeJS.Signals | null = null;
   #onWritten: ((error: Error | null) => void) | null = null;
 
-  constructor(program: string, args: readonly string[], { signal, ...rest }: ChildOptions) {
+  constructor(program: string, args: readonly string[], { signal, ...rest }: ChildProcessOptions) {
     super();
     const { port1, port2: port } = new MessageChannel();
-    this.#port = port1.on('message', (event: ChildEvent) => this.#handle(event));
+    this.#port = port1.on('message', (event: ChildProcessEvent) => this.#handle(event));
     const options = { env: { ...process.env }, ...rest };
     getThread().postMessage({ program, args, options, port } satisfies SpawnRequest, [port]);
     const abort = (): void => {
@@ -88,7 +88,7 @@ export class ThreadedChild extends EventEmitter implements Child {
     }
   }
 
-  #createOutput(name: OutputName): Readable {
+  #createOutput(name: OutputStreamName): Readable {
     return new Readable({
       read: () => this.#send({ kind: 'read', name }),
       destroy: (error, done) => {
@@ -103,12 +103,12 @@ export class ThreadedChild extends EventEmitter implements Child {
    * was killed before it started, it must not receive any input: the caller may have closed the
    * output file, and the file descriptor may have been reused.
    */
-  #send(command: ChildCommand): void {
+  #send(command: ChildProcessCommand): void {
     if (this.pid === undefined) this.#pendingCommands.push(command);
     else this.#port.postMessage(command);
   }
 
-  #handle(event: ChildEvent): void {
+  #handle(event: ChildProcessEvent): void {
     switch (event.kind) {
       case 'spawn':
         this.pid = event.pid;

@@ -39,7 +39,7 @@ export interface LocalServerPorts {
 }
 
 /** Creates the socket's directory and resolves once the server is listening. */
-export function openLocalServer(
+export function startLocalApiServer(
   ports: LocalServerPorts,
   socket: string = OPERATOR_SOCKET,
 ): Promise<Server> {

@@ -10,8 +10,8 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { PEER_PORT } from '../../core/names';
 import {
   type ArchivedWalInventory,
-  type PromiseResponse,
-  type PromiseRequest,
+  type LeaseExtensionResponse,
+  type LeaseExtensionRequest,
 } from '../../core/protocol';
 import { awaitWithTimeout } from '../timeout';
 import { queryDns, type HostResolver } from './dns';
@@ -22,7 +22,7 @@ import {
   BACKUP_FILE_LIST_API_PATH,
   BACKUP_LIST_API_PATH,
   HTTP_MISDIRECTED_REQUEST,
-  LEASE_PROMISE_API_PATH,
+  LEASE_EXTENSION_API_PATH,
 } from './peer-server';
 import { SignedHttpClient, type SignedResponse } from './signed-client';
 import { type SigningKeys } from './signing';
@@ -31,17 +31,17 @@ import { type SigningKeys } from './signing';
  * Describes why a peer did not grant a lease extension: either the peer refused or the request
  * failed.
  */
-export interface PeerPromiseRefusal {
+export interface LeaseExtensionRefusal {
   readonly peer: string;
   readonly because: string;
   readonly isSuperseded?: true;
 }
 
-export interface PromiseRoundResult {
+export interface LeaseExtensionRoundResult {
   /** Whether enough peers granted the lease extension. */
   readonly isPromised: boolean;
   /** The refusals received before the outcome was decided. */
-  readonly refusals: readonly PeerPromiseRefusal[];
+  readonly refusals: readonly LeaseExtensionRefusal[];
 }
 
 export interface PeerClientOptions {
@@ -87,7 +87,7 @@ export interface ArchivedFile {
 
 interface PeerResponse {
   readonly address: string;
-  readonly answer: PromiseResponse;
+  readonly answer: LeaseExtensionResponse;
 }
 
 export class PeerClient {
@@ -112,11 +112,11 @@ export class PeerClient {
    * as soon as the outcome is certain, without cancelling outstanding requests. Never rejects.
    */
   async requestPromises(
-    request: Omit<PromiseRequest, 'to'>,
+    request: Omit<LeaseExtensionRequest, 'to'>,
     peers: readonly string[],
     maySkip = 0,
-  ): Promise<PromiseRoundResult> {
-    const refusals: PeerPromiseRefusal[] = [];
+  ): Promise<LeaseExtensionRoundResult> {
+    const refusals: LeaseExtensionRefusal[] = [];
     const needed = peers.length - maySkip;
     if (needed <= 0) return { isPromised: peers.length === 0, refusals };
     return await new Promise((resolve) => {
@@ -294,7 +294,7 @@ export class PeerClient {
     this.#exchange.close();
   }
 
-  async #ask(request: PromiseRequest): Promise<PromiseResponse> {
+  async #ask(request: LeaseExtensionRequest): Promise<LeaseExtensionResponse> {
     const ended = new AbortController();
     const timeoutError = new Error(`the request timed out after ${PEER_TIMEOUT_MS} ms`);
     const timer = setTimeout(() => ended.abort(timeoutError), PEER_TIMEOUT_MS);
@@ -311,7 +311,7 @@ export class PeerClient {
     }
   }
 
-  #attempts(request: PromiseRequest, signal: AbortSignal): readonly Promise<PeerResponse>[] {
+  #attempts(request: LeaseExtensionRequest, signal: AbortSignal): readonly Promise<PeerResponse>[] {
     const body = JSON.stringify(request);
     const askAt = (address: string): Promise<PeerResponse> => this.#askAt(address, body, signal);
     const known = this.#cachedAddresses.get(request.to) ?? [];
@@ -324,7 +324,7 @@ export class PeerClient {
 
   async #askAt(address: string, body: string, signal: AbortSignal): Promise<PeerResponse> {
     const endpoint = { host: address, port: this.#port };
-    const query = { path: LEASE_PROMISE_API_PATH, body, timeoutMs: PEER_TIMEOUT_MS, signal };
+    const query = { path: LEASE_EXTENSION_API_PATH, body, timeoutMs: PEER_TIMEOUT_MS, signal };
     const exchanged = this.#exchange.ask(endpoint, query).catch((error: unknown) => {
       if (signal.aborted) throw error;
       // A keep-alive connection may have gone stale. Retry once on a new connection.
@@ -332,7 +332,7 @@ export class PeerClient {
     });
     const answer = await unlessAborted(signal, exchanged);
     if (answer.status === OK) {
-      return { address, answer: JSON.parse(answer.body) as PromiseResponse };
+      return { address, answer: JSON.parse(answer.body) as LeaseExtensionResponse };
     }
     const text =
       answer.status === HTTP_MISDIRECTED_REQUEST

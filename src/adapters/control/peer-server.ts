@@ -16,8 +16,8 @@ import { type ServerRoutingReport } from '../../core/endpoint/route';
 import { OperatingError } from '../../core/errors';
 import {
   type ArchivedWalInventory,
-  type PromiseResponse,
-  type PromiseRequest,
+  type LeaseExtensionResponse,
+  type LeaseExtensionRequest,
 } from '../../core/protocol';
 import { type Log } from '../log';
 import {
@@ -30,7 +30,7 @@ import {
 import { type SigningKeys } from './signing';
 import { createSignedServer, type AuthenticatedRequest } from './signed-server';
 
-export const LEASE_PROMISE_API_PATH = '/v1/promise';
+export const LEASE_EXTENSION_API_PATH = '/v1/promise';
 export const ARCHIVE_LIST_API_PATH = '/v1/archive';
 export const ARCHIVED_FILE_API_PATH = '/v1/archive/file';
 export const BACKUP_LIST_API_PATH = '/v1/backups';
@@ -53,7 +53,7 @@ export interface PeerServerPorts {
    * Handles a lease extension request. The handler must make and record its decision synchronously,
    * so that the server cannot be promoted between the two steps.
    */
-  readonly onPromise: (request: PromiseRequest) => PromiseResponse;
+  readonly onPromise: (request: LeaseExtensionRequest) => LeaseExtensionResponse;
   readonly archive: ArchiveReaderPort;
   readonly backups: BackupReaderPort;
   /**
@@ -197,7 +197,7 @@ async function handlePeerRequest(
     );
   }
   switch (path) {
-    case LEASE_PROMISE_API_PATH:
+    case LEASE_EXTENSION_API_PATH:
       return jsonResponse(onPromise(parsePromiseRequest(payload)));
     case ARCHIVE_LIST_API_PATH:
       return jsonResponse(archive.holdings());
@@ -274,7 +274,7 @@ function parsePromiseRequest({
   to,
   term,
   forMs,
-}: Readonly<Record<string, unknown>>): PromiseRequest {
+}: Readonly<Record<string, unknown>>): LeaseExtensionRequest {
   if (isString(cluster) && isString(from) && isString(to) && isNumber(term) && isNumber(forMs)) {
     return { cluster, from, to, term, forMs };
   }

@@ -36,7 +36,7 @@ export const ASSIGNMENT_WATCH_API_PATH = '/v1/watch';
 
 const NOT_LEADER = 421;
 
-export interface WatchRequest {
+export interface AssignmentPollRequest {
   readonly server: string;
   readonly digest: string;
   /** The boot ID of the instance manager, if the request includes it. */
@@ -57,7 +57,7 @@ export interface ControlServerPorts {
    */
   readonly waitForChange: (
     cluster: string,
-    request: WatchRequest,
+    request: AssignmentPollRequest,
     signal: AbortSignal,
   ) => Promise<HeartbeatResponse | null>;
   /** Routes for CLI requests forwarded by other operators. */
@@ -104,7 +104,7 @@ async function handleWatch(
   ports: ControlServerPorts,
   { cluster, body, signal }: AuthenticatedRequest,
 ): Promise<JsonResponse> {
-  const payload = parseJsonBody(body) as { readonly cluster: string } & WatchRequest;
+  const payload = parseJsonBody(body) as { readonly cluster: string } & AssignmentPollRequest;
   requireSameCluster(cluster, payload);
   const redirect = ports.notLeader();
   if (redirect !== null) return jsonResponse(redirect, NOT_LEADER);

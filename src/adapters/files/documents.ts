@@ -6,7 +6,7 @@ import { closeSync, openSync, readSync } from 'node:fs';
 import { Ajv, type ErrorObject, type ValidateFunction } from 'ajv';
 import { checkSpec } from '../../core/spec/checks';
 import { type ExistingCluster } from '../../core/spec/existing-clusters';
-import { type Draft } from '../../core/spec/draft';
+import { type ClusterFileDraft } from '../../core/spec/draft';
 import { applySpecDefaults } from '../../core/spec/defaults';
 import {
   EMPTY_VALIDATION_CONTEXT,
@@ -157,7 +157,7 @@ export function validateDocument(
   const errors = validator(document) ? [] : (validator.errors ?? []);
   if (errors.length > ERRORS_MAX) return tooManyErrorsResult(document, errors);
   const faults = schemaErrorsToFindings(errors);
-  const validPart = clearInvalidValues(document, faults) as Draft<PostgresCluster>;
+  const validPart = clearInvalidValues(document, faults) as ClusterFileDraft<PostgresCluster>;
   const known = [...faults.map(({ finding }) => finding), ...checkSpec(validPart, others, context)];
   const findings = sortFindings([...known, ...checkWithPostgres(validPart, known)]);
   // The cast is safe because a document without errors has passed schema validation.
@@ -170,7 +170,7 @@ export function validateDocument(
  * are skipped.
  */
 function checkWithPostgres(
-  { spec }: Draft<PostgresCluster>,
+  { spec }: ClusterFileDraft<PostgresCluster>,
   known: readonly ValidationFinding[],
 ): readonly ValidationFinding[] {
   const { version, parameters = {} } = spec?.postgres ?? {};

@@ -1,7 +1,7 @@
 /** Encrypts and decrypts recovery files. The format is specified in docs/reference/formats.md. */
 import { createCipheriv, createDecipheriv, createHash, randomBytes, scryptSync } from 'node:crypto';
 import { OperatingError } from '../../core/errors';
-import { type RecoveryContents } from '../../core/recovery/contents';
+import { type RecoveryFileContents } from '../../core/recovery/contents';
 
 const FORMAT = 'pgswarm-recovery';
 const VERSION = 1;
@@ -22,7 +22,7 @@ const deriveKey = (passphrase: string, header: Buffer): Buffer =>
 
 const checksum = (data: string): string => createHash('sha256').update(data).digest('hex');
 
-export function encryptRecoveryFile(contents: RecoveryContents, passphrase: string): string {
+export function encryptRecoveryFile(contents: RecoveryFileContents, passphrase: string): string {
   const header = randomBytes(HEADER_BYTES);
   const cipher = createCipheriv(CIPHER, deriveKey(passphrase, header), header.subarray(SALT_BYTES));
   cipher.setAAD(AUTHENTICATED_DATA);
@@ -70,7 +70,7 @@ function damaged(cause?: unknown): OperatingError {
   return new OperatingError('refused', 'RecoveryFileDamaged', message, cause);
 }
 
-export function decryptRecoveryFile(encrypted: Buffer, passphrase: string): RecoveryContents {
+export function decryptRecoveryFile(encrypted: Buffer, passphrase: string): RecoveryFileContents {
   const nonce = encrypted.subarray(SALT_BYTES, HEADER_BYTES);
   const decipher = createDecipheriv(CIPHER, deriveKey(passphrase, encrypted), nonce);
   decipher.setAAD(AUTHENTICATED_DATA).setAuthTag(encrypted.subarray(-TAG_BYTES));
@@ -82,5 +82,5 @@ export function decryptRecoveryFile(encrypted: Buffer, passphrase: string): Reco
       'Could not decrypt the recovery file: the passphrase is incorrect. No changes were made.';
     throw new OperatingError('refused', 'WrongPassphrase', message, error);
   }
-  return JSON.parse(plaintext.toString()) as RecoveryContents;
+  return JSON.parse(plaintext.toString()) as RecoveryFileContents;
 }

@@ -4,7 +4,7 @@ import { stat } from 'node:fs/promises';
  * Returns a value that changes when the file is modified or replaced. Returns null if the file is
  * missing, for example while an editor replaces it.
  */
-export async function readFileChangeToken(path: string): Promise<string | null> {
+export async function readFileFingerprint(path: string): Promise<string | null> {
   try {
     const { mtimeMs, size, ino } = await stat(path);
     return `${mtimeMs} ${size} ${ino}`;

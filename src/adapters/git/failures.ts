@@ -61,7 +61,7 @@ export function classifyGitError(command: string, stderr: string): OperatingErro
  * this for push errors. Failures to lock a ref count as corruption: fetches never run concurrently,
  * so the lock must have been left by a fetch that was killed.
  */
-export const suggestsCorruptClone = (error: unknown): boolean =>
+export const isCorruptRepositoryError = (error: unknown): boolean =>
   error instanceof OperatingError && ['GitFailed', 'GitOutrun'].includes(error.code);
 
 /** Joins the last lines of git's error output, dropping prefixes and warnings. */

@@ -9,8 +9,8 @@ import { isSshRepository, type GitSettings } from '../../core/git/settings';
 import { OperatingError, errorMessage } from '../../core/errors';
 import { MAX_YAML_FILE_BYTES } from '../files/yaml';
 import { GitBlobReader } from './blob-reader';
-import { suggestsCorruptClone } from './failures';
-import { runGitPredicate, runGit, type GitOptions } from './git';
+import { isCorruptRepositoryError } from './failures';
+import { runGitCheck, runGit, type GitOptions } from './git';
 
 export interface GitTreeEntry {
   readonly path: string;
@@ -183,7 +183,7 @@ export class GitRepository {
 
   async #runPredicate(args: readonly string[], signal: AbortSignal): Promise<boolean> {
     const environment = { ...this.#environment };
-    return this.#detectCorruption(args, runGitPredicate(args, { environment, signal }));
+    return this.#detectCorruption(args, runGitCheck(args, { environment, signal }));
   }
 
   /**
@@ -195,7 +195,7 @@ export class GitRepository {
       return await outcome;
     } catch (error) {
       // Push failures originate on the server and do not indicate a corrupt clone.
-      if (command !== 'push' && suggestsCorruptClone(error)) this.#isCloned = false;
+      if (command !== 'push' && isCorruptRepositoryError(error)) this.#isCloned = false;
       throw error;
     }
   }

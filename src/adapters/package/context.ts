@@ -3,26 +3,26 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type Readable } from 'node:stream';
-import { type PackagePlacement } from '../../core/building/modules';
-import { listDockerfileFragments, type ImageRecipe } from '../../core/building/recipe';
+import { type PackageLocation } from '../../core/building/modules';
+import { listDockerfileFragments, type ImageBuildConfig } from '../../core/building/recipe';
 import { OperatingError } from '../../core/errors';
 import { createTarStream, type TarEntry } from '../files/tar';
 import { PACKAGE_DIRECTORY } from '../version';
 import { listInstalledPackages } from './modules';
 
-export interface InstalledProgramLayout {
+export interface InstalledPackageLayout {
   /** Root directory of the package. */
   readonly folder: string;
   /** The directory that contains the compiled code. */
   readonly compiled: string;
-  readonly packages: readonly PackagePlacement[];
+  readonly packages: readonly PackageLocation[];
 }
 
 /**
  * Locates the compiled code and installed dependencies of the package in `folder`, which defaults
  * to the running package.
  */
-export function locateInstalledProgram(folder = PACKAGE_DIRECTORY): InstalledProgramLayout {
+export function locateInstalledPackage(folder = PACKAGE_DIRECTORY): InstalledPackageLayout {
   const compiled = join(folder, 'dist');
   if (!existsSync(join(compiled, 'main.js'))) {
     const text = `Could not find the compiled program in ${compiled}. To build it, run: npm run build`;
@@ -40,8 +40,8 @@ const SCRIPTS = ['entrypoint.sh', 'wal-command.sh'];
 const FROM_PACKAGE = ['package.json', 'crds', 'src/page', 'docs/runbooks'];
 
 export function listBuildContext(
-  { folder, compiled, packages }: InstalledProgramLayout,
-  recipe: Pick<ImageRecipe, 'kind'>,
+  { folder, compiled, packages }: InstalledPackageLayout,
+  recipe: Pick<ImageBuildConfig, 'kind'>,
 ): readonly BuildContextEntry[] {
   const imageFilePath = (name: string): string => join(folder, 'manifests/image', name);
   const dockerfile = listDockerfileFragments(recipe).map((name) =>

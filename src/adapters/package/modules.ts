@@ -5,10 +5,10 @@ import { OperatingError } from '../../core/errors';
 import {
   planNodeModulesLayout,
   type NpmPackage,
-  type PackagePlacement,
+  type PackageLocation,
 } from '../../core/building/modules';
 
-export const listInstalledPackages = (program: string): readonly PackagePlacement[] =>
+export const listInstalledPackages = (program: string): readonly PackageLocation[] =>
   planNodeModulesLayout(readPackage(realpathSync(program)), findPackage);
 
 /**

@@ -6,7 +6,7 @@ import { type Log } from '../log';
 import { readStaticAssets, type StaticAsset } from './assets';
 import { WebSessionManager } from './session';
 import { coalesceRequests, type ApiRequestHandler } from './request-coalescing';
-import { streamOverview } from './stream';
+import { streamDashboardUpdates } from './stream';
 
 export interface WebUiServerPorts {
   readonly token: string;
@@ -134,7 +134,11 @@ class PageHandler {
     });
     this.#streams += 1;
     try {
-      await streamOverview(response, { ask: this.#ask, cluster, signal: disconnected.signal });
+      await streamDashboardUpdates(response, {
+        ask: this.#ask,
+        cluster,
+        signal: disconnected.signal,
+      });
     } finally {
       this.#streams -= 1;
     }

@@ -4,11 +4,11 @@
  */
 import { type ServerResponse } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
-import { diffOverview, type Overview } from '../../core/overview';
+import { diffDashboardData, type DashboardData } from '../../core/overview';
 import { type ApiRequestHandler } from './request-coalescing';
 import { ignoreAbortError } from '../abort';
 
-export interface OverviewStreamOptions {
+export interface DashboardStreamOptions {
   readonly ask: ApiRequestHandler;
   /**
    * The name of the cluster to show. If the name is empty and only one cluster exists, that cluster
@@ -22,22 +22,22 @@ export interface OverviewStreamOptions {
 const POLL_INTERVAL_MS = 400;
 
 /** Streams overview updates to the browser until `signal` is aborted. */
-export async function streamOverview(
+export async function streamDashboardUpdates(
   response: ServerResponse,
-  { ask, cluster, signal, everyMs = POLL_INTERVAL_MS }: OverviewStreamOptions,
+  { ask, cluster, signal, everyMs = POLL_INTERVAL_MS }: DashboardStreamOptions,
 ): Promise<void> {
   const path = `/v1/overview/${encodeURIComponent(cluster)}`;
-  let sent: Overview | null = null;
+  let sent: DashboardData | null = null;
   while (!signal.aborted) {
     const { status, body } = await ask({ method: 'GET', path, body: null });
     // Skip this update if the client is reading too slowly. The next update will include the
     // skipped changes.
     if (!response.writableNeedDrain) {
-      const overview = status === 200 ? (JSON.parse(body) as Overview) : null;
+      const overview = status === 200 ? (JSON.parse(body) as DashboardData) : null;
       response.write(
         overview === null
           ? `event: trouble\ndata: ${body}\n\n`
-          : `data: ${JSON.stringify(diffOverview(sent, overview))}\n\n`,
+          : `data: ${JSON.stringify(diffDashboardData(sent, overview))}\n\n`,
       );
       sent = overview;
     }

@@ -103,7 +103,7 @@ export async function isControlFileValid(
  * Returns the primary's values for settings such as `max_connections`, as recorded in the WAL that
  * this server has replayed so far.
  */
-export async function readPrimaryLimitSettings(
+export async function readHotStandbyLimits(
   dataDirectory: string,
   binDirectory: string,
 ): Promise<HotStandbyLimits> {

@@ -14,7 +14,7 @@ import {
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type TimelineRange } from '../../core/replication/timelines';
 import { computeRecordEndLsn } from './wal-record';
-import { dumpWal } from './waldump';
+import { runPgWaldump } from './waldump';
 
 export interface DivergedWalSummary {
   /** False if some segments are missing, in which case the results are lower bounds. */
@@ -66,7 +66,7 @@ const EMPTY_SUMMARY: DivergedWalSummary = {
  */
 const RECORD = /^rmgr: (\w+)\s+len \(rec\/tot\):\s*\d+\/\s*(\d+), .*? lsn: ([0-9A-F]+\/[0-9A-F]+),/;
 /**
- * Matches a commit record and captures its timestamp, which is in UTC because `programEnvironment`
+ * Matches a commit record and captures its timestamp, which is in UTC because `buildProgramEnvironment`
  * sets TZ.
  */
 const COMMIT =
@@ -94,8 +94,8 @@ export async function summarizeDivergedWal(
       summary = { ...summary, isWhole: false };
     }
     const readable = { ...range, fromLsn };
-    await dumpWal(waldumpArguments(readable, last, source), source, (line) => {
-      summary = addRecordToSummary(summary, line, readable, source.segmentBytes);
+    await runPgWaldump(waldumpArguments(readable, last, source), source, (line) => {
+      summary = addWalRecordToSummary(summary, line, readable, source.segmentBytes);
     });
   }
   return summary;
@@ -112,11 +112,11 @@ export async function dumpTimelineRange(
   if (last === undefined || numbers[0] !== segmentNumberAtLsn(range.fromLsn, source.segmentBytes)) {
     return;
   }
-  await dumpWal(waldumpArguments(range, last, source), source, onLine);
+  await runPgWaldump(waldumpArguments(range, last, source), source, onLine);
 }
 
 /** Adds one line of pg_waldump output to the summary. */
-export function addRecordToSummary(
+export function addWalRecordToSummary(
   before: DivergedWalSummary,
   line: string,
   { timeline, fromLsn }: TimelineRange,

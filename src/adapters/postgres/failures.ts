@@ -1,6 +1,6 @@
 /** Maps PostgreSQL error messages to a reason code and a hint for the user. */
 import { errorMessage, OperatingError } from '../../core/errors';
-import { type Problem } from '../../core/protocol';
+import { type ServerProblem } from '../../core/protocol';
 
 interface KnownFailure {
   readonly pattern: RegExp;
@@ -145,7 +145,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
 const LOCKED_OUT = /role "postgres" (does not exist|is not permitted to log in)/;
 
 /** Explains why pgswarm cannot query a running server. */
-export function explainQueryFailure(cause: string): Problem {
+export function explainQueryFailure(cause: string): ServerProblem {
   const advice = LOCKED_OUT.test(cause)
     ? ' (pgswarm requires the postgres role; as another superuser, run ALTER ROLE postgres LOGIN or ALTER ROLE … RENAME TO postgres)'
     : '';
@@ -153,7 +153,7 @@ export function explainQueryFailure(cause: string): Problem {
   return { reason: 'NotAnswering', message };
 }
 
-export interface FailureContext {
+export interface PostgresFailureContext {
   /** The operation and its target, used as the message prefix. */
   readonly attempted: string;
   /** Fallback reason code if no known failure matches. */
@@ -164,7 +164,10 @@ export interface FailureContext {
  * Adds a reason code and a hint to an error. Aborts and already classified errors are returned
  * unchanged.
  */
-export function explainFailure(error: unknown, { attempted, otherwise }: FailureContext): unknown {
+export function explainPostgresFailure(
+  error: unknown,
+  { attempted, otherwise }: PostgresFailureContext,
+): unknown {
   if (error instanceof Error && error.name === 'AbortError') return error;
   if (error instanceof OperatingError && error.code !== 'ProgramFailed') return error;
   const cause = errorMessage(error).trim();

@@ -3,7 +3,7 @@ import { Socket } from 'node:net';
 import { Client } from 'pg';
 import { awaitWithTimeout } from '../timeout';
 import { COLUMN_TYPE_PARSERS } from './column-types';
-import { connectWithFallback, connectToDatabase, type SessionTarget } from './session';
+import { connectWithFallback, connectToDatabase, type ConnectionTarget } from './session';
 
 export interface LocalPostgresAddress {
   readonly socketDirectory: string;
@@ -93,7 +93,8 @@ export class LocalConnection {
   async #open(timeoutMs: number): Promise<Session> {
     const { database } = this.#address;
     const factory = {
-      open: async (target: SessionTarget): Promise<Session> => await this.#begin(target, timeoutMs),
+      open: async (target: ConnectionTarget): Promise<Session> =>
+        await this.#begin(target, timeoutMs),
       leave: ({ socket }: Session): void => void socket.destroy(),
     };
     this.#session = await (database === undefined
@@ -102,7 +103,7 @@ export class LocalConnection {
     return this.#session;
   }
 
-  async #begin({ database, options }: SessionTarget, timeoutMs: number): Promise<Session> {
+  async #begin({ database, options }: ConnectionTarget, timeoutMs: number): Promise<Session> {
     const socket = new Socket();
     const client = new Client({
       host: this.#address.socketDirectory,

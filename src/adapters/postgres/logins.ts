@@ -1,6 +1,6 @@
 /** Sets the passwords of the logins managed by `pgswarm password`. Runs on the primary. */
 import {
-  findRotationsInData,
+  detectExistingPasswordRotations,
   planMarkerCleanup,
   type RoleWithVerifier,
   planLoginChange,
@@ -34,7 +34,7 @@ export async function reconcileRotationMarkers(
   for (const statement of planMarkerCleanup(roles, { logins, isInheriting })) {
     await connection.query(statement, { timeoutMs: TIMEOUT_MS });
   }
-  return isInheriting ? findRotationsInData(roles) : null;
+  return isInheriting ? detectExistingPasswordRotations(roles) : null;
 }
 
 export async function ensureLoginRoles(

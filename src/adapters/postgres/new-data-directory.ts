@@ -5,7 +5,7 @@ import { renderClientToolConninfo, type ServerEnvironment } from '../../core/pos
 import { type Upstream } from '../../core/protocol';
 import { parseBackupProgress } from './backup-progress';
 import { runProgram } from './programs';
-import { explainFailure } from './failures';
+import { explainPostgresFailure } from './failures';
 import { CLONE_APPLICATION_NAME } from './sql';
 import { isPathInVolume, buildTablespaceMappings } from './tablespaces';
 
@@ -39,7 +39,10 @@ export async function initDataDirectory(options: NewDataDirectoryOptions): Promi
       signal,
     });
   } catch (error) {
-    throw explainFailure(error, { attempted: 'initdb failed', otherwise: 'InitialiseFailed' });
+    throw explainPostgresFailure(error, {
+      attempted: 'initdb failed',
+      otherwise: 'InitialiseFailed',
+    });
   }
 }
 
@@ -80,7 +83,7 @@ export async function cloneDataDirectory(
     );
     await mapping.settle();
   } catch (error) {
-    throw explainFailure(error, {
+    throw explainPostgresFailure(error, {
       attempted: `could not clone from ${from.server} (${from.host}:${from.port})`,
       otherwise: 'CloneFailed',
     });
@@ -99,7 +102,7 @@ export async function detectPostgresMajorVersion(binDirectory: string): Promise<
       `could not parse the PostgreSQL version: ${output}`,
     );
   } catch (error) {
-    throw explainFailure(error, {
+    throw explainPostgresFailure(error, {
       attempted: 'could not run postgres --version',
       otherwise: 'ProgramsMissing',
     });

@@ -35,7 +35,7 @@ export interface ServerDetails {
 }
 
 /** The initial database and owner role of a cluster. */
-export interface InitialDatabase {
+export interface InitialDatabaseInfo {
   readonly database: string;
   readonly owner: string;
 }
@@ -136,7 +136,7 @@ function describeReplayBlocker({
 export async function observeServerDetails(
   connection: LocalConnection,
   directory: string,
-  provision: InitialDatabase | null,
+  provision: InitialDatabaseInfo | null,
 ): Promise<ServerDetails> {
   const [row] = await connection.query<{
     pending_restart: readonly string[];

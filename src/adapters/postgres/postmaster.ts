@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type LogEntry } from './log-line';
 import { LogReader } from './log-reader';
 import { killServerProcesses } from './processes';
-import { lowPriorityCommand, programEnvironment, programPath } from './programs';
+import { buildLowPriorityCommand, buildProgramEnvironment, resolveProgramPath } from './programs';
 import { recordResolvedPath } from './resolved-paths';
 
 export interface PostmasterOptions {
@@ -64,14 +64,14 @@ export class Postmaster {
   constructor(options: PostmasterOptions) {
     const { directory, binDirectory, isNice = false } = options;
     this.#directory = directory;
-    const path = programPath(binDirectory, 'postgres');
-    const command = [...(isNice ? lowPriorityCommand(path) : [path]), '-D', directory];
+    const path = resolveProgramPath(binDirectory, 'postgres');
+    const command = [...(isNice ? buildLowPriorityCommand(path) : [path]), '-D', directory];
     this.#child = spawn('/bin/sh', ['-c', LAUNCH_SCRIPT, 'sh', directory, ...command], {
       // Use a separate process group so that Ctrl-C reaches only the instance manager, which then
       // shuts down PostgreSQL.
       detached: true,
       stdio: ['pipe', 'pipe', 'pipe'],
-      env: programEnvironment(),
+      env: buildProgramEnvironment(),
     });
     const reader = new LogReader(options.onLog, (entry) => {
       if (CONSISTENT.test(entry.message)) this.#isConsistent = true;

@@ -10,7 +10,7 @@ export interface ProgramOptions {
   readonly isNice?: boolean;
   /** Aborting kills the program and its child processes. */
   readonly signal?: AbortSignal;
-  /** Environment variables added to `programEnvironment()`. */
+  /** Environment variables added to `buildProgramEnvironment()`. */
   readonly variables?: Readonly<Record<string, string>>;
   /**
    * Called for each line of standard error, including progress lines that end in a carriage return.
@@ -26,14 +26,14 @@ const LINES_KEPT = 20;
  */
 const DIAGNOSIS = /\bERROR: |^HINT: /;
 
-export const programPath = (binDirectory: string, name: string): string =>
+export const resolveProgramPath = (binDirectory: string, name: string): string =>
   binDirectory === '' ? name : join(binDirectory, name);
 
 /**
  * Returns a command that runs the program at low CPU priority. Signals and exit codes are
  * unaffected, because nice(1) replaces itself with the program.
  */
-export const lowPriorityCommand = (program: string): readonly [string, ...string[]] => [
+export const buildLowPriorityCommand = (program: string): readonly [string, ...string[]] => [
   ...(['nice', '-n', '19'] as const),
   program,
 ];
@@ -42,7 +42,7 @@ export const lowPriorityCommand = (program: string): readonly [string, ...string
  * Returns the environment for PostgreSQL programs. It omits inherited libpq variables, and selects
  * English messages so that the output can be parsed.
  */
-export function programEnvironment(): NodeJS.ProcessEnv {
+export function buildProgramEnvironment(): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(
     ([name]) => !/^(PG[A-Z]|LC_|LANG)/.test(name),
   );
@@ -59,11 +59,11 @@ export async function runProgram(
   options: ProgramOptions,
 ): Promise<string> {
   options.signal?.throwIfAborted();
-  const path = programPath(options.binDirectory, name);
-  const [program, ...rest] = options.isNice === true ? lowPriorityCommand(path) : [path];
+  const path = resolveProgramPath(options.binDirectory, name);
+  const [program, ...rest] = options.isNice === true ? buildLowPriorityCommand(path) : [path];
   const child = spawnChild(program, [...rest, ...programArguments], {
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: { ...programEnvironment(), ...options.variables },
+    env: { ...buildProgramEnvironment(), ...options.variables },
     detached: true,
   });
   // Kill the process group, because pg_basebackup forks a WAL streamer and initdb runs postgres.

@@ -2,7 +2,7 @@
 import { errorMessage, OperatingError } from '../../core/errors';
 import { renderClientToolConninfo, type ServerEnvironment } from '../../core/postgres/settings';
 import { type Upstream } from '../../core/protocol';
-import { explainFailure } from './failures';
+import { explainPostgresFailure } from './failures';
 import { killLeftoverProcesses } from './processes';
 import { runProgram } from './programs';
 import { UPSTREAM_APPLICATION_NAME } from './upstream-sql';
@@ -63,7 +63,7 @@ export async function recoverInSingleUserMode(
       },
     );
   } catch (error) {
-    throw explainFailure(error, {
+    throw explainPostgresFailure(error, {
       attempted: 'could not complete crash recovery before running pg_rewind',
       otherwise: 'RecoveryFailed',
     });
@@ -117,5 +117,8 @@ function explained(outputLines: readonly string[], error: unknown, to: Upstream)
     .filter((detail) => detail != null);
   const detail = errorLines.length === 0 ? errorMessage(error) : errorLines.join('; ');
   const failure = new OperatingError('transient', 'ProgramFailed', detail, error);
-  return explainFailure(failure, { attempted, otherwise: 'RewindFailed' }) as OperatingError;
+  return explainPostgresFailure(failure, {
+    attempted,
+    otherwise: 'RewindFailed',
+  }) as OperatingError;
 }

@@ -6,14 +6,14 @@ import { type Client } from 'pg';
 import { buildSessionOptions, type SessionKind } from '../../core/postgres/session';
 import { FALLBACK_DATABASE_SQL } from './sql';
 
-export interface SessionTarget {
+export interface ConnectionTarget {
   readonly database: string;
   /** The `options` parameter of the startup message. */
   readonly options: string;
 }
 
 interface SessionFactory<Session> {
-  readonly open: (target: SessionTarget) => Promise<Session>;
+  readonly open: (target: ConnectionTarget) => Promise<Session>;
   readonly leave: (session: Session) => void;
 }
 

@@ -12,7 +12,7 @@ import {
   parseTimelineHistory,
   type TimelineLineage,
 } from '../../core/replication/timelines';
-import { connectWithFallback, type SessionTarget } from './session';
+import { connectWithFallback, type ConnectionTarget } from './session';
 import {
   CHECKPOINT_TIMELINE_SQL,
   HAS_WAL_SEGMENT_SQL,
@@ -278,7 +278,7 @@ async function withConnection<T>(
   }
 }
 
-async function connect(config: ClientConfig & SessionTarget): Promise<Client> {
+async function connect(config: ClientConfig & ConnectionTarget): Promise<Client> {
   const client = new Client({ ...config, types: COLUMN_TYPE_PARSERS });
   client.on('error', () => undefined);
   try {

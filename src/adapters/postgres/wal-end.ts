@@ -26,7 +26,10 @@ interface Segments {
  * Returns the number of bytes from `start` to the end of the last written page, or null if the WAL
  * is missing.
  */
-export async function measureWalAfterLsn(walDirectory: string, start: Lsn): Promise<number | null> {
+export async function countWalBytesAfterLsn(
+  walDirectory: string,
+  start: Lsn,
+): Promise<number | null> {
   const segments = await listSegments(walDirectory);
   if (segments === null) return null;
   const startBytes = lsnToBytes(start);

@@ -4,21 +4,21 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { OperatingError } from '../../core/errors';
 import { spawnChild } from '../child-process/spawn';
-import { programEnvironment, programPath } from './programs';
+import { buildProgramEnvironment, resolveProgramPath } from './programs';
 
 /** pg_waldump exits with status 1 and one of these messages when there are no more records. */
 const END_OF_WAL =
   /error in WAL record at|could not find (a valid record|any WAL file|file .*No such file)/;
 
-export async function dumpWal(
+export async function runPgWaldump(
   options: readonly string[],
   { binDirectory, signal }: { readonly binDirectory: string; readonly signal?: AbortSignal },
   onLine: (line: string) => void,
 ): Promise<void> {
   signal?.throwIfAborted();
-  const child = spawnChild(programPath(binDirectory, 'pg_waldump'), options, {
+  const child = spawnChild(resolveProgramPath(binDirectory, 'pg_waldump'), options, {
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: programEnvironment(),
+    env: buildProgramEnvironment(),
     signal,
   });
   const read = async (): Promise<void> => {

@@ -32,7 +32,7 @@ export interface ObjectStore {
   remove(name: string, signal: AbortSignal): Promise<void>;
 }
 
-export async function collectListingPages(
+export async function fetchAllPages(
   pages: AsyncIterable<readonly ObjectListingEntry[]>,
 ): Promise<string[]> {
   const all: (readonly string[])[] = [];

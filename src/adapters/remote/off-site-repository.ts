@@ -8,11 +8,11 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { OFF_SITE_CREDENTIALS_FILE } from '../../core/names';
 import { isMarkerObject } from '../../core/remote/items';
 import {
-  groupObjectsByItem,
+  groupPartsByFile,
   parsePartName,
   formatPartName,
-  type StoredItems,
-  type ListedUploadPart,
+  type RemoteFileMap,
+  type UploadPartListEntry,
   type UploadPart,
 } from '../../core/remote/parts';
 import { parseOffSiteSecret } from '../../core/remote/secret';
@@ -93,7 +93,7 @@ export class OffSiteRepository {
     base: string,
     prefix: string,
     signal: AbortSignal,
-  ): AsyncGenerator<readonly ListedUploadPart[]> {
+  ): AsyncGenerator<readonly UploadPartListEntry[]> {
     for await (const objects of this.#store.listPages(`${base}/${prefix}`, signal)) {
       yield objects.flatMap(({ name, bytes }) => {
         const part = parsePartName(name.slice(base.length + 1));
@@ -115,10 +115,10 @@ export class OffSiteRepository {
     );
   }
 
-  async items(base: string, signal: AbortSignal): Promise<StoredItems> {
+  async items(base: string, signal: AbortSignal): Promise<RemoteFileMap> {
     const names = await this.#store.list(`${base}/`, signal);
     const rank = (run: string): number => ['current', 'old', null].indexOf(this.keyOfRun(run));
-    return groupObjectsByItem(
+    return groupPartsByFile(
       names.map((name) => name.slice(base.length + 1)),
       rank,
     );

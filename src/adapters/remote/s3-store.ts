@@ -5,7 +5,7 @@ import type { ListObjectsV2Output, S3 } from '@aws-sdk/client-s3';
 import { OperatingError } from '../../core/errors';
 import { type OffSiteCredentials } from '../../core/remote/secret';
 import { s3Endpoint, type S3Location } from '../../core/remote/spec';
-import { collectListingPages, type ObjectListingEntry, type ObjectStore } from './object-store';
+import { fetchAllPages, type ObjectListingEntry, type ObjectStore } from './object-store';
 import {
   InvalidResponseError,
   isRetryableS3Error,
@@ -66,7 +66,7 @@ export class S3Store implements ObjectStore {
   }
 
   async list(prefix: string, signal: AbortSignal): Promise<readonly string[]> {
-    return await collectListingPages(this.listPages(prefix, signal));
+    return await fetchAllPages(this.listPages(prefix, signal));
   }
 
   async *listPages(

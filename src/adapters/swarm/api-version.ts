@@ -1,7 +1,7 @@
 /** Negotiates the Docker API version. */
 import type Dockerode from 'dockerode';
 import { OperatingError } from '../../core/errors';
-import { isLaterVersion } from '../../core/versions';
+import { isNewerVersion } from '../../core/versions';
 
 /**
  * The API version that this code targets. Docker Engine supports it from 20.10 onward, except for
@@ -13,7 +13,7 @@ const TARGET_API_VERSION = '1.41';
 export const chooseApiVersion = (minimum: unknown): string =>
   typeof minimum === 'string' &&
   /^\d+\.\d+$/.test(minimum) &&
-  isLaterVersion(minimum, TARGET_API_VERSION) === true
+  isNewerVersion(minimum, TARGET_API_VERSION) === true
     ? minimum
     : TARGET_API_VERSION;
 

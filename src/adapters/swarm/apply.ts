@@ -32,7 +32,7 @@ export type SecretValueProvider = (secret: DesiredSecret) => string | null;
 /** Service requests have a longer timeout because Swarm may need to contact a registry. */
 const SERVICE_TIMEOUT_MS = 15_000;
 
-export async function applyStep(
+export async function applySwarmStep(
   docker: Docker,
   step: SwarmStep,
   valueOf: SecretValueProvider,

@@ -17,7 +17,7 @@ import {
 } from '../../core/doctor/diagnostics';
 import { checkSwarmMembership } from '../../core/doctor/engine';
 import { errorMessage } from '../../core/errors';
-import { inspectLocalMachine } from '../machine';
+import { inspectLocalHost } from '../machine';
 import { type Docker } from './docker';
 import { hasErrorCode } from './errors';
 import {
@@ -59,7 +59,7 @@ export async function collectSwarmDiagnostics(docker: DockerReader): Promise<Swa
   const { engine, address, folder } = info.value;
   const [containers, machine, swarm] = await Promise.all([
     captureQueryResult(() => queryContainers(docker)),
-    captureQueryResult(() => inspectLocalMachine({ hostname: engine.hostname, address, folder })),
+    captureQueryResult(() => inspectLocalHost({ hostname: engine.hostname, address, folder })),
     checkSwarmMembership(engine) === null
       ? querySwarm(docker)
       : unknownSwarmObjects({ unknown: null }),

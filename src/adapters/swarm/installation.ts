@@ -9,7 +9,7 @@ import {
 } from '../../core/installation/initial-service';
 import { type SecretIdsByName } from '../../core/installation/git';
 import { type OperatorTask, type OperatorServiceState } from '../../core/installation/progress';
-import { findUnusedLoginSecrets } from '../../core/installation/registries';
+import { findUnusedRegistrySecrets } from '../../core/installation/registries';
 import { type Platform, type ServiceSpec } from '../../core/installation/service-spec';
 import {
   CLUSTER_LABEL,
@@ -120,7 +120,7 @@ export class InstallationClient {
     const path = `/services/${OPERATOR_SERVICE}`;
     const { Spec: spec, PreviousSpec: before } = (await this.#docker.get(path)) as ServiceResponse;
     const specs = before == null ? [spec] : [spec, before];
-    for (const id of findUnusedLoginSecrets(await this.secrets(), specs)) {
+    for (const id of findUnusedRegistrySecrets(await this.secrets(), specs)) {
       await this.#docker.delete(`/secrets/${id}`);
     }
   }

@@ -1,10 +1,10 @@
-/** Transfers Swarm's Raft leadership. See `planSwarmLeaderMove` for when this happens. */
+/** Transfers Swarm's Raft leadership. See `planSwarmLeadershipTransfer` for when this happens. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { OperatingError } from '../../core/errors';
 import {
   SWARM_LEADER_LABEL,
-  formatLeaderMoveFinishedLabel,
-  formatLeaderMoveStartedLabel,
+  formatTransferFinishedLabel,
+  formatTransferStartedLabel,
 } from '../../core/failover/swarm-lead';
 import { type Docker } from './docker';
 
@@ -41,7 +41,7 @@ export async function transferSwarmLeadership(docker: Docker, id: string): Promi
       'could not transfer Swarm leadership: the Swarm leader has changed or a manager is unreachable';
     throw new OperatingError('stale', 'ManagersChanged', message);
   }
-  await setNodeRole(docker, lead, 'worker', formatLeaderMoveStartedLabel(new Date().toISOString()));
+  await setNodeRole(docker, lead, 'worker', formatTransferStartedLabel(new Date().toISOString()));
   await finishLeadershipTransfer(docker, id);
 }
 
@@ -56,7 +56,7 @@ export async function finishLeadershipTransfer(docker: Docker, id: string): Prom
         docker,
         node,
         'manager',
-        formatLeaderMoveFinishedLabel(new Date().toISOString()),
+        formatTransferFinishedLabel(new Date().toISOString()),
       );
       return;
     } catch (error) {

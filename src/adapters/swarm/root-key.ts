@@ -15,7 +15,7 @@ import { OperatingError } from '../../core/errors';
 import {
   findRootKeySecret,
   withNextRootKey,
-  withOnlyRootKey,
+  withSingleRootKey,
   withRootKey,
   type ServiceSpec,
 } from '../../core/installation/service-spec';
@@ -52,7 +52,7 @@ export async function mountRootKey(
   const only = present === null && next !== null ? { id: next.id, name: next.name } : null;
   const id = present?.id ?? (only === null ? await ensureRootKey(docker) : '');
   return await changeService(docker, containerId, (spec) => {
-    if (only !== null) return withOnlyRootKey(spec, only);
+    if (only !== null) return withSingleRootKey(spec, only);
     const complete = withRootKey(spec, id);
     return next === null ? complete : withNextRootKey(complete, next.id);
   });
@@ -70,7 +70,7 @@ export async function finishRootKeyRotation(
 ): Promise<boolean> {
   // When the operator runs outside Swarm, the user supplies the root key, so there are no secrets
   // to clean up.
-  if ((await findOwnServiceImage(docker, containerId)) === null) return true;
+  if ((await findOperatorImage(docker, containerId)) === null) return true;
   const service = await readService(docker, await ownService(docker, containerId));
   if (/^(updating|rollback_started)$/.test(service.UpdateStatus?.State ?? '')) return false;
   const next = await findSecret(docker, NEXT_ROOT_KEY_SECRET);
@@ -88,12 +88,12 @@ export async function finishRootKeyRotation(
   if (present !== null && !isAlreadyStored) await docker.delete(`/secrets/${present.id}`);
   const id = isAlreadyStored ? present.id : await createSecret(docker, ROOT_KEY_SECRET, text);
   const named = { id, name: ROOT_KEY_SECRET };
-  await changeService(docker, containerId, (spec) => withOnlyRootKey(spec, named));
+  await changeService(docker, containerId, (spec) => withSingleRootKey(spec, named));
   return false;
 }
 
 /** Returns the image of the service that this process runs in, or null outside Swarm. */
-export async function findOwnServiceImage(
+export async function findOperatorImage(
   docker: Docker,
   containerId: string = hostname(),
 ): Promise<string | null> {

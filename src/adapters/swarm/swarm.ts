@@ -1,7 +1,7 @@
 /** Assembles the operator's `Swarm` port from the Docker adapters. */
 import { type Clock, type Swarm } from '../../core/ports';
 import { type RegistryAuthLookup } from '../registry-secrets';
-import { applyStep, type SecretValueProvider } from './apply';
+import { applySwarmStep, type SecretValueProvider } from './apply';
 import { type Docker } from './docker';
 import { watchSwarmEvents } from './events';
 import { hasTaskExited, observeAllClusters, observeSwarm } from './observe';
@@ -22,7 +22,7 @@ export function createSwarmAdapter(
   return {
     observe: (cluster, sinceMs) => observer.observe(cluster, sinceMs),
     hasEnded: (taskId) => hasTaskExited(docker, taskId),
-    apply: (step) => applyStep(docker, step, valueOf, authFor),
+    apply: (step) => applySwarmStep(docker, step, valueOf, authFor),
     watch: (changed) => watchSwarmEvents(docker, changed),
   };
 }

@@ -1,21 +1,24 @@
 /** `pgswarm apply`: writes specs to the store and optionally waits until they take effect. */
-import { readFileChangeToken } from '../../adapters/files/stamp';
+import { readFileFingerprint } from '../../adapters/files/stamp';
 import { OperatingError } from '../../core/errors';
 import {
   acceptSpec,
   assertExpectedGeneration,
   type AcceptSpecResult,
 } from '../../operator/accept-spec';
-import { computeClusterEstimates, type ClusterEstimates } from '../../core/spec/expectations';
+import {
+  computeReliabilityEstimates,
+  type ReliabilityEstimates,
+} from '../../core/spec/expectations';
 import { hasErrors } from '../../core/spec/findings';
 import { validateClusterFile, printFindings } from '../documents';
 import { EXIT_SUCCESS, EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
-import { formatClusterEstimates, formatQuorumWarning } from '../text/expectations-text';
+import { formatReliabilityEstimates, formatQuorumWarning } from '../text/expectations-text';
 import { type CliPorts } from '../ports';
 import { assertImagePostgresVersion } from '../image-version';
 import {
   formatSpecChanges,
-  formatSpecChangeConsequences,
+  formatSpecChangeImpacts,
   buildSpecProposal,
   type SpecProposal,
 } from '../proposal';
@@ -100,7 +103,7 @@ async function watch(ports: CliPorts, options: ApplyOptions, file: string): Prom
   let before: string | null = null;
   let applied: string | null = null;
   do {
-    const stamp = await readFileChangeToken(file);
+    const stamp = await readFileFingerprint(file);
     // The file may be missing or partly written while an editor saves it, so wait until it is
     // unchanged between two polls.
     const isUnchanged = stamp !== null && stamp === before;
@@ -181,28 +184,29 @@ async function waitIfRequested(
 async function estimate(
   ports: CliPorts,
   { record, present, nodes }: SpecProposal,
-): Promise<ClusterEstimates> {
+): Promise<ReliabilityEstimates> {
   const layout =
     present !== null && nodes.length > 1 && isSmallSwarm(nodes)
       ? layoutAfterApply((await loadClusterWithSpec(ports, record)).view)
       : plannedLayout(record.spec, nodes);
-  return computeClusterEstimates(record.spec, null, layout);
+  return computeReliabilityEstimates(record.spec, null, layout);
 }
 
 function printResult(
   { output }: CliPorts,
   proposal: SpecProposal,
-  estimates: ClusterEstimates,
+  estimates: ReliabilityEstimates,
   { outcome, generation }: AcceptSpecResult,
 ): void {
   const { cluster } = proposal.record.spec;
   output.print(`${output.paint('strong', cluster)} ${outcome} (generation ${generation})`);
   for (const line of formatSpecChanges(proposal.changes, output.paint)) output.print(line);
-  for (const line of formatSpecChangeConsequences(proposal.consequences, output.paint)) {
+  for (const line of formatSpecChangeImpacts(proposal.consequences, output.paint)) {
     output.print(line);
   }
   // Print the estimates only when a cluster is created. For an existing cluster, the user can see
   // them with `pgswarm plan`.
-  if (outcome === 'created') output.print(`\n${formatClusterEstimates(estimates, output.paint)}`);
+  if (outcome === 'created')
+    output.print(`\n${formatReliabilityEstimates(estimates, output.paint)}`);
   else for (const line of formatQuorumWarning(estimates, output.paint)) output.print(line);
 }

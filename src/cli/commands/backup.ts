@@ -1,7 +1,7 @@
 /** `pgswarm backup` requests a backup, and `pgswarm backups` lists the existing ones. */
 import { type BackupMethod } from '../../core/backup/backup';
 import { describeScheduleFailure } from '../../core/backup/health';
-import { parseBackupRemarks } from '../../core/backup/remarks';
+import { parseBackupWarnings } from '../../core/backup/remarks';
 import { buildBackupStatuses } from '../../core/backup/status';
 import { type BackupRequest, type BackupResult } from '../../core/backup/task';
 import { type BackupStatus, type ScheduleStatus, type ClusterStatus } from '../../core/status';
@@ -14,7 +14,7 @@ import { type CliPorts } from '../ports';
 import { formatAge, formatByteCount } from '../text/quantity-text';
 import { submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
-import { addStillRunningHint, waitForCluster } from '../wait';
+import { addOperationInProgressHint, waitForCluster } from '../wait';
 
 export interface BackupOptions {
   readonly server?: string;
@@ -130,7 +130,7 @@ async function waitForBackup(
       'Could not find the backup result in the cluster state.',
     );
   } catch (error) {
-    throw addStillRunningHint(error, cluster);
+    throw addOperationInProgressHint(error, cluster);
   }
 }
 
@@ -186,7 +186,7 @@ export function formatBackups(status: ClusterStatus, now: Date): string {
 }
 
 function backupRemarks({ id, because, partly }: BackupStatus): readonly string[] {
-  const remarks = parseBackupRemarks(because);
+  const remarks = parseBackupWarnings(because);
   const text = [...remarks, ...(partly === undefined ? [] : [partly])].join('; ');
   return text === '' ? [] : [`${id}: ${text}`];
 }

@@ -13,7 +13,7 @@ import {
   type CliOutput,
   type TextStyle,
 } from '../text/output';
-import { type CliPorts, type SwarmAccess } from '../ports';
+import { type CliPorts, type SwarmConnection } from '../ports';
 
 export interface DoctorOptions {
   readonly output?: OutputFormat;
@@ -27,7 +27,7 @@ export async function run(ports: CliPorts, options: DoctorOptions): Promise<Exit
   return findings.some(({ severity }) => severity === 'error') ? EXIT_FAILURE : EXIT_SUCCESS;
 }
 
-async function collectDiagnostics(access: SwarmAccess): Promise<DiagnosticResults> {
+async function collectDiagnostics(access: SwarmConnection): Promise<DiagnosticResults> {
   const swarm = await access.examine();
   // If the Swarm could not be queried, the store and the operator are unreachable too.
   if ('unknown' in swarm.nodes) {
@@ -38,7 +38,9 @@ async function collectDiagnostics(access: SwarmAccess): Promise<DiagnosticResult
   return { ...swarm, clusters, operator: { value: operator } };
 }
 
-async function readClusterSpecs({ store }: SwarmAccess): Promise<DiagnosticResults['clusters']> {
+async function readClusterSpecs({
+  store,
+}: SwarmConnection): Promise<DiagnosticResults['clusters']> {
   try {
     const names = await listClusterNames(store);
     const clusters = names.map(async (name) => {
@@ -51,7 +53,7 @@ async function readClusterSpecs({ store }: SwarmAccess): Promise<DiagnosticResul
   }
 }
 
-async function probeOperator({ operator }: SwarmAccess): Promise<OperatorDiagnostics> {
+async function probeOperator({ operator }: SwarmConnection): Promise<OperatorDiagnostics> {
   try {
     return { kind: 'answers', version: await operator.version(), versionHere: version() };
   } catch (error) {

@@ -12,7 +12,7 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
-import { addStillRunningHint, waitForCluster } from '../wait';
+import { addOperationInProgressHint, waitForCluster } from '../wait';
 
 export interface DrillOptions {
   readonly server?: string;
@@ -130,6 +130,6 @@ async function waitForDrill(
     if (lastDrill !== null && lastDrill.id !== before?.id) return lastDrill;
     throw createCommandError('DrillCalledOff', 'The restore drill was cancelled.');
   } catch (error) {
-    throw addStillRunningHint(error, cluster);
+    throw addOperationInProgressHint(error, cluster);
   }
 }

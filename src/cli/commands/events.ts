@@ -8,11 +8,11 @@ import { wrapText, serializeOutput, type OutputFormat, type TextStyler } from '.
 import { type CliPorts } from '../ports';
 
 /** A relative or absolute start time. */
-export type EventsStartTime = { readonly agoMs: number } | { readonly at: string };
+export type EventTimeFilter = { readonly agoMs: number } | { readonly at: string };
 
 export interface EventsOptions {
   readonly number?: number;
-  readonly since?: EventsStartTime;
+  readonly since?: EventTimeFilter;
   readonly watch?: boolean;
   readonly long?: boolean;
   readonly output?: OutputFormat;
@@ -49,7 +49,7 @@ export async function run(
 const noEventsMessage = (cluster: string, isBounded: boolean): string =>
   `No events for ${cluster} ${isBounded ? 'in this period' : 'yet'}.`;
 
-function resolveStartTime(since: EventsStartTime | undefined, now: Date): string | null {
+function resolveStartTime(since: EventTimeFilter | undefined, now: Date): string | null {
   if (since === undefined) return null;
   return 'at' in since ? since.at : new Date(now.getTime() - since.agoMs).toISOString();
 }

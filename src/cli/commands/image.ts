@@ -2,7 +2,7 @@
 import {
   listBuildContext,
   packBuildContext,
-  locateInstalledProgram,
+  locateInstalledPackage,
 } from '../../adapters/package/context';
 import { resolveRegistryAuth } from '../../adapters/registry-credentials';
 import { type ImageClient, type ImageInfo } from '../../adapters/swarm/images';
@@ -12,7 +12,7 @@ import { resolveDockerHost } from '../../core/building/hosts';
 import {
   getDockerBuildArguments,
   POSTGRES_VERSIONS,
-  type ImageRecipe,
+  type ImageBuildConfig,
 } from '../../core/building/recipe';
 import { errorMessage, OperatingError } from '../../core/errors';
 import {
@@ -39,7 +39,7 @@ export async function runImageBuild(
   ports: CliPorts,
   name: string | undefined,
   options: ImageOptions,
-  installed = locateInstalledProgram,
+  installed = locateInstalledPackage,
 ): Promise<ExitCode> {
   if (name !== undefined) {
     throw createCommandError(
@@ -67,7 +67,7 @@ export async function runImageBuild(
   return EXIT_SUCCESS;
 }
 
-const defaultTag = (recipe: ImageRecipe): string => {
+const defaultTag = (recipe: ImageBuildConfig): string => {
   const more = recipe.kind === 'image' ? baseImageSuffix(recipe.from, recipe.postgres) : '';
   return formatLocalImageName(version(), recipe.postgres, more);
 };
@@ -76,7 +76,7 @@ async function recipeFor(
   ports: CliPorts,
   images: ImageClient,
   { from, postgres }: ImageOptions,
-): Promise<ImageRecipe> {
+): Promise<ImageBuildConfig> {
   const wanted = postgres ?? DEFAULT_POSTGRES_VERSION;
   if (from === undefined) return { kind: 'packages', postgres: requireSupportedVersion(wanted) };
   const { environment } = (await images.find(from)) ?? (await pullImage(ports, images, from));

@@ -75,7 +75,7 @@ export async function runUpgrade(
   }
   const before = serviceImage(present.spec);
   const name = image ?? imageForVersion(before, version());
-  if (image === undefined && name !== before) await requireBuilt(ports, name);
+  if (image === undefined && name !== before) await assertImageAvailable(ports, name);
   await deployOperators(ports, { name, choices: {}, wait, isUpgrade: true });
   return EXIT_SUCCESS;
 }
@@ -159,7 +159,7 @@ async function createOperatorService(
 ): Promise<DeploymentResult> {
   const installation = ports.connect().installation();
   const name = request.name ?? formatLocalImageName(version());
-  if (request.name === null) await requireBuilt(ports, name);
+  if (request.name === null) await assertImageAvailable(ports, name);
   const logins = await findRegistryLogins(ports, name);
   const auth = logins.authFor(name);
   const image = await resolveImageDigest(ports, name, auth);
@@ -246,7 +246,10 @@ async function isOutdated(ports: CliPorts, spec: ServiceSpec): Promise<boolean> 
  * Throws if a local-only image (one with no registry in its name) is missing on this manager,
  * because the manager would be unable to pull it.
  */
-export async function requireBuilt({ connect, signal }: CliPorts, image: string): Promise<void> {
+export async function assertImageAvailable(
+  { connect, signal }: CliPorts,
+  image: string,
+): Promise<void> {
   if (!isLocalImage(image) || (await connect().images(signal).find(image)) !== null) return;
   const text = `Image ${image} was not found on this manager. Build it (pgswarm image build) and copy it to the other nodes (pgswarm image load), or specify a different image with --image.`;
   throw createCommandError('ImageMissing', text);

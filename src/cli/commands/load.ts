@@ -17,7 +17,7 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { buildLocalDumpFileHint } from '../text/local-file-hints';
-import { addStillRunningHint, waitForCluster } from '../wait';
+import { addOperationInProgressHint, waitForCluster } from '../wait';
 
 export interface LoadDumpOptions {
   readonly database?: string;
@@ -133,6 +133,6 @@ async function waitForLoad(
       'Could not determine whether the dump was loaded: no result is recorded in the cluster state.',
     );
   } catch (error) {
-    throw addStillRunningHint(error, cluster);
+    throw addOperationInProgressHint(error, cluster);
   }
 }

@@ -4,7 +4,7 @@
  */
 import { type ServerSpec, type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
-import { moveDestination, recordedStorage } from '../../core/storage/active';
+import { getStorageMoveTarget, recordedStorage } from '../../core/storage/active';
 import {
   changedVolumeKinds,
   describeStorageChange,
@@ -38,7 +38,7 @@ export async function moveStorage(ports: CliPorts, options: MoveOptions): Promis
   const before = { name, storage: recordedStorage(state, name) };
   const change = describeStorageChange(cluster, before, server);
   if (change === null) {
-    if (moveDestination(state, name) !== null) throw movePendingError(cluster, name);
+    if (getStorageMoveTarget(state, name) !== null) throw movePendingError(cluster, name);
     return false;
   }
   const kinds = changedVolumeKinds(before.storage, to);

@@ -3,21 +3,24 @@
  * changes.
  */
 import {
-  forecastReconciliation,
-  type ReconciliationForecast,
-  type ForecastLine,
+  planReconciliation,
+  type ReconciliationPlan,
+  type ReconciliationPlanStep,
 } from '../../core/forecast';
-import { computeClusterEstimates, type ClusterEstimates } from '../../core/spec/expectations';
+import {
+  computeReliabilityEstimates,
+  type ReliabilityEstimates,
+} from '../../core/spec/expectations';
 import { simulateParameterChange } from '../../core/spec/parameter-changes';
 import { loadClusterWithSpec, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
-import { formatClusterEstimates, smallestDataVolumeBytes } from '../text/expectations-text';
+import { formatReliabilityEstimates, smallestDataVolumeBytes } from '../text/expectations-text';
 import { wrapText, serializeOutput, type OutputFormat, type CliOutput } from '../text/output';
 import { type CliPorts } from '../ports';
-import { formatRuleSuffix } from '../verbose';
+import { formatRuleIdSuffix } from '../verbose';
 import {
   formatSpecChanges,
-  formatSpecChangeConsequences,
+  formatSpecChangeImpacts,
   buildSpecProposal,
   type SpecProposal,
 } from '../proposal';
@@ -31,8 +34,8 @@ export interface PlanOptions {
 interface FilePlan {
   readonly proposal: SpecProposal;
   readonly known: LoadedCluster;
-  readonly plan: ReconciliationForecast;
-  readonly expected: ClusterEstimates;
+  readonly plan: ReconciliationPlan;
+  readonly expected: ReliabilityEstimates;
 }
 
 export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCode> {
@@ -50,7 +53,7 @@ export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCo
       continue;
     }
     printPlan(ports, planned.proposal, planned.plan);
-    output.print(`\n${formatClusterEstimates(planned.expected, output.paint)}`);
+    output.print(`\n${formatReliabilityEstimates(planned.expected, output.paint)}`);
   }
   for (const { known } of plans) {
     if (known.silence !== null) {
@@ -71,8 +74,8 @@ async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null>
   }
   const known = await loadClusterWithSpec(ports, proposal.record);
   const before = (proposal.present ?? proposal.record.spec).postgres.parameters;
-  const plan = forecastReconciliation(simulateParameterChange(known.situation, before));
-  const expected = computeClusterEstimates(
+  const plan = planReconciliation(simulateParameterChange(known.situation, before));
+  const expected = computeReliabilityEstimates(
     proposal.record.spec,
     smallestDataVolumeBytes(known.view),
     layoutAfterApply(known.view),
@@ -113,11 +116,11 @@ function asJson({ proposal, known, plan, expected: expectations }: FilePlan) {
   };
 }
 
-function printPlan(ports: CliPorts, proposal: SpecProposal, plan: ReconciliationForecast): void {
+function printPlan(ports: CliPorts, proposal: SpecProposal, plan: ReconciliationPlan): void {
   const { output } = ports;
   output.print(headline(output, proposal));
   for (const line of formatSpecChanges(proposal.changes, output.paint)) output.print(line);
-  for (const line of formatSpecChangeConsequences(proposal.consequences, output.paint)) {
+  for (const line of formatSpecChangeImpacts(proposal.consequences, output.paint)) {
     output.print(line);
   }
   output.print('');
@@ -143,7 +146,7 @@ function printPlan(ports: CliPorts, proposal: SpecProposal, plan: Reconciliation
  * Prints every problem that would remain after the planned steps, because each of them prevents the
  * cluster from converging.
  */
-function showWaiting(ports: CliPorts, { lines, end }: ReconciliationForecast): void {
+function showWaiting(ports: CliPorts, { lines, end }: ReconciliationPlan): void {
   const { print } = ports.output;
   print(
     lines.length === 0
@@ -151,11 +154,11 @@ function showWaiting(ports: CliPorts, { lines, end }: ReconciliationForecast): v
       : '\nAfter these steps, the operator will have to wait because:',
   );
   for (const { rule, because } of end.findings) {
-    print(wrapText(because, 2) + formatRuleSuffix(ports, rule));
+    print(wrapText(because, 2) + formatRuleIdSuffix(ports, rule));
   }
 }
 
-const isSteady = ({ end }: ReconciliationForecast): boolean =>
+const isSteady = ({ end }: ReconciliationPlan): boolean =>
   end.findings.length === 0 || end.rule === 'delete-records';
 
 function headline({ paint }: CliOutput, { outcome, before, record }: SpecProposal): string {
@@ -174,10 +177,10 @@ function headline({ paint }: CliOutput, { outcome, before, record }: SpecProposa
  * Formats the steps as a numbered list. With `--verbose`, each rule's ID is shown with its first
  * step.
  */
-function stepLines(ports: CliPorts, lines: readonly ForecastLine[]): readonly string[] {
+function stepLines(ports: CliPorts, lines: readonly ReconciliationPlanStep[]): readonly string[] {
   const numberWidth = String(lines.length).length;
   return lines.map(({ rule, text }, index) => {
     const number = String(index + 1).padStart(numberWidth);
-    return `${number}. ${text}${formatRuleSuffix(ports, rule)}`;
+    return `${number}. ${text}${formatRuleIdSuffix(ports, rule)}`;
   });
 }

@@ -17,7 +17,7 @@ import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { parseRecoveryTargetOptions, type RecoveryTargetOptions } from '../restore-target';
 import { requireServer } from '../servers';
-import { addStillRunningHint, waitForCluster } from '../wait';
+import { addOperationInProgressHint, waitForCluster } from '../wait';
 import { assertCanStartScratchRestore } from './drill';
 
 export interface RestorePreviewCommandOptions extends RecoveryTargetOptions {
@@ -98,7 +98,7 @@ async function waitForPreview(
     }
     throw createCommandError('PreviewEnded', `The preview of ${cluster} was cancelled.`);
   } catch (error) {
-    throw addStillRunningHint(error, cluster);
+    throw addOperationInProgressHint(error, cluster);
   }
 }
 

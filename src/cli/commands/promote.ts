@@ -6,8 +6,8 @@
  */
 import { OperatingError } from '../../core/errors';
 import { formatDuration } from '../../core/spec/quantities';
-import { describeObjectsLostInSwitchover } from '../../core/replication/subscribers';
-import { findSwitchoverObstacle } from '../../core/failover/switchover-obstacle';
+import { buildSwitchoverWarnings } from '../../core/replication/subscribers';
+import { findSwitchoverBlocker } from '../../core/failover/switchover-blocker';
 import { usesSharedStorage } from '../../core/shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../../core/situation';
 import { type PromotionRequest } from '../../core/state';
@@ -25,7 +25,7 @@ import { describePrimaryChange } from '../text/status-text';
 import {
   createGracePeriodFilter,
   findPrimaryMismatch,
-  addStillRunningHint,
+  addOperationInProgressHint,
   getServerState,
   waitForCluster,
   type BlockingProblem,
@@ -52,7 +52,7 @@ export async function run(
   if (warning !== null && options.yes !== true) {
     await requireConfirmation(ports, { warning, word: server });
   } else if (warning !== null) ports.output.note(warning);
-  for (const sentence of describeObjectsLostInSwitchover(loaded.view, server)) {
+  for (const sentence of buildSwitchoverWarnings(loaded.view, server)) {
     ports.output.note(wrapText(sentence, 0));
   }
   const request: PromotionRequest = {
@@ -135,7 +135,7 @@ function promotionWarning(
 }
 
 function lossWarning(view: ClusterView, target: ServerView): readonly string[] {
-  if (findSwitchoverObstacle(view, target) === null) {
+  if (findSwitchoverBlocker(view, target) === null) {
     const sentence = `A switchover without data loss is possible: ${view.state.primary ?? ''} is accepting writes and ${target.name} is caught up. Omit --accept-data-loss.`;
     throw createCommandError('NothingToLose', sentence);
   }
@@ -182,7 +182,7 @@ async function waitUntilPrimary(
     if (await withdrawRequest(ports, cluster, request)) {
       throw withSentence(error, WITHDRAWN_MESSAGE);
     }
-    throw addStillRunningHint(error, cluster);
+    throw addOperationInProgressHint(error, cluster);
   }
 }
 

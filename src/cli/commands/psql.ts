@@ -4,13 +4,13 @@
  * exposes arguments and environment variables.
  */
 import { PassThrough, Writable } from 'node:stream';
-import { POSTGRES_PORT, PREVIEW_PORT, serviceName } from '../../core/names';
+import { POSTGRES_PORT, RESTORE_PREVIEW_PORT, serviceName } from '../../core/names';
 import { type ScratchRestoreTask } from '../../core/restore/scratch-restore';
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { readSpec, readState } from '../cluster';
 import { EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
-import { type ExecutionStreams } from '../operator/docker-exec';
+import { type ExecStreams } from '../operator/docker-exec';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts, type Credentials } from '../ports';
 import { buildPsqlLocalFileHint } from '../text/local-file-hints';
@@ -142,7 +142,7 @@ export function buildPreviewLibpqEnvironment(
   }
   return [
     `PGHOST=${serviceName(cluster, rehearsal.begun.server)}`,
-    `PGPORT=${PREVIEW_PORT}`,
+    `PGPORT=${RESTORE_PREVIEW_PORT}`,
     `PGDATABASE=${postgres.database}`,
     // Use a long timeout: there is no other host to try, and a preview runs at low priority.
     'PGCONNECT_TIMEOUT=30',
@@ -193,7 +193,7 @@ function collector(): { readonly stream: Writable; readonly text: () => string }
  * Returns this process's standard streams. If they are attached to a terminal, the terminal is put
  * in raw mode so that psql can handle line editing, completion and paging.
  */
-function processStreams(): ExecutionStreams {
+function processStreams(): ExecStreams {
   const { stdin, stdout, stderr } = process;
   const isTerminal = stdin.isTTY && stdout.isTTY;
   if (!isTerminal) return { stdin, stdout, stderr, terminal: null };

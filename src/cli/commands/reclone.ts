@@ -1,6 +1,6 @@
 /** `pgswarm reclone`: rebuilds a standby from a fresh copy of the primary. */
 import { randomUUID } from 'node:crypto';
-import { recloneUnsupportedReason } from '../../core/replication/reclone';
+import { checkRecloneSupport } from '../../core/replication/reclone';
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { clearRecloneRequest, recordRecloneRequest } from '../../core/transitions/maintenance';
@@ -131,7 +131,7 @@ function blockedCommitsWarning(state: ClusterState | null, spec: Spec, server: s
 
 function assertRecloneSupported({ view }: LoadedCluster, name: string): void {
   const server = view.servers.find((each) => each.name === name);
-  const because = server === undefined ? null : recloneUnsupportedReason(server, view);
+  const because = server === undefined ? null : checkRecloneSupport(server, view);
   if (because !== null) throw createCommandError('VersionTooOld', `${because}.`);
 }
 

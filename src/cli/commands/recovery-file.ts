@@ -8,12 +8,12 @@ import { errorMessage } from '../../core/errors';
 import {
   buildRecoveryDocument,
   describeMissingSecrets,
-  type RecoveryContents,
+  type RecoveryFileContents,
 } from '../../core/recovery/contents';
 import { createCommandError, EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { collectRecoveryContents } from '../recovery-file/collect';
-import { requirePrivateConnection, type KeyAccessOptions } from '../recovery-file/key-access';
+import { requireSecureConnection, type KeyAccessOptions } from '../recovery-file/key-access';
 import {
   createLocalFile,
   openRecoveryFile,
@@ -33,7 +33,7 @@ async function runExport(
   file: string,
   options: RecoveryFileOptions,
 ): Promise<ExitCode> {
-  requirePrivateConnection(ports, options.allowInsecureConnection);
+  requireSecureConnection(ports, options.allowInsecureConnection);
   const contents = await collectRecoveryContents(ports, options.includeSecret ?? []);
   const passphrase = await readNewPassphrase(ports, options.passphraseFile);
   await createLocalFile(file, encryptRecoveryFile(contents, passphrase));
@@ -51,7 +51,7 @@ async function runShow(
   return EXIT_SUCCESS;
 }
 
-function printContents({ output }: CliPorts, contents: RecoveryContents): void {
+function printContents({ output }: CliPorts, contents: RecoveryFileContents): void {
   const { exportedAt, exportedBy, rootKey, installation, clusters, secrets } = contents;
   const names = clusters.map(({ name, document }) =>
     document === null ? `${name} (no cluster file)` : name,

@@ -2,15 +2,15 @@
  * `pgswarm resolve`: lets the user choose which data to keep when the cluster has stopped because
  * its state record or the primary's volume was rolled back.
  */
-import { describeServerData, findNewestServer } from '../../core/rollback/evidence';
+import { describeServerData, findServerWithNewestData } from '../../core/rollback/evidence';
 import {
-  findResolutionObstacle,
+  findResolutionBlocker,
   listDataLossRisks,
   listServersToReclone,
   resolveRollback,
 } from '../../core/rollback/resolution';
 import { type ClusterView, type ServerView } from '../../core/situation';
-import { withdrawResolution } from '../../core/transitions/rollback';
+import { cancelRollbackResolution } from '../../core/transitions/rollback';
 import { loadCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
@@ -45,7 +45,11 @@ export async function run(
     ports.output.print(text);
   } else if (options.cancel === true) {
     const message = `${ports.user} withdrew the choice of ${primary ?? ''} as primary`;
-    await submitRequest(ports, cluster, { verb: 'resolve', message, grant: withdrawResolution });
+    await submitRequest(ports, cluster, {
+      verb: 'resolve',
+      message,
+      grant: cancelRollbackResolution,
+    });
     ports.output.print(`All servers of ${cluster} stay stopped until you choose a server to keep.`);
   } else if (rollback.forkAbove !== undefined) {
     const text = `${primary ?? ''} is already being promoted. To choose again, run: pgswarm resolve ${cluster} --cancel`;
@@ -59,7 +63,7 @@ export async function run(
 }
 
 function printChoices({ output }: CliPorts, view: ClusterView, evidence: string): void {
-  const newest = findNewestServer(view);
+  const newest = findServerWithNewestData(view);
   output.print(`Writes are stopped because ${evidence}.`);
   for (const server of view.servers) {
     const suffix = server === newest ? ' (newest data)' : '';
@@ -75,7 +79,7 @@ async function obtainConsent(
   kept: ServerView,
   { acceptDataLoss, yes }: ResolveOptions,
 ): Promise<void> {
-  const obstacle = findResolutionObstacle(view, kept);
+  const obstacle = findResolutionBlocker(view, kept);
   if (obstacle !== null) {
     const text = `Could not keep the data on ${kept.name}: ${obstacle}. To list the servers, run: pgswarm resolve ${view.spec.cluster}`;
     throw createCommandError('CannotResolve', text);

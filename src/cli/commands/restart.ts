@@ -11,7 +11,7 @@ import { submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
 import {
   createGracePeriodFilter,
-  addStillRunningHint,
+  addOperationInProgressHint,
   getServerState,
   waitForCluster,
   type BlockingProblem,
@@ -109,7 +109,7 @@ async function waitUntilDone(
       refused,
     });
   } catch (error) {
-    throw addStillRunningHint(error, cluster);
+    throw addOperationInProgressHint(error, cluster);
   }
 }
 

@@ -9,7 +9,7 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { parseRecoveryTargetOptions } from '../restore-target';
-import { addStillRunningHint, waitForCluster, type BlockingProblem } from '../wait';
+import { addOperationInProgressHint, waitForCluster, type BlockingProblem } from '../wait';
 import {
   endRestorePreview,
   startRestorePreview,
@@ -187,7 +187,7 @@ async function waitForGoal(
   try {
     await waitForCluster(ports, { cluster, seconds, ...goal });
   } catch (error) {
-    throw addStillRunningHint(error, cluster);
+    throw addOperationInProgressHint(error, cluster);
   }
 }
 

@@ -10,7 +10,7 @@ import {
   findNextRootKeySecret,
   findRootKeySecret,
   withNextRootKey,
-  withOnlyRootKey,
+  withSingleRootKey,
   type ServiceSpec,
 } from '../../core/installation/service-spec';
 import { revokeAllPreviousPasswords } from '../../core/transitions/credentials';
@@ -116,7 +116,7 @@ async function finishRotation(ports: CliPorts, seconds: number): Promise<void> {
   }
   output.note('Removing the previous root key from the operators, one manager at a time.');
   const only = { id: next.SecretID, name: next.SecretName };
-  await changeOperators(ports, seconds, (before) => withOnlyRootKey(before, only));
+  await changeOperators(ports, seconds, (before) => withSingleRootKey(before, only));
   output.print(
     'The previous root key has been revoked. The old keys are being removed from the servers, with the primary last. Existing recovery files contain the revoked key, so export a new one. Check progress with: pgswarm status',
   );

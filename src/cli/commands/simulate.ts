@@ -13,7 +13,7 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { serializeOutput, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
-import { formatSimulation, type ColocatedServer } from '../text/what-if-text';
+import { formatFailureSimulation, type ColocatedServer } from '../text/what-if-text';
 
 export interface SimulateOptions {
   readonly lose: readonly string[];
@@ -37,7 +37,7 @@ export async function run(
   const neighbours = await findColocatedServers(store, cluster, found.lost, nodes);
   ports.output.print(
     format === undefined
-      ? formatSimulation({ view, outcome, neighbours }, ports)
+      ? formatFailureSimulation({ view, outcome, neighbours }, ports)
       : serializeOutput({ ...outcome, neighbours }, format),
   );
   return EXIT_SUCCESS;

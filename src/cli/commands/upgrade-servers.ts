@@ -10,7 +10,7 @@ import { assertImagePostgresVersion } from '../image-version';
 import { submitRequest } from '../submit-request';
 import {
   createGracePeriodFilter,
-  addStillRunningHint,
+  addOperationInProgressHint,
   findBlockingCondition,
   waitForCluster,
 } from '../wait';
@@ -97,7 +97,7 @@ async function waitUntilDone(
         afterGracePeriod(findBlockingCondition(status), status.decision.because),
     });
   } catch (error) {
-    throw addStillRunningHint(error, cluster);
+    throw addOperationInProgressHint(error, cluster);
   }
 }
 

@@ -1,5 +1,5 @@
 /** `pgswarm validate`: reports all problems in the given files in one run. */
-import { computeClusterEstimates } from '../../core/spec/expectations';
+import { computeReliabilityEstimates } from '../../core/spec/expectations';
 import { hasErrors } from '../../core/spec/findings';
 import { type ExistingCluster } from '../../core/spec/existing-clusters';
 import { EMPTY_VALIDATION_CONTEXT, type ValidationContext } from '../../core/spec/free-subnet';
@@ -78,7 +78,7 @@ const asJson = (
   expectations:
     spec === null
       ? null
-      : computeClusterEstimates(
+      : computeReliabilityEstimates(
           spec,
           null,
           nodes === undefined ? null : plannedLayout(spec, nodes),

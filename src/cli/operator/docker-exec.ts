@@ -20,10 +20,10 @@ export interface ExecRequest {
   readonly environment: readonly string[];
   /** The user to run the program as. Defaults to the container's user. */
   readonly user?: string;
-  readonly streams: ExecutionStreams;
+  readonly streams: ExecStreams;
 }
 
-export interface ExecutionStreams {
+export interface ExecStreams {
   readonly stdin: Readable;
   readonly stdout: Writable;
   readonly stderr: Writable;

@@ -8,7 +8,7 @@ import { buildRegistrySecret } from '../../adapters/registry-secrets';
 import { errorMessage } from '../../core/errors';
 import { isLocalImage, imageRegistry } from '../../core/swarm/image-name';
 import { type SecretIdsByName } from '../../core/installation/git';
-import { listImageRegistries, withRegistryLogins } from '../../core/installation/registries';
+import { listImageRegistries, withRegistryCredentials } from '../../core/installation/registries';
 import { type ServiceSpec } from '../../core/installation/service-spec';
 import { type CliPorts } from '../ports';
 
@@ -46,7 +46,7 @@ export async function findRegistryLogins(ports: CliPorts, image: string): Promis
         const id = secrets[secret.name] ?? (await installation.createRegistrySecret(secret));
         return { registry, name: secret.name, id };
       });
-      return withRegistryLogins(spec, registries, await Promise.all(kept));
+      return withRegistryCredentials(spec, registries, await Promise.all(kept));
     },
   };
 }

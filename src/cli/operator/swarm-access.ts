@@ -16,9 +16,9 @@ import { observeSwarm } from '../../adapters/swarm/observe';
 import { createSwarmStore } from '../../adapters/swarm/store';
 import { DockerExec } from './docker-exec';
 import { createOperatorClient } from './client';
-import { type SupportBundleQuery, type LogOptions, type SwarmAccess } from '../ports';
+import { type SupportBundleQuery, type LogOptions, type SwarmConnection } from '../ports';
 
-export function openSwarm(endpoint = findDockerEndpoint()): SwarmAccess {
+export function connectToSwarm(endpoint = findDockerEndpoint()): SwarmConnection {
   const docker = new Docker(endpoint);
   const exec = new DockerExec(endpoint);
   return {

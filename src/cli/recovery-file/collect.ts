@@ -7,7 +7,7 @@ import { NEXT_ROOT_KEY_SECRET, specRecordName, stateRecordName } from '../../cor
 import { type Store } from '../../core/ports';
 import {
   listRequiredSecrets,
-  type RecoveryContents,
+  type RecoveryFileContents,
   type SavedCluster,
 } from '../../core/recovery/contents';
 import {
@@ -32,7 +32,7 @@ import { readLocalFile } from './local-files';
 export async function collectRecoveryContents(
   ports: CliPorts,
   included: readonly string[],
-): Promise<RecoveryContents> {
+): Promise<RecoveryFileContents> {
   const access = ports.connect();
   const installation = access.installation();
   const service = await installation.service();
@@ -110,7 +110,7 @@ async function collectCluster(store: Store, name: string): Promise<SavedCluster>
 async function readGitSecrets(
   ports: CliPorts,
   spec: ServiceSpec,
-): Promise<RecoveryContents['secrets']> {
+): Promise<RecoveryFileContents['secrets']> {
   const secrets: Record<string, string> = {};
   for (const [variable, name] of Object.entries(GIT_SECRETS)) {
     const path = getEnvVariable(spec, variable) ?? '';
@@ -125,7 +125,7 @@ const SECRET_BYTES_LIMIT = 500 * 1024;
 async function readIncluded(
   included: readonly string[],
   existing: readonly string[],
-): Promise<RecoveryContents['secrets']> {
+): Promise<RecoveryFileContents['secrets']> {
   const secrets: Record<string, string> = {};
   for (const entry of included) {
     const [, name = '', path = ''] = /^([^=]+)=(.+)$/.exec(entry) ?? [];

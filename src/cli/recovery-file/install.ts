@@ -9,16 +9,16 @@ import { version } from '../../adapters/version';
 import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET, stateRecordName } from '../../core/names';
 import {
   describeMissingSecrets,
-  type RecoveryContents,
+  type RecoveryFileContents,
   type SavedCluster,
 } from '../../core/recovery/contents';
 import { identityRecordName, type ClusterIdentity } from '../../core/recovery/identity';
 import { type ClusterState } from '../../core/state';
 import { imageForVersion } from '../../core/swarm/image-name';
-import { requireBuilt, runInstall, type InstallOptions } from '../commands/install';
+import { assertImageAvailable, runInstall, type InstallOptions } from '../commands/install';
 import { createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { readOperatorRootKey, requirePrivateConnection, type KeyAccessOptions } from './key-access';
+import { readOperatorRootKey, requireSecureConnection, type KeyAccessOptions } from './key-access';
 import { openRecoveryFile } from './local-files';
 
 export interface RecoveryInstallOptions extends InstallOptions, KeyAccessOptions {
@@ -33,7 +33,7 @@ export async function run(
     throw createCommandError('ChoiceRefused', '--passphrase-file requires --recovery-file.');
   }
   const contents = await openRecoveryFile(ports, recoveryFile, passphraseFile);
-  requirePrivateConnection(ports, allowInsecureConnection);
+  requireSecureConnection(ports, allowInsecureConnection);
   const installation = ports.connect().installation();
   const isInstalled = (await installation.service()) !== null;
   const existing = Object.keys(await installation.secrets());
@@ -73,13 +73,13 @@ async function requireSameRootKey(
  */
 async function withSavedOptions(
   ports: CliPorts,
-  { installation }: RecoveryContents,
+  { installation }: RecoveryFileContents,
   options: InstallOptions,
 ): Promise<InstallOptions> {
   // Use the image for the CLI's version. The version in the recovery file may be too old to read
   // the data or to support cluster identities.
   const image = imageForVersion(installation.image, version());
-  if (options.image === undefined) await requireBuilt(ports, image);
+  if (options.image === undefined) await assertImageAvailable(ports, image);
   const saved = Object.entries(installation).filter(
     ([name]) => options.git !== false || !name.startsWith('git'),
   );
@@ -113,7 +113,7 @@ async function importIdentity(
 
 function printNextSteps(
   { output }: CliPorts,
-  { clusters, secrets, exportedAt }: RecoveryContents,
+  { clusters, secrets, exportedAt }: RecoveryFileContents,
   {
     recoveryFile,
     existing,

@@ -13,7 +13,7 @@ export interface KeyAccessOptions {
   readonly allowInsecureConnection?: boolean;
 }
 
-export function requirePrivateConnection({ connect }: CliPorts, isInsecureAllowed = false): void {
+export function requireSecureConnection({ connect }: CliPorts, isInsecureAllowed = false): void {
   if (isInsecureAllowed || connect().installation().isConnectionPrivate()) return;
   const sentence =
     'Could not transfer the root key: the Docker connection is not encrypted. Run the command on a manager, connect with SSH or TLS, or use --allow-insecure-connection.';

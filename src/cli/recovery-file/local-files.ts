@@ -5,7 +5,7 @@
 import { open, readFile, rm } from 'node:fs/promises';
 import { decryptRecoveryFile, parseRecoveryFile } from '../../adapters/files/recovery-file';
 import { errorMessage } from '../../core/errors';
-import { type RecoveryContents } from '../../core/recovery/contents';
+import { type RecoveryFileContents } from '../../core/recovery/contents';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 
@@ -44,7 +44,7 @@ export async function openRecoveryFile(
   ports: CliPorts,
   path: string,
   passphraseFile: string | undefined,
-): Promise<RecoveryContents> {
+): Promise<RecoveryFileContents> {
   const encrypted = parseRecoveryFile((await readLocalFile(path)).toString());
   return decryptRecoveryFile(encrypted, await readPassphrase(ports, passphraseFile));
 }

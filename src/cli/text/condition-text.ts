@@ -2,7 +2,7 @@
  * Formats the part of `pgswarm status` that lists failed conditions, conditions that could not be
  * checked, and warnings.
  */
-import { getConditionHeadline } from '../../core/conditions/headlines';
+import { getConditionSummary } from '../../core/conditions/headlines';
 import { AWAITING_EVIDENCE_REASON } from '../../core/conditions/tracking';
 import { SERVER_UNAVAILABLE_REASON } from '../../core/conditions/verdict';
 import { type Condition, type ClusterStatus } from '../../core/status';
@@ -40,7 +40,7 @@ export function formatFailedCondition(
   const age = since === undefined ? '' : ` (for ${formatAge(since, now)})`;
   return [
     wrapText(
-      `${paint('warn', 'Warning')}: ${getConditionHeadline({ type, reason })}${age}`,
+      `${paint('warn', 'Warning')}: ${getConditionSummary({ type, reason })}${age}`,
       2,
     ).trimStart(),
     wrapText(message, 2),

@@ -3,7 +3,7 @@ import { type WalDivergence } from '../../core/protocol';
 import { type DataLoss, type LastRoleChange } from '../../core/state';
 import { type ClusterStatus } from '../../core/status';
 import { formatAge, formatByteCount } from './quantity-text';
-import { getDataLossVerdict } from '../../core/failover/data-loss';
+import { getDataLossStatus } from '../../core/failover/data-loss';
 
 /** Number of entries to show. Older entries are available with `-o json`. */
 const MAX_ENTRIES_SHOWN = 3;
@@ -50,7 +50,7 @@ function lossHeading({ measured, isGivenUp, isUnacknowledged }: DataLoss): strin
 /** Summarizes the data lost in a switchover or failover. */
 export function summarizeDataLoss(change: LastRoleChange): string {
   const size = formatByteCount(change.lostBytes);
-  switch (getDataLossVerdict(change)) {
+  switch (getDataLossStatus(change)) {
     case 'none':
       return 'no data lost';
     case 'measured':

@@ -1,5 +1,5 @@
 /** Formats a cluster's estimated write downtime, data loss and disk usage. */
-import { type ClusterEstimates, type FailureScenario } from '../../core/spec/expectations';
+import { type ReliabilityEstimates, type FailureScenario } from '../../core/spec/expectations';
 import { type ClusterView } from '../../core/situation';
 import { wrapText, formatTable, type TextStyler } from './output';
 
@@ -11,7 +11,10 @@ const FAULTS: Readonly<Record<FailureScenario, string>> = {
 };
 
 /** Formats a cluster's estimates. See docs/reference/expectations.md for what they mean. */
-export function formatClusterEstimates(expected: ClusterEstimates, paint: TextStyler): string {
+export function formatReliabilityEstimates(
+  expected: ReliabilityEstimates,
+  paint: TextStyler,
+): string {
   const { outages, caveat, loss, wal, archive } = expected;
   const rows = outages.map(({ fault, bestMs, typicalMs, worstMs }) => [
     FAULTS[fault],
@@ -34,7 +37,7 @@ export function formatClusterEstimates(expected: ClusterEstimates, paint: TextSt
 }
 
 export const formatQuorumWarning = (
-  { quorum }: ClusterEstimates,
+  { quorum }: ReliabilityEstimates,
   paint: TextStyler,
 ): readonly string[] =>
   quorum === undefined

@@ -4,7 +4,7 @@ import { describeParameterEffect } from '../../core/spec/parameter-changes';
 import { formatDuration, formatSize } from '../../core/spec/quantities';
 import { describeBootstrapRestore } from '../../core/restore/bootstrap';
 import {
-  type ResourceAmounts,
+  type ResourceQuantities,
   type DelayedStandbySpec,
   type NodeSelector,
   type Spec,
@@ -127,7 +127,7 @@ function endpointFields({ endpoint }: Spec): Field[] {
 }
 
 function containerFields({ resources, ulimits, logging }: Spec): Field[] {
-  const amounts = (at: string, { cpus, memoryBytes }: ResourceAmounts): Field[] => [
+  const amounts = (at: string, { cpus, memoryBytes }: ResourceQuantities): Field[] => [
     ...(cpus === 0 ? [] : [[`${at}.cpus`, String(cpus)] as const]),
     ...(memoryBytes === 0 ? [] : [[`${at}.memory`, formatSize(memoryBytes)] as const]),
   ];

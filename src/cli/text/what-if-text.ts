@@ -7,7 +7,7 @@ import {
   type FailurePrediction,
 } from '../../core/what-if/what-if';
 import { type CliPorts } from '../ports';
-import { formatRuleSuffix } from '../verbose';
+import { formatRuleIdSuffix } from '../verbose';
 import { formatRoundedSeconds } from './expectations-text';
 import { wrapText, type TextStyler, type TextStyle } from './output';
 
@@ -34,7 +34,7 @@ const TITLES: Readonly<
   waits: ['bad', () => 'No standby is promoted'],
 };
 
-export function formatSimulation(
+export function formatFailureSimulation(
   { view, outcome, neighbours }: SimulationReport,
   ports: CliPorts,
 ): string {
@@ -66,7 +66,7 @@ function lostText({ spec, swarm, state }: ClusterView, { lost }: FailurePredicti
 
 function decisionLines({ story }: FailurePrediction, ports: CliPorts): readonly string[] {
   return story.flatMap(({ rule, because, does }) => [
-    `  ${wrapText(`· ${because}${formatRuleSuffix(ports, rule)}`, 4).trimStart()}`,
+    `  ${wrapText(`· ${because}${formatRuleIdSuffix(ports, rule)}`, 4).trimStart()}`,
     ...does.map((step) => wrapText(`→ ${step}`, 6)),
   ]);
 }

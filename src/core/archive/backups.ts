@@ -6,7 +6,7 @@ import { timelineRanges, type TimelineLineage } from '../replication/timelines';
 import {
   containsSegment,
   describeSegmentRange,
-  segmentsStartingAt,
+  filterSegmentsFrom,
   intersectSegmentInventories,
   subtractSegmentInventory,
   type SegmentInventory,
@@ -19,7 +19,7 @@ import {
   segmentStartLsn,
 } from './wal-files';
 import { type WalEndPosition } from './archive-lag';
-import { segmentsInLineage } from './lineage-segments';
+import { filterSegmentsByTimelineHistory } from './lineage-segments';
 
 /** The catalogue entry of a base backup. */
 export interface BaseBackup {
@@ -105,7 +105,7 @@ export function computeReplayRanges(
   contents: ArchiveContents,
   lineage: TimelineLineage,
 ): readonly BackupReplayRange[] {
-  const lineageSegments = segmentsInLineage(lineage, contents.segmentBytes);
+  const lineageSegments = filterSegmentsByTimelineHistory(lineage, contents.segmentBytes);
   return sortByStopLsn(contents.backups).map((backup): BackupReplayRange => {
     const because =
       brokenChainReason(backup, contents.backups) ?? describeTimelineMismatch(backup, lineage);
@@ -180,7 +180,7 @@ function computeWalRange(
   const { segmentBytes, inventory } = contents;
   const stop = segmentNumberBeforeLsn(backup.stopLsn, segmentBytes);
   const first = backup.hasOwnWal ? stop : segmentNumberAtLsn(backup.startLsn, segmentBytes);
-  const needed = segmentsStartingAt(lineageSegments, first);
+  const needed = filterSegmentsFrom(lineageSegments, first);
   // Timeline IDs and segment numbers both increase along a timeline history, so the last range
   // contains the newest WAL.
   const furthest = intersectSegmentInventories(needed, inventory).at(-1);

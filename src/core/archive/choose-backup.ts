@@ -25,7 +25,7 @@ import {
   type SegmentInventory,
 } from './inventory';
 import { segmentEndLsn, segmentStartLsn } from './wal-files';
-import { segmentsInLineage } from './lineage-segments';
+import { filterSegmentsByTimelineHistory } from './lineage-segments';
 import { computeRecoveryWindow, type RecoveryWindow } from './window';
 
 export interface RestoreRequest {
@@ -50,7 +50,7 @@ export interface TimestampedWalPosition {
   readonly atMs: number;
 }
 
-export type BackupChoice =
+export type BackupSelection =
   | {
       readonly kind: 'chosen';
       readonly backup: BaseBackup;
@@ -86,7 +86,7 @@ export type BackupChoice =
  * `latest` selects the highest timeline. A target on a timeline that an earlier restore abandoned
  * requires an explicit timeline number.
  */
-export function chooseBackup(request: RestoreRequest, archive: RestorableArchive): BackupChoice {
+export function chooseBackup(request: RestoreRequest, archive: RestorableArchive): BackupSelection {
   const timeline = resolveTargetTimeline(request, archive);
   const window = computeRecoveryWindow(archive, archive.histories, timeline);
   const usable = window.backups.filter(isUsableBackup).toReversed();
@@ -127,7 +127,7 @@ function walEndLowerBound(
  * Builds the error message for a recovery target that turned out to be unreachable after the backup
  * was chosen. The message includes the recovery window.
  */
-export function describeUnreachableTarget(
+export function describeUnreachableRecoveryTarget(
   because: string,
   request: RestoreRequest,
   archive: RestorableArchive,
@@ -160,7 +160,10 @@ function segmentsTo(to: number, archive: RestorableArchive): SegmentInventory {
   const lineage = findTimelineLineage(to, histories);
   return lineage === null
     ? []
-    : intersectSegmentInventories(segmentsInLineage(lineage, segmentBytes), inventory);
+    : intersectSegmentInventories(
+        filterSegmentsByTimelineHistory(lineage, segmentBytes),
+        inventory,
+      );
 }
 
 /**
@@ -272,7 +275,7 @@ function rejectTarget(
   because: string,
   window: RecoveryWindow,
   archive: RestorableArchive,
-): BackupChoice {
+): BackupSelection {
   return { kind: 'refused', because: `${because}. ${describeRecoveryWindow(window, archive)}` };
 }
 

@@ -10,13 +10,13 @@ import {
 import { sortByStopLsn, describeTimelineMismatch, type ArchiveContents } from './backups';
 import {
   countSegments,
-  segmentsStartingAt,
+  filterSegmentsFrom,
   intersectSegmentInventories,
   subtractSegmentInventory,
   type SegmentInventory,
 } from './inventory';
 import { formatSegmentName, segmentNumberBeforeLsn } from './wal-files';
-import { segmentsInLineage } from './lineage-segments';
+import { filterSegmentsByTimelineHistory } from './lineage-segments';
 
 export interface ArchiveGapCheckInput extends ArchiveContents {
   /**
@@ -65,14 +65,14 @@ export function findArchiveGap(archive: ArchiveGapCheckInput): ArchiveGap | null
     return { file: timelineHistoryFileName(history.timeline), segmentsBefore: 0 };
   }
   const first = segmentNumberBeforeLsn(oldest.stopLsn, segmentBytes);
-  const needed = segmentsStartingAt(segmentsInLineage(lineage, segmentBytes), first);
+  const needed = filterSegmentsFrom(filterSegmentsByTimelineHistory(lineage, segmentBytes), first);
   const last = intersectSegmentInventories(needed, archive.known).at(-1);
   const [hole] = subtractSegmentInventory(needed, inventory);
   if (hole === undefined || last === undefined || hole.from > last.to) return null;
   return {
     file: formatSegmentName({ timeline: hole.timeline, number: hole.from }, segmentBytes),
     segmentsBefore:
-      countSegments(inventory) - countSegments(segmentsStartingAt(inventory, hole.from)),
+      countSegments(inventory) - countSegments(filterSegmentsFrom(inventory, hole.from)),
   };
 }
 

@@ -72,7 +72,7 @@ export function intersectSegmentInventories(
 }
 
 /** The segments numbered `lowest` or higher, on any timeline. */
-export const segmentsStartingAt = (inventory: SegmentInventory, lowest: number): SegmentInventory =>
+export const filterSegmentsFrom = (inventory: SegmentInventory, lowest: number): SegmentInventory =>
   inventory.flatMap((range) =>
     range.to < lowest ? [] : [{ ...range, from: Math.max(range.from, lowest) }],
   );
@@ -85,7 +85,7 @@ export const findMissingSegments = (
   own: SegmentInventory,
   peer: SegmentInventory,
   lowest: number,
-): SegmentInventory => subtractSegmentInventory(segmentsStartingAt(peer, lowest), own);
+): SegmentInventory => subtractSegmentInventory(filterSegmentsFrom(peer, lowest), own);
 
 export function containsSegment(
   inventory: SegmentInventory,

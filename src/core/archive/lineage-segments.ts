@@ -12,7 +12,7 @@ import { maxSegmentNumber, segmentNumberAtLsn, type WalSegment } from './wal-fil
  * Returns all WAL segments along a timeline history. Each segment number belongs to exactly one
  * timeline.
  */
-export function segmentsInLineage(
+export function filterSegmentsByTimelineHistory(
   lineage: TimelineLineage,
   segmentBytes: number,
 ): SegmentInventory {
@@ -38,8 +38,8 @@ export function segmentsInLineage(
  * A former primary that kept writing may have archived that file, in which case replay would
  * continue past the switch point into diverged WAL.
  */
-export const isSegmentInLineage = (
+export const isSegmentInTimelineHistory = (
   segment: WalSegment,
   lineage: TimelineLineage,
   segmentBytes: number,
-): boolean => containsSegment(segmentsInLineage(lineage, segmentBytes), segment);
+): boolean => containsSegment(filterSegmentsByTimelineHistory(lineage, segmentBytes), segment);

@@ -13,7 +13,7 @@ import {
 } from './inventory';
 import { formatSegmentName, type WalFile } from './wal-files';
 import { type WalRetentionDecision } from '../retention/wal';
-import { segmentsInLineage } from './lineage-segments';
+import { filterSegmentsByTimelineHistory } from './lineage-segments';
 
 export interface MissingWalCheckInput {
   readonly segmentBytes: number;
@@ -38,7 +38,10 @@ export interface MissingWalCheckInput {
  */
 export function findMissingWalFiles(archive: MissingWalCheckInput): readonly WalFile[] {
   const { segmentBytes, own, peers } = archive;
-  const lineageSegments = segmentsInLineage(newestTimelineLineage(archive.histories), segmentBytes);
+  const lineageSegments = filterSegmentsByTimelineHistory(
+    newestTimelineLineage(archive.histories),
+    segmentBytes,
+  );
   const histories = peers.flatMap((peer) =>
     Object.keys(peer.histories).map((timeline): WalFile => ({
       kind: 'history',

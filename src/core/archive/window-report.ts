@@ -82,7 +82,7 @@ export interface ArchivedSegmentLookup {
  * archive. If the window already includes the `copied` position, only the window's end time is
  * updated.
  */
-export function extendRecoveryWindowToOpenSegment(
+export function extendWindowWithPartialWal(
   report: RecoveryWindowReport | null,
   copied: (WalEndPosition & { readonly at: string }) | null,
   { segmentBytes, has }: ArchivedSegmentLookup,

@@ -17,9 +17,9 @@ import {
   type BackupReplayRange,
   type UsableBackup,
 } from './backups';
-import { segmentsStartingAt, type SegmentInventory, type SegmentRange } from './inventory';
+import { filterSegmentsFrom, type SegmentInventory, type SegmentRange } from './inventory';
 import { segmentNumberAtLsn, segmentNumberBeforeLsn } from './wal-files';
-import { segmentsInLineage } from './lineage-segments';
+import { filterSegmentsByTimelineHistory } from './lineage-segments';
 
 export interface RecoveryWindow {
   readonly timeline: number;
@@ -93,7 +93,7 @@ function findGaps(
   lineage: TimelineLineage,
   segmentBytes: number,
 ): readonly RecoveryWindowGap[] {
-  const lineageSegments = segmentsInLineage(lineage, segmentBytes);
+  const lineageSegments = filterSegmentsByTimelineHistory(lineage, segmentBytes);
   return usable.flatMap(
     ({ backup: { stopLsn: toLsn, stoppedAtMs: toMs } }, index): RecoveryWindowGap[] => {
       const before = findFurthestBackup(usable.slice(0, index));
@@ -114,7 +114,7 @@ function firstTimelineRange(
   lineageSegments: SegmentInventory,
   { from, to }: Pick<SegmentRange, 'from' | 'to'>,
 ): SegmentRange | null {
-  const [first] = segmentsStartingAt(lineageSegments, from);
+  const [first] = filterSegmentsFrom(lineageSegments, from);
   return first === undefined ? null : { ...first, to: Math.min(first.to, to) };
 }
 

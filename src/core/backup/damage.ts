@@ -7,7 +7,7 @@ export const isBackupCorrupt = ({
 }: Pick<CataloguedBackup, 'verification'>): boolean => verification?.isCorrupt === true;
 
 /** Returns the backup list as it would be after all corrupt copies have been repaired. */
-export const assumeBackupsRepaired = (
+export const clearBackupCorruptionFlags = (
   backups: readonly BackupSummary[],
 ): readonly BackupSummary[] =>
   backups.map((backup) => (isBackupCorrupt(backup) ? { ...backup, verification: null } : backup));
@@ -42,7 +42,7 @@ export function describeCorruptBackup(backups: readonly CataloguedBackup[]): str
  * remaining backups of the same kind (physical or dump), plus their ancestors. `remaining` must be
  * sorted oldest first.
  */
-export function backupsToVerifyBeforeDeletion(
+export function selectBackupsToVerify(
   expired: BackupSummary,
   remaining: readonly BackupSummary[],
 ): readonly string[] {

@@ -3,5 +3,5 @@
  * semicolon-separated list in which the first item identifies the requester and the remaining items
  * describe the differences.
  */
-export const parseBackupRemarks = (because: string): readonly string[] =>
+export const parseBackupWarnings = (because: string): readonly string[] =>
   because.split('; ').slice(1);

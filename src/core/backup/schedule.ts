@@ -8,7 +8,7 @@ import { type ScheduleSpec } from '../spec/spec';
 
 export type CronSchedule = Pick<ScheduleSpec, 'schedule' | 'timeZone'>;
 
-export interface DueCronOccurrences {
+export interface DueCronRuns {
   /** The most recent time at which the schedule was due, in ISO 8601. */
   readonly at: string;
   /** The number of scheduled runs that have become due. */
@@ -21,8 +21,8 @@ export interface DueCronOccurrences {
  */
 const VALIDATION_START_DATE = '2000-01-01T00:00:00.000Z';
 const FIELDS = 5;
-/** The maximum number of occurrences that `countDueOccurrences` counts. */
-export const MAX_CRON_OCCURRENCES = 1000;
+/** The maximum number of occurrences that `countDueCronRuns` counts. */
+export const MAX_CRON_RUNS = 1000;
 
 /** Returns why an expression is invalid, or null if it is valid. */
 export function validateCronExpression(schedule: string): string | null {
@@ -52,21 +52,21 @@ export const nextCronOccurrence = (time: CronSchedule, after: string): string | 
   parseCron(time).nextRun(new Date(after))?.toISOString() ?? null;
 
 /** Counts the occurrences from `first` to `now`. Returns null if `first` is in the future. */
-export function countDueOccurrences(
+export function countDueCronRuns(
   time: CronSchedule,
   first: string,
   now: string,
-): DueCronOccurrences | null {
+): DueCronRuns | null {
   if (Date.parse(first) > Date.parse(now)) return null;
   const cron = parseCron(time);
   const until = new Date(now);
   let at = new Date(first);
-  for (let count = 1; count < MAX_CRON_OCCURRENCES; count += 1) {
+  for (let count = 1; count < MAX_CRON_RUNS; count += 1) {
     const next = cron.nextRun(at);
     if (next === null || next > until) return { at: at.toISOString(), count };
     at = next;
   }
-  return { at: at.toISOString(), count: MAX_CRON_OCCURRENCES };
+  return { at: at.toISOString(), count: MAX_CRON_RUNS };
 }
 
 const parseCron = ({ schedule, timeZone }: CronSchedule): Cron =>

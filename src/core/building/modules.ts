@@ -10,7 +10,7 @@ export interface NpmPackage {
   readonly needs: readonly string[];
 }
 
-export interface PackagePlacement {
+export interface PackageLocation {
   /** The package's path in the image, relative to the pgswarm installation directory. */
   readonly path: string;
   readonly folder: string;
@@ -23,7 +23,7 @@ export interface PackagePlacement {
 export function planNodeModulesLayout(
   program: NpmPackage,
   find: (name: string, from: string) => NpmPackage,
-): readonly PackagePlacement[] {
+): readonly PackageLocation[] {
   const places = new Map<string, string>();
   const users = [{ at: '', user: program }];
   for (const { at, user } of users) {

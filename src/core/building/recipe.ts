@@ -6,7 +6,7 @@ import { type PostgresVersion } from '../spec/spec';
 export const POSTGRES_VERSIONS: readonly PostgresVersion[] = [15, 16, 17, 18];
 
 /** Describes how an image gets PostgreSQL: either from Debian packages or from a base image. */
-export type ImageRecipe =
+export type ImageBuildConfig =
   | { readonly kind: 'packages'; readonly postgres: number }
   | { readonly kind: 'image'; readonly postgres: number; readonly from: string };
 
@@ -14,13 +14,17 @@ export type ImageRecipe =
  * Lists the Dockerfile fragments to use from manifests/image. The first provides PostgreSQL and the
  * second adds pgswarm.
  */
-export const listDockerfileFragments = ({ kind }: Pick<ImageRecipe, 'kind'>): readonly string[] => [
+export const listDockerfileFragments = ({
+  kind,
+}: Pick<ImageBuildConfig, 'kind'>): readonly string[] => [
   `${kind}.Dockerfile`,
   'program.Dockerfile',
 ];
 
 /** Returns the values for the Dockerfile's `ARG` instructions. */
-export const getDockerBuildArguments = (recipe: ImageRecipe): Readonly<Record<string, string>> => ({
+export const getDockerBuildArguments = (
+  recipe: ImageBuildConfig,
+): Readonly<Record<string, string>> => ({
   PG_MAJOR: String(recipe.postgres),
   ...(recipe.kind === 'image' ? { BASE: recipe.from } : {}),
 });

@@ -1,65 +1,68 @@
 /** Condition checks for the primary and for replication. */
 import { describeSyncSet } from '../replication/sync';
-import { isReplicatingAsDeclared } from '../servers/following';
+import { isReplicatingAsConfigured } from '../servers/following';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { findPrimaryMissingFromSpec, type ServerView } from '../situation';
 import { WORKER_STALLED_CODE } from '../workers';
-import { DATA_VOLUME_SPACE_MEASUREMENT, NO_PRIMARY_VERDICT } from './evidence';
+import { DATA_VOLUME_SPACE_MEASUREMENT, NO_PRIMARY_RESULT } from './evidence';
 import {
-  failedVerdict,
-  passedVerdict,
-  notConfiguredVerdict,
-  unknownVerdict,
+  createFailedResult,
+  createPassedResult,
+  createNotConfiguredResult,
+  createUnknownResult,
   type ConditionCheck,
   type ConditionCheckContext,
-  type Verdict,
+  type ConditionCheckResult,
 } from './verdict';
 
 export const checkReady: ConditionCheck = (view, context) => {
   const { change } = view.state;
   if (change?.phase === 'electing') {
-    return failedVerdict('Electing', `a failover from ${change.from} is in progress`);
+    return createFailedResult('Electing', `a failover from ${change.from} is in progress`);
   }
   const primary = view.primary ?? findPrimaryMissingFromSpec(view);
   if (primary?.asPrimary == null) {
-    return failedVerdict('PrimaryUnknown', NO_PRIMARY_VERDICT.message);
+    return createFailedResult('PrimaryUnknown', NO_PRIMARY_RESULT.message);
   }
-  return writeObstacle(primary, context) ?? passedVerdict('the primary is accepting writes');
+  return writeObstacle(primary, context) ?? createPassedResult('the primary is accepting writes');
 };
 
 /** Explains why a running primary cannot commit, or returns null if it can. */
 function writeObstacle(
   { name, report }: ServerView,
   { objection }: ConditionCheckContext,
-): Verdict | null {
+): ConditionCheckResult | null {
   if (objection('Synchronous')?.reason === 'SyncStandbyMissing') {
-    return failedVerdict(
+    return createFailedResult(
       'WritesBlocked',
       `commits on ${name} are waiting for a synchronous standby`,
     );
   }
   if (report?.dataVolume?.stage === 'full') {
-    return failedVerdict('WritesBlocked', `${name} is read-only because its data volume is full`);
+    return createFailedResult(
+      'WritesBlocked',
+      `${name} is read-only because its data volume is full`,
+    );
   }
   const worker = report?.workers?.find(
     (each) => each.name === DATA_VOLUME_SPACE_MEASUREMENT.worker,
   );
   return worker?.failure?.reason === WORKER_STALLED_CODE
-    ? failedVerdict('WritesBlocked', `the data volume on ${name} is not responding`)
+    ? createFailedResult('WritesBlocked', `the data volume on ${name} is not responding`)
     : null;
 }
 
 export const checkServersReady: ConditionCheck = (view) => {
   const standbys = view.servers.filter((server) => server !== view.primary);
-  if (standbys.length === 0) return notConfiguredVerdict('the cluster has no standby');
-  const detached = standbys.find((server) => !isReplicatingAsDeclared(server, view));
+  if (standbys.length === 0) return createNotConfiguredResult('the cluster has no standby');
+  const detached = standbys.find((server) => !isReplicatingAsConfigured(server, view));
   if (detached !== undefined) {
-    return failedVerdict(
+    return createFailedResult(
       'StandbyNotStreaming',
       `${detached.name} is not replicating from the primary`,
     );
   }
-  return passedVerdict(
+  return createPassedResult(
     usesSharedStorage(view)
       ? 'every standby is ready to take over'
       : 'all standbys are replicating as configured',
@@ -68,19 +71,21 @@ export const checkServersReady: ConditionCheck = (view) => {
 
 export const checkSynchronousReplication: ConditionCheck = ({ spec, state, primary }) => {
   if (spec.replication.synchronous === null) {
-    return notConfiguredVerdict('replication is asynchronous');
+    return createNotConfiguredResult('replication is asynchronous');
   }
-  if (primary?.asPrimary == null) return NO_PRIMARY_VERDICT;
+  if (primary?.asPrimary == null) return NO_PRIMARY_RESULT;
   const { guaranteed } = state.sync;
   const streaming = primary.asPrimary.standbys.filter(
     (each) => each.state === 'streaming' && guaranteed?.names.includes(each.server) === true,
   );
   return streaming.length < spec.replication.synchronous.number
-    ? unknownVerdict(
+    ? createUnknownResult(
         'EvidenceMissing',
         `${primary.name} has not confirmed that enough synchronous standbys are streaming`,
       )
-    : passedVerdict(`every acknowledged commit is replicated to ${describeSyncSet(guaranteed)}`);
+    : createPassedResult(
+        `every acknowledged commit is replicated to ${describeSyncSet(guaranteed)}`,
+      );
 };
 
 export const checkPrimaryAsDeclared: ConditionCheck = ({ spec, state }, { objection }) => {
@@ -88,13 +93,16 @@ export const checkPrimaryAsDeclared: ConditionCheck = ({ spec, state }, { object
   // Report the switchover first: CLI commands stop waiting when they see `PrimaryDiverged`, which
   // this switchover may be about to resolve.
   if (state.change?.kind === 'switchover' && found?.reason !== 'SwitchoverUnderWay') {
-    return failedVerdict(
+    return createFailedResult(
       'SwitchoverUnderWay',
       `a switchover from ${state.change.from} is in progress`,
     );
   }
   if (found !== null) return found;
   return state.primary === spec.primary
-    ? passedVerdict('the current primary is the declared primary')
-    : failedVerdict('SwitchoverPending', `the switchover to ${spec.primary} has not started yet`);
+    ? createPassedResult('the current primary is the declared primary')
+    : createFailedResult(
+        'SwitchoverPending',
+        `the switchover to ${spec.primary} has not started yet`,
+      );
 };

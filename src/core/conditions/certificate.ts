@@ -2,8 +2,13 @@
  * Checks when the user-supplied certificate in `tls.secret` expires, because pgswarm cannot renew
  * it.
  */
-import { checkRunningServers, missingEvidenceVerdict } from './evidence';
-import { failedVerdict, passedVerdict, notConfiguredVerdict, type ConditionCheck } from './verdict';
+import { checkRunningServers, createMissingDataResult } from './evidence';
+import {
+  createFailedResult,
+  createPassedResult,
+  createNotConfiguredResult,
+  type ConditionCheck,
+} from './verdict';
 
 /**
  * How long before expiry to warn. ACME clients usually renew 30 days before expiry, so a
@@ -13,7 +18,7 @@ const EXPIRY_WARNING_MS = 14 * 86_400_000;
 
 export const checkCertificateValid: ConditionCheck = (view) => {
   if (view.spec.tls?.secret === undefined) {
-    return notConfiguredVerdict('no user-supplied certificate is configured');
+    return createNotConfiguredResult('no user-supplied certificate is configured');
   }
   const [first] = view.servers
     .flatMap(({ report }) => report?.certificateExpiresAt ?? [])
@@ -22,7 +27,7 @@ export const checkCertificateValid: ConditionCheck = (view) => {
     first === undefined ? Infinity : Date.parse(first) - Date.parse(view.situation.now);
   const expiry = `the certificate ${leftMs <= 0 ? 'expired' : 'expires'} at ${first ?? ''}`;
   if (leftMs < EXPIRY_WARNING_MS) {
-    return failedVerdict(
+    return createFailedResult(
       leftMs <= 0 ? 'CertificateExpired' : 'CertificateExpiring',
       `${expiry}; store its replacement in a new secret and update tls.secret`,
     );
@@ -31,11 +36,11 @@ export const checkCertificateValid: ConditionCheck = (view) => {
     checkRunningServers(view, (report) => {
       const { server, certificateProblem: problem, certificateExpiresAt: expiresAt } = report;
       if (problem !== undefined) {
-        return failedVerdict('CertificateUnusable', `${server}: ${problem}`);
+        return createFailedResult('CertificateUnusable', `${server}: ${problem}`);
       }
       return expiresAt === undefined
-        ? missingEvidenceVerdict(report, 'when its certificate expires')
+        ? createMissingDataResult(report, 'when its certificate expires')
         : null;
-    }) ?? passedVerdict(expiry)
+    }) ?? createPassedResult(expiry)
   );
 };

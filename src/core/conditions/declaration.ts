@@ -4,18 +4,18 @@ import { pendingRestartParameters } from '../restarts/pending';
 import { findServiceDrifts } from '../swarm/drift';
 import {
   checkRunningServers,
-  NO_PRIMARY_VERDICT,
-  SWARM_STATE_UNKNOWN_VERDICT,
+  NO_PRIMARY_RESULT,
+  SWARM_STATE_UNKNOWN_RESULT,
   checkWorkerFailure,
 } from './evidence';
 import {
-  failedVerdict,
-  inactiveVerdict,
-  passedVerdict,
-  notConfiguredVerdict,
-  unknownVerdict,
+  createFailedResult,
+  createInactiveResult,
+  createPassedResult,
+  createNotConfiguredResult,
+  createUnknownResult,
   type ConditionCheck,
-  type Verdict,
+  type ConditionCheckResult,
 } from './verdict';
 
 type NamedObjects = readonly { readonly name: string }[];
@@ -23,17 +23,19 @@ type NamedObjects = readonly { readonly name: string }[];
 const findMissingNames = (wanted: NamedObjects, existing: NamedObjects): readonly string[] =>
   wanted.map(({ name }) => name).filter((name) => !existing.some((each) => each.name === name));
 
-const failIfMissing = (reason: string, names: readonly string[]): Verdict | null =>
-  names.length === 0 ? null : failedVerdict(reason, `missing Swarm objects: ${names.join(', ')}`);
+const failIfMissing = (reason: string, names: readonly string[]): ConditionCheckResult | null =>
+  names.length === 0
+    ? null
+    : createFailedResult(reason, `missing Swarm objects: ${names.join(', ')}`);
 
 export const checkObjectsReady: ConditionCheck = ({ swarm, desired, spec }) => {
-  if (swarm === null || desired === null) return SWARM_STATE_UNKNOWN_VERDICT;
+  if (swarm === null || desired === null) return SWARM_STATE_UNKNOWN_RESULT;
   return (
     failIfMissing('ObjectsMissing', [
       ...findMissingNames([{ name: networkName(spec.cluster) }], swarm.networks),
       ...findMissingNames(desired.secrets, swarm.secrets),
       ...findMissingNames(desired.services, swarm.services),
-    ]) ?? passedVerdict('the network, secrets and services exist')
+    ]) ?? createPassedResult('the network, secrets and services exist')
   );
 };
 
@@ -42,9 +44,9 @@ export const checkObjectsReady: ConditionCheck = ({ swarm, desired, spec }) => {
  * the `endpoint-waits` rule.
  */
 export const checkEndpointReady: ConditionCheck = ({ spec, swarm, desired }) => {
-  if (spec.endpoint === undefined) return notConfiguredVerdict('no endpoint is configured');
+  if (spec.endpoint === undefined) return createNotConfiguredResult('no endpoint is configured');
   const services = desired?.endpoints?.services ?? [];
-  if (swarm === null || services.length === 0) return SWARM_STATE_UNKNOWN_VERDICT;
+  if (swarm === null || services.length === 0) return SWARM_STATE_UNKNOWN_RESULT;
   // Check the node state too, because Swarm still reports a task as running after its node goes
   // down.
   const stranded = services.find(({ name }) =>
@@ -53,11 +55,11 @@ export const checkEndpointReady: ConditionCheck = ({ spec, swarm, desired }) => 
       .every(({ nodeId }) => swarm.nodes.find(({ id }) => id === nodeId)?.state === 'down'),
   );
   if (stranded !== undefined) {
-    return failedVerdict('EndpointDown', `the node that hosts ${stranded.name} is down`);
+    return createFailedResult('EndpointDown', `the node that hosts ${stranded.name} is down`);
   }
   return (
     failIfMissing('EndpointDown', findMissingNames(services, swarm.services)) ??
-    passedVerdict('every endpoint is running')
+    createPassedResult('every endpoint is running')
   );
 };
 
@@ -67,22 +69,22 @@ export const checkEndpointReady: ConditionCheck = ({ spec, swarm, desired }) => 
  */
 export const checkDatabasesReady: ConditionCheck = ({ spec, primary }) => {
   if ((spec.roles ?? spec.databases ?? spec.publications ?? spec.subscriptions) === undefined) {
-    return notConfiguredVerdict(
+    return createNotConfiguredResult(
       'no additional roles, databases or logical replication are declared',
     );
   }
-  if (primary?.report == null || primary.asPrimary === null) return NO_PRIMARY_VERDICT;
+  if (primary?.report == null || primary.asPrimary === null) return NO_PRIMARY_RESULT;
   return (
     checkWorkerFailure(primary.report, 'declared-objects') ??
     checkWorkerFailure(primary.report, 'logical-replication') ??
-    passedVerdict('roles, databases and extensions match the spec')
+    createPassedResult('roles, databases and extensions match the spec')
   );
 };
 
 export const checkUpToDate: ConditionCheck = (view) => {
   const [drift] = findServiceDrifts(view);
   if (drift !== undefined) {
-    return failedVerdict(
+    return createFailedResult(
       'UpdatePending',
       `the service for ${drift.server.name} needs an update: ${drift.paths.join(', ')}`,
     );
@@ -90,22 +92,22 @@ export const checkUpToDate: ConditionCheck = (view) => {
   const problem = checkRunningServers(view, ({ settings }, server) => {
     const pending = pendingRestartParameters(server);
     if (pending.length > 0) {
-      return failedVerdict(
+      return createFailedResult(
         'RestartPending',
         `${server.name} needs a restart to apply ${pending.join(', ')}`,
       );
     }
     return settings?.generation === undefined || settings.generation === view.generation
       ? null
-      : unknownVerdict(
+      : createUnknownResult(
           'EvidenceMissing',
           `${server.name} has not confirmed that it applied generation ${view.generation} of the spec`,
         );
   });
   if (problem !== null) return problem;
   return view.swarm === null || view.desired === null
-    ? SWARM_STATE_UNKNOWN_VERDICT
-    : passedVerdict('every running server has the declared settings and image');
+    ? SWARM_STATE_UNKNOWN_RESULT
+    : createPassedResult('every running server has the declared settings and image');
 };
 
 /**
@@ -114,17 +116,17 @@ export const checkUpToDate: ConditionCheck = (view) => {
  */
 export const checkSpecValid: ConditionCheck = (_, { specRefusal, objection }) =>
   specRefusal === null
-    ? (objection('SpecValid') ?? passedVerdict('the spec is valid'))
-    : failedVerdict('SpecRefused', specRefusal);
+    ? (objection('SpecValid') ?? createPassedResult('the spec is valid'))
+    : createFailedResult('SpecRefused', specRefusal);
 
 export const checkGitSync: ConditionCheck = ({ situation: { record } }, { source }) => {
-  if (source != null) return failedVerdict(source.reason, source.message);
+  if (source != null) return createFailedResult(source.reason, source.message);
   if (record.followed === undefined) {
-    return notConfiguredVerdict('the cluster is not managed from Git');
+    return createNotConfiguredResult('the cluster is not managed from Git');
   }
   // The spec record keeps its Git commit even after Git sync is disabled, so the commit does not
   // prove that the operator is polling the repository.
   return source === undefined
-    ? inactiveVerdict('AwaitingFirstRun', 'this operator has not polled a Git repository')
-    : passedVerdict('the last poll of the Git repository succeeded');
+    ? createInactiveResult('AwaitingFirstRun', 'this operator has not polled a Git repository')
+    : createPassedResult('the last poll of the Git repository succeeded');
 };

@@ -6,11 +6,11 @@ import { type Report } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
 import { formatDuration } from '../spec/quantities';
 import {
-  inactiveVerdict,
+  createInactiveResult,
   SERVER_UNAVAILABLE_REASON,
-  unknownVerdict,
-  worstVerdict,
-  type Verdict,
+  createUnknownResult,
+  pickWorstResult,
+  type ConditionCheckResult,
 } from './verdict';
 
 export interface MeasurementDefinition {
@@ -50,11 +50,11 @@ const FAILURE_TOLERANCE_MS = 15_000;
 export const formatRoundedDuration = (ms: number): string =>
   formatDuration(Math.round(ms / 1000) * 1000);
 
-export const SWARM_STATE_UNKNOWN_VERDICT = unknownVerdict(
+export const SWARM_STATE_UNKNOWN_RESULT = createUnknownResult(
   'EvidenceMissing',
   'could not compare the Swarm services with the spec',
 );
-export const NO_PRIMARY_VERDICT = unknownVerdict(
+export const NO_PRIMARY_RESULT = createUnknownResult(
   SERVER_UNAVAILABLE_REASON,
   'there is no status report from a running primary',
 );
@@ -64,19 +64,25 @@ export const NO_PRIMARY_VERDICT = unknownVerdict(
  * than version 0.3.0 do not report every measurement, so their missing values must not make the
  * condition false.
  */
-export const missingEvidenceVerdict = ({ server, workers }: Report, what: string): Verdict =>
+export const createMissingDataResult = (
+  { server, workers }: Report,
+  what: string,
+): ConditionCheckResult =>
   workers === undefined
-    ? inactiveVerdict(
+    ? createInactiveResult(
         'NotReported',
         `${server} runs an earlier version and does not report ${what}`,
       )
-    : unknownVerdict('EvidenceMissing', `${server} has not reported ${what}`);
+    : createUnknownResult('EvidenceMissing', `${server} has not reported ${what}`);
 
-export function checkWorkerFailure({ server, workers }: Report, worker: string): Verdict | null {
+export function checkWorkerFailure(
+  { server, workers }: Report,
+  worker: string,
+): ConditionCheckResult | null {
   const failure = workers?.find(({ name }) => name === worker)?.failure ?? null;
   if (failure === null || failure.forMs < FAILURE_TOLERANCE_MS) return null;
   const message = `worker ${worker} on ${server} has been failing for ${formatRoundedDuration(failure.forMs)}: ${failure.message}`;
-  return { ...unknownVerdict('EvidenceStale', message), forMs: failure.forMs };
+  return { ...createUnknownResult('EvidenceStale', message), forMs: failure.forMs };
 }
 
 /**
@@ -86,15 +92,15 @@ export function checkWorkerFailure({ server, workers }: Report, worker: string):
 export function checkMeasurementStaleness(
   report: Report,
   { what, worker, maxAgeMs }: MeasurementDefinition,
-): Verdict | null {
+): ConditionCheckResult | null {
   if (report.workers === undefined) return null;
   const failure = checkWorkerFailure(report, worker);
   if (failure !== null) return failure;
   const ageMs = report.workers.find(({ name }) => name === worker)?.lastSuccessAgeMs ?? null;
-  if (ageMs === null) return missingEvidenceVerdict(report, what);
+  if (ageMs === null) return createMissingDataResult(report, what);
   return ageMs <= maxAgeMs
     ? null
-    : unknownVerdict(
+    : createUnknownResult(
         'EvidenceStale',
         `${report.server} last checked ${what} ${formatRoundedDuration(ageMs)} ago`,
       );
@@ -108,7 +114,7 @@ export const isMeasurementFresh = (
 /**
  * Checks that the server's reported backup list is up to date. Returns null if the check passes.
  */
-export const checkBackupListStaleness = (report: Report): Verdict | null =>
+export const checkBackupListStaleness = (report: Report): ConditionCheckResult | null =>
   checkMeasurementStaleness(report, ARCHIVE_CONTENTS_MEASUREMENT) ??
   checkWorkerFailure(report, 'backup-catalogue');
 
@@ -117,21 +123,24 @@ export const requireFreshMeasurement = (
   report: Report,
   measurement: MeasurementDefinition,
   value: unknown,
-): Verdict | null =>
+): ConditionCheckResult | null =>
   checkMeasurementStaleness(report, measurement) ??
-  (value == null ? missingEvidenceVerdict(report, measurement.what) : null);
+  (value == null ? createMissingDataResult(report, measurement.what) : null);
 
-type ServerCheck = (report: Report, server: ServerView) => Verdict | null;
+type ServerCheck = (report: Report, server: ServerView) => ConditionCheckResult | null;
 
 /**
  * Runs the check on each server and returns the worst result, or null if every server is reporting
  * and passes.
  */
-export const checkServers = (servers: readonly ServerView[], check: ServerCheck): Verdict | null =>
-  worstVerdict(
+export const checkServers = (
+  servers: readonly ServerView[],
+  check: ServerCheck,
+): ConditionCheckResult | null =>
+  pickWorstResult(
     servers.map((server) =>
       server.report === null
-        ? unknownVerdict(SERVER_UNAVAILABLE_REASON, `${server.name} is not reporting`)
+        ? createUnknownResult(SERVER_UNAVAILABLE_REASON, `${server.name} is not reporting`)
         : check(server.report, server),
     ),
   );
@@ -143,6 +152,9 @@ const isRunning = ({ asPrimary, asStandby }: ServerView): boolean =>
  * Runs the check only on servers where PostgreSQL is running. The result is unknown if any server
  * is not reporting or no server is running.
  */
-export const checkRunningServers = ({ servers }: ClusterView, check: ServerCheck): Verdict | null =>
+export const checkRunningServers = (
+  { servers }: ClusterView,
+  check: ServerCheck,
+): ConditionCheckResult | null =>
   checkServers(servers, (report, server) => (isRunning(server) ? check(report, server) : null)) ??
-  (servers.some(isRunning) ? null : NO_PRIMARY_VERDICT);
+  (servers.some(isRunning) ? null : NO_PRIMARY_RESULT);

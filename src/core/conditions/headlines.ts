@@ -236,7 +236,7 @@ const UNCHECKED_REASONS = [
  * Returns the headline for a failed condition: a short phrase that starts in lowercase and has no
  * trailing period.
  */
-export function getConditionHeadline({
+export function getConditionSummary({
   type,
   reason,
 }: {

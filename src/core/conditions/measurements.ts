@@ -16,7 +16,7 @@ import {
 const spaceForDisplay = (space: VolumeSpace | null, isRecent: boolean): VolumeSpace | null =>
   isRecent || space?.stage !== 'ample' ? space : null;
 
-export const dataVolumeForDisplay = (report: Report | null): VolumeSpace | null =>
+export const getDataVolumeStatus = (report: Report | null): VolumeSpace | null =>
   spaceForDisplay(
     report?.dataVolume ?? null,
     isMeasurementFresh(report, DATA_VOLUME_SPACE_MEASUREMENT),
@@ -31,7 +31,7 @@ const isLagKnown = (report: Report | null): boolean =>
   getReportedWalEndPosition(report.postgres) !== null &&
   isMeasurementFresh(report, ARCHIVE_LAG_MEASUREMENT);
 
-export function archiveStatusForDisplay(report: Report | null, now: string): ArchiveStatus | null {
+export function getArchiveStatus(report: Report | null, now: string): ArchiveStatus | null {
   const status = buildArchiveStatus(report?.archive ?? null, now);
   if (status === null) return null;
   const { behindMs, recoveryWindow } = status;

@@ -13,14 +13,14 @@ import {
   requireFreshMeasurement,
 } from './evidence';
 import {
-  failedVerdict,
-  inactiveVerdict,
-  passedVerdict,
-  notConfiguredVerdict,
-  unknownVerdict,
-  worstVerdict,
+  createFailedResult,
+  createInactiveResult,
+  createPassedResult,
+  createNotConfiguredResult,
+  createUnknownResult,
+  pickWorstResult,
   type ConditionCheck,
-  type Verdict,
+  type ConditionCheckResult,
 } from './verdict';
 
 /** Returns the reports from servers that have recently read their archive volume. */
@@ -30,7 +30,7 @@ const readableArchives = ({ servers }: ClusterView): readonly Report[] =>
     .filter((report) => isMeasurementFresh(report, ARCHIVE_CONTENTS_MEASUREMENT));
 
 /** Returns the backups that are known to exist and are neither damaged nor unverified. */
-export const usableBackups = (view: ClusterView): readonly BackupSummary[] =>
+export const listUsableBackups = (view: ClusterView): readonly BackupSummary[] =>
   readableArchives(view)
     .filter((report) => checkBackupListStaleness(report) === null)
     .flatMap(({ backups }) => backups)
@@ -39,30 +39,30 @@ export const usableBackups = (view: ClusterView): readonly BackupSummary[] =>
     );
 
 export const checkBackupRecent: ConditionCheck = (view) => {
-  const newest = usableBackups(view)
+  const newest = listUsableBackups(view)
     .map(({ stoppedAt }) => stoppedAt)
     .toSorted()
     .at(-1);
   if (view.spec.backup.schedules.every(({ suspend }) => suspend)) {
     const manual = newest === undefined ? '' : `; the newest backup finished at ${newest}`;
-    return notConfiguredVerdict(`no backup schedule is active${manual}`);
+    return createNotConfiguredResult(`no backup schedule is active${manual}`);
   }
   if (newest !== undefined) {
-    return passedVerdict(
+    return createPassedResult(
       `the newest backup finished at ${newest}, and no scheduled backup is overdue`,
     );
   }
   if (view.state.lastBackup === null) return AWAITING_BACKUP;
   return (
     checkRunningServers(view, checkBackupListStaleness) ??
-    unknownVerdict(
+    createUnknownResult(
       'NoBackup',
       `no server has a usable backup; run pgswarm backup ${view.spec.cluster}`,
     )
   );
 };
 
-const AWAITING_BACKUP = inactiveVerdict(
+const AWAITING_BACKUP = createInactiveResult(
   'AwaitingFirstRun',
   'no scheduled backup has completed yet',
 );
@@ -71,20 +71,20 @@ export const checkRecoveryWindow: ConditionCheck = (view) => {
   const best = evaluateBestArchive(view);
   return best.kind === 'failed'
     ? best
-    : (worstVerdict(readableArchives(view).map(checkUnrepairedGap)) ?? best);
+    : (pickWorstResult(readableArchives(view).map(checkUnrepairedGap)) ?? best);
 };
 
-function checkUnrepairedGap({ server, archive }: Report): Verdict | null {
+function checkUnrepairedGap({ server, archive }: Report): ConditionCheckResult | null {
   if (archive?.missingFile === undefined) return null;
   const message = `could not repair a gap in the archive on ${server}: WAL file ${archive.missingFile} is missing or damaged`;
-  return failedVerdict('ArchiveIncomplete', message);
+  return createFailedResult('ArchiveIncomplete', message);
 }
 
 /**
  * Evaluates the archive with the best recovery window. One complete archive is sufficient, even if
  * other servers are unavailable.
  */
-function evaluateBestArchive(view: ClusterView): Verdict {
+function evaluateBestArchive(view: ClusterView): ConditionCheckResult {
   const best = selectBestRecoveryWindow(
     readableArchives(view).flatMap(({ archive }) => archive?.window ?? []),
   );
@@ -98,32 +98,35 @@ function evaluateBestArchive(view: ClusterView): Verdict {
   );
 }
 
-function evaluateWindow({ primary, state }: ClusterView, window: RecoveryWindowReport): Verdict {
+function evaluateWindow(
+  { primary, state }: ClusterView,
+  window: RecoveryWindowReport,
+): ConditionCheckResult {
   const { isDisturbed, because } = window;
   const gap = `the recovery window is incomplete: ${because ?? 'WAL is missing'}`;
-  if (isDisturbed) return failedVerdict('WalMissing', gap);
+  if (isDisturbed) return createFailedResult('WalMissing', gap);
   // WAL that is missing only from the end of the recovery window may simply not have been archived
   // yet.
-  if (because !== null) return unknownVerdict('WalMissing', gap);
+  if (because !== null) return createUnknownResult('WalMissing', gap);
   const timeline = primary?.asPrimary?.timeline ?? state.timeline;
   return timeline !== null && window.timeline < timeline
-    ? unknownVerdict(
+    ? createUnknownResult(
         'WalMissing',
         `no archive contains WAL from the current timeline (${timeline})`,
       )
-    : passedVerdict('the cluster can be restored to any point since the oldest backup');
+    : createPassedResult('the cluster can be restored to any point since the oldest backup');
 }
 
-function withoutBaseBackup({ spec, state }: ClusterView): Verdict {
+function withoutBaseBackup({ spec, state }: ClusterView): ConditionCheckResult {
   const schedules = spec.backup.schedules.filter(
     ({ suspend, method }) => !suspend && method !== 'dump',
   );
   if (schedules.length === 0) {
-    return notConfiguredVerdict('no base backup exists, and none is scheduled');
+    return createNotConfiguredResult('no base backup exists, and none is scheduled');
   }
   const hasRun = schedules.some(({ name }) => state.schedules[name]?.last != null);
   return hasRun && state.lastBackup !== null
-    ? unknownVerdict(
+    ? createUnknownResult(
         'NoBackup',
         `no server has a usable base backup; run pgswarm backup ${spec.cluster}`,
       )
@@ -141,31 +144,31 @@ export const checkRestoreDrill: ConditionCheck = ({
 }) => {
   const passed = lastDrill === null ? null : `the last restore drill passed at ${lastDrill.at}`;
   if (spec.backup.drill?.schedule == null) {
-    return notConfiguredVerdict(
+    return createNotConfiguredResult(
       `no restore drill is scheduled${passed === null ? '' : `; ${passed}`}`,
     );
   }
   const dueAt = drillSchedule?.nextDueAt ?? situation.now;
   if (Date.parse(situation.now) - Date.parse(dueAt) >= SCHEDULE_OVERDUE_THRESHOLD_MS) {
-    return failedVerdict(
+    return createFailedResult(
       'DrillOverdue',
       `the restore drill scheduled for ${dueAt} has not started`,
     );
   }
   return passed === null
-    ? inactiveVerdict('AwaitingFirstRun', 'no restore drill has completed yet')
-    : passedVerdict(passed);
+    ? createInactiveResult('AwaitingFirstRun', 'no restore drill has completed yet')
+    : createPassedResult(passed);
 };
 
 export const checkOffSiteCopy: ConditionCheck = (view) => {
   if (view.spec.archive.remote === undefined) {
-    return notConfiguredVerdict('no off-site copy is configured');
+    return createNotConfiguredResult('no off-site copy is configured');
   }
   const problem = findOffSiteProblem(view);
-  if (problem === null) return passedVerdict('the off-site copy is restorable and up to date');
+  if (problem === null) return createPassedResult('the off-site copy is restorable and up to date');
   const { reason, because } = problem;
-  if (!('isUnknown' in problem)) return failedVerdict(reason, because);
+  if (!('isUnknown' in problem)) return createFailedResult(reason, because);
   return reason === 'ServersTooOld'
-    ? inactiveVerdict('NotReported', because)
-    : unknownVerdict(reason, because);
+    ? createInactiveResult('NotReported', because)
+    : createUnknownResult(reason, because);
 };

@@ -13,7 +13,7 @@ import {
   formatRoundedDuration,
   requireFreshMeasurement,
 } from './evidence';
-import { failedVerdict, passedVerdict, type ConditionCheck } from './verdict';
+import { createFailedResult, createPassedResult, type ConditionCheck } from './verdict';
 
 /**
  * Archive lag above this limit is treated as a failure. This detects a hung archive volume, which
@@ -25,23 +25,23 @@ export const checkWalArchived: ConditionCheck = (view) =>
   checkRunningServers(view, (report) => {
     const behindMs = report.archive?.behindMs;
     return behindMs !== undefined && behindMs > MAX_ARCHIVE_LAG_MS
-      ? failedVerdict(
+      ? createFailedResult(
           'ArchiveBehind',
           `WAL archiving on ${report.server} is ${formatRoundedDuration(behindMs)} behind`,
         )
       : requireFreshMeasurement(report, ARCHIVE_LAG_MEASUREMENT, behindMs);
-  }) ?? passedVerdict('WAL archiving is working on all running servers');
+  }) ?? createPassedResult('WAL archiving is working on all running servers');
 
 export const checkDataVolume: ConditionCheck = (view) =>
   checkServers(
     usesSharedStorage(view) && view.primary !== null ? [view.primary] : view.servers,
     (report) => requireFreshMeasurement(report, DATA_VOLUME_SPACE_MEASUREMENT, report.dataVolume),
-  ) ?? passedVerdict('all data volumes have enough free space');
+  ) ?? createPassedResult('all data volumes have enough free space');
 
 export const checkArchiveVolume: ConditionCheck = (view) =>
   checkRunningServers(view, (report) =>
     requireFreshMeasurement(report, ARCHIVE_CONTENTS_MEASUREMENT, report.archive?.room),
-  ) ?? passedVerdict('all archive volumes in use have enough free space');
+  ) ?? createPassedResult('all archive volumes in use have enough free space');
 
 /**
  * Checks for collation mismatches. Warm standbys are skipped, because they accept no connections
@@ -52,4 +52,4 @@ export const checkCollations: ConditionCheck = (view) =>
     asStandby?.isWarm === true
       ? null
       : requireFreshMeasurement(report, COLLATION_VERSION_MEASUREMENT, report.contents),
-  ) ?? passedVerdict('collation versions match the libraries in the image');
+  ) ?? createPassedResult('collation versions match the libraries in the image');

@@ -4,7 +4,7 @@
  */
 import { type ConditionType } from '../rules/rule';
 import { type ClusterSnapshot } from '../situation';
-import { type ConditionVerdict } from './verdicts';
+import { type EvaluatedCondition } from './verdicts';
 
 export interface Condition {
   readonly type: ConditionType;
@@ -30,19 +30,19 @@ export interface TrackedCondition {
  * How long a condition stays True without recent measurements. This allows enough time for a
  * replacement container to start and report.
  */
-export const EVIDENCE_GRACE_PERIOD_MS = 60_000;
+export const MISSING_DATA_GRACE_PERIOD_MS = 60_000;
 export const AWAITING_EVIDENCE_REASON = 'AwaitingEvidence';
 
 /**
  * Converts a verdict to a condition. No grace period applies, because the previous status is
  * unknown.
  */
-export const verdictToCondition = ({
+export const checkResultToCondition = ({
   type,
   kind,
   reason,
   message,
-}: ConditionVerdict): Condition => ({
+}: EvaluatedCondition): Condition => ({
   type,
   status: kind === 'met' || kind === 'inactive' ? 'True' : 'False',
   reason,
@@ -55,7 +55,7 @@ export const verdictToCondition = ({
  */
 export function trackConditions(
   before: readonly TrackedCondition[],
-  verdicts: readonly ConditionVerdict[],
+  verdicts: readonly EvaluatedCondition[],
   { now, nowMs }: Pick<ClusterSnapshot, 'now' | 'nowMs'>,
 ): readonly TrackedCondition[] {
   return verdicts.map((verdict) => {
@@ -64,9 +64,9 @@ export function trackConditions(
     const unknownSinceMs = unknownSince(verdict, earlierMs ?? nowMs, nowMs);
     const isInGrace =
       unknownSinceMs !== null &&
-      nowMs - unknownSinceMs < EVIDENCE_GRACE_PERIOD_MS &&
+      nowMs - unknownSinceMs < MISSING_DATA_GRACE_PERIOD_MS &&
       allowsGracePeriod(previous);
-    const condition = verdictToCondition(
+    const condition = checkResultToCondition(
       isInGrace ? { ...verdict, kind: 'inactive', reason: AWAITING_EVIDENCE_REASON } : verdict,
     );
     const since = previous?.status === condition.status ? previous.since : undefined;
@@ -75,7 +75,7 @@ export function trackConditions(
 }
 
 const unknownSince = (
-  { kind, forMs = 0 }: ConditionVerdict,
+  { kind, forMs = 0 }: EvaluatedCondition,
   earlierMs: number,
   nowMs: number,
 ): number | null => (kind === 'unknown' ? Math.min(earlierMs, nowMs - forMs) : null);

@@ -2,7 +2,7 @@
 import { type ConditionType } from '../rules/rule';
 import { type ClusterView } from '../situation';
 
-export interface Verdict {
+export interface ConditionCheckResult {
   /**
    * - `met`: recent observations show that the condition holds.
    * - `failed`: observations show that it does not.
@@ -40,10 +40,13 @@ export interface ConditionCheckContext extends OperatorProblems {
    * Returns the failure that the rules report for a condition, if any. A null result does not imply
    * that the condition is met.
    */
-  readonly objection: (type: ConditionType) => Verdict | null;
+  readonly objection: (type: ConditionType) => ConditionCheckResult | null;
 }
 
-export type ConditionCheck = (view: ClusterView, context: ConditionCheckContext) => Verdict;
+export type ConditionCheck = (
+  view: ClusterView,
+  context: ConditionCheckContext,
+) => ConditionCheckResult;
 
 /**
  * The reason reported when a condition has been verified. A True condition with any other reason
@@ -52,19 +55,19 @@ export type ConditionCheck = (view: ClusterView, context: ConditionCheckContext)
 export const CONDITION_VERIFIED_REASON = 'AsDeclared';
 
 const verdict =
-  (kind: Verdict['kind']) =>
-  (reason: string, message: string): Verdict => ({ kind, reason, message });
+  (kind: ConditionCheckResult['kind']) =>
+  (reason: string, message: string): ConditionCheckResult => ({ kind, reason, message });
 
-export const failedVerdict = verdict('failed');
-export const unknownVerdict = verdict('unknown');
-export const inactiveVerdict = verdict('inactive');
-export const passedVerdict = (message: string): Verdict => ({
+export const createFailedResult = verdict('failed');
+export const createUnknownResult = verdict('unknown');
+export const createInactiveResult = verdict('inactive');
+export const createPassedResult = (message: string): ConditionCheckResult => ({
   kind: 'met',
   reason: CONDITION_VERIFIED_REASON,
   message,
 });
-export const notConfiguredVerdict = (message: string): Verdict =>
-  inactiveVerdict('NotConfigured', message);
+export const createNotConfiguredResult = (message: string): ConditionCheckResult =>
+  createInactiveResult('NotConfigured', message);
 
 export const SERVER_UNAVAILABLE_REASON = 'ServerUnavailable';
 
@@ -72,11 +75,13 @@ export const SERVER_UNAVAILABLE_REASON = 'ServerUnavailable';
  * Ranks a check result by severity. Alerts ignore `ServerUnavailable`, so it ranks below other
  * unknown results to avoid masking a problem on a different server.
  */
-const severity = ({ kind, reason }: Verdict): number =>
+const severity = ({ kind, reason }: ConditionCheckResult): number =>
   ({ met: 0, inactive: 1, unknown: reason === SERVER_UNAVAILABLE_REASON ? 2 : 3, failed: 4 })[kind];
 
 /** Returns the most severe verdict. If several are equally severe, their messages are combined. */
-export function worstVerdict(verdicts: readonly (Verdict | null)[]): Verdict | null {
+export function pickWorstResult(
+  verdicts: readonly (ConditionCheckResult | null)[],
+): ConditionCheckResult | null {
   const sorted = verdicts
     .filter((each) => each !== null)
     .toSorted((a, b) => severity(b) - severity(a));

@@ -26,13 +26,13 @@ import {
 } from './recovery';
 import { checkArchiveVolume, checkCollations, checkDataVolume, checkWalArchived } from './storage';
 import {
-  failedVerdict,
-  inactiveVerdict,
-  worstVerdict,
+  createFailedResult,
+  createInactiveResult,
+  pickWorstResult,
   type ConditionCheck,
   type ConditionCheckContext,
   type OperatorProblems,
-  type Verdict,
+  type ConditionCheckResult,
 } from './verdict';
 import { checkWorkersHealthy } from './workers';
 
@@ -42,7 +42,7 @@ interface Definition {
    * The result to report until the cluster has been initialized. The check is skipped during that
    * time.
    */
-  readonly whileCreating?: Verdict;
+  readonly whileCreating?: ConditionCheckResult;
   /**
    * If set, the check runs even if a rule reports a failure. By default, the rule's failure is used
    * as the result.
@@ -55,8 +55,8 @@ interface Definition {
   readonly isPrecaution?: true;
 }
 
-const CREATING = failedVerdict('Creating', 'the cluster is being created');
-const NO_DATA = inactiveVerdict('NoDataYet', 'the cluster has no data yet');
+const CREATING = createFailedResult('Creating', 'the cluster is being created');
+const NO_DATA = createInactiveResult('NoDataYet', 'the cluster has no data yet');
 
 const DEFINITIONS: Readonly<Record<ConditionType, Definition>> = {
   Ready: { check: checkReady, whileCreating: CREATING },
@@ -97,22 +97,22 @@ export const REQUIRED_CONDITION_TYPES = TYPES.filter(
   (type) => DEFINITIONS[type].isPrecaution !== true,
 );
 
-export const NO_OPERATOR_PROBLEMS: OperatorProblems = { specRefusal: null, failure: null };
+export const EMPTY_OPERATOR_PROBLEMS: OperatorProblems = { specRefusal: null, failure: null };
 
-export interface ConditionVerdict extends Verdict {
+export interface EvaluatedCondition extends ConditionCheckResult {
   readonly type: ConditionType;
 }
 
 export function evaluateConditions(
   view: ClusterView,
   decision: Decision | null,
-  problems: OperatorProblems = NO_OPERATOR_PROBLEMS,
-): readonly ConditionVerdict[] {
+  problems: OperatorProblems = EMPTY_OPERATOR_PROBLEMS,
+): readonly EvaluatedCondition[] {
   let findings: Decision['findings'] | undefined;
-  const objection = (type: ConditionType): Verdict | null =>
-    worstVerdict(
+  const objection = (type: ConditionType): ConditionCheckResult | null =>
+    pickWorstResult(
       (findings ??= collectRuleFindings(view, decision)).map(({ condition, because }) =>
-        condition?.type === type ? failedVerdict(condition.reason, because) : null,
+        condition?.type === type ? createFailedResult(condition.reason, because) : null,
       ),
     );
   const context = { ...problems, objection };
@@ -123,7 +123,7 @@ export function evaluateConditions(
       // Do not rethrow: a malformed report must not interrupt the reconciliation loop.
       return {
         type,
-        ...failedVerdict(
+        ...createFailedResult(
           'EvaluationFailed',
           `could not evaluate the condition: ${errorMessage(error)}`,
         ),
@@ -136,15 +136,15 @@ function evaluateCondition(
   type: ConditionType,
   view: ClusterView,
   context: ConditionCheckContext,
-): Verdict {
+): ConditionCheckResult {
   const { check, whileCreating, overridesRules } = DEFINITIONS[type];
   if (type === 'ObjectsReady' && context.failure !== null) {
-    return failedVerdict('StepFailed', context.failure);
+    return createFailedResult('StepFailed', context.failure);
   }
   const objection = overridesRules === true ? null : context.objection(type);
   if (objection !== null) return objection;
   if (view.situation.record.deletion !== null && !['SpecValid', 'SourceFollowed'].includes(type)) {
-    return (type === 'Ready' ? failedVerdict : inactiveVerdict)(
+    return (type === 'Ready' ? createFailedResult : createInactiveResult)(
       'Deleting',
       'the cluster is being deleted',
     );

@@ -1,7 +1,7 @@
 /** Risks that deserve attention even if every condition is True. */
 import { type ClusterView } from '../situation';
 import { checkBackupListStaleness, checkRunningServers } from './evidence';
-import { usableBackups } from './recovery';
+import { listUsableBackups } from './recovery';
 import { currentLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
 
@@ -22,7 +22,7 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
 
 function checkBackups(view: ClusterView): readonly ClusterWarning[] {
   const { spec } = view;
-  if (usableBackups(view).length > 0) return [];
+  if (listUsableBackups(view).length > 0) return [];
   const doubt = checkRunningServers(view, checkBackupListStaleness);
   if (doubt !== null) {
     return [

@@ -1,12 +1,12 @@
 /** Health of the instance managers' background workers. */
 import { WORKER_FAILED_CODE, WORKER_STALLED_CODE, type WorkerReport } from '../workers';
-import { checkServers, missingEvidenceVerdict, formatRoundedDuration } from './evidence';
+import { checkServers, createMissingDataResult, formatRoundedDuration } from './evidence';
 import {
-  failedVerdict,
-  passedVerdict,
-  worstVerdict,
+  createFailedResult,
+  createPassedResult,
+  pickWorstResult,
   type ConditionCheck,
-  type Verdict,
+  type ConditionCheckResult,
 } from './verdict';
 
 const FAILING_AFTER_MS = 60_000;
@@ -14,17 +14,20 @@ const FAILING_AFTER_MS = 60_000;
 export const checkWorkersHealthy: ConditionCheck = ({ servers }) =>
   checkServers(servers, (report) =>
     report.workers === undefined
-      ? missingEvidenceVerdict(report, 'its workers')
-      : worstVerdict(report.workers.map((worker) => evaluateWorker(report.server, worker))),
-  ) ?? passedVerdict('no background worker has been failing for more than a minute');
+      ? createMissingDataResult(report, 'its workers')
+      : pickWorstResult(report.workers.map((worker) => evaluateWorker(report.server, worker))),
+  ) ?? createPassedResult('no background worker has been failing for more than a minute');
 
-function evaluateWorker(server: string, { name, failure }: WorkerReport): Verdict | null {
+function evaluateWorker(
+  server: string,
+  { name, failure }: WorkerReport,
+): ConditionCheckResult | null {
   // Skip the off-site workers. The `OffSiteCopy` condition already covers them, and a single outage
   // should not raise two alerts.
   if (name.startsWith('off-site-')) return null;
   if (failure === null || failure.forMs < FAILING_AFTER_MS) return null;
   const isStalled = failure.reason === WORKER_STALLED_CODE;
-  return failedVerdict(
+  return createFailedResult(
     isStalled ? WORKER_STALLED_CODE : WORKER_FAILED_CODE,
     `worker ${name} on ${server} has been ${isStalled ? 'stalled' : 'failing'} for ${formatRoundedDuration(failure.forMs)}: ${failure.message}`,
   );

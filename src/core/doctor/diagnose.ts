@@ -3,7 +3,7 @@ import { checkDiskSpace, checkLogLimits } from './disks';
 import {
   checkClockSkew,
   checkSecurityOptions,
-  dockerUnreachableFinding,
+  createDockerUnreachableFinding,
   checkSwarmMembership,
 } from './engine';
 import { type DiagnosticData, type DiagnosticResults } from './diagnostics';
@@ -97,7 +97,7 @@ const CHECKS: readonly DoctorCheck[] = [
 /** Runs all checks and returns the findings, most severe first. */
 export function runDoctorChecks(examined: DiagnosticResults): readonly DoctorFinding[] {
   if ('unknown' in examined.engine) {
-    return [dockerUnreachableFinding(examined.engine.unknown ?? '')];
+    return [createDockerUnreachableFinding(examined.engine.unknown ?? '')];
   }
   const results = CHECKS.map(({ about, look }) => ({ about, result: look(examined) }));
   const findings = results.flatMap(({ result }) => ('findings' in result ? result.findings : []));

@@ -6,7 +6,7 @@ import { joinWithAnd, type DoctorFinding } from './finding';
 export const MIN_DOCKER_VERSION = '20.10';
 
 /** Reports that the initial request to Docker failed. In that case, nothing else is reported. */
-export const dockerUnreachableFinding = (because: string): DoctorFinding => ({
+export const createDockerUnreachableFinding = (because: string): DoctorFinding => ({
   severity: 'error',
   code: 'DockerSilent',
   what: 'Could not query Docker, so no checks were run.',

@@ -28,5 +28,5 @@ export function joinWithAnd(names: readonly string[]): string {
 }
 
 /** Chooses the singular or plural form for a count. */
-export const singularOrPlural = (number: number, one: string, many: string): string =>
+export const pluralize = (number: number, one: string, many: string): string =>
   number === 1 ? one : many;

@@ -3,7 +3,7 @@ import { findSwarmLeaderOnPrimaryNode } from '../failover/swarm-lead';
 import { type Spec } from '../spec/spec';
 import { resolveNode } from '../swarm/nodes';
 import { type DiagnosticData, type EngineDiagnostics, type NodeDiagnostics } from './diagnostics';
-import { singularOrPlural, joinWithAnd, type DoctorFinding } from './finding';
+import { pluralize, joinWithAnd, type DoctorFinding } from './finding';
 import { currentLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
 
@@ -87,16 +87,16 @@ export function checkManagerReachability(inputs: Nodes): DoctorFinding[] {
   const spare = managers.length - unreachable.length - quorumSize(managers.length);
   const left =
     spare > 0
-      ? `the Swarm can tolerate ${spare} more manager ${singularOrPlural(spare, 'failure', 'failures')}`
+      ? `the Swarm can tolerate ${spare} more manager ${pluralize(spare, 'failure', 'failures')}`
       : 'the Swarm will lose quorum if another manager fails';
   const [first] = namesOf(unreachable);
   return [
     {
       severity: 'warning',
       code: 'ManagersUnreachable',
-      what: `${singularOrPlural(unreachable.length, 'Manager', 'Managers')} ${names} cannot be reached by the other managers.`,
+      what: `${pluralize(unreachable.length, 'Manager', 'Managers')} ${names} cannot be reached by the other managers.`,
       why: `Quorum requires ${quorumSize(managers.length)} of ${managers.length} managers, so ${left}.`,
-      remedy: `Restart the unreachable ${singularOrPlural(unreachable.length, 'manager', 'managers')}. A permanently lost manager counts toward the quorum size until you remove it: \`docker node demote ${first ?? 'NODE'}\`, then \`docker node rm ${first ?? 'NODE'}\`.`,
+      remedy: `Restart the unreachable ${pluralize(unreachable.length, 'manager', 'managers')}. A permanently lost manager counts toward the quorum size until you remove it: \`docker node demote ${first ?? 'NODE'}\`, then \`docker node rm ${first ?? 'NODE'}\`.`,
     },
   ];
 }
@@ -150,7 +150,7 @@ export function checkManagerAvailability(
   const names = joinWithAnd(
     idle.map(({ hostname, availability }) => `${hostname} (${IDLE[availability] ?? availability})`),
   );
-  const activate = `Activate the ${singularOrPlural(idle.length, 'manager', 'managers')}: ${[first, ...others].map(({ hostname }) => `\`docker node update --availability active ${hostname}\``).join(', ')}. To keep other services off the managers, use the constraint node.role==worker.`;
+  const activate = `Activate the ${pluralize(idle.length, 'manager', 'managers')}: ${[first, ...others].map(({ hostname }) => `\`docker node update --availability active ${hostname}\``).join(', ')}. To keep other services off the managers, use the constraint node.role==worker.`;
   if (activeManagers.length === 0) {
     return [
       {
@@ -166,7 +166,7 @@ export function checkManagerAvailability(
     {
       severity: 'warning',
       code: 'IdleManagers',
-      what: `No operator can start on ${singularOrPlural(idle.length, 'manager', 'managers')} ${names}.`,
+      what: `No operator can start on ${pluralize(idle.length, 'manager', 'managers')} ${names}.`,
       why: `Swarm silently skips drained and paused nodes when scheduling tasks. ${consequence(inputs.engine, idle, activeManagers)}`,
       remedy: activate,
     },

@@ -1,10 +1,10 @@
 /** Checks for unavailable nodes, duplicate host names and differences between nodes. */
 import { resolveNode } from '../swarm/nodes';
 import { type Spec } from '../spec/spec';
-import { isLaterVersion } from '../versions';
+import { isNewerVersion } from '../versions';
 import { MIN_DOCKER_VERSION } from './engine';
 import { type NodeDiagnostics } from './diagnostics';
-import { singularOrPlural, joinWithAnd, type DoctorFinding } from './finding';
+import { pluralize, joinWithAnd, type DoctorFinding } from './finding';
 
 interface Nodes {
   readonly nodes: readonly NodeDiagnostics[];
@@ -59,7 +59,7 @@ export function checkNodeReadiness(inputs: Nodes): DoctorFinding[] {
       code: 'NodesAway',
       what: `${joinWithAnd(notReady.map(({ hostname, state }) => `${hostname} is ${state}`))}.`,
       why: 'Swarm cannot run tasks on a node that is not ready.',
-      remedy: `Check that Docker is running on the affected ${singularOrPlural(notReady.length, 'node', 'nodes')} and that ports 2377/tcp, 7946/tcp, 7946/udp and 4789/udp are open between all nodes.`,
+      remedy: `Check that Docker is running on the affected ${pluralize(notReady.length, 'node', 'nodes')} and that ports 2377/tcp, 7946/tcp, 7946/udp and 4789/udp are open between all nodes.`,
     },
   ];
 }
@@ -133,7 +133,7 @@ export function checkNodeCompatibility({ nodes }: Nodes): DoctorFinding[] {
   const platforms = describeDifferences(nodes, ({ platform }) => platform);
   const old = nodes.filter(
     ({ engineVersion }) =>
-      engineVersion !== null && isLaterVersion(MIN_DOCKER_VERSION, engineVersion) === true,
+      engineVersion !== null && isNewerVersion(MIN_DOCKER_VERSION, engineVersion) === true,
   );
   return [
     ...(old.length === 0 ? [] : [outdatedDockerFinding(old)]),

@@ -13,7 +13,7 @@ import { type ClusterView, type ServerView } from '../situation';
 const MARGIN_MS = 60_000;
 
 /** Whether all listed servers have been unavailable since about the time the endpoint started. */
-export function isEndpointStranded(
+export function hasStaleServerList(
   view: ClusterView,
   listed: readonly string[],
   { createdAt }: ObservedTask,

@@ -6,7 +6,7 @@ import { compareLsn, maxLsn, lagBytes, type Lsn } from '../postgres/lsn';
 import {
   hasDelayedReplay,
   delayedStandbyPromotionHint,
-  delayedStandbyReason,
+  describeDelayedStandbyRestriction,
 } from '../replication/delayed';
 import { formatSize } from '../spec/quantities';
 import { findDataVolumeProblem } from '../servers/volume';
@@ -18,7 +18,7 @@ import {
 } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
-import { mayBeBehindSubscribers, countMissingFailoverSlots } from '../replication/subscribers';
+import { isPossiblyBehindSubscribers, countMissingFailoverSlots } from '../replication/subscribers';
 import { checkFailoverQuorum } from '../replication/sync';
 import { observedPrimaryLsn, storedPrimaryLsn } from './primary-position';
 import { failoverPriority } from './priority';
@@ -219,7 +219,7 @@ function checkDelayedStandby(
   { name, spec, asStandby }: ServerView,
   { state }: ClusterView,
 ): string | null {
-  const late = delayedStandbyReason(spec);
+  const late = describeDelayedStandbyRestriction(spec);
   const { request, contract } = state;
   if (late === null) return null;
   if (request?.to !== name || !request.acceptsLoss) return late;
@@ -317,7 +317,7 @@ function checkDataLoss(
   const end = cleanShutdownLsn(view);
   if (end !== null && compareLsn(receivedLsn, end) >= 0) return null;
   if (sync.wanted === null && sync.guaranteed === null) {
-    return mayBeBehindSubscribers(view, server.name)
+    return isPossiblyBehindSubscribers(view, server.name)
       ? BEHIND_SUBSCRIBERS
       : checkLag(receivedLsn, knownLsn, view.spec.failover.lagBytesMax);
   }

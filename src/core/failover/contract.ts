@@ -4,9 +4,9 @@
  * must know all recorded peers, and neither its lease duration nor its `maySkip` may exceed the
  * recorded value. See docs/development/decisions/007.
  */
-import { isReceivingPrimaryData } from '../replication/cascade';
+import { isReceivingWal } from '../replication/cascade';
 import { hasDelayedReplay } from '../replication/delayed';
-import { MIN_PROTOCOL_FOR_PEER_SKIPPING, type LeaseContract } from '../protocol';
+import { MIN_PROTOCOL_FOR_PEER_QUORUM, type LeaseContract } from '../protocol';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ServerSpec } from '../spec/spec';
@@ -15,7 +15,7 @@ import { type ServerSpec } from '../spec/spec';
 const PEER_REPORT_TIMEOUT_MS = 60_000;
 
 /** Returns how many peers may be unreachable when the primary asks them to extend its lease. */
-export const skippablePeerCount = (contract: LeaseContract | null): number =>
+export const maxUnreachablePeers = (contract: LeaseContract | null): number =>
   contract?.maySkip ?? 0;
 
 /** Returns the lease contract that the spec requires, or null if the primary needs no lease. */
@@ -51,10 +51,13 @@ export function assignedLeaseContract(view: ClusterView): LeaseContract | null {
   // The primary is allowed to run without a lease only after the contract has been removed from the
   // state record.
   if (wanted === null || recorded === null) return wanted ?? recorded;
-  const assigned = withMaySkip(Math.min(skippablePeerCount(recorded), skippablePeerCount(wanted)), {
-    ttlMs: Math.min(recorded.ttlMs, wanted.ttlMs),
-    peers: union(recorded.peers, wanted.peers),
-  });
+  const assigned = withMaySkip(
+    Math.min(maxUnreachablePeers(recorded), maxUnreachablePeers(wanted)),
+    {
+      ttlMs: Math.min(recorded.ttlMs, wanted.ttlMs),
+      peers: union(recorded.peers, wanted.peers),
+    },
+  );
   return withSelfRenewal(recorded.selfRenewal, assigned);
 }
 
@@ -62,12 +65,12 @@ export function assignedLeaseContract(view: ClusterView): LeaseContract | null {
  * Applies the contract changes that must be stored before they are sent to the primary: removing
  * peers, lengthening or disabling the lease, and raising `maySkip` if there are enough peers.
  */
-export function narrowLeaseContract(view: ClusterView): LeaseContract | null {
+export function restrictLeaseContract(view: ClusterView): LeaseContract | null {
   const recorded = view.state.contract;
   const wanted = desiredLeaseContract(view);
   if (wanted === null || recorded === null) return null;
   const ttlMs = Math.max(recorded.ttlMs, wanted.ttlMs);
-  const [skipped, toSkip] = [skippablePeerCount(recorded), skippablePeerCount(wanted)];
+  const [skipped, toSkip] = [maxUnreachablePeers(recorded), maxUnreachablePeers(wanted)];
   // Keep all peers until the primary has acknowledged the lower `maySkip`. Otherwise, a failover
   // might not have enough peers left to confirm that the primary's lease has expired.
   if (toSkip < skipped) return { ...recorded, ttlMs };
@@ -95,14 +98,17 @@ function buildContract(
 ): LeaseContract | null {
   const { mode, ttlMs } = spec.failover;
   if (mode === 'manual') return null;
-  return withMaySkip(isSkipping ? peersToSkip(peers) : 0, { ttlMs, peers: peers.toSorted() });
+  return withMaySkip(isSkipping ? countOptionalPeers(peers) : 0, {
+    ttlMs,
+    peers: peers.toSorted(),
+  });
 }
 
 /**
  * Returns how many unreachable peers the primary may skip. A peer can be skipped only if another
  * one remains to extend the lease.
  */
-export const peersToSkip = (peers: readonly string[]): number => (peers.length > 1 ? 1 : 0);
+export const countOptionalPeers = (peers: readonly string[]): number => (peers.length > 1 ? 1 : 0);
 
 /**
  * Returns the lease contract with `selfRenewal` set to the given stage. That field must come last,
@@ -122,8 +128,8 @@ const withMaySkip = (maySkip: number, contract: LeaseContract): LeaseContract =>
  */
 function canSkip(primary: ServerView | null, { state }: ClusterView): boolean {
   const report = primary?.report ?? null;
-  if (report === null) return skippablePeerCount(state.contract) > 0;
-  return (report.protocol ?? 1) >= MIN_PROTOCOL_FOR_PEER_SKIPPING;
+  if (report === null) return maxUnreachablePeers(state.contract) > 0;
+  return (report.protocol ?? 1) >= MIN_PROTOCOL_FOR_PEER_QUORUM;
 }
 
 /**
@@ -138,7 +144,7 @@ function isPeer(server: ServerView, view: ClusterView): boolean {
   if (name === state.primary || !isCandidate(name, spec, view)) return false;
   const lastContactMs = lastSeenMs ?? situation.observation.leadingSinceMs;
   const isGone = primary?.asPrimary != null && nowMs - lastContactMs > PEER_REPORT_TIMEOUT_MS;
-  return !isGone && (isKnownPeer(name, view) || isReceivingPrimaryData(server, view));
+  return !isGone && (isKnownPeer(name, view) || isReceivingWal(server, view));
 }
 
 /**

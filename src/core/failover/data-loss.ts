@@ -1,11 +1,11 @@
 /** Classifies and summarizes the data lost when the primary changes. */
-import { type LastRoleChange, type DataLoss, type DataLossVerdict } from '../state';
+import { type LastRoleChange, type DataLoss, type DataLossStatus } from '../state';
 
 /**
  * Returns the data loss classification of a role change. It has to be inferred for records written
  * before version 0.3.0, which omit it and store an unknown loss as zero bytes.
  */
-export const getDataLossVerdict = ({ kind, loss }: LastRoleChange): DataLossVerdict =>
+export const getDataLossStatus = ({ kind, loss }: LastRoleChange): DataLossStatus =>
   loss ?? (kind === 'failover' || kind === 'restore' ? 'unknown' : 'none');
 
 /** Whether the entry describes acknowledged commits that a failover lost or may have lost. */
@@ -25,7 +25,7 @@ export function totalLostBytes(losses: readonly DataLoss[]): number {
 }
 
 /** Summarizes the data lost during the given primary terms. */
-export function summarizeDataLossInTerms(
+export function summarizeDataLossForTerms(
   losses: readonly DataLoss[],
   terms: readonly number[],
 ): Required<Pick<LastRoleChange, 'loss' | 'lostBytes'>> {

@@ -12,7 +12,7 @@ const ASYNC_ERROR_TIMEOUT_MS = 10_000;
  * Returns the reason for not failing over despite the primary's disk fault, or null if the failover
  * should proceed.
  */
-export function findDiskFailoverObstacle(view: ClusterView, fault: DiskHealth): string | null {
+export function findDiskFailoverBlocker(view: ClusterView, fault: DiskHealth): string | null {
   const { spec, state, servers } = view;
   if (servers.length === 1) return 'the cluster has no standby';
   // Processes that are blocked on disk I/O cannot exit, so lease expiry is the only proof that the

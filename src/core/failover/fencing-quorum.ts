@@ -6,7 +6,7 @@
  * guaranteed to know them.
  */
 import { type ServerView, type ClusterView } from '../situation';
-import { skippablePeerCount } from './contract';
+import { maxUnreachablePeers } from './contract';
 
 export interface FencingQuorum {
   readonly isCertain: boolean;
@@ -18,14 +18,14 @@ export interface FencingQuorum {
 }
 
 /** Counts the peers that are not currently extending the primary's lease. */
-export const currentFencingQuorum = (view: ClusterView): FencingQuorum =>
+export const getCurrentFencingQuorum = (view: ClusterView): FencingQuorum =>
   countFencingQuorum(view, (server) => hasNoActivePromise(server, view));
 
 /**
  * Counts the peers that have answered the given failover roll call. They will not extend the
  * primary's lease until the roll call ends.
  */
-export const rollCallFencingQuorum = (rollCall: string, view: ClusterView): FencingQuorum =>
+export const getElectionFencingQuorum = (rollCall: string, view: ClusterView): FencingQuorum =>
   countFencingQuorum(view, (server) => {
     const obeys = server.report?.obeys;
     // A running standby answers only after its lease extensions have expired. A server that was
@@ -40,7 +40,7 @@ export const rollCallFencingQuorum = (rollCall: string, view: ClusterView): Fenc
  * reporting, or `maySkip` must be 0, in which case any candidate's response suffices.
  */
 export const isFencingQuorumReachable = (view: ClusterView): boolean =>
-  skippablePeerCount(view.state.contract) === 0 ||
+  maxUnreachablePeers(view.state.contract) === 0 ||
   countFencingQuorum(view, ({ report }) => report !== null).isCertain;
 
 /**
@@ -57,7 +57,7 @@ function countFencingQuorum(
   const { contract } = view.state;
   const peers = contract?.peers ?? [];
   const counted = view.servers.filter((each) => peers.includes(each.name) && counts(each));
-  const lacking = skippablePeerCount(contract) + 1 - counted.length;
+  const lacking = maxUnreachablePeers(contract) + 1 - counted.length;
   if (lacking <= 0) return { isCertain: true, missing: '' };
   const others = peers.filter((name) => counted.every((each) => each.name !== name));
   const isAll = lacking >= others.length;

@@ -49,7 +49,7 @@ export const MAX_LEASE_TTL_MS = 5 * 60_000;
  * The deadlines of a lease, as offsets from the time the heartbeat was sent. They are measured on
  * the instance manager's monotonic clock.
  */
-export interface LeaseTimes {
+export interface LeaseTimings {
   /** When to refuse connections and begin a fast shutdown if the lease has not been renewed. */
   readonly stopAtMs: number;
   readonly quitAtMs: number;
@@ -63,7 +63,7 @@ export interface LeaseTimes {
 export const clockDriftAllowanceMs = (ttlMs: number): number =>
   Math.max(MIN_CLOCK_DRIFT_ALLOWANCE_MS, Math.ceil((ttlMs * CLOCK_DRIFT_PPM) / 1_000_000));
 
-export function computeLeaseTimes(ttlMs: number): LeaseTimes {
+export function computeLeaseTimings(ttlMs: number): LeaseTimings {
   const goneAtMs = ttlMs - clockDriftAllowanceMs(ttlMs);
   const killAtMs = goneAtMs - SIGKILL_MARGIN_MS;
   const quitAtMs = killAtMs - SIGQUIT_MARGIN_MS;

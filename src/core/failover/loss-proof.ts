@@ -6,11 +6,11 @@
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterView } from '../situation';
-import { hasUnflushedCommits, listUnprotectedSessions } from '../spec/unprotected-commits';
+import { hasUnflushedCommits, listAsyncCommitSessions } from '../spec/unprotected-commits';
 import { type DataLoss } from '../state';
 import { cleanShutdownLsn } from './candidates';
 
-export type NoDataLossProof = 'clean-shutdown' | 'shared-storage' | 'synchronous';
+export type LosslessFailoverProof = 'clean-shutdown' | 'shared-storage' | 'synchronous';
 
 /**
  * Returns the proof that promoting a standby at this LSN loses no commits, or null if there is no
@@ -19,7 +19,7 @@ export type NoDataLossProof = 'clean-shutdown' | 'shared-storage' | 'synchronous
 export function proveLosslessPromotion(
   view: ClusterView,
   receivedLsn: Lsn,
-): NoDataLossProof | null {
+): LosslessFailoverProof | null {
   const { request, sync } = view.state;
   if (usesSharedStorage(view)) return isSharedDataFinal(view) ? 'shared-storage' : null;
   // If the user accepts data loss, the failover skips the quorum and timeline checks, so comparing
@@ -27,7 +27,7 @@ export function proveLosslessPromotion(
   if (request?.acceptsLoss === true) return null;
   const end = cleanShutdownLsn(view);
   if (end !== null && compareLsn(receivedLsn, end) >= 0) return 'clean-shutdown';
-  return sync.guaranteed !== null && listUnprotectedSessions(view.spec).length === 0
+  return sync.guaranteed !== null && listAsyncCommitSessions(view.spec).length === 0
     ? 'synchronous'
     : null;
 }
@@ -49,7 +49,7 @@ function isSharedDataFinal({ state, primary, spec }: ClusterView): boolean {
  * Finds a failover that was recorded with unknown data loss, but whose old primary has since
  * verified that no commits were lost.
  */
-export function findRuledOutDataLoss({ state, servers, spec }: ClusterView): DataLoss | null {
+export function findDisprovedDataLoss({ state, servers, spec }: ClusterView): DataLoss | null {
   const isDisproven = ({ server, term, measured }: DataLoss): boolean => {
     const report = servers.find(({ name }) => name === server)?.report;
     return measured === null && report?.losslessTerm === term && (report.obeys?.term ?? 0) > term;

@@ -3,7 +3,7 @@
  * could not begin until another operator had taken over as leader.
  */
 import { type ObservedNode } from '../observation';
-import { isReplicatingAsDeclared } from '../servers/following';
+import { isReplicatingAsConfigured } from '../servers/following';
 import { type ClusterView } from '../situation';
 
 /** How long the topology must be unchanged before leadership is transferred. */
@@ -22,7 +22,7 @@ export function topologyKey(view: ClusterView): string | null {
   if (primary === null || state.fenced.includes(primary.name)) return 'no primary';
   if (primary.asPrimary === null) return null;
   const replicating = servers
-    .filter((server) => server !== primary && isReplicatingAsDeclared(server, view))
+    .filter((server) => server !== primary && isReplicatingAsConfigured(server, view))
     .map(({ name }) => name);
   const peers = state.contract?.peers ?? [];
   if (peers.some((name) => !replicating.includes(name))) return null;
@@ -40,7 +40,7 @@ export interface HandoverAttempts {
  * re-elected immediately, the transfer failed, for example because no operator runs on the target
  * node. Otherwise, the transfer succeeded and the backoff is reset.
  */
-export const attemptsAfterElection = (
+export const updateHandoverAttempts = (
   attempts: HandoverAttempts | null,
   nowMs: number,
 ): HandoverAttempts | null =>
@@ -78,7 +78,7 @@ export function trackTopologyStability(
  * available manager hosts fewer primaries than the current one. `primaryNodes` contains the node ID
  * of each primary. After a failed attempt, the next best manager is chosen.
  */
-export function findBetterLeaderNode(
+export function findPreferredLeaderNode(
   ownHostname: string,
   nodes: readonly ObservedNode[],
   primaryNodes: readonly string[],

@@ -3,8 +3,8 @@
  * or not reporting.
  */
 import { evaluateFailoverCandidates } from './candidates';
-import { skippablePeerCount } from './contract';
-import { isFencingQuorumReachable, currentFencingQuorum } from './fencing-quorum';
+import { maxUnreachablePeers } from './contract';
+import { isFencingQuorumReachable, getCurrentFencingQuorum } from './fencing-quorum';
 import { type Report } from '../protocol';
 import { isRestoring } from '../restore/task';
 import { type LeaseGrant } from '../observation';
@@ -14,8 +14,8 @@ import { nextServerToRestart } from '../restarts/order';
 import { isTaskTerminated } from '../swarm/tasks';
 import { LEADER_DISCOVERY_TIMEOUT_MS } from './timing';
 import { describeDiskFault, findDiskFault } from '../servers/disk-health';
-import { findDiskFailoverObstacle } from './disk-failure';
-import { hasEndedSelfRenewal, maySelfRenew } from './self-renewal';
+import { findDiskFailoverBlocker } from './disk-failure';
+import { hasEndedSelfRenewal, isSelfRenewalPossible } from './self-renewal';
 
 /**
  * A primary that keeps reporting but cannot accept writes is replaced after this long, provided
@@ -36,10 +36,10 @@ const ACCEPTABLE_RECOVERY_MS = 3_000;
  */
 export const isLeaseExpired = (view: ClusterView): boolean =>
   view.situation.observation.grants.every(({ endsAtMs }) => view.nowMs >= endsAtMs) &&
-  isSelfRenewalRuledOut(view);
+  hasSelfRenewalStopped(view);
 
-export const isSelfRenewalRuledOut = (view: ClusterView): boolean =>
-  !maySelfRenew(view.state.contract) ||
+export const hasSelfRenewalStopped = (view: ClusterView): boolean =>
+  !isSelfRenewalPossible(view.state.contract) ||
   hasEndedSelfRenewal(view) ||
   haveAllLeaseHoldersExited(view);
 
@@ -55,7 +55,7 @@ export function haveActiveLeaseHoldersExited(view: ClusterView): boolean {
   const areGone = running.every(
     ({ taskId, isConnected }) => isConnected !== true && isTaskTerminated(swarm, taskId),
   );
-  return running.length > 0 && areGone && !hasDirectStandby(view) && isSelfRenewalRuledOut(view);
+  return running.length > 0 && areGone && !hasDirectStandby(view) && hasSelfRenewalStopped(view);
 }
 
 /**
@@ -71,7 +71,8 @@ export function haveAllLeaseHoldersExited(view: ClusterView): boolean {
   const { grants } = view.situation.observation;
   const { contract, sync } = view.state;
   const mayBeAhead =
-    skippablePeerCount(contract) > 0 || (maySelfRenew(contract) && sync.guaranteed === null);
+    maxUnreachablePeers(contract) > 0 ||
+    (isSelfRenewalPossible(contract) && sync.guaranteed === null);
   if (mayBeAhead && grants.some(({ isExitLate }) => isExitLate === true)) return false;
   const isGone = ({ taskId, isConnected }: LeaseGrant): boolean =>
     isConnected !== true && isTaskTerminated(view.swarm, taskId);
@@ -117,7 +118,7 @@ export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
 /** Detects a primary that still reports but cannot commit. */
 function detectBrokenPrimary(view: ClusterView, primary: ServerView): PrimaryFailure | null {
   const fault = findDiskFault(primary);
-  if (fault !== null && findDiskFailoverObstacle(view, fault) === null) {
+  if (fault !== null && findDiskFailoverBlocker(view, fault) === null) {
     const reason = describeDiskFault(primary) ?? '';
     // Do not mark a stalled primary as unusable. If its disk recovers during the failover, it may
     // remain primary, provided that it has the most WAL.
@@ -201,7 +202,7 @@ function detectUnreachablePrimary(
 
 /** Whether it is certain that the primary's peers have not extended its lease. */
 const isRuledOut = (view: ClusterView): boolean =>
-  haveAllLeaseHoldersExited(view) || currentFencingQuorum(view).isCertain;
+  haveAllLeaseHoldersExited(view) || getCurrentFencingQuorum(view).isCertain;
 
 /** Whether querying the peers could prove that they have not extended the primary's lease. */
 const canRuleOutPrimary = (view: ClusterView): boolean =>
@@ -220,7 +221,7 @@ export function describeUnconfirmedPeers(view: ClusterView): string | null {
   if (nowMs - situation.observation.leadingSinceMs < LEADER_DISCOVERY_TIMEOUT_MS) return null;
   if (state.request?.primaryIsDead === true) return null;
   if (state.fenced.includes(primary.name) || isRuledOut(view)) return null;
-  return currentFencingQuorum(view).missing || null;
+  return getCurrentFencingQuorum(view).missing || null;
 }
 
 /**

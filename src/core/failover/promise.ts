@@ -10,13 +10,13 @@ import { isSameLeaseContract } from './contract';
 import { MAX_LEASE_TTL_MS } from './lease';
 import {
   type LeaseContract,
-  type PromiseResponse,
-  type PromiseRequest,
+  type LeaseExtensionResponse,
+  type LeaseExtensionRequest,
   type AssignedTask,
 } from '../protocol';
 
 /** The state of the instance manager that receives the request. */
-export interface PromiseResponderState {
+export interface LeaseExtensionContext {
   readonly cluster: string;
   readonly server: string;
   /** The term of the latest accepted assignment; 0 if there is none. */
@@ -31,17 +31,20 @@ export interface PromiseResponderState {
  * Decides whether to extend the primary's lease. If the request is granted, the caller must record
  * the extension before doing anything else.
  */
-export function answerPromiseRequest(
-  request: PromiseRequest,
-  self: PromiseResponderState,
-): PromiseResponse {
+export function answerLeaseExtensionRequest(
+  request: LeaseExtensionRequest,
+  self: LeaseExtensionContext,
+): LeaseExtensionResponse {
   const because = reasonToRefuse(request, self);
   if (because === null) return { promised: true };
   const isSuperseded = request.cluster === self.cluster && self.term > request.term;
   return { promised: false, because, ...(isSuperseded ? { isSuperseded } : {}) };
 }
 
-function reasonToRefuse(request: PromiseRequest, self: PromiseResponderState): string | null {
+function reasonToRefuse(
+  request: LeaseExtensionRequest,
+  self: LeaseExtensionContext,
+): string | null {
   const { cluster, from, to, term, forMs } = request;
   if (cluster !== self.cluster) {
     return `this server belongs to cluster ${self.cluster}, not ${cluster}`;
@@ -75,7 +78,7 @@ function reasonToRefuse(request: PromiseRequest, self: PromiseResponderState): s
  * because the contract makes other servers eligible for promotion, or shortens the time that a peer
  * must wait after a restart.
  */
-export const invalidatesPromises = (
+export const invalidatesLeaseExtensions = (
   contract: LeaseContract | null,
   next: LeaseContract | null,
 ): boolean => !isSameLeaseContract(contract, next);
@@ -84,7 +87,7 @@ export const invalidatesPromises = (
  * Returns the time at which all lease extensions granted by this server will have expired, on the
  * same clock as `nowMs`. A new extension never shortens an earlier one.
  */
-export const extendPromiseDeadline = (
+export const updateLeaseExtensionDeadline = (
   before: number | null,
   nowMs: number,
   forMs: number,
@@ -95,7 +98,7 @@ export const extendPromiseDeadline = (
  * The lease extensions that it granted must expire first. It also waits for `ttlMs` after startup,
  * in case the previous process granted an extension. All times are on the same monotonic clock.
  */
-export function remainingPromiseMs(
+export function remainingLeaseExtensionMs(
   untilMs: number | null,
   bootedAtMs: number,
   ttlMs: number,

@@ -48,7 +48,7 @@ export function needsSelfRenewal(
 export const supportsSelfRenewal = (report: Report): boolean => report.workers !== undefined;
 
 /** Whether the operator must assume that the primary renews its own lease. */
-export const maySelfRenew = (contract: LeaseContract | null): boolean =>
+export const isSelfRenewalPossible = (contract: LeaseContract | null): boolean =>
   contract?.selfRenewal !== undefined;
 
 /**

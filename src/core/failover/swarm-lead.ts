@@ -25,8 +25,8 @@ const MANAGERS_MIN = 3;
 const MOVING = 'moving';
 const MOVED = 'moved';
 
-export const formatLeaderMoveStartedLabel = (now: string): string => `${MOVING} ${now}`;
-export const formatLeaderMoveFinishedLabel = (now: string): string => `${MOVED} ${now}`;
+export const formatTransferStartedLabel = (now: string): string => `${MOVING} ${now}`;
+export const formatTransferFinishedLabel = (now: string): string => `${MOVED} ${now}`;
 
 /**
  * Whether the node has been temporarily demoted to a worker in order to transfer Swarm leadership.
@@ -34,7 +34,7 @@ export const formatLeaderMoveFinishedLabel = (now: string): string => `${MOVED} 
 export const isTemporarilyDemoted = ({ isManager, labels }: ObservedNode): boolean =>
   !isManager && labels[SWARM_LEADER_LABEL]?.startsWith(MOVING) === true;
 
-export interface SwarmLeaderMove {
+export interface SwarmLeadershipTransfer {
   /** `begin` starts a leadership transfer, and `finish` completes an interrupted one. */
   readonly kind: 'begin' | 'finish';
   readonly node: ObservedNode;
@@ -60,11 +60,11 @@ export function findSwarmLeaderOnPrimaryNode(
  * Plans a transfer of Swarm leadership, if one is needed. `mayBegin` is true if the feature is
  * enabled and no other change is in progress.
  */
-export function planSwarmLeaderMove(
+export function planSwarmLeadershipTransfer(
   nodes: readonly ObservedNode[],
   primaryNodes: ReadonlySet<string>,
   { mayBegin, now }: { readonly mayBegin: boolean; readonly now: string },
-): SwarmLeaderMove | null {
+): SwarmLeadershipTransfer | null {
   const demoted = nodes.find(isTemporarilyDemoted);
   if (demoted !== undefined) return { kind: 'finish', node: demoted };
   if (!mayBegin) return null;

@@ -2,7 +2,7 @@
 import { type SpecRecord } from '../spec/spec';
 import { type ClusterState } from '../state';
 
-export interface PrimaryAdoption {
+export interface GitWriteBack {
   readonly cluster: string;
   readonly from: string;
   readonly to: string;
@@ -14,10 +14,10 @@ export interface PrimaryAdoption {
  * Plans a commit that declares the current primary in the cluster file. Returns null if the file is
  * up to date or pgswarm should not change it.
  */
-export function planPrimaryAdoption(
+export function planGitWriteBack(
   record: SpecRecord,
   state: ClusterState | null,
-): PrimaryAdoption | null {
+): GitWriteBack | null {
   const { spec, source, deletion } = record;
   const { override, primary, change, paused } = state ?? {};
   const isWanted = spec.failover.failback === 'adopt' && source.kind === 'git' && deletion === null;

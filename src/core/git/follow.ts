@@ -47,10 +47,10 @@ export type GitSyncAction =
   /** The file is rejected, and the last valid spec remains in effect. */
   | { readonly kind: 'refuse'; readonly path: string; readonly because: string | null }
   /** No change is applied to this cluster. */
-  | { readonly kind: 'hold'; readonly reason: GitSyncHoldReason; readonly because: string }
+  | { readonly kind: 'hold'; readonly reason: GitSyncBlockedReason; readonly because: string }
   | { readonly kind: 'delete'; readonly because: string };
 
-export type GitSyncHoldReason = 'RepositoryOlder' | 'Orphaned' | 'PathEmpty';
+export type GitSyncBlockedReason = 'RepositoryOlder' | 'Orphaned' | 'PathEmpty';
 
 /** Chooses the action for a cluster. `known` is null if the cluster is not yet in the store. */
 export function chooseGitSyncAction(

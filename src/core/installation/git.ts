@@ -3,7 +3,7 @@ import { isSshRepository, parseGitSettings, DEFAULT_WEBHOOK_PORT } from '../git/
 import { setPublishedPort, resolvePortOption } from './published-ports';
 import {
   getServiceEnvironment,
-  leaveServiceUnchanged,
+  noopServiceEdit,
   withMountedSecret,
   getEnvPort,
   readEnvOptions,
@@ -18,7 +18,7 @@ import {
  * Git options. Omitting an option keeps its current value, `false` disables the feature, and `true`
  * enables it with the default value.
  */
-export interface GitInstallationOptions {
+export interface GitOpsOptions {
   readonly git?: string | false;
   readonly gitBranch?: string;
   readonly gitPath?: string;
@@ -49,7 +49,7 @@ const TOKEN: readonly GitFile[] = ['PGSWARM_GIT_TOKEN_FILE'];
 const KEYS: readonly GitFile[] = ['PGSWARM_GIT_SSH_KEY_FILE', 'PGSWARM_GIT_KNOWN_HOSTS_FILE'];
 
 export function buildGitServiceEdits(
-  choices: GitInstallationOptions,
+  choices: GitOpsOptions,
   secrets: SecretIdsByName,
 ): readonly ServiceSpecEdit[] {
   if (choices.git === false) return [webhook(false, secrets), removeGitSettings];
@@ -64,7 +64,7 @@ export function buildGitServiceEdits(
 }
 
 /** Returns the options that reproduce the service's Git configuration. */
-export function readGitOptions(spec: ServiceSpec): GitInstallationOptions {
+export function readGitOptions(spec: ServiceSpec): GitOpsOptions {
   const options = readEnvOptions(spec, {
     git: GIT_REPOSITORY_VARIABLE,
     gitBranch: 'PGSWARM_GIT_BRANCH',
@@ -95,11 +95,8 @@ function repository(
   ];
 }
 
-function webhook(
-  chosen: GitInstallationOptions['gitWebhook'],
-  secrets: SecretIdsByName,
-): ServiceSpecEdit {
-  if (chosen === undefined) return leaveServiceUnchanged;
+function webhook(chosen: GitOpsOptions['gitWebhook'], secrets: SecretIdsByName): ServiceSpecEdit {
+  if (chosen === undefined) return noopServiceEdit;
   return (spec) => {
     const isOn = getEnvVariable(spec, WEBHOOK_SECRET_FILE_VARIABLE) !== null;
     const before = isOn ? (getEnvPort(spec, WEBHOOK_PORT_VARIABLE) ?? DEFAULT_WEBHOOK_PORT) : null;
@@ -142,7 +139,7 @@ const SECRETS_DIRECTORY = '/run/secrets/';
 function withSecret(file: GitFile, secrets: SecretIdsByName): ServiceSpecEdit {
   const name = GIT_SECRETS[file];
   const id = secrets[name];
-  if (id === undefined) return leaveServiceUnchanged;
+  if (id === undefined) return noopServiceEdit;
   return (spec) =>
     getEnvVariable(spec, file) === null
       ? setEnvVariable(
@@ -167,10 +164,7 @@ function withoutSecret(file: GitFile): ServiceSpecEdit {
 // ── validation ───────────────────────────────────────────────────────────────────────────────
 
 /** Returns why the Git configuration is invalid, or null if it is valid. */
-export function validateGitOptions(
-  spec: ServiceSpec,
-  choices: GitInstallationOptions,
-): string | null {
+export function validateGitOptions(spec: ServiceSpec, choices: GitOpsOptions): string | null {
   const { git: address, gitWebhook, gitBranch, gitPath, gitPoll, gitStatus } = choices;
   const values = [address, gitBranch, gitPath, gitPoll, gitWebhook, gitStatus];
   if (values.every((each) => each === undefined || each === false)) return null;
@@ -196,10 +190,7 @@ const SECRET_CREATION_COMMANDS: Readonly<Partial<Record<GitFile, string>>> = {
  * Checks that the required secrets exist. All existing secrets have been mounted by this point, so
  * an unset variable indicates a missing secret.
  */
-function missingSecret(
-  spec: ServiceSpec,
-  { git, gitWebhook }: GitInstallationOptions,
-): string | null {
+function missingSecret(spec: ServiceSpec, { git, gitWebhook }: GitOpsOptions): string | null {
   const needed: readonly GitFile[] = [
     ...(typeof git === 'string' && isSshRepository(git) ? KEYS : []),
     ...(gitWebhook === undefined || gitWebhook === false ? [] : [WEBHOOK_SECRET_FILE_VARIABLE]),

@@ -13,13 +13,13 @@ import {
   WEBHOOK_PORT_VARIABLE,
   WEBHOOK_SECRET_FILE_VARIABLE,
   GIT_REPOSITORY_VARIABLE,
-  type GitInstallationOptions,
+  type GitOpsOptions,
   type SecretIdsByName,
 } from './git';
 import { setPublishedPort, resolvePortOption } from './published-ports';
 import { listRegistryLogins } from './registries';
 import {
-  leaveServiceUnchanged,
+  noopServiceEdit,
   getEnvPort,
   readEnvOptions,
   setEnvVariable,
@@ -34,7 +34,7 @@ import {
  * Installation options. Omitting an option keeps its current value, `false` disables the feature,
  * and `true` enables it with the default value.
  */
-export interface InstallationOptions extends GitInstallationOptions {
+export interface InstallationOptions extends GitOpsOptions {
   readonly image?: ResolvedImage;
   readonly page?: number | boolean;
   /** The salt for web UI links. Changing it revokes all existing links. */
@@ -105,7 +105,7 @@ export function applyInstallationOptions(
 }
 
 function image(chosen: ResolvedImage | undefined): ServiceSpecEdit {
-  if (chosen === undefined) return leaveServiceUnchanged;
+  if (chosen === undefined) return noopServiceEdit;
   const { name, pinned } = chosen;
   return (spec) => {
     const { ContainerSpec: container, Placement: placement } = spec.TaskTemplate;
@@ -128,7 +128,7 @@ const PAGE = 'PGSWARM_PAGE_PORT';
 const SALT = 'PGSWARM_PAGE_SALT';
 
 function page(chosen: InstallationOptions['page']): ServiceSpecEdit {
-  if (chosen === undefined) return leaveServiceUnchanged;
+  if (chosen === undefined) return noopServiceEdit;
   return (spec) => {
     const before = getEnvPort(spec, PAGE);
     const salt = getEnvVariable(spec, SALT) ?? '';
@@ -142,7 +142,7 @@ function page(chosen: InstallationOptions['page']): ServiceSpecEdit {
 const WATCH = 'PGSWARM_WATCH';
 
 function watch(folder: string | false | undefined): ServiceSpecEdit {
-  if (folder === undefined) return leaveServiceUnchanged;
+  if (folder === undefined) return noopServiceEdit;
   return (spec) => {
     const before = getEnvVariable(spec, WATCH);
     if (before === (folder === false ? null : folder)) return spec;

@@ -1,5 +1,5 @@
 /** Publishes operator ports on the nodes. */
-import { leaveServiceUnchanged, setEnvVariable, type ServiceSpecEdit } from './service-spec';
+import { noopServiceEdit, setEnvVariable, type ServiceSpecEdit } from './service-spec';
 
 /**
  * Resolves a port option. `true` keeps the current port or, if there is none, selects the default.
@@ -20,7 +20,7 @@ export function setPublishedPort(
   before: number | null,
   port: number | null,
 ): ServiceSpecEdit {
-  if (before === port) return leaveServiceUnchanged;
+  if (before === port) return noopServiceEdit;
   return (spec) => {
     const others = (spec.EndpointSpec?.Ports ?? []).filter((each) => each.TargetPort !== before);
     const own = { Protocol: 'tcp', TargetPort: port ?? 0, PublishedPort: port ?? 0 };

@@ -29,7 +29,7 @@ const fileOf = (registry: string): string => `${PREFIX}${registry}`;
  * Mounts the registry credentials in `found`. Existing credentials for other registries are kept if
  * those registries are still in use.
  */
-export function withRegistryLogins(
+export function withRegistryCredentials(
   spec: ServiceSpec,
   needed: readonly string[],
   found: readonly RegistryLoginSecret[],
@@ -73,7 +73,7 @@ const GENERATED_SECRET_NAME = new RegExp(
  * Returns the IDs of generated registry credential secrets that are not referenced by any of the
  * given service specs.
  */
-export function findUnusedLoginSecrets(
+export function findUnusedRegistrySecrets(
   secrets: SecretIdsByName,
   specs: readonly ServiceSpec[],
 ): readonly string[] {

@@ -73,7 +73,7 @@ export interface Platform {
 
 export type ServiceSpecEdit = (spec: ServiceSpec) => ServiceSpec;
 
-export const leaveServiceUnchanged: ServiceSpecEdit = (spec) => spec;
+export const noopServiceEdit: ServiceSpecEdit = (spec) => spec;
 
 /** Forces Swarm to restart the tasks without any other change. */
 export const withForcedRestart: ServiceSpecEdit = (spec) => {
@@ -111,7 +111,7 @@ export function getEnvPort(spec: ServiceSpec, name: string): number | null {
 
 /** Sets an environment variable. Null removes it, and undefined leaves it unchanged. */
 export function setEnvVariable(name: string, value: string | null | undefined): ServiceSpecEdit {
-  if (value === undefined) return leaveServiceUnchanged;
+  if (value === undefined) return noopServiceEdit;
   return (spec) => {
     if (getEnvVariable(spec, name) === value) return spec;
     const { Env: all } = spec.TaskTemplate.ContainerSpec;
@@ -156,7 +156,7 @@ export const withNextRootKey = (spec: ServiceSpec, id: string): ServiceSpec =>
   withMountedSecret(spec, NEXT_ROOT_KEY_SECRET, id, ROOT_ONLY);
 
 /** Replaces all mounted root keys with the given secret. */
-export function withOnlyRootKey(
+export function withSingleRootKey(
   spec: ServiceSpec,
   { id, name }: { readonly id: string; readonly name: string },
 ): ServiceSpec {

@@ -15,7 +15,7 @@ export interface ArchiveReplayTargets {
   readonly archivedLsn: Lsn | null;
 }
 
-export const NO_ARCHIVE_REPLAY_TARGETS: ArchiveReplayTargets = {
+export const EMPTY_ARCHIVE_REPLAY_TARGETS: ArchiveReplayTargets = {
   goals: {},
   primary: null,
   archivedLsn: null,
@@ -54,7 +54,7 @@ function recordArchivedLsn(
   archivedLsn: Lsn | null,
   server: string,
 ): ArchiveReplayTargets {
-  const known = primary === before.primary ? before : NO_ARCHIVE_REPLAY_TARGETS;
+  const known = primary === before.primary ? before : EMPTY_ARCHIVE_REPLAY_TARGETS;
   return {
     primary,
     archivedLsn: maxLsn([known.archivedLsn, archivedLsn]),

@@ -3,7 +3,7 @@
  * exit is trusted once the container has disconnected or stopped reporting. If the container shows
  * any activity after the reported exit, Swarm's status for that container is ignored from then on.
  */
-import { type Observation } from '../observation';
+import { type ClusterObservation } from '../observation';
 import { HEARTBEAT_INTERVAL_MS } from '../protocol';
 import { isTaskTerminated } from '../swarm/tasks';
 
@@ -25,7 +25,7 @@ export type ContainerExits = Readonly<
   Record<string, { readonly endedAtMs: number; readonly isMistaken: boolean }>
 >;
 
-type ReportsAndSwarm = Pick<Observation, 'reports' | 'swarm'>;
+type ReportsAndSwarm = Pick<ClusterObservation, 'reports' | 'swarm'>;
 
 /** Records when Swarm reported this container's exit, and whether later activity contradicts it. */
 export function recordContainerExit(
@@ -49,7 +49,7 @@ export function recordContainerExit(
 }
 
 /** Whether the container must be assumed to be running, regardless of its status in Swarm. */
-export function mayContainerBeRunning(
+export function isContainerPossiblyRunning(
   endings: ContainerExits,
   taskId: string,
   observed: ReportsAndSwarm,
@@ -71,7 +71,7 @@ export function mayContainerBeRunning(
  * Whether the container had been unreachable for longer than the lease duration when Swarm reported
  * its exit.
  */
-export function isExitLate(
+export function isExitReportLate(
   endings: ContainerExits,
   { taskId, endsAtMs }: { readonly taskId: string; readonly endsAtMs: number },
   observed: ReportsAndSwarm,

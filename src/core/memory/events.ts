@@ -4,7 +4,7 @@ import { type Report } from '../protocol';
 import { type SpecRecord } from '../spec/spec';
 import { type ClusterState } from '../state';
 
-export type ClusterMemoryEvent =
+export type ClusterCacheEvent =
   /** The spec and state records were read or written. */
   | {
       readonly kind: 'records';

@@ -5,13 +5,13 @@
 import { type LeaseGrant } from '../observation';
 
 /** The latest-expiring lease for each container. */
-export type Leases = readonly LeaseGrant[];
+export type LeaseTrackingState = readonly LeaseGrant[];
 
 /**
  * Creates a placeholder lease with an unknown holder, valid for `forMs`. Used at the start of a
  * term and when the operator leader changes.
  */
-export const assumeOutstandingLease = (forMs: number, nowMs: number): Leases => [
+export const assumeOutstandingLease = (forMs: number, nowMs: number): LeaseTrackingState => [
   { taskId: null, endsAtMs: nowMs + forMs },
 ];
 
@@ -27,10 +27,10 @@ export interface GrantedLease {
 }
 
 export function recordLeaseGrant(
-  before: Leases,
+  before: LeaseTrackingState,
   { taskId, leaseMs, isPrimary }: GrantedLease,
   nowMs: number,
-): Leases {
+): LeaseTrackingState {
   const isHolder = ({ taskId: holder }: LeaseGrant): boolean =>
     holder === taskId || (isPrimary && holder === null);
   const known = before.filter(isHolder).map(({ endsAtMs }) => endsAtMs);

@@ -1,11 +1,11 @@
 /**
  * The operator leader's in-memory knowledge of a cluster. It is plain data that only
- * `applyMemoryEvent` updates, so replaying the same events with the same timestamps produces the
+ * `applyCacheEvent` updates, so replaying the same events with the same timestamps produces the
  * same decisions.
  */
 import {
   type LeaseGrant,
-  type Observation,
+  type ClusterObservation,
   type ObservedSwarm,
   type ServiceUpdateRecord,
 } from '../observation';
@@ -14,41 +14,41 @@ import { type SpecRecord } from '../spec/spec';
 import { type ClusterState, type PrimaryPosition } from '../state';
 import {
   updateArchiveReplayTargets,
-  NO_ARCHIVE_REPLAY_TARGETS,
+  EMPTY_ARCHIVE_REPLAY_TARGETS,
   type ArchiveReplayTargets,
 } from './archive-goals';
 import {
-  isExitLate,
+  isExitReportLate,
   recordContainerExit,
-  mayContainerBeRunning,
+  isContainerPossiblyRunning,
   type InstanceConnections,
   type ContainerExits,
 } from './container-exits';
-import { type ClusterMemoryEvent } from './events';
+import { type ClusterCacheEvent } from './events';
 import { updateUpstreamConnections, type UpstreamConnections } from './upstream-connections';
-import { recordLeaseGrant, assumeOutstandingLease, type Leases } from './leases';
+import { recordLeaseGrant, assumeOutstandingLease, type LeaseTrackingState } from './leases';
 import { advancePrimaryPosition } from './primary-position';
 import {
-  NO_REPORTS,
+  EMPTY_TRACKED_REPORTS,
   recordServerReport,
   recordReportSequence,
   type TrackedReports,
 } from './reports';
 import { updateStreamingStartTimes, type StreamingStartTimes } from './streams';
 import {
-  NO_TRACKED_VOLUMES,
+  EMPTY_TRACKED_VOLUMES,
   updateTrackedVolumes,
   markVolumesRemoved,
   type TrackedVolumes,
 } from './volumes';
 import {
-  startWriteDowntime,
+  recordWriteDowntimeStart,
   updateWriteDowntime,
   NO_WRITE_DOWNTIME,
   type WriteDowntime,
 } from './write-gap';
 
-export interface ClusterMemoryState {
+export interface ClusterCacheState {
   /** When this operator became the leader. All times in this structure use its monotonic clock. */
   readonly leadingSinceMs: number;
   /** The term whose leases are tracked; null until this operator has taken over the cluster. */
@@ -69,47 +69,47 @@ export interface ClusterMemoryState {
    */
   readonly feeds?: UpstreamConnections;
   readonly archive: ArchiveReplayTargets;
-  readonly leases: Leases;
+  readonly leases: LeaseTrackingState;
   readonly contacts: InstanceConnections;
   readonly endings: ContainerExits;
   readonly updates: Readonly<Record<string, ServiceUpdateRecord>>;
   readonly volumes: TrackedVolumes;
 }
 
-export const createEmptyClusterMemory = (nowMs: number): ClusterMemoryState => ({
+export const createEmptyClusterCache = (nowMs: number): ClusterCacheState => ({
   leadingSinceMs: nowMs,
   term: null,
   record: null,
   state: null,
   phase: null,
   swarm: null,
-  reports: NO_REPORTS,
+  reports: EMPTY_TRACKED_REPORTS,
   gap: NO_WRITE_DOWNTIME,
   streams: {},
   feeds: {},
-  archive: NO_ARCHIVE_REPLAY_TARGETS,
+  archive: EMPTY_ARCHIVE_REPLAY_TARGETS,
   leases: [],
   contacts: { connected: [], hungUpAtMs: {} },
   endings: {},
   updates: {},
-  volumes: NO_TRACKED_VOLUMES,
+  volumes: EMPTY_TRACKED_VOLUMES,
 });
 
 /** Applies an event. Returns the same object if the event is a duplicate or outdated report. */
-export function applyMemoryEvent(
-  memory: ClusterMemoryState,
-  event: ClusterMemoryEvent,
+export function applyCacheEvent(
+  memory: ClusterCacheState,
+  event: ClusterCacheEvent,
   nowMs: number,
-): ClusterMemoryState {
+): ClusterCacheState {
   const after = dispatchEvent(memory, event, nowMs);
   return after === memory ? memory : withContainerExits(after, nowMs);
 }
 
 function dispatchEvent(
-  memory: ClusterMemoryState,
-  event: ClusterMemoryEvent,
+  memory: ClusterCacheState,
+  event: ClusterCacheEvent,
   nowMs: number,
-): ClusterMemoryState {
+): ClusterCacheState {
   switch (event.kind) {
     case 'records':
       return applyRecords({ ...memory, record: event.record, state: event.state }, nowMs);
@@ -126,7 +126,7 @@ function dispatchEvent(
     case 'lease':
       return { ...memory, leases: recordLeaseGrant(memory.leases, event, nowMs) };
     case 'stop-ordered':
-      return { ...memory, gap: startWriteDowntime(memory.gap, nowMs) };
+      return { ...memory, gap: recordWriteDowntimeStart(memory.gap, nowMs) };
     case 'connected':
       return { ...memory, contacts: { ...memory.contacts, connected: event.bootIds } };
     case 'hung-up': {
@@ -142,11 +142,7 @@ function dispatchEvent(
   }
 }
 
-function applyReport(
-  memory: ClusterMemoryState,
-  report: Report,
-  nowMs: number,
-): ClusterMemoryState {
+function applyReport(memory: ClusterCacheState, report: Report, nowMs: number): ClusterCacheState {
   const reports = recordServerReport(memory.reports, report, nowMs);
   if (reports === memory.reports) return memory;
   return {
@@ -165,7 +161,7 @@ function applyReport(
   };
 }
 
-function applyRecords(memory: ClusterMemoryState, nowMs: number): ClusterMemoryState {
+function applyRecords(memory: ClusterCacheState, nowMs: number): ClusterCacheState {
   const { state, phase } = memory;
   const change = state?.change ?? null;
   const id = change === null ? null : `${change.id} ${change.phase}`;
@@ -183,9 +179,9 @@ function applyRecords(memory: ClusterMemoryState, nowMs: number): ClusterMemoryS
  * considered failed before it has had time to request one.
  */
 function newTerm(
-  { term, state }: ClusterMemoryState,
+  { term, state }: ClusterCacheState,
   nowMs: number,
-): Partial<Pick<ClusterMemoryState, 'term' | 'leases'>> {
+): Partial<Pick<ClusterCacheState, 'term' | 'leases'>> {
   if (term === null || state === null || state.term === term) return {};
   return { term: state.term, leases: assumeOutstandingLease(state.contract?.ttlMs ?? 0, nowMs) };
 }
@@ -193,12 +189,12 @@ function newTerm(
 const reportsAndSwarm = ({
   reports,
   swarm,
-}: ClusterMemoryState): Pick<Observation, 'reports' | 'swarm'> => ({
+}: ClusterCacheState): Pick<ClusterObservation, 'reports' | 'swarm'> => ({
   reports: reports.newest,
   swarm,
 });
 
-function withContainerExits(memory: ClusterMemoryState, nowMs: number): ClusterMemoryState {
+function withContainerExits(memory: ClusterCacheState, nowMs: number): ClusterCacheState {
   const observed = reportsAndSwarm(memory);
   const endings = memory.leases.reduce(
     (all, { taskId }) =>
@@ -209,7 +205,7 @@ function withContainerExits(memory: ClusterMemoryState, nowMs: number): ClusterM
 }
 
 /** Builds the observation that is passed to `decide` from the operator's in-memory state. */
-export function buildObservation(memory: ClusterMemoryState, nowMs: number): Observation {
+export function buildObservation(memory: ClusterCacheState, nowMs: number): ClusterObservation {
   const { gap, archive, volumes } = memory;
   return {
     ...reportsAndSwarm(memory),
@@ -231,11 +227,11 @@ export function buildObservation(memory: ClusterMemoryState, nowMs: number): Obs
   };
 }
 
-const currentGrants = (memory: ClusterMemoryState, nowMs: number): readonly LeaseGrant[] =>
+const currentGrants = (memory: ClusterCacheState, nowMs: number): readonly LeaseGrant[] =>
   memory.leases.map((grant) => {
     const { taskId } = grant;
     if (taskId === null) return grant;
-    const isAlive = mayContainerBeRunning(
+    const isAlive = isContainerPossiblyRunning(
       memory.endings,
       taskId,
       reportsAndSwarm(memory),
@@ -244,10 +240,15 @@ const currentGrants = (memory: ClusterMemoryState, nowMs: number): readonly Leas
     );
     if (isAlive) return { ...grant, isConnected: true };
     const ttlMs = memory.state?.contract?.ttlMs ?? 0;
-    const isLate = isExitLate(memory.endings, { ...grant, taskId }, reportsAndSwarm(memory), ttlMs);
+    const isLate = isExitReportLate(
+      memory.endings,
+      { ...grant, taskId },
+      reportsAndSwarm(memory),
+      ttlMs,
+    );
     return isLate ? { ...grant, isExitLate: true } : grant;
   });
 
 /** Returns the time by which all granted leases will have expired. */
-export const lastLeaseExpiryMs = ({ leases }: ClusterMemoryState): number =>
+export const lastLeaseExpiryMs = ({ leases }: ClusterCacheState): number =>
   Math.max(-Infinity, ...leases.map(({ endsAtMs }) => endsAtMs));

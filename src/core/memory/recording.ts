@@ -4,8 +4,8 @@
  */
 import { decide } from '../decide';
 import { type ClusterSnapshot } from '../situation';
-import { type ClusterMemoryEvent } from './events';
-import { buildObservation, applyMemoryEvent, type ClusterMemoryState } from './memory';
+import { type ClusterCacheEvent } from './events';
+import { buildObservation, applyCacheEvent, type ClusterCacheState } from './memory';
 
 /** The inputs to a decision that are not part of the operator's in-memory cluster state. */
 export type DecisionInputs = Pick<
@@ -15,7 +15,7 @@ export type DecisionInputs = Pick<
 
 export interface RecordedEvent {
   readonly atMs: number;
-  readonly event: ClusterMemoryEvent;
+  readonly event: ClusterCacheEvent;
 }
 
 export interface RecordedDecision {
@@ -32,7 +32,7 @@ export interface DecisionRecording {
    * a recording.
    */
   readonly format: 1;
-  readonly from: ClusterMemoryState;
+  readonly from: ClusterCacheState;
   readonly entries: readonly (RecordedEvent | RecordedDecision)[];
 }
 
@@ -48,14 +48,14 @@ export function replayDecisions({ from, entries }: DecisionRecording): readonly 
   const decisions: ReplayedDecision[] = [];
   let memory = from;
   for (const entry of entries) {
-    if ('event' in entry) memory = applyMemoryEvent(memory, entry.event, entry.atMs);
+    if ('event' in entry) memory = applyCacheEvent(memory, entry.event, entry.atMs);
     else decisions.push(...replayDecision(memory, entry));
   }
   return decisions;
 }
 
 function replayDecision(
-  memory: ClusterMemoryState,
+  memory: ClusterCacheState,
   noted: RecordedDecision,
 ): readonly ReplayedDecision[] {
   const { record, state } = memory;

@@ -16,7 +16,12 @@ export interface TrackedReports {
   readonly news: number;
 }
 
-export const NO_REPORTS: TrackedReports = { newest: {}, sequences: {}, settled: {}, news: 0 };
+export const EMPTY_TRACKED_REPORTS: TrackedReports = {
+  newest: {},
+  sequences: {},
+  settled: {},
+  news: 0,
+};
 
 /**
  * Records a server's report. Returns `before` unchanged if the report is a duplicate or arrived out

@@ -9,7 +9,7 @@ export interface TrackedVolumes {
   readonly removed: readonly string[];
 }
 
-export const NO_TRACKED_VOLUMES: TrackedVolumes = { known: [], forgottenAtMs: {}, removed: [] };
+export const EMPTY_TRACKED_VOLUMES: TrackedVolumes = { known: [], forgottenAtMs: {}, removed: [] };
 
 export function updateTrackedVolumes(
   before: TrackedVolumes,

@@ -4,7 +4,7 @@
  * when the new primary accepts writes and its synchronous standbys stream from it.
  */
 import { REPORT_MAX_AGE_MS, type Report } from '../protocol';
-import { type Observation } from '../observation';
+import { type ClusterObservation } from '../observation';
 import { canAcknowledgeCommits } from '../replication/sync';
 import { type ClusterState } from '../state';
 
@@ -46,13 +46,13 @@ const UNKNOWN = { measuredMs: null, answeredMs: null };
  * Records the start of the write downtime. Only the first call has an effect, because the stop
  * instruction is repeated in every heartbeat response.
  */
-export const startWriteDowntime = (gap: WriteDowntime, nowMs: number): WriteDowntime =>
+export const recordWriteDowntimeStart = (gap: WriteDowntime, nowMs: number): WriteDowntime =>
   gap.stoppedAtMs === null ? { ...gap, stoppedAtMs: nowMs, ...UNKNOWN } : gap;
 
 interface DowntimeInputs {
   readonly state: ClusterState | null;
   /** The latest reports, including the one being processed. */
-  readonly reports: Observation['reports'];
+  readonly reports: ClusterObservation['reports'];
 }
 
 export function updateWriteDowntime(

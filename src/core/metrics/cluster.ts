@@ -14,7 +14,7 @@ import {
   type MetricFamilies,
   type MetricSample,
 } from './family';
-import { isDataLoss, getDataLossVerdict, totalLostBytes } from '../failover/data-loss';
+import { isDataLoss, getDataLossStatus, totalLostBytes } from '../failover/data-loss';
 
 export const clusterMetricFamilies = {
   pgswarm_cluster_phase: gauge(
@@ -252,7 +252,7 @@ function changeSamples({ cluster, lastChange, losses }: ClusterStatus): readonly
             pgswarm_cluster_last_change_timestamp_seconds: toUnixSeconds(lastChange.at),
             pgswarm_cluster_last_change_write_gap_seconds: msToSeconds(lastChange.writeGapMs),
             pgswarm_cluster_last_change_lost_bytes:
-              lastChange.lostBytes === 0 && getDataLossVerdict(lastChange) === 'unknown'
+              lastChange.lostBytes === 0 && getDataLossStatus(lastChange) === 'unknown'
                 ? null
                 : lastChange.lostBytes,
           },

@@ -37,7 +37,7 @@ export function effectiveHotStandbyLimit(
  * Returns the limits that are higher on the primary than in the spec. A standby must keep the
  * higher values until they have been lowered on the primary.
  */
-export function findHigherPrimaryLimits(
+export function findInsufficientStandbyLimits(
   parameters: Readonly<Record<string, string>>,
   primary: HotStandbyLimits,
 ): HotStandbyLimits {

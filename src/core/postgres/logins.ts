@@ -227,7 +227,9 @@ function findLoginPairs(
 /**
  * Reconstructs each role's password rotation state from the rotation numbers stored on its logins.
  */
-export function findRotationsInData(roles: readonly RoleWithVerifier[]): LoginRotations {
+export function detectExistingPasswordRotations(
+  roles: readonly RoleWithVerifier[],
+): LoginRotations {
   const numberOf = (login: ObservedRole, parity: number): number => {
     const number = Number(valueOf(login, ROTATION_NUMBER_SETTING));
     return Number.isSafeInteger(number) && number % 2 === parity ? number : 0;

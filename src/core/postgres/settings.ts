@@ -8,7 +8,11 @@
  * requires.
  */
 import { isWalLevelLogical } from './logical-slots';
-import { HOT_STANDBY_LIMIT_NAMES, findHigherPrimaryLimits, type HotStandbyLimits } from './limits';
+import {
+  HOT_STANDBY_LIMIT_NAMES,
+  findInsufficientStandbyLimits,
+  type HotStandbyLimits,
+} from './limits';
 import { REPLICATION_ROLE } from '../names';
 import { buildSessionOptions } from './session';
 import { type ArchiveSpec, type DelayedStandbySpec } from '../spec/spec';
@@ -255,7 +259,7 @@ export function renderSettings(
   primary: HotStandbyLimits = {},
 ): string {
   const user = userParameters(settings);
-  const held = limitsRequiredByPrimary(settings, machine, primary);
+  const held = getRequiredStandbyLimits(settings, machine, primary);
   return joinConfigLines([
     GENERATED_FILE_HEADER,
     '',
@@ -278,19 +282,22 @@ export function renderSettings(
  * Returns the limits, such as `max_connections`, that a standby cannot lower until the primary has
  * lowered them.
  */
-export const limitsRequiredByPrimary = (
+export const getRequiredStandbyLimits = (
   settings: InstanceSettings,
   machine: ServerEnvironment,
   primary: HotStandbyLimits,
 ): HotStandbyLimits =>
-  findHigherPrimaryLimits({ ...defaultParameters(machine), ...userParameters(settings) }, primary);
+  findInsufficientStandbyLimits(
+    { ...defaultParameters(machine), ...userParameters(settings) },
+    primary,
+  );
 
 /**
  * Raises limits such as `max_connections` in an existing `pgswarm.conf` to match the primary. A
  * standby does not start if its limits are lower than the primary's.
  */
-export function raiseToPrimaryLimits(primary: HotStandbyLimits, text: string): string {
-  const raised = findHigherPrimaryLimits(limitsIn(text), primary);
+export function applyRequiredStandbyLimits(primary: HotStandbyLimits, text: string): string {
+  const raised = findInsufficientStandbyLimits(limitsIn(text), primary);
   if (Object.keys(raised).length === 0) return text;
   return `${text}${joinConfigLines(['', '# what the primary has', ...renderParameterLines(mapValues(raised, String))])}`;
 }
@@ -325,7 +332,8 @@ export const streamingPassfilePath = ({ passfile }: Pick<ServerEnvironment, 'pas
   `${passfile}.stream`;
 
 /** The server that a standby streams from. */
-export const streamingSource = (upstream: Upstream): ServerLocation => upstream.through ?? upstream;
+export const getStreamingSource = (upstream: Upstream): ServerLocation =>
+  upstream.through ?? upstream;
 
 /**
  * Renders `pgswarm-upstream.conf`, which holds a standby's streaming settings. The file is left in
@@ -363,7 +371,7 @@ export function renderUpstreamConfig(
           }
         : {
             ...(isCascaded ? isolated : {}),
-            primary_conninfo: `${renderServerConninfo(streamingSource(upstream), streaming, machine.server)}${isCascaded ? '' : database}`,
+            primary_conninfo: `${renderServerConninfo(getStreamingSource(upstream), streaming, machine.server)}${isCascaded ? '' : database}`,
             primary_slot_name: upstream.slot,
           },
     ),

@@ -7,7 +7,7 @@ import { type PostgresCluster } from '../spec/generated';
 import { type Spec } from '../spec/spec';
 import { type ClusterIdentity } from './identity';
 
-export interface RecoveryContents {
+export interface RecoveryFileContents {
   /** The time of the export, in ISO 8601. */
   readonly exportedAt: string;
   readonly exportedBy: string;

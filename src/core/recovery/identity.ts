@@ -34,7 +34,7 @@ export function clusterIdentity(state: ClusterState): ClusterIdentity {
  * Whether deleting the cluster also discards its identity. With shared storage, the identity is
  * kept because the data is never removed.
  */
-export const discardsIdentity = (
+export const shouldDiscardIdentity = (
   { spec, deletion }: SpecRecord,
   state: ClusterState | null,
 ): boolean =>
@@ -49,7 +49,7 @@ export const withIdentity = (state: ClusterState, identity: ClusterIdentity): Cl
   predecessor: identity,
 });
 
-export const restoresOwnOffSiteCopy = ({ cluster, bootstrap }: Spec): boolean =>
+export const isRestoringFromOwnBackup = ({ cluster, bootstrap }: Spec): boolean =>
   bootstrap?.restore.remoteOf === cluster;
 
 /**
@@ -57,11 +57,11 @@ export const restoresOwnOffSiteCopy = ({ cluster, bootstrap }: Spec): boolean =>
  * `bootstrap` does not count, because repeating it would lose everything written since the cluster
  * was created.
  */
-export function lacksRecoverySource(spec: Spec, { predecessor }: ClusterState): boolean {
+export function isRecoverySourceMissing(spec: Spec, { predecessor }: ClusterState): boolean {
   if (predecessor?.recovery === undefined) return false;
   if (spec.bootstrap === undefined) return true;
   const { restore } = spec.bootstrap;
-  if (restoresOwnOffSiteCopy(spec) && restore.target.point.kind === 'latest') return false;
+  if (isRestoringFromOwnBackup(spec) && restore.target.point.kind === 'latest') return false;
   const { formerBootstrap } = predecessor.recovery;
   return (
     formerBootstrap !== null &&

@@ -6,11 +6,11 @@ import { type LoginRotation, type LoginRotations } from '../postgres/logins';
 import { type ClusterView } from '../situation';
 import { type Spec } from '../spec/spec';
 import { type ClusterState } from '../state';
-import { restoresOwnOffSiteCopy } from './identity';
+import { isRestoringFromOwnBackup } from './identity';
 import { type InstanceSettings } from '../protocol';
 
 const restoresOwnData = (spec: Spec, { predecessor }: ClusterState): boolean =>
-  restoresOwnOffSiteCopy(spec) || predecessor?.recovery !== undefined;
+  isRestoringFromOwnBackup(spec) || predecessor?.recovery !== undefined;
 
 /**
  * Decides whether to keep the existing passwords. `first` is the cluster state just after the

@@ -4,11 +4,11 @@ import { type WalEndPosition } from '../archive/archive-lag';
 import { chooseBackup, resolveTargetTimeline, type RestoreRequest } from '../archive/choose-backup';
 import {
   containsSegment,
-  segmentsStartingAt,
+  filterSegmentsFrom,
   intersectSegmentInventories,
 } from '../archive/inventory';
 import { formatWalFileName, segmentNumberAtLsn } from '../archive/wal-files';
-import { segmentsInLineage } from '../archive/lineage-segments';
+import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import {
   findTimelineLineage,
   timelineRanges,
@@ -16,21 +16,21 @@ import {
 } from '../replication/timelines';
 import {
   incompleteRestoreReason,
-  type ChosenBackup,
-  type ArchiveWithWalEvidence,
+  type SelectedBackup,
+  type ArchiveWithKnownPositions,
 } from '../restore/later-wal';
 import {
   toRestorableArchive,
-  availableBackups,
+  listAvailableBackups,
   listStoredBackupIds,
-  isItemAvailable,
-  iterateOpenSegmentItems,
-  iterateWalItems,
-  type StoredDatabase,
-  type WalItem,
+  isRemoteFileAvailable,
+  iterateRemoteOpenSegments,
+  iterateRemoteWalFiles,
+  type RemoteDatabaseArchive,
+  type RemoteWalFile,
 } from './stored-database';
 
-export interface DownloadRejection {
+export interface DownloadPlanFailure {
   readonly code: string;
   readonly because: string;
 }
@@ -54,12 +54,12 @@ const MAX_LISTED_BACKUPS = 3;
  * Chooses the database to restore. The store holds several databases under one cluster name if the
  * cluster was deleted and recreated.
  */
-export function chooseDatabaseToRestore<Database extends StoredDatabase>(
+export function chooseDatabaseToRestore<Database extends RemoteDatabaseArchive>(
   backup: string | null,
   databases: readonly Database[],
-): Database | DownloadRejection {
+): Database | DownloadPlanFailure {
   const [chosen, ...others] = databases.filter((each) =>
-    availableBackups(each).some(({ id }) => id === (backup ?? id)),
+    listAvailableBackups(each).some(({ id }) => id === (backup ?? id)),
   );
   const contents = databases.map(describeDatabase).join('; ');
   if (chosen === undefined) {
@@ -70,7 +70,8 @@ export function chooseDatabaseToRestore<Database extends StoredDatabase>(
   }
   // Reject the choice if another database has a newer backup. Otherwise, a key file that decrypts
   // only old backups would silently restore an earlier, deleted cluster with the same name.
-  const newest = ({ items }: StoredDatabase): string => listStoredBackupIds(items).at(-1) ?? '';
+  const newest = ({ items }: RemoteDatabaseArchive): string =>
+    listStoredBackupIds(items).at(-1) ?? '';
   const isOutdated = backup === null && databases.some((each) => newest(each) > newest(chosen));
   if (others.length === 0 && !isOutdated) return chosen;
   return {
@@ -81,17 +82,17 @@ export function chooseDatabaseToRestore<Database extends StoredDatabase>(
   };
 }
 
-const hasUnreadableBackup = ({ unreadable }: StoredDatabase): boolean => unreadable.size > 0;
+const hasUnreadableBackup = ({ unreadable }: RemoteDatabaseArchive): boolean => unreadable.size > 0;
 
-function describeDatabase(database: StoredDatabase): string {
-  const newest = availableBackups(database)
+function describeDatabase(database: RemoteDatabaseArchive): string {
+  const newest = listAvailableBackups(database)
     .slice(-MAX_LISTED_BACKUPS)
     .map(({ id, stoppedAtMs }) => `${id} (${new Date(stoppedAtMs).toISOString()})`);
   const backups = newest.join(', ') || 'no usable backup';
   return `database ${database.systemIdentifier} has ${backups}${describeUnreadable(database)}`;
 }
 
-function describeUnreadable({ unreadable }: StoredDatabase): string {
+function describeUnreadable({ unreadable }: RemoteDatabaseArchive): string {
   const [first] = unreadable.values();
   return first === undefined ? '' : ` (unreadable items: ${unreadable.size}; ${first})`;
 }
@@ -100,19 +101,22 @@ function describeUnreadable({ unreadable }: StoredDatabase): string {
  * Returns the open (partially written) segments that recovery may need because their complete
  * versions are unavailable.
  */
-export function chooseOpenSegments(
+export function selectOpenWalSegments(
   request: RestoreRequest,
-  database: StoredDatabase,
+  database: RemoteDatabaseArchive,
 ): readonly string[] {
   const archive = toRestorableArchive({ ...database, openBytes: new Map() });
   const { inventory, segmentBytes } = archive;
   const lineage = findTimelineLineage(resolveTargetTimeline(request, archive), archive.histories);
   const [oldest] = sortByStopLsn(archive.backups);
   if (lineage === null || oldest === undefined) return [];
-  const complete = intersectSegmentInventories(segmentsInLineage(lineage, segmentBytes), inventory);
+  const complete = intersectSegmentInventories(
+    filterSegmentsByTimelineHistory(lineage, segmentBytes),
+    inventory,
+  );
   const timelines = new Set(timelineRanges(lineage).map(({ timeline }) => timeline));
   const first = segmentNumberAtLsn(oldest.startLsn, segmentBytes);
-  return [...iterateOpenSegmentItems(database.items)]
+  return [...iterateRemoteOpenSegments(database.items)]
     .filter((open) => timelines.has(open.timeline) && !containsSegment(inventory, open))
     .filter(({ number }) => number >= first)
     .filter(({ number }) => !complete.some(({ from, to }) => from <= number && number <= to))
@@ -125,9 +129,9 @@ export function chooseOpenSegments(
  */
 export function planDownload(
   request: RestoreRequest,
-  database: StoredDatabase,
+  database: RemoteDatabaseArchive,
   started: readonly string[] = [],
-): DownloadPlan | DownloadRejection {
+): DownloadPlan | DownloadPlanFailure {
   const archive = toRestorableArchive(database);
   const { kind } = request.target.point;
   const best = chooseBackup(request, archive);
@@ -139,10 +143,10 @@ export function planDownload(
   const first = Math.min(
     ...candidates.map((b) => segmentNumberAtLsn(b.startLsn, archive.segmentBytes)),
   );
-  const needed = kind === 'immediate' ? [] : segmentsStartingAt(choice.segments, first);
-  const isRelevant = ({ item, segment }: WalItem): boolean =>
-    isItemAvailable(database, item) && (segment === null || containsSegment(needed, segment));
-  const available = [...iterateWalItems(database.items, isRelevant)];
+  const needed = kind === 'immediate' ? [] : filterSegmentsFrom(choice.segments, first);
+  const isRelevant = ({ item, segment }: RemoteWalFile): boolean =>
+    isRemoteFileAvailable(database, item) && (segment === null || containsSegment(needed, segment));
+  const available = [...iterateRemoteWalFiles(database.items, isRelevant)];
   const segments = available.filter(({ segment }) => segment !== null);
   // If the user chose a backup, ignore conflicting history files for timelines older than that
   // backup.
@@ -173,10 +177,10 @@ export function planDownload(
  */
 function preferStarted(
   request: RestoreRequest,
-  best: ChosenBackup,
-  archive: ArchiveWithWalEvidence,
+  best: SelectedBackup,
+  archive: ArchiveWithKnownPositions,
   started: readonly string[],
-): ChosenBackup {
+): SelectedBackup {
   if (request.target.point.kind !== 'latest') return best;
   const backups = archive.backups.filter(({ id }) => started.includes(id));
   const other = chooseBackup(request, { ...archive, backups });
@@ -188,8 +192,8 @@ function preferStarted(
  * Finds a WAL file that is stored with two different hashes. This can happen because version 0.2.0
  * allowed two restored clusters with the same name to upload to the same directory.
  */
-function findConflict(files: readonly WalItem[]): DownloadRejection | null {
-  const byName = new Map<string, WalItem>();
+function findConflict(files: readonly RemoteWalFile[]): DownloadPlanFailure | null {
+  const byName = new Map<string, RemoteWalFile>();
   for (const each of files) {
     const name = formatWalFileName(each.file);
     const other = byName.get(name) ?? each;

@@ -10,7 +10,7 @@ import {
   segmentNumberAtLsn,
   segmentStartLsn,
 } from '../archive/wal-files';
-import { isSegmentInLineage } from '../archive/lineage-segments';
+import { isSegmentInTimelineHistory } from '../archive/lineage-segments';
 import { compareLsn, formatLsn, maxLsn, lsnToBytes, type Lsn } from '../postgres/lsn';
 import {
   timelineHistoryFileName,
@@ -18,12 +18,12 @@ import {
   type TimelineHistories,
   type TimelineLineage,
 } from '../replication/timelines';
-import { describeDamagedObjects } from './damage';
+import { describeCorruptObjects } from './damage';
 import { BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
 import { formatPartName } from './parts';
 import { isUploadReplaced } from './replacements';
 import { type RestoreBlocker } from './report';
-import { getUploadPart, type ItemUpload, type OffSiteStoreIndex } from './store-index';
+import { getUploadPart, type FileUpload, type OffSiteStoreIndex } from './store-index';
 
 export interface OffSiteStoreContents {
   readonly index: OffSiteStoreIndex;
@@ -33,7 +33,7 @@ export interface OffSiteStoreContents {
   /** All backups whose `backup.json` is in the store, even if their data is incomplete. */
   readonly described: readonly BaseBackup[];
   /** Returns how many bytes of WAL are known to be stored in the given open-segment upload. */
-  readonly openBytes: (run: ItemUpload) => number;
+  readonly openBytes: (run: FileUpload) => number;
 }
 
 export type OffSiteCoverage =
@@ -54,13 +54,13 @@ export function computeOffSiteCoverage(
   if (obstacle === null || ['NotVerified', 'HistoryConflict'].includes(obstacle.reason)) {
     return coverage;
   }
-  const damaged = findDamagedObjects(store);
+  const damaged = findCorruptObjects(store);
   if (damaged.length === 0) return coverage;
-  return blocked('RemoteDamaged', `${describeDamagedObjects(damaged)} (${obstacle.message})`);
+  return blocked('RemoteDamaged', `${describeCorruptObjects(damaged)} (${obstacle.message})`);
 }
 
 /** The names of the damaged objects that have no intact replacement. */
-export function findDamagedObjects(store: OffSiteStoreContents): readonly string[] {
+export function findCorruptObjects(store: OffSiteStoreContents): readonly string[] {
   const { index } = store;
   return [
     ...[...index.unreadable].flatMap((entry) => index.runs(entry)),
@@ -73,7 +73,7 @@ export function findDamagedObjects(store: OffSiteStoreContents): readonly string
 function damagedOpenRuns(
   { index, openBytes }: OffSiteStoreContents,
   entry: string,
-): readonly ItemUpload[] {
+): readonly FileUpload[] {
   const runs = index.open.has(entry) ? index.runs(entry) : [];
   const bytes = Math.max(0, ...runs.map(openBytes));
   return runs.filter(
@@ -137,7 +137,7 @@ function withOpenSegment(
   let bytes = 0;
   for (const entry of index.open) {
     const segment = parseWalSegmentName(entry.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes);
-    if (segment === null || !isSegmentInLineage(segment, lineage, segmentBytes)) continue;
+    if (segment === null || !isSegmentInTimelineHistory(segment, lineage, segmentBytes)) continue;
     if (segment.number > next) {
       const name = formatSegmentName(segment, segmentBytes);
       return blocked(
@@ -169,7 +169,7 @@ function isDamaged(index: OffSiteStoreIndex, name: string): boolean {
   const open = index.open.has(OPEN_SEGMENT_PREFIX + name)
     ? index.runs(OPEN_SEGMENT_PREFIX + name)
     : [];
-  const isBroken = ({ key, scattered }: ItemUpload): boolean =>
+  const isBroken = ({ key, scattered }: FileUpload): boolean =>
     key === 'unreadable' || (scattered?.size ?? 0) > 0;
   return index.hashes(name).size > 1 || (open.length > 0 && open.every(isBroken));
 }

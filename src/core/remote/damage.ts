@@ -1,9 +1,9 @@
 /** Recognizes and describes objects that are listed in the store but cannot be read. */
 import { isMarkerObject, OPEN_SEGMENT_PREFIX } from './items';
-import { UPLOAD_PART_SIZE_BYTES, type ListedUploadPart, type UploadPart } from './parts';
+import { UPLOAD_PART_SIZE_BYTES, type UploadPartListEntry, type UploadPart } from './parts';
 
 /** Damaged objects that were found during a download and have no intact copy in the store. */
-export interface DamageReport {
+export interface CorruptionReport {
   /**
    * The IDs of the damaged parts (see `uploadPartId`). The list is truncated because it is stored in the
    * state record.
@@ -23,13 +23,15 @@ const MAX_NAMES_IN_MESSAGE = 3;
 export const uploadPartId = ({ run, index }: UploadPart): string => `${run}/${index}`;
 
 /** Builds a damage report from a map of object names to parts. */
-export const buildDamageReport = (objects: ReadonlyMap<string, UploadPart>): DamageReport => ({
+export const buildCorruptionReport = (
+  objects: ReadonlyMap<string, UploadPart>,
+): CorruptionReport => ({
   parts: [...objects.values()].slice(0, MAX_REPORTED_PARTS).map(uploadPartId),
   count: objects.size,
-  message: describeDamagedObjects([...objects.keys()]),
+  message: describeCorruptObjects([...objects.keys()]),
 });
 
-export function describeDamagedObjects(names: readonly string[]): string {
+export function describeCorruptObjects(names: readonly string[]): string {
   const listed = names.slice(0, MAX_NAMES_IN_MESSAGE).join(', ');
   if (names.length === 1) return `off-site object ${listed} is damaged`;
   const more =
@@ -42,7 +44,7 @@ export function describeDamagedObjects(names: readonly string[]): string {
  * the upload's final part, if known.
  */
 export function hasWrongPartSize(
-  { item, isLast, bytes }: ListedUploadPart,
+  { item, isLast, bytes }: UploadPartListEntry,
   finalBytes: number | null,
 ): boolean {
   if (bytes === undefined || isMarkerObject(item)) return false;

@@ -1,13 +1,13 @@
 /** Tracks problems found by the last off-site restore drill until they are resolved. */
 import { type ScratchRestoreResult } from '../restore/scratch-restore';
-import { type DamageReport } from './damage';
+import { type CorruptionReport } from './damage';
 import { type OffSiteStoreReport } from './report';
 
-export interface DrillFinding {
+export interface RestoreDrillFinding {
   readonly id: string;
   /** When the drill ended, in ISO 8601. */
   readonly at: string;
-  readonly damage: DamageReport | null;
+  readonly damage: CorruptionReport | null;
   /**
    * A drill failure that may be unrelated to the damaged objects. Repairing those objects does not
    * clear the failure; only another drill does.
@@ -45,9 +45,9 @@ const isInconclusive = (problem: ScratchRestoreResult['problem']): boolean =>
   problem !== null && INCONCLUSIVE.has(problem.reason);
 
 export function updateDrillFinding(
-  previous: DrillFinding | undefined,
+  previous: RestoreDrillFinding | undefined,
   { id, at, isRemote, problem, damage }: ScratchRestoreResult,
-): DrillFinding | undefined {
+): RestoreDrillFinding | undefined {
   if (isRemote !== true) return previous;
   if (damage === undefined) {
     return isInconclusive(problem)
@@ -68,8 +68,8 @@ export function updateDrillFinding(
  * objects are reported here only until the uploader has checked them. After that, any remaining
  * damage appears in the uploader's report.
  */
-export function unresolvedDrillFinding(
-  finding: DrillFinding | undefined,
+export function findUnresolvedDrillFailure(
+  finding: RestoreDrillFinding | undefined,
   store: OffSiteStoreReport | undefined,
   cluster: string,
 ): { readonly reason: string; readonly because: string } | null {

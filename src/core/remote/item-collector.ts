@@ -2,7 +2,7 @@
  * Groups a paginated store listing by item. A store can hold a million segments. To limit memory
  * use, individual part numbers are kept only for incomplete uploads.
  */
-import { type StoredItems, type StoredItem, type UploadPart } from './parts';
+import { type RemoteFileMap, type RemoteFile, type UploadPart } from './parts';
 
 interface PendingRun {
   readonly item: string;
@@ -11,10 +11,10 @@ interface PendingRun {
   parts: number | null;
 }
 
-const NO_RUNS: StoredItem['runs'] = new Map();
+const NO_RUNS: RemoteFile['runs'] = new Map();
 
-export class StoredItemCollector {
-  readonly #items = new Map<string, StoredItem>();
+export class RemoteFileCollector {
+  readonly #items = new Map<string, RemoteFile>();
   readonly #pending = new Map<string, PendingRun>();
 
   add({ item, run, index, isLast }: UploadPart): void {
@@ -38,7 +38,7 @@ export class StoredItemCollector {
     }
   }
 
-  finish(): StoredItems {
+  finish(): RemoteFileMap {
     for (const { item, run, indexes } of this.#pending.values()) {
       const existing = this.#items.get(item) ?? { runs: NO_RUNS, whole: null };
       this.#items.set(item, { ...existing, runs: new Map(existing.runs).set(run, indexes) });

@@ -20,10 +20,10 @@ export const REPLACEMENT_MARKER_PREFIX = 'replaced/';
 export const isMarkerObject = (item: string): boolean =>
   item.startsWith(OWNER_MARKER_PREFIX) || item.startsWith(REPLACEMENT_MARKER_PREFIX);
 
-export const walItemName = (stored: StoredWalFile): string =>
+export const formatRemoteWalName = (stored: StoredWalFile): string =>
   `${WAL_PREFIX}${walSubdirectory(stored.file)}/${formatStoredWalFileName(stored)}`;
 
-export const parseWalItemName = (item: string): StoredWalFile | null =>
+export const parseRemoteWalName = (item: string): StoredWalFile | null =>
   item.startsWith(WAL_PREFIX)
     ? parseStoredWalFileName(item.slice(item.lastIndexOf('/') + 1))
     : null;
@@ -32,5 +32,5 @@ export const parseWalItemName = (item: string): StoredWalFile | null =>
  * Returns an item's index key: the PostgreSQL file name (without hash or compression suffix) for
  * WAL, and the item name for anything else.
  */
-export const indexKeyForItem = (item: string): string =>
+export const getRemoteFileIndexKey = (item: string): string =>
   item.startsWith(WAL_PREFIX) ? item.slice(item.lastIndexOf('/') + 1, item.lastIndexOf('-')) : item;

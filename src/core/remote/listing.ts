@@ -5,16 +5,16 @@
 import { type WalEndPosition } from '../archive/archive-lag';
 import { chooseBackup, type RestoreRequest } from '../archive/choose-backup';
 import { type Backup } from '../backup/backup';
-import { parseBackupRemarks } from '../backup/remarks';
-import { findUnreachableWalEvidence, furthestRecoverablePoint } from '../restore/later-wal';
+import { parseBackupWarnings } from '../backup/remarks';
+import { findUnreachableWalPosition, furthestRecoverablePoint } from '../restore/later-wal';
 import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
 import { chooseDatabaseToRestore, planDownload } from './choose';
 import {
   toRestorableArchive,
   listStoredBackupIds,
-  listSkippedStoreItems,
-  type SkippedStoreItem,
-  type StoredDatabase,
+  listSkippedRemoteFiles,
+  type SkippedRemoteFile,
+  type RemoteDatabaseArchive,
 } from './stored-database';
 
 export interface StoreListing {
@@ -33,17 +33,17 @@ export interface StoreListing {
 
 export interface DatabaseListing {
   readonly systemIdentifier: string;
-  readonly backups: readonly ListedBackup[];
+  readonly backups: readonly BackupListEntry[];
   /** The latest recoverable point, and the backup from which recovery would start. */
   readonly reaches: (WalEndPosition & { readonly backup: string }) | null;
   readonly problem: string | null;
-  readonly unreadable: readonly SkippedStoreItem[];
+  readonly unreadable: readonly SkippedRemoteFile[];
 }
 
 type Details = Pick<Backup, 'method' | 'parent' | 'startedAt' | 'stoppedAt' | 'bytes' | 'wal'>;
 
 /** A backup in the store. Only the ID and state are set if its `backup.json` is unreadable. */
-export interface ListedBackup extends Partial<Details> {
+export interface BackupListEntry extends Partial<Details> {
   readonly id: string;
   readonly state: 'complete' | 'incomplete' | 'unreadable';
   /** How the backup differs from what was requested, such as data omitted from a dump. */
@@ -57,7 +57,7 @@ export const RESTORE_TO_LATEST_REQUEST: RestoreRequest = {
 
 export function buildStoreListing(
   cluster: string,
-  stored: readonly StoredDatabase[],
+  stored: readonly RemoteDatabaseArchive[],
   isVerified: boolean,
 ): StoreListing {
   const databases = stored.map(databaseListing);
@@ -67,13 +67,13 @@ export function buildStoreListing(
   return { cluster, isVerified, problem, databases };
 }
 
-function databaseListing(database: StoredDatabase): DatabaseListing {
+function databaseListing(database: RemoteDatabaseArchive): DatabaseListing {
   const archive = toRestorableArchive(database);
   const choice = chooseBackup(RESTORE_TO_LATEST_REQUEST, archive);
   const contents = {
     systemIdentifier: database.systemIdentifier,
     backups: listStoredBackupIds(database.items).map((id) => listedBackup(id, database)),
-    unreadable: listSkippedStoreItems(database),
+    unreadable: listSkippedRemoteFiles(database),
   };
   if (choice.kind === 'refused') return { ...contents, reaches: null, problem: choice.because };
   const plan = planDownload(RESTORE_TO_LATEST_REQUEST, database);
@@ -86,17 +86,20 @@ function databaseListing(database: StoredDatabase): DatabaseListing {
     problem:
       'because' in plan
         ? plan.because
-        : findUnreachableWalEvidence(RESTORE_TO_LATEST_REQUEST, choice, archive),
+        : findUnreachableWalPosition(RESTORE_TO_LATEST_REQUEST, choice, archive),
   };
 }
 
-function listedBackup(id: string, { backups, items, unreadable }: StoredDatabase): ListedBackup {
+function listedBackup(
+  id: string,
+  { backups, items, unreadable }: RemoteDatabaseArchive,
+): BackupListEntry {
   const backup = backups.find((each) => each.id === id);
   if (backup === undefined) return { id, state: 'unreadable' };
   const { method, parent, startedAt, stoppedAt, bytes, wal } = backup;
   const upload = items.get(`backups/${id}`)?.whole == null ? 'incomplete' : 'complete';
   const state = unreadable.has(`backups/${id}`) ? 'unreadable' : upload;
-  const remarks = parseBackupRemarks(backup.because);
+  const remarks = parseBackupWarnings(backup.because);
   return {
     id,
     state,

@@ -1,6 +1,6 @@
 /** Decides which uploads can be deleted because other objects in the store supersede them. */
 import { parseWalSegmentName } from '../archive/wal-files';
-import { isSegmentInLineage } from '../archive/lineage-segments';
+import { isSegmentInTimelineHistory } from '../archive/lineage-segments';
 import { compareLsn } from '../postgres/lsn';
 import { type OffSiteCoverage, type OffSiteStoreContents } from './coverage';
 import { BACKUP_METADATA_PREFIX, BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
@@ -8,14 +8,14 @@ import { parseReplacementMarker } from './replacements';
 import {
   getUploadContentHash,
   isUploadComplete,
-  type ItemUpload,
+  type FileUpload,
   type OffSiteStoreIndex,
 } from './store-index';
 
 export interface ObsoleteUploads {
-  readonly runs: readonly ItemUpload[];
+  readonly runs: readonly FileUpload[];
   /** The upload that replaces the obsolete ones. It must still exist when they are deleted. */
-  readonly replacement?: ItemUpload;
+  readonly replacement?: FileUpload;
 }
 
 const NONE: ObsoleteUploads = { runs: [] };
@@ -44,14 +44,14 @@ export function findSupersededOpenSegments(
   {
     own,
     coverage,
-  }: { readonly own: ItemUpload | undefined; readonly coverage: OffSiteCoverage | null },
+  }: { readonly own: FileUpload | undefined; readonly coverage: OffSiteCoverage | null },
 ): ObsoleteUploads {
   const name = entry.slice(OPEN_SEGMENT_PREFIX.length);
   const runs = index.runs(entry);
   const complete = index.readable(name);
   if (complete !== undefined) return { runs, replacement: complete };
   if (own?.item === entry) {
-    const isContained = (run: ItemUpload): boolean =>
+    const isContained = (run: FileUpload): boolean =>
       run.parts === 0 || (openBytes(run) > 0 && openBytes(run) <= openBytes(own));
     return { runs: runs.filter((run) => run !== own && isContained(run)), replacement: own };
   }
@@ -62,7 +62,8 @@ export function findSupersededOpenSegments(
   const { lineage, lsn } = coverage;
   const switchLsn = lineage.history.at(-1)?.endLsn ?? lsn;
   const isAbandoned =
-    segment.timeline < lineage.timeline && !isSegmentInLineage(segment, lineage, segmentBytes);
+    segment.timeline < lineage.timeline &&
+    !isSegmentInTimelineHistory(segment, lineage, segmentBytes);
   return isAbandoned && compareLsn(lsn, switchLsn) > 0 ? { runs } : NONE;
 }
 

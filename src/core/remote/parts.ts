@@ -21,13 +21,13 @@ export interface UploadPart {
   readonly isLast: boolean;
 }
 
-export interface ListedUploadPart extends UploadPart {
+export interface UploadPartListEntry extends UploadPart {
   /** The object's size minus the encryption overhead; undefined if the store does not report it. */
   readonly bytes?: number | undefined;
 }
 
 /** The uploads of one item, as found in a store listing. */
-export interface StoredItem {
+export interface RemoteFile {
   /** The indexes of the stored parts, keyed by upload ID. */
   readonly runs: ReadonlyMap<string, ReadonlySet<number>>;
   /** The ID and part count of a complete upload, or null if no upload is complete. */
@@ -36,7 +36,7 @@ export interface StoredItem {
   readonly alternatives?: readonly { readonly run: string; readonly parts: number }[];
 }
 
-export type StoredItems = ReadonlyMap<string, StoredItem>;
+export type RemoteFileMap = ReadonlyMap<string, RemoteFile>;
 
 const DIGITS = 6;
 const FORM = /^(.+)\/([0-9a-f]{16})\/(\d{6})(\.end)?$/;
@@ -55,10 +55,10 @@ export function parsePartName(name: string): UploadPart | null {
  * Groups object names by item. If an item has several complete uploads, prefers the upload for
  * which `rank` returns the lowest value.
  */
-export function groupObjectsByItem(
+export function groupPartsByFile(
   names: Iterable<string>,
   rank: (run: string) => number = () => 0,
-): StoredItems {
+): RemoteFileMap {
   const found = new Map<string, Map<string, { seen: Set<number>; last: number | null }>>();
   for (const name of names) {
     const part = parsePartName(name);

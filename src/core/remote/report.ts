@@ -9,7 +9,7 @@ export interface WalPositionAtTimestamp {
 }
 
 /** The IDs of the parts that the last off-site drill found damaged. */
-export interface DrillDamageReport {
+export interface DrillCorruptionReport {
   readonly id: string;
   readonly parts: readonly string[];
 }
@@ -20,7 +20,7 @@ export interface UploadContext {
   readonly clusterUid: string;
   /** The primary's WAL position, or null if the operator has no recent report from a primary. */
   readonly primary: WalPositionAtTimestamp | null;
-  readonly drill?: DrillDamageReport | undefined;
+  readonly drill?: DrillCorruptionReport | undefined;
 }
 
 /** The reason why the cluster's latest state cannot be restored from the off-site store alone. */

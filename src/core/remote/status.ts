@@ -4,9 +4,9 @@ import { formatDuration } from '../spec/quantities';
 import { type ServerView, type ClusterView } from '../situation';
 import { hasServiceDrifted } from '../swarm/drift';
 import { chooseOffSiteUploader } from './uploader';
-import { unresolvedDrillFinding } from './drill-finding';
+import { findUnresolvedDrillFailure } from './drill-finding';
 import { type OffSiteStoreReport } from './report';
-import { restoresOwnOffSiteCopy } from '../recovery/identity';
+import { isRestoringFromOwnBackup } from '../recovery/identity';
 
 /** The status of the off-site copy. Operators older than 0.3.0 omit the optional fields. */
 export interface OffSiteStatus {
@@ -103,7 +103,7 @@ function contentsOf(
  */
 export function findOffSiteProblem(view: ClusterView): OffSiteProblem | null {
   if (view.spec.archive.remote === undefined || view.state.systemIdentifier === null) return null;
-  if (restoresOwnOffSiteCopy(view.spec)) {
+  if (isRestoringFromOwnBackup(view.spec)) {
     const because =
       'uploads are suspended to protect the off-site copy that this cluster restores from; remove `bootstrap` from the cluster file, and set a new prefix or volume in archive.remote';
     return { reason: 'RestoreSource', because };
@@ -113,7 +113,7 @@ export function findOffSiteProblem(view: ClusterView): OffSiteProblem | null {
 
 function findDrillProblem(view: ClusterView): OffSiteProblem | null {
   const store = findUploader(view)?.report?.remote?.store;
-  return unresolvedDrillFinding(view.state.offSiteFinding, store, view.spec.cluster);
+  return findUnresolvedDrillFailure(view.state.offSiteFinding, store, view.spec.cluster);
 }
 
 function findUploaderProblem(view: ClusterView): OffSiteProblem | null {

@@ -12,18 +12,18 @@ import { parseWalSegmentName } from '../archive/wal-files';
 import {
   BACKUP_METADATA_PREFIX,
   BACKUPS_PREFIX,
-  indexKeyForItem,
+  getRemoteFileIndexKey,
   isMarkerObject,
   OPEN_SEGMENT_PREFIX,
-  parseWalItemName,
+  parseRemoteWalName,
 } from './items';
-import { type ListedUploadPart, type UploadPart } from './parts';
+import { type UploadPartListEntry, type UploadPart } from './parts';
 
 /** Whether an upload can be decrypted with the current key, with an old key, or not at all. */
 export type EncryptionKeyState = 'current' | 'old' | 'unreadable';
 
 /** A single upload of a file or backup. */
-export interface ItemUpload {
+export interface FileUpload {
   readonly item: string;
   readonly id: string;
   /** Which key can decrypt this upload, or null if that is not known yet. */
@@ -40,34 +40,34 @@ export interface ItemUpload {
   damagedPart: number | null;
 }
 
-export function markPartDamaged(run: ItemUpload | undefined, index: number): void {
+export function markPartCorrupt(run: FileUpload | undefined, index: number): void {
   if (run === undefined) return;
   run.key = 'unreadable';
   run.damagedPart = index;
 }
 
-export const isUploadComplete = ({ parts, last }: ItemUpload): boolean =>
+export const isUploadComplete = ({ parts, last }: FileUpload): boolean =>
   last !== null && parts > last;
 
-export const isUploadReadable = (run: ItemUpload): boolean =>
+export const isUploadReadable = (run: FileUpload): boolean =>
   isUploadComplete(run) && (run.key === 'current' || run.key === 'old');
 
-export const hasUploadPart = ({ parts, scattered }: ItemUpload, index: number): boolean =>
+export const hasUploadPart = ({ parts, scattered }: FileUpload, index: number): boolean =>
   index < parts || scattered?.has(index) === true;
 
-export const getUploadPart = ({ item, id, last }: ItemUpload, index: number): UploadPart => ({
+export const getUploadPart = ({ item, id, last }: FileUpload, index: number): UploadPart => ({
   item,
   run: id,
   index,
   isLast: index === last,
 });
 
-export const listUploadParts = (run: ItemUpload): readonly UploadPart[] =>
+export const listUploadParts = (run: FileUpload): readonly UploadPart[] =>
   [...Array(run.parts).keys(), ...(run.scattered ?? [])].map((index) => getUploadPart(run, index));
 
 /** Returns the content hash of an uploaded WAL file, or null for any other item. */
-export const getUploadContentHash = ({ item }: ItemUpload): string | null =>
-  parseWalItemName(item)?.hash ?? null;
+export const getUploadContentHash = ({ item }: FileUpload): string | null =>
+  parseRemoteWalName(item)?.hash ?? null;
 
 /**
  * An index of the uploads in the store. WAL uploads are grouped by WAL file name, and all others by
@@ -75,7 +75,7 @@ export const getUploadContentHash = ({ item }: ItemUpload): string | null =>
  */
 export class OffSiteStoreIndex {
   readonly #segmentBytes: number;
-  readonly #entries = new Map<string, readonly ItemUpload[]>();
+  readonly #entries = new Map<string, readonly FileUpload[]>();
   /** A counter that increases whenever the contents change. */
   revision = 0;
   /** Segments that are complete and readable, and have no conflicting version in the store. */
@@ -99,15 +99,15 @@ export class OffSiteStoreIndex {
     return this.#entries.keys();
   }
 
-  runs(entry: string): readonly ItemUpload[] {
+  runs(entry: string): readonly FileUpload[] {
     return this.#entries.get(entry) ?? [];
   }
 
-  find(item: string, id: string): ItemUpload | undefined {
-    return this.runs(indexKeyForItem(item)).find((run) => run.id === id && run.item === item);
+  find(item: string, id: string): FileUpload | undefined {
+    return this.runs(getRemoteFileIndexKey(item)).find((run) => run.id === id && run.item === item);
   }
 
-  readable(entry: string): ItemUpload | undefined {
+  readable(entry: string): FileUpload | undefined {
     const runs = this.runs(entry).filter(isUploadReadable);
     return runs.find(({ key }) => key === 'current') ?? runs[0];
   }
@@ -127,7 +127,7 @@ export class OffSiteStoreIndex {
 
   /** Adds a part to the index. The caller must call `summarize` afterwards. */
   add(
-    { item, run: id, index, isLast, bytes }: ListedUploadPart,
+    { item, run: id, index, isLast, bytes }: UploadPartListEntry,
     key: EncryptionKeyState | null,
   ): void {
     let run = this.find(item, id);
@@ -142,7 +142,7 @@ export class OffSiteStoreIndex {
         finalBytes: null,
         damagedPart: null,
       };
-      const entry = indexKeyForItem(item);
+      const entry = getRemoteFileIndexKey(item);
       this.#entries.set(entry, this.runs(entry).concat(run));
     }
     if (isLast) [run.last, run.finalBytes] = [index, bytes ?? null];
@@ -159,7 +159,7 @@ export class OffSiteStoreIndex {
     while (run.parts > index) (run.scattered ??= new Set()).add(--run.parts);
     run.scattered?.delete(index);
     if (run.parts > 0 || (run.scattered?.size ?? 0) > 0) return;
-    const entry = indexKeyForItem(item);
+    const entry = getRemoteFileIndexKey(item);
     const others = this.runs(entry).filter((each) => each !== run);
     if (others.length > 0) this.#entries.set(entry, others);
     else this.#entries.delete(entry);

@@ -22,17 +22,17 @@ import { isBackupId } from '../backup/names';
 import { type TimelineHistories } from '../replication/timelines';
 import {
   advanceLsn,
-  walEvidenceFromBackups,
-  walEvidenceFromFile,
+  walPositionsFromBackups,
+  walPositionFromFile,
   withBackupTimelines,
-  type ArchiveWithWalEvidence,
-  type WalEvidence,
+  type ArchiveWithKnownPositions,
+  type KnownWalPosition,
 } from '../restore/later-wal';
-import { type StoredItems } from './parts';
+import { type RemoteFileMap } from './parts';
 
-export interface StoredDatabase {
+export interface RemoteDatabaseArchive {
   readonly systemIdentifier: string;
-  readonly items: StoredItems;
+  readonly items: RemoteFileMap;
   /** All backups with a readable `backup.json`, even if their data is incomplete. */
   readonly backups: readonly Backup[];
   readonly histories: TimelineHistories;
@@ -42,16 +42,16 @@ export interface StoredDatabase {
   readonly unreadable: ReadonlyMap<string, string>;
 }
 
-export interface WalItem extends StoredWalFile {
+export interface RemoteWalFile extends StoredWalFile {
   readonly item: string;
   /** The WAL segment, or null for history files, backup labels and partial segments. */
   readonly segment: WalSegment | null;
 }
 
-export function* iterateWalItems(
-  items: StoredItems,
-  isWanted: (wal: WalItem) => boolean = () => true,
-): Generator<WalItem> {
+export function* iterateRemoteWalFiles(
+  items: RemoteFileMap,
+  isWanted: (wal: RemoteWalFile) => boolean = () => true,
+): Generator<RemoteWalFile> {
   for (const item of items.keys()) {
     const name = item.slice(item.lastIndexOf('/') + 1);
     const stored = parseStoredWalFileName(name);
@@ -63,9 +63,9 @@ export function* iterateWalItems(
   }
 }
 
-export function* iterateOpenSegmentItems(
-  items: StoredItems,
-): Generator<Pick<WalItem, 'item' | 'file'> & WalSegment> {
+export function* iterateRemoteOpenSegments(
+  items: RemoteFileMap,
+): Generator<Pick<RemoteWalFile, 'item' | 'file'> & WalSegment> {
   for (const item of items.keys()) {
     if (!item.startsWith('open/')) continue;
     const name = item.slice('open/'.length);
@@ -81,43 +81,49 @@ export function* iterateOpenSegmentItems(
  * Lists the backup IDs, oldest first. The IDs sort chronologically because they start with a
  * timestamp.
  */
-export function listStoredBackupIds(items: StoredItems): readonly string[] {
+export function listStoredBackupIds(items: RemoteFileMap): readonly string[] {
   const ids = [...items.keys()].flatMap((item) => /^(?:about|backups)\/(.+)/.exec(item)?.[1] ?? []);
   return [...new Set(ids)].filter(isBackupId).toSorted();
 }
 
-export const isItemAvailable = ({ items, unreadable }: StoredDatabase, item: string): boolean =>
-  items.get(item)?.whole != null && !unreadable.has(item);
+export const isRemoteFileAvailable = (
+  { items, unreadable }: RemoteDatabaseArchive,
+  item: string,
+): boolean => items.get(item)?.whole != null && !unreadable.has(item);
 
-export const availableBackups = (database: StoredDatabase): ArchiveWithWalEvidence['backups'] =>
+export const listAvailableBackups = (
+  database: RemoteDatabaseArchive,
+): ArchiveWithKnownPositions['backups'] =>
   selectBaseBackups(
     database.backups
-      .filter(({ id }) => isItemAvailable(database, `backups/${id}`))
+      .filter(({ id }) => isRemoteFileAvailable(database, `backups/${id}`))
       .map((backup) => ({ ...backup, verification: null })),
   );
 
-export function toRestorableArchive(database: StoredDatabase): ArchiveWithWalEvidence {
+export function toRestorableArchive(database: RemoteDatabaseArchive): ArchiveWithKnownPositions {
   const { items, openBytes, unreadable } = database;
   const segmentBytes = DEFAULT_WAL_SEGMENT_BYTES;
   const segments: WalSegment[] = [];
-  const evidence: WalEvidence[] = [];
-  for (const { item, file, segment } of iterateWalItems(items)) {
+  const evidence: KnownWalPosition[] = [];
+  for (const { item, file, segment } of iterateRemoteWalFiles(items)) {
     const error = unreadable.get(item);
-    if (error !== undefined) evidence.push(walEvidenceFromFile(file, error, segmentBytes));
-    else if (segment !== null && isItemAvailable(database, item)) segments.push(segment);
+    if (error !== undefined) evidence.push(walPositionFromFile(file, error, segmentBytes));
+    else if (segment !== null && isRemoteFileAvailable(database, item)) segments.push(segment);
     // An interrupted upload is normal after a disaster. It does not block the restore, provided
     // that all earlier WAL is present.
-    else evidence.push(walEvidenceFromFile(file, `the store lists ${formatWalFileName(file)}`, 0));
+    else evidence.push(walPositionFromFile(file, `the store lists ${formatWalFileName(file)}`, 0));
   }
-  const begun = [...iterateOpenSegmentItems(items)].flatMap(({ item, file, timeline, number }) => {
-    const [bytes = 0, error] = [openBytes.get(item), unreadable.get(item)];
-    const writtenBytes = error === undefined ? bytes : bytes + 1;
-    evidence.push(walEvidenceFromFile(file, error ?? `the store lists ${item}`, writtenBytes));
-    if (bytes === 0) return [];
-    segments.push({ timeline, number });
-    return { timeline, lsn: advanceLsn(segmentStartLsn(number, segmentBytes), bytes) };
-  });
-  const backups = availableBackups(database);
+  const begun = [...iterateRemoteOpenSegments(items)].flatMap(
+    ({ item, file, timeline, number }) => {
+      const [bytes = 0, error] = [openBytes.get(item), unreadable.get(item)];
+      const writtenBytes = error === undefined ? bytes : bytes + 1;
+      evidence.push(walPositionFromFile(file, error ?? `the store lists ${item}`, writtenBytes));
+      if (bytes === 0) return [];
+      segments.push({ timeline, number });
+      return { timeline, lsn: advanceLsn(segmentStartLsn(number, segmentBytes), bytes) };
+    },
+  );
+  const backups = listAvailableBackups(database);
   return {
     segmentBytes,
     inventory: createSegmentInventory(segments),
@@ -125,20 +131,20 @@ export function toRestorableArchive(database: StoredDatabase): ArchiveWithWalEvi
     backups,
     histories: withBackupTimelines(database.histories, backups),
     milestones: [],
-    evidence: [...evidence, ...walEvidenceFromBackups(database.backups)],
+    evidence: [...evidence, ...walPositionsFromBackups(database.backups)],
   };
 }
 
-export interface SkippedStoreItem {
+export interface SkippedRemoteFile {
   readonly item: string;
   readonly problem: string;
 }
 
 /** Lists the items that a restore skips because they are unreadable or only partially uploaded. */
-export function listSkippedStoreItems({
+export function listSkippedRemoteFiles({
   items,
   unreadable,
-}: StoredDatabase): readonly SkippedStoreItem[] {
+}: RemoteDatabaseArchive): readonly SkippedRemoteFile[] {
   const problems = new Map(unreadable);
   for (const [item, { whole }] of items) {
     if (whole !== null || item.startsWith('open/') || problems.has(item)) continue;

@@ -6,7 +6,7 @@ import { hasDelayedReplay } from '../replication/delayed';
 import { isStreaming, type ServerView, type ClusterView } from '../situation';
 import { WAL_POSITION_MAX_AGE_MS } from './positions';
 import { type UploadContext } from './report';
-import { restoresOwnOffSiteCopy } from '../recovery/identity';
+import { isRestoringFromOwnBackup } from '../recovery/identity';
 
 /**
  * How long a failure is tolerated before another server takes over the uploads. Switching is
@@ -25,7 +25,7 @@ export function chooseOffSiteUploader(view: ClusterView): string | null {
   if (spec.archive.remote === undefined || state.systemIdentifier === null) return null;
   // Do not upload to the location that this cluster is restored from, because the original cluster
   // may still be using it.
-  if (restoresOwnOffSiteCopy(spec)) return null;
+  if (isRestoringFromOwnBackup(spec)) return null;
   const standbys = servers.filter(
     (each) => !hasDelayedReplay(each.spec) && isStreaming(each, view),
   );

@@ -10,7 +10,7 @@ const ABSENT_AFTER_MS = 60_000;
  * dropped only if disk space is low and archiving is working. The affected servers can later catch
  * up from the archives or be recloned.
  */
-export function serversWithAbandonedSlots(
+export function findServersWithAbandonedSlots(
   view: ClusterView,
   { name, report }: ServerView,
 ): readonly string[] {

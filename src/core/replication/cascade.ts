@@ -26,12 +26,12 @@ import {
 import { hasDelayedReplay } from './delayed';
 import { listSyncSetMembers } from './sync';
 import {
-  ancestorStandbys,
+  getUpstreamChain,
   nearestUsableUpstream,
   type UpstreamChoice,
   type ReplicationTree,
 } from './tree';
-import { describeDiskFault, hasLastingDiskFault } from '../servers/disk-health';
+import { describeDiskFault, hasPersistentDiskFault } from '../servers/disk-health';
 
 /** How long a standby must stream without interruption before it is used as an upstream. */
 export const UPSTREAM_STABILIZATION_MS = 20_000;
@@ -58,7 +58,7 @@ export function chooseUpstream(view: ClusterView, server: ServerView): UpstreamC
 /** The upstream that a standby should use once it is no longer a synchronous standby. */
 export function preferredUpstream(view: ClusterView, server: ServerView): UpstreamChoice {
   const tree = replicationTree(view);
-  if (ancestorStandbys(server.name, tree).length === 0) {
+  if (getUpstreamChain(server.name, tree).length === 0) {
     return { server: tree.primary, because: null };
   }
   const direct = directStreamingReason(view, server);
@@ -74,12 +74,12 @@ export function preferredUpstream(view: ClusterView, server: ServerView): Upstre
  * The standby that this server last reported as its upstream; null if it streams from the primary
  * or has no upstream.
  */
-export function reportedUpstreamStandby(
+export function getReportedUpstream(
   { name, lastReport }: ServerView,
   view: ClusterView,
 ): string | null {
   const follows = lastReport?.follows;
-  return follows !== undefined && ancestorStandbys(name, replicationTree(view)).includes(follows)
+  return follows !== undefined && getUpstreamChain(name, replicationTree(view)).includes(follows)
     ? follows
     : null;
 }
@@ -88,17 +88,17 @@ export function reportedUpstreamStandby(
  * Whether the server streams the primary's WAL, directly or through a cascade, or can read the
  * primary's data on shared storage.
  */
-export function isReceivingPrimaryData(server: ServerView, view: ClusterView): boolean {
+export function isReceivingWal(server: ServerView, view: ClusterView): boolean {
   if (usesSharedStorage(view)) return findSharedStorageTakeoverBlocker(server, view) === null;
   if (isStreaming(server, view)) return true;
-  const relay = reportedUpstreamStandby(server, view);
+  const relay = getReportedUpstream(server, view);
   const upstream = view.servers.find(({ name }) => name === relay);
   const stream = upstream?.asStandby?.standbys?.find((row) => row.server === server.name);
   return (
     server.asStandby !== null &&
     upstream !== undefined &&
     stream?.state === 'streaming' &&
-    isReceivingPrimaryData(upstream, view)
+    isReceivingWal(upstream, view)
   );
 }
 
@@ -110,7 +110,7 @@ export const cascadingStandbys = (view: ClusterView): readonly ServerView[] =>
   view.servers.filter(
     (server) =>
       server.name !== view.state.primary &&
-      reportedUpstreamStandby(server, view) !== null &&
+      getReportedUpstream(server, view) !== null &&
       chooseUpstream(view, server).server !== view.state.primary,
   );
 
@@ -174,13 +174,13 @@ function directStreamingReason(view: ClusterView, server: ServerView): string | 
  * acknowledge commits or be switchover targets.
  */
 function checkDirectStandbyCount(view: ClusterView, server: ServerView): string | null {
-  const isCurrentUpstream = reportedUpstreamStandby(server, view) !== null;
+  const isCurrentUpstream = getReportedUpstream(server, view) !== null;
   const needed = Math.max(1, view.spec.replication.synchronous?.number ?? 0);
   const tree = replicationTree(view);
   const direct = view.servers.filter(
     ({ name, spec }) =>
       name !== tree.primary &&
-      ancestorStandbys(name, tree).length === 0 &&
+      getUpstreamChain(name, tree).length === 0 &&
       !hasDelayedReplay(spec) &&
       view.spec.failover.priorities[name] !== 0 &&
       checkUpstreamHealth(view, name, isCurrentUpstream) === null,
@@ -198,7 +198,7 @@ function upstreamRejectionReason(
   upstream: string,
   server: ServerView,
 ): string | null {
-  const isCurrentUpstream = reportedUpstreamStandby(server, view) === upstream;
+  const isCurrentUpstream = getReportedUpstream(server, view) === upstream;
   return (
     checkUpstreamHealth(view, upstream, isCurrentUpstream) ??
     checkUpstreamConnection(view, upstream, server)
@@ -239,7 +239,7 @@ function checkUpstreamHealth(
 }
 
 const checkUpstreamDisk = (server: ServerView): string | null =>
-  hasLastingDiskFault(server) ? describeDiskFault(server) : null;
+  hasPersistentDiskFault(server) ? describeDiskFault(server) : null;
 
 function checkUpstreamPosition(
   { primary, state }: ClusterView,

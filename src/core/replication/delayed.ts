@@ -15,7 +15,7 @@ export const hasDelayedReplay = ({ late }: ServerSpec): boolean => late !== unde
  * Returns a message fragment that explains why the server counts as a delayed standby, or null if
  * it is not delayed.
  */
-export function delayedStandbyReason({ late }: ServerSpec): string | null {
+export function describeDelayedStandbyRestriction({ late }: ServerSpec): string | null {
   if (late === undefined) return null;
   const { replication, applyDelayMs } = late;
   return [
@@ -53,7 +53,7 @@ const MAX_LOG_SHIPPING_LAG_MS = 60_000;
  * operator leader measures how long the standby has been behind its target LSN (see
  * `memory/archive-goals.ts`).
  */
-export function isDelayedStandbyKeepingUp(
+export function isDelayedStandbyOnSchedule(
   { name, spec, asStandby }: ServerView,
   view: ClusterView,
 ): boolean {
@@ -66,7 +66,7 @@ export function isDelayedStandbyKeepingUp(
  * Formats the `state` field of a server's status. Scripts compare this JSON value, so its wording
  * must not change.
  */
-export function describeReplicationMode({ late }: ServerSpec, isStreaming: boolean): string {
+export function describeStandbyMode({ late }: ServerSpec, isStreaming: boolean): string {
   const feed = isStreaming ? 'streaming' : 'from the archive';
   const delayMs = late?.applyDelayMs ?? 0;
   return delayMs === 0 ? feed : `${feed}, delayed by ${formatDuration(delayMs)} on purpose`;

@@ -1,6 +1,6 @@
 /** Handles user requests to replace a standby's data with a new copy from the primary. */
 import { MIN_PROTOCOL_FOR_RECLONE } from '../protocol';
-import { isReplicatingAsDeclared } from '../servers/following';
+import { isReplicatingAsConfigured } from '../servers/following';
 import { type ServerView, type ClusterView } from '../situation';
 
 export interface PendingReclone {
@@ -24,11 +24,11 @@ export function nextPendingReclone({ state, servers }: ClusterView): PendingRecl
 /** The id of the reclone request that this standby should carry out now, or null. */
 export function activeRecloneId(view: ClusterView, { name }: ServerView): string | null {
   const pending = nextPendingReclone(view);
-  return pending?.name === name && recloneDelayReason(pending, view) === null ? pending.id : null;
+  return pending?.name === name && findRecloneBlocker(pending, view) === null ? pending.id : null;
 }
 
 /** Why a requested reclone must wait; null if it can proceed. */
-export function recloneDelayReason(
+export function findRecloneBlocker(
   { name, server }: PendingReclone,
   { state }: ClusterView,
 ): string | null {
@@ -43,7 +43,7 @@ export function recloneDelayReason(
  * Returns an error message if the server's instance manager is too old to support recloning.
  * Returns null if recloning is supported or the server is not reporting.
  */
-export function recloneUnsupportedReason(
+export function checkRecloneSupport(
   { name, report }: ServerView,
   { spec }: ClusterView,
 ): string | null {
@@ -69,8 +69,8 @@ export function describeRecloneOutcome(
   if (volume?.kind === 'empty') {
     return `${name} has an empty data volume and will be cloned from the primary`;
   }
-  const because = recloneUnsupportedReason(server, view);
+  const because = checkRecloneSupport(server, view);
   if (because !== null) return `${because}; the server's data was not changed`;
-  if (report.reclonedFor !== id || !isReplicatingAsDeclared(server, view)) return null;
+  if (report.reclonedFor !== id || !isReplicatingAsConfigured(server, view)) return null;
   return `${name} was recloned and is replicating from the primary`;
 }

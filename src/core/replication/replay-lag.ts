@@ -1,7 +1,7 @@
 /** The replay lag shown in the status, the metrics and the web UI. */
 import { compareLsn, lagBytes } from '../postgres/lsn';
 import { type ClusterView, type ServerView } from '../situation';
-import { isReceivingPrimaryData } from './cascade';
+import { isReceivingWal } from './cascade';
 
 /**
  * Returns the standby's replay lag in bytes. Returns null if the standby may have diverged from the
@@ -16,6 +16,6 @@ export function replayLagBytes(server: ServerView, view: ClusterView): number | 
     standby.systemIdentifier !== primary.systemIdentifier ||
     standby.timeline !== primary.timeline ||
     compareLsn(standby.replayedLsn, primary.lsn) > 0;
-  if (mayHaveDiverged && !isReceivingPrimaryData(server, view)) return null;
+  if (mayHaveDiverged && !isReceivingWal(server, view)) return null;
   return lagBytes(primary.lsn, standby.replayedLsn);
 }

@@ -81,7 +81,7 @@ const storedAwaitedSlots = ({
  * Returns the standby slots that subscribers wait for, or null if the list in the state record
  * needs no update.
  */
-export function findAwaitedSlotsToStore(
+export function findSynchronizedSlotsToStore(
   view: ClusterView,
 ): { readonly slots: readonly string[] | null } | null {
   const { primary, state } = view;
@@ -134,7 +134,7 @@ function standbysAwaited(view: ClusterView, primary: ServerView): readonly Serve
 }
 
 /** Whether subscribers may have changes that `server` lacks. */
-export function mayBeBehindSubscribers(view: ClusterView, server: string): boolean {
+export function isPossiblyBehindSubscribers(view: ClusterView, server: string): boolean {
   const lists = [view.primary?.lastReport?.subscribersAwait, storedAwaitedSlots(view)];
   // pgswarm does not manage `synchronized_standby_slots` if the user has set it.
   const isUserManaged =
@@ -203,7 +203,7 @@ export const SLOT_SYNC_TIMEOUT_MS = 45_000;
  * accepting writes in the meantime. The wait is skipped if the primary's container is being
  * stopped.
  */
-export function slotsAwaitingSync(view: ClusterView): readonly string[] {
+export function listSlotsPendingSync(view: ClusterView): readonly string[] {
   const { change } = view.state;
   const target = view.servers.find(({ name }) => name === change?.to);
   if (change?.phase !== 'checkpointing' || target === undefined || !hasSlotSync(view)) return [];
@@ -249,7 +249,7 @@ export function findUnsynchronizedSlots(view: ClusterView): {
 }
 
 /** A message suffix that lists the logical slots missing on the new primary; empty if none. */
-export function formatMissingSlotsSuffix(view: ClusterView, successor: string | null): string {
+export function formatMissingSlotsWarning(view: ClusterView, successor: string | null): string {
   const target = view.servers.find(({ name }) => name === successor);
   const names = target === undefined ? [] : slotsMissingOn(view, target).map(({ name }) => name);
   return names.length === 0
@@ -261,10 +261,7 @@ export function formatMissingSlotsSuffix(view: ClusterView, successor: string | 
  * Returns warnings about the unreplicated objects and logical slots that would be lost by promoting
  * `successor`.
  */
-export function describeObjectsLostInSwitchover(
-  view: ClusterView,
-  successor: string,
-): readonly string[] {
+export function buildSwitchoverWarnings(view: ClusterView, successor: string): readonly string[] {
   const { protocol = 1, contents } = view.primary?.lastReport ?? {};
   const target = view.servers.find(({ name }) => name === successor);
   if (protocol < MIN_PROTOCOL_FOR_LOGICAL_SLOTS || target === undefined) {

@@ -6,7 +6,7 @@ import { type PrimaryReport } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
 import { type SyncReplicationState } from '../state';
 import { initialSyncSet, initialSyncState, type SyncCandidate } from './sync';
-import { hasLastingDiskFault } from '../servers/disk-health';
+import { hasPersistentDiskFault } from '../servers/disk-health';
 
 /**
  * A standby may become synchronous once its lag is below this value. It can then catch up in well
@@ -53,7 +53,7 @@ export function toSyncCandidate(
 ): SyncCandidate {
   const { name } = server;
   const row = primary?.standbys.find((standby) => standby.server === name) ?? null;
-  const isStreaming = row?.state === 'streaming' && !hasLastingDiskFault(server);
+  const isStreaming = row?.state === 'streaming' && !hasPersistentDiskFault(server);
   return {
     name,
     priority: failoverPriority(name, view),
@@ -71,7 +71,7 @@ export function toSyncCandidate(
  * neither acknowledge commits nor take part in a failover.
  */
 const isWorkingStandby = (server: ServerView): boolean =>
-  server.asStandby !== null && !hasLastingDiskFault(server);
+  server.asStandby !== null && !hasPersistentDiskFault(server);
 
 const isInWanted = (name: string, { state }: ClusterView): boolean =>
   state.sync.wanted?.names.includes(name) ?? false;

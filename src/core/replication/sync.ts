@@ -24,7 +24,7 @@
  * PostgreSQL 15 was observed to acknowledge a commit that only pg3 had.
  */
 import { compareLsn } from '../postgres/lsn';
-import { type Observation } from '../observation';
+import { type ClusterObservation } from '../observation';
 import { type PrimaryReport, type Report, type SyncStandbySet } from '../protocol';
 import { type SyncReplicationSpec } from '../spec/spec';
 import { type ClusterState, type SyncReplicationState } from '../state';
@@ -110,7 +110,7 @@ export function checkFailoverQuorum(
  */
 export function canAcknowledgeCommits(
   { sync: { wanted }, term, primary }: ClusterState,
-  reports: Observation['reports'],
+  reports: ClusterObservation['reports'],
 ): boolean {
   if (wanted === null) return true;
   const inTerm = (server: string | null): Report['postgres'] | null => {

@@ -22,7 +22,7 @@ export interface UpstreamChoice {
  * Returns a server's ancestor standbys, nearest first. The list ends when it reaches the current
  * primary, because a server's `upstream` setting is ignored while that server is the primary.
  */
-export function ancestorStandbys(
+export function getUpstreamChain(
   server: string,
   { primary, servers }: ReplicationTree,
 ): readonly string[] {
@@ -46,7 +46,7 @@ export function nearestUsableUpstream(
   rejectionReason: (upstream: string) => string | null,
 ): UpstreamChoice {
   const rejections: string[] = [];
-  for (const upstream of ancestorStandbys(server, tree)) {
+  for (const upstream of getUpstreamChain(server, tree)) {
     const rejection = rejectionReason(upstream);
     if (rejection === null) return { server: upstream, because: rejections.join('; ') || null };
     rejections.push(rejection);

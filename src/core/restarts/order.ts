@@ -15,12 +15,12 @@ export function nextServerToRestart({ restart, primary }: ClusterState): string 
 }
 
 /** Whether the primary is the next server to restart and a switchover must happen first. */
-export const needsSwitchoverBeforeRestart = (state: ClusterState): boolean =>
+export const isSwitchoverRequiredForRestart = (state: ClusterState): boolean =>
   state.restart?.rollout?.primary === 'relieved' && nextServerToRestart(state) === state.primary;
 
 /**
  * Returns the reason for the switchover that precedes the primary's restart. The wording must not
  * change, because earlier operators compare it with the stored reason after a rollback.
  */
-export const restartSwitchoverReason = ({ primary, restart }: ClusterState): string =>
+export const describeSwitchoverForRestart = ({ primary, restart }: ClusterState): string =>
   `${primary ?? ''} has its turn: ${restart?.rollout?.because ?? ''}`;

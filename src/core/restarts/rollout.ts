@@ -6,10 +6,10 @@ import { failoverPriority } from '../failover/priority';
 import { hasDelayedReplay } from '../replication/delayed';
 import { HOT_STANDBY_LIMIT_NAMES } from '../postgres/limits';
 import { isContainerBeingReplaced, hasServiceDrifted } from '../swarm/drift';
-import { isReplicatingAsDeclared } from '../servers/following';
+import { isReplicatingAsConfigured } from '../servers/following';
 import { deferredParameters, pendingRestartParameters } from './pending';
 import { type ServerView, type ClusterView } from '../situation';
-import { needsSwitchoverBeforeRestart, nextServerToRestart } from './order';
+import { isSwitchoverRequiredForRestart, nextServerToRestart } from './order';
 
 /** The ID of the restart request that this server should execute now, or null. */
 export function activeRestartId(view: ClusterView, server: ServerView): string | null {
@@ -21,8 +21,8 @@ export function activeRestartId(view: ClusterView, server: ServerView): string |
   if (restart.rollout === undefined) return restart.id;
   // Pausing a cluster suspends automatic restarts.
   if (view.state.paused !== null) return null;
-  if (needsSwitchoverBeforeRestart(view.state) && server === view.primary) return null;
-  return isRunning(server) && restartDelayReason(view, server.name) !== null ? null : restart.id;
+  if (isSwitchoverRequiredForRestart(view.state) && server === view.primary) return null;
+  return isRunning(server) && findRestartBlocker(view, server.name) !== null ? null : restart.id;
 }
 
 /**
@@ -45,7 +45,7 @@ const candidatesOf = (view: ClusterView): readonly ServerView[] =>
   );
 
 /** Returns the reason why the server's restart must be postponed, or null if it can proceed. */
-export function restartDelayReason(view: ClusterView, server: string): string | null {
+export function findRestartBlocker(view: ClusterView, server: string): string | null {
   const { state, primary, spec } = view;
   const others = view.servers.filter(
     ({ name }) => name !== server && name !== state.primary && !state.fenced.includes(name),
@@ -57,7 +57,7 @@ export function restartDelayReason(view: ClusterView, server: string): string | 
     return `${server} has not yet replayed the WAL record that lowers max_connections or a similar limit`;
   }
   if (hasLowerLimitsThanPrimary(view, server)) return null;
-  const notReplicating = others.find((each) => !isReplicatingAsDeclared(each, view));
+  const notReplicating = others.find((each) => !isReplicatingAsConfigured(each, view));
   if (notReplicating !== undefined) {
     return `${notReplicating.name} is not replicating from the primary`;
   }

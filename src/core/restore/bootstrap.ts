@@ -14,7 +14,7 @@ import {
 } from './target';
 
 /** The restore instructions for the new cluster's initial primary. */
-export interface BootstrapRestore {
+export interface BootstrapRestoreConfig {
   /**
    * The source archive volume, which must be on the initial primary's node. Empty if `remoteOf` is
    * set.
@@ -33,7 +33,7 @@ export interface BootstrapRestore {
  * Converts `spec.bootstrap.restore` into restore instructions. The document must already have
  * passed validation.
  */
-export function buildBootstrapRestore(source: RestoreSource): BootstrapRestore {
+export function buildBootstrapRestoreConfig(source: RestoreSource): BootstrapRestoreConfig {
   const parsed = parseRecoveryTarget(withPromoteAction(source.target));
   const { from, remote, path, backup = null } = source;
   const volume = remote === true ? '' : volumeOf(source);
@@ -51,13 +51,17 @@ export function buildBootstrapRestore(source: RestoreSource): BootstrapRestore {
 }
 
 /** Describes the source archive for use in messages. */
-export const describeRestoreSource = ({ volume, path, remoteOf }: BootstrapRestore): string =>
+export const describeRestoreSource = ({
+  volume,
+  path,
+  remoteOf,
+}: BootstrapRestoreConfig): string =>
   remoteOf === undefined
     ? [path ?? [], volume].flat().join('/')
     : `the off-site copy of ${remoteOf}`;
 
 /** Describes the source and the recovery target. In messages, this text follows "restored from". */
-export const describeBootstrapRestore = (order: BootstrapRestore): string => {
+export const describeBootstrapRestore = (order: BootstrapRestoreConfig): string => {
   const { target, backup } = order;
   const from = describeRestoreSource(order);
   return `${from}${backup === null ? '' : `, backup ${backup}`}, to ${describeRecoveryTarget(target)}`;

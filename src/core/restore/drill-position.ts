@@ -11,7 +11,7 @@ import {
 } from '../replication/timelines';
 import { type RecoveryProblem } from './recovery';
 
-export function checkDrillReachedPrimaryLsn(
+export function verifyDrillEndLsn(
   reached: WalEndPosition,
   primary: WalEndPosition,
   histories: TimelineHistories,

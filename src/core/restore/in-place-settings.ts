@@ -75,7 +75,7 @@ export function renderRestoreConfig(settings: RestoreSettings): string {
  * is accepted, because PostgreSQL may need them to start if the copy contains prepared
  * transactions.
  */
-export const extractLimitSettings = (text: string): string =>
+export const extractHotStandbyLimits = (text: string): string =>
   text
     .split('\n')
     .filter((line) => LIMIT_PARAMETERS.some((name) => line.startsWith(`${name} =`)))

@@ -6,7 +6,7 @@ import { type BaseBackup } from '../archive/backups';
 import { type WalEndPosition } from '../archive/archive-lag';
 import {
   chooseBackup,
-  type BackupChoice,
+  type BackupSelection,
   type RestorableArchive,
   type RestoreRequest,
 } from '../archive/choose-backup';
@@ -33,19 +33,19 @@ import {
 import { withLatestRecoveryTarget } from './target';
 
 /** Proof that a timeline existed, and that its WAL extended at least to `lsn`. */
-export interface WalEvidence extends WalEndPosition {
+export interface KnownWalPosition extends WalEndPosition {
   readonly description: string;
 }
 
-export interface ArchiveWithWalEvidence extends RestorableArchive {
+export interface ArchiveWithKnownPositions extends RestorableArchive {
   /**
    * Evidence of additional WAL, derived from files that are not in the segment inventory (such as
    * unreadable files).
    */
-  readonly evidence?: readonly WalEvidence[];
+  readonly evidence?: readonly KnownWalPosition[];
 }
 
-export type ChosenBackup = Extract<BackupChoice, { kind: 'chosen' }>;
+export type SelectedBackup = Extract<BackupSelection, { kind: 'chosen' }>;
 
 const UNKNOWN_POSITION: Lsn = '0/0';
 
@@ -56,11 +56,11 @@ export const advanceLsn = (lsn: Lsn, bytes: number): Lsn =>
  * Infers from a WAL file's name how far the WAL extended. For a segment, `bytes` is the number of
  * bytes known to have been written to it.
  */
-export function walEvidenceFromFile(
+export function walPositionFromFile(
   file: WalFile,
   description: string,
   bytes: number,
-): WalEvidence {
+): KnownWalPosition {
   // Ignore the position of a `.partial` file. An in-place restore can archive a recycled segment
   // under such a name, so the file does not prove that WAL was written at that position.
   const hasPosition = file.kind === 'segment' || file.kind === 'label';
@@ -77,7 +77,7 @@ export function walEvidenceFromFile(
  * Infers from each backup's end LSN how far the WAL extended. Damaged and incomplete backups count
  * too.
  */
-export const walEvidenceFromBackups = (backups: readonly Backup[]): readonly WalEvidence[] =>
+export const walPositionsFromBackups = (backups: readonly Backup[]): readonly KnownWalPosition[] =>
   backups.flatMap(({ id, method, wal }) => {
     if (wal === null || !isPhysicalBackup(method)) return [];
     const { timeline, stopLsn: lsn } = wal;
@@ -101,10 +101,10 @@ export function withBackupTimelines(
  * Looks for evidence that WAL exists beyond the point that the restore would reach. Returns a
  * description of the evidence, or null if there is none.
  */
-export function findUnreachableWalEvidence(
+export function findUnreachableWalPosition(
   { target }: RestoreRequest,
-  { timeline, reach: { untilLsn, hole } }: ChosenBackup,
-  archive: ArchiveWithWalEvidence,
+  { timeline, reach: { untilLsn, hole } }: SelectedBackup,
+  archive: ArchiveWithKnownPositions,
 ): string | null {
   // Ignore lower timelines. They are either abandoned or ancestors of the target timeline, and an
   // ancestor's WAL is already accounted for by the target timeline's fork LSN.
@@ -125,7 +125,7 @@ export function findUnreachableWalEvidence(
   return signs.length === 0 ? null : signs.join(', and ');
 }
 
-function collectEvidence(archive: ArchiveWithWalEvidence): readonly WalEvidence[] {
+function collectEvidence(archive: ArchiveWithKnownPositions): readonly KnownWalPosition[] {
   const { evidence = [], inventory, histories, segmentBytes } = archive;
   return [
     ...evidence,
@@ -148,7 +148,7 @@ function collectEvidence(archive: ArchiveWithWalEvidence): readonly WalEvidence[
  */
 export function furthestRecoverablePoint(
   request: RestoreRequest,
-  choice: ChosenBackup,
+  choice: SelectedBackup,
   archive: RestorableArchive,
 ): WalEndPosition {
   const { untilLsn } = choice.reach;
@@ -172,10 +172,10 @@ export function furthestRecoverablePoint(
  */
 export function incompleteRestoreReason(
   request: RestoreRequest,
-  choice: ChosenBackup,
-  archive: ArchiveWithWalEvidence,
+  choice: SelectedBackup,
+  archive: ArchiveWithKnownPositions,
 ): string | null {
-  const sign = findUnreachableWalEvidence(request, choice, archive);
+  const sign = findUnreachableWalPosition(request, choice, archive);
   if (sign === null || mayBridgeGap(request, choice, archive)) return null;
   const point = furthestRecoverablePoint(request, choice, archive);
   return `replay would end at ${point.lsn} on timeline ${point.timeline}, but ${sign}. ${formatAcceptDataLossHint(point)}`;
@@ -189,8 +189,8 @@ export function incompleteRestoreReason(
  */
 function mayBridgeGap(
   request: RestoreRequest,
-  choice: ChosenBackup,
-  archive: ArchiveWithWalEvidence,
+  choice: SelectedBackup,
+  archive: ArchiveWithKnownPositions,
 ): boolean {
   const { segmentBytes } = archive;
   const { hole } = choice.reach;
@@ -202,7 +202,7 @@ function mayBridgeGap(
   if (compareLsn(choice.walEndsAtLsn ?? UNKNOWN_POSITION, nextEnd) < 0) return false;
   const bridged = { ...archive, inventory: mergeSegmentInventories(archive.inventory, [hole]) };
   const other = chooseBackup(request, bridged);
-  return other.kind === 'chosen' && findUnreachableWalEvidence(request, other, bridged) === null;
+  return other.kind === 'chosen' && findUnreachableWalPosition(request, other, bridged) === null;
 }
 
 /** Builds a hint that shows how to accept the data loss and restore to a reachable point. */

@@ -1,7 +1,7 @@
 /** Describes an archive's lost and damaged segments, to explain why a restore was rejected. */
 import { describeSegmentRange, type SegmentInventory } from '../archive/inventory';
 import { segmentEndLsn } from '../archive/wal-files';
-import { type WalEvidence } from './later-wal';
+import { type KnownWalPosition } from './later-wal';
 
 const MAX_RANGES_IN_MESSAGE = 3;
 
@@ -9,7 +9,7 @@ const MAX_RANGES_IN_MESSAGE = 3;
  * Returns a sentence to append to the error message of a rejected restore, or an empty string if no
  * segment is damaged.
  */
-export function describeDamagedWal(damaged: SegmentInventory, segmentBytes: number): string {
+export function describeCorruptWal(damaged: SegmentInventory, segmentBytes: number): string {
   if (damaged.length === 0) return '';
   const names = damaged
     .slice(0, MAX_RANGES_IN_MESSAGE)
@@ -18,10 +18,10 @@ export function describeDamagedWal(damaged: SegmentInventory, segmentBytes: numb
   return `. This archive contains damaged WAL files (${names.join(', ')}${more}), but another copy of the archive may be intact`;
 }
 
-export const walEvidenceFromLostSegments = (
+export const walPositionsFromLostSegments = (
   lost: SegmentInventory,
   segmentBytes: number,
-): readonly WalEvidence[] =>
+): readonly KnownWalPosition[] =>
   lost.map((range) => ({
     timeline: range.timeline,
     lsn: segmentEndLsn(range.to, segmentBytes),

@@ -1,5 +1,5 @@
 /** Classifies the outcome of a recovery and explains it to the user. */
-import { containsSegment, segmentsStartingAt, type SegmentInventory } from '../archive/inventory';
+import { containsSegment, filterSegmentsFrom, type SegmentInventory } from '../archive/inventory';
 import {
   formatSegmentName,
   parseWalSegmentName,
@@ -7,7 +7,7 @@ import {
   segmentStartLsn,
   type WalSegment,
 } from '../archive/wal-files';
-import { segmentsInLineage } from '../archive/lineage-segments';
+import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import { findTimelineLineage, type TimelineHistories } from '../replication/timelines';
 import { advanceLsn, formatAcceptDataLossHint } from './later-wal';
@@ -267,7 +267,7 @@ function nextNeeded(
   const lineage =
     typeof target.timeline === 'number' ? findTimelineLineage(target.timeline, histories) : null;
   if (lineage === null) return last === null ? null : { ...last, number: last.number + 1 };
-  const lineageSegments = segmentsInLineage(lineage, segmentBytes);
+  const lineageSegments = filterSegmentsByTimelineHistory(lineage, segmentBytes);
   if (last !== null) return firstFrom(lineageSegments, last.number + 1);
   // Recovery read only the WAL included in the backup, which means that the backup's last segment
   // could not be restored from the archive.
@@ -277,7 +277,7 @@ function nextNeeded(
 }
 
 function firstFrom(lineageSegments: SegmentInventory, number: number): WalSegment | null {
-  const [range] = segmentsStartingAt(lineageSegments, number);
+  const [range] = filterSegmentsFrom(lineageSegments, number);
   return range === undefined ? null : { timeline: range.timeline, number: range.from };
 }
 

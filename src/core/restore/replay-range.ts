@@ -2,14 +2,14 @@
 import { type RestorableArchive } from '../archive/choose-backup';
 import {
   containsSegment,
-  segmentsStartingAt,
+  filterSegmentsFrom,
   createSegmentInventory,
   subtractSegmentInventory,
   type SegmentInventory,
 } from '../archive/inventory';
 import { segmentNumberAtLsn, segmentNumberBeforeLsn, segmentStartLsn } from '../archive/wal-files';
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
-import { type ChosenBackup } from './later-wal';
+import { type SelectedBackup } from './later-wal';
 import { type RestoreTarget } from './target';
 
 export interface ReplayRange {
@@ -26,9 +26,9 @@ export interface ReplayRange {
   readonly openEndLsn: Lsn | null;
 }
 
-export function replayRange(
+export function computeWalReplayRange(
   { point }: RestoreTarget,
-  { backup, segments: all, walEndsAtLsn, reach: { untilLsn, hole } }: ChosenBackup,
+  { backup, segments: all, walEndsAtLsn, reach: { untilLsn, hole } }: SelectedBackup,
   { begun = [], segmentBytes }: RestorableArchive,
 ): ReplayRange {
   const open = begun
@@ -43,7 +43,7 @@ export function replayRange(
   // The target LSN precedes the gap, so recovery is not expected to replay any WAL after the gap.
   const lastStart = segmentStartLsn(segmentNumberAtLsn(untilLsn, segmentBytes), segmentBytes);
   return {
-    segments: subtractSegmentInventory(segments, segmentsStartingAt(segments, hole.to + 1)),
+    segments: subtractSegmentInventory(segments, filterSegmentsFrom(segments, hole.to + 1)),
     walEndsAtLsn: maxLsn([lastStart, backup.stopLsn]),
     openEndLsn,
   };

@@ -4,7 +4,7 @@
  * recovers to a target and keeps the copy for inspection. A cluster runs one scratch restore at a
  * time, and the task survives a change of operator leader.
  */
-import { type DamageReport } from '../remote/damage';
+import { type CorruptionReport } from '../remote/damage';
 import { formatDuration } from '../spec/quantities';
 import { type RecoveryProblem, type RecoveredPosition } from './recovery';
 import { describeRecoveryTarget, type RestoreTarget } from './target';
@@ -79,7 +79,7 @@ export interface ScratchRestoreOutcome {
    * Damaged objects found in the off-site store. A drill can still succeed in this case, for
    * example by using an older backup.
    */
-  readonly damage?: DamageReport;
+  readonly damage?: CorruptionReport;
 }
 
 /** The duration of each phase of a restore. Phases that never started have a duration of 0. */

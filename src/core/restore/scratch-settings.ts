@@ -18,13 +18,13 @@ const MINIMUMS = {
   max_locks_per_transaction: 'max_locks_per_xact setting',
 } as const;
 
-export type MinimumRecoverySettings = Readonly<Record<string, number>>;
+export type RecoveryParameterLimits = Readonly<Record<string, number>>;
 
 /**
  * Parses the minimum parameter values required for recovery from pg_controldata output, which must
  * be in English.
  */
-export function parseMinimumRecoverySettings(text: string): MinimumRecoverySettings {
+export function parseRecoveryParameterLimits(text: string): RecoveryParameterLimits {
   return Object.fromEntries(
     Object.entries(MINIMUMS).flatMap(([name, label]) => {
       const value = new RegExp(`^${label}: +(\\d+)$`, 'm').exec(text)?.[1];
@@ -34,10 +34,10 @@ export function parseMinimumRecoverySettings(text: string): MinimumRecoverySetti
 }
 
 /** Takes the maximum of each setting. */
-export const mergeMinimumRecoverySettings = (
-  minimums: MinimumRecoverySettings,
-  observed: MinimumRecoverySettings,
-): MinimumRecoverySettings =>
+export const mergeRecoveryParameterLimits = (
+  minimums: RecoveryParameterLimits,
+  observed: RecoveryParameterLimits,
+): RecoveryParameterLimits =>
   Object.entries(observed).reduce(
     (before, [name, value]) => ({ ...before, [name]: Math.max(before[name] ?? 0, value) }),
     minimums,
@@ -48,7 +48,7 @@ export interface ScratchServerSettings {
   readonly port: number;
   readonly restoreCommand: string;
   readonly target: RestoreTarget;
-  readonly minimums: MinimumRecoverySettings;
+  readonly minimums: RecoveryParameterLimits;
   readonly isOpen: boolean;
   /** Settings needed to read the data, such as `shared_preload_libraries` for an index type. */
   readonly parameters: Readonly<Record<string, string>>;

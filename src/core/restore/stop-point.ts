@@ -14,7 +14,7 @@ export interface RecoveryStopPoint {
   readonly isIncluded: boolean;
 }
 
-export type StopPointSafety =
+export type RecoveryStopPointCheck =
   | { readonly kind: 'whole' }
   | { readonly kind: 'half done'; readonly what: DropOperation['what']; readonly beforeLsn: Lsn }
   /**
@@ -39,7 +39,7 @@ interface DropOperation {
 export function checkRecoveryStopPoint(
   events: readonly WalEvent[],
   stop: RecoveryStopPoint,
-): StopPointSafety {
+): RecoveryStopPointCheck {
   const replayed = events.filter((event) => isReplayed(event.lsn, stop));
   const [first] = findDropOperations(events)
     .filter((each) => isReplayed(each.fromLsn, stop) && isInProgress(each, replayed))

@@ -37,7 +37,7 @@ export type WalResourceManager = (typeof RELEVANT_RESOURCE_MANAGERS)[number];
 
 const RECORD = /^rmgr: (\w+)\s.*?, tx:\s*(\d+), lsn: ([0-9A-F]+\/[0-9A-F]+),.*? desc: (.*)$/;
 /**
- * Matches a commit or abort record. Timestamps are always in UTC, because `programEnvironment` sets
+ * Matches a commit or abort record. Timestamps are always in UTC, because `buildProgramEnvironment` sets
  * pg_waldump's time zone.
  */
 const END =

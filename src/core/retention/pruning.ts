@@ -17,7 +17,7 @@ import { formatDuration } from '../spec/quantities';
 import { type RetentionSpec } from '../spec/spec';
 import { newestTimelineLineage, type TimelineHistories } from '../replication/timelines';
 import { isPhysicalBackup } from '../backup/backup';
-import { assumeBackupsRepaired, isBackupCorrupt } from '../backup/damage';
+import { clearBackupCorruptionFlags, isBackupCorrupt } from '../backup/damage';
 import { type BackupSummary } from '../backup/task';
 
 export interface PrunableArchive extends Omit<ArchiveContents, 'backups'> {
@@ -42,7 +42,7 @@ export function decideBackupRetention(
   // A corrupt backup does not count toward the retention rules. It is still kept if the rules would
   // retain it once it has been repaired.
   const repaired = judgeAll(
-    { ...archive, backups: assumeBackupsRepaired(archive.backups) },
+    { ...archive, backups: clearBackupCorruptionFlags(archive.backups) },
     inUse,
     context,
   );
@@ -91,7 +91,7 @@ export function computeWalCutoffs(
   const contents = toRetentionInput(archive);
   const reach = computeReplayRanges(contents, newestTimelineLineage(archive.histories));
   const isAnyUsable = reach.some(isUsableBackup);
-  const kept = selectBaseBackups(assumeBackupsRepaired(archive.backups));
+  const kept = selectBaseBackups(clearBackupCorruptionFlags(archive.backups));
   const verdicts = decideWalRetention(contents, { kept, isAnyUsable, maxAgeMs: null });
   if (replayedLsn === null) return verdicts;
   const needed = segmentNumberAtLsn(replayedLsn, archive.segmentBytes);

@@ -14,14 +14,14 @@ import {
   type ArchiveContents,
   type BaseBackup,
 } from '../archive/backups';
-import { segmentsStartingAt, type SegmentRange } from '../archive/inventory';
+import { filterSegmentsFrom, type SegmentRange } from '../archive/inventory';
 import {
   maxSegmentNumber,
   formatSegmentName,
   segmentNumberAtLsn,
   type WalSegment,
 } from '../archive/wal-files';
-import { segmentsInLineage } from '../archive/lineage-segments';
+import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 
 export interface WalRetentionInput extends ArchiveContents {
   readonly histories: TimelineHistories;
@@ -84,7 +84,7 @@ function neededBy(backup: BaseBackup, archive: WalRetentionInput): readonly WalR
     .flatMap((timeline) => findTimelineLineage(timeline, histories) ?? [])
     .filter((lineage) => describeTimelineMismatch(backup, lineage) === null);
   const ranges = lineages.flatMap((way) =>
-    segmentsStartingAt(segmentsInLineage(way, segmentBytes), first),
+    filterSegmentsFrom(filterSegmentsByTimelineHistory(way, segmentBytes), first),
   );
   // If no lineage is known, assume that the backup could need any timeline.
   const anywhere = inventory.map(({ timeline }) => ({

@@ -1,9 +1,9 @@
 /** Initializes a new state record from the rollback detection metadata on existing volumes. */
 import { type ClusterView, type ServerView } from '../situation';
 import { type ClusterState } from '../state';
-import { detectRollback, nextTerm, primaryRollback, storedLineage } from './evidence';
-import { isMarkForgotten } from './ledger';
-import { appendTerm, areRelated, judgeRecord } from './lineage';
+import { detectRollback, nextTerm, createPrimaryRollback, storedLineage } from './evidence';
+import { isProgressMarkerMissing } from './ledger';
+import { appendTerm, haveCommonAncestor, checkRecordFreshness } from './lineage';
 
 /**
  * Updates `adopted` so that it continues the term history stored on the volumes. If the volumes
@@ -17,7 +17,10 @@ export function inheritLineage(
   const [first, ...rest] = [primary, ...view.servers].flatMap((each) => storedLineage(each) ?? []);
   if (first === undefined) return adopted;
   const { recordId: _, ...base } = rest.reduce(
-    (best, each) => (areRelated(each, best) && judgeRecord(each, best) === 'current' ? each : best),
+    (best, each) =>
+      haveCommonAncestor(each, best) && checkRecordFreshness(each, best) === 'current'
+        ? each
+        : best,
     first,
   );
   const term = nextTerm(view);
@@ -25,7 +28,7 @@ export function inheritLineage(
   const state = { ...adopted, term, lineage: { ...base, terms } };
   const rollback =
     detectRollback({ ...view, state }) ??
-    (hasForgottenMark(primary, view) ? primaryRollback(primary) : null);
+    (hasForgottenMark(primary, view) ? createPrimaryRollback(primary) : null);
   return rollback === null ? state : { ...state, rollback };
 }
 
@@ -33,5 +36,5 @@ function hasForgottenMark(primary: ServerView, { servers }: ClusterView): boolea
   const written = primary.lastReport?.ledger?.written ?? [];
   return servers
     .flatMap(({ lastReport }) => lastReport?.ledger?.witnessed ?? [])
-    .some((mark) => mark.term === written.at(-1)?.term && isMarkForgotten(written, mark));
+    .some((mark) => mark.term === written.at(-1)?.term && isProgressMarkerMissing(written, mark));
 }

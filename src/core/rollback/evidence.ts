@@ -1,17 +1,17 @@
 /** Detects rollbacks by comparing the servers' reports with the state record. */
 import {
-  dataPositionOf,
+  getDataPosition,
   describeDataPosition,
-  isAhead,
+  isPositionAhead,
   isMeasuringWal,
 } from '../servers/data-position';
-import { serverVolumeTag, type ClusterView, type ServerView } from '../situation';
+import { getServerVolumeTag, type ClusterView, type ServerView } from '../situation';
 import {
-  judgeRecord,
+  checkRecordFreshness,
   latestTerm,
-  lineageOfRecord,
+  getRecordLineage,
   type RecordLineage,
-  type RecordVerdict,
+  type RecordFreshness,
 } from './lineage';
 
 /**
@@ -40,56 +40,65 @@ function highestKnownTerm({ lastReport }: ServerView): number {
  * Checks whether a server's last report shows that the state record is outdated. The report's age
  * is irrelevant, because even an old report can prove a rollback.
  */
-export function verdictOf({ lastReport }: ServerView, { state }: ClusterView): RecordVerdict {
+export function getRecordFreshness(
+  { lastReport }: ServerView,
+  { state }: ClusterView,
+): RecordFreshness {
   if (lastReport?.volume.kind !== 'tagged') return 'current';
   if (lastReport.volume.tag.systemIdentifier !== state.systemIdentifier) return 'current';
   if ((lastReport.obeys?.term ?? 0) > state.term) return 'stale';
   const { ledger } = lastReport;
-  return ledger === undefined ? 'current' : judgeRecord(lineageOfRecord(state), ledger.lineage);
+  return ledger === undefined
+    ? 'current'
+    : checkRecordFreshness(getRecordLineage(state), ledger.lineage);
 }
 
 export function detectRollback(view: ClusterView): Rollback | null {
   const { servers, state, primary } = view;
-  const witness = servers.find((server) => verdictOf(server, view) === 'stale');
+  const witness = servers.find((server) => getRecordFreshness(server, view) === 'stale');
   if (witness !== undefined) {
     const evidence = `the cluster state in Swarm (term ${state.term}) is stale: it lacks changes that ${witness.name} saw in term ${highestKnownTerm(witness)}`;
     return { reason: 'StaleRecord', evidence };
   }
-  return primary?.lastReport?.rolledBackInTerm === state.term ? primaryRollback(primary) : null;
+  return primary?.lastReport?.rolledBackInTerm === state.term
+    ? createPrimaryRollback(primary)
+    : null;
 }
 
-export function primaryRollback(primary: ServerView): Rollback {
+export function createPrimaryRollback(primary: ServerView): Rollback {
   const evidence = `the data volume of the primary ${primary.name} was rolled back to an earlier state`;
   return { reason: 'PrimaryRolledBack', evidence };
 }
 
 export const hasClusterData = (server: ServerView, { state }: ClusterView): boolean =>
-  serverVolumeTag(server)?.systemIdentifier === state.systemIdentifier;
+  getServerVolumeTag(server)?.systemIdentifier === state.systemIdentifier;
 
 /**
  * Returns the reachable server with the most data from before the rollback, or null if there is
  * none. Servers that continued from the rolled-back state are ignored, because their terms,
  * timelines and LSNs may have overtaken the others.
  */
-export function findNewestServer(view: ClusterView): ServerView | null {
+export function findServerWithNewestData(view: ClusterView): ServerView | null {
   const isWitness = (server: ServerView): boolean =>
     view.state.rollback?.reason === 'PrimaryRolledBack'
       ? server !== view.primary
-      : verdictOf(server, view) === 'stale';
+      : getRecordFreshness(server, view) === 'stale';
   const [first, ...rest] = view.servers.flatMap((server) => {
-    const position = dataPositionOf(server);
+    const position = getDataPosition(server);
     const isEligible = position !== null && hasClusterData(server, view) && isWitness(server);
     return isEligible ? [{ server, position }] : [];
   });
   if (first === undefined || view.servers.some(isMeasuringWal)) return null;
-  return rest.reduce((best, each) => (isAhead(each.position, best.position) ? each : best), first)
-    .server;
+  return rest.reduce(
+    (best, each) => (isPositionAhead(each.position, best.position) ? each : best),
+    first,
+  ).server;
 }
 
 export function describeServerData(server: ServerView, view: ClusterView): string {
   if (server.report === null) return 'not responding';
   if (!hasClusterData(server, view)) return 'no usable data';
-  const position = dataPositionOf(server);
+  const position = getDataPosition(server);
   if (position === null) return 'WAL position not yet known';
   const role = position.wasPrimary ? 'primary' : 'standby';
   return `last ran as ${role}, ${describeDataPosition(position)}`;

@@ -8,9 +8,9 @@
  * volume was rolled back.
  */
 import { hasReportGracePeriodElapsed, type ClusterView } from '../situation';
-import { containsTerm, latestTerm, lineageOfRecord, type RecordLineage } from './lineage';
+import { containsTerm, latestTerm, getRecordLineage, type RecordLineage } from './lineage';
 
-export interface ProgressMark {
+export interface ProgressMarker {
   readonly term: number;
   /**
    * The boot ID of the instance manager that incremented the counter. It changes when a server
@@ -26,20 +26,20 @@ export interface VolumeLedger {
    * The progress marks that this server wrote as primary, oldest first. Only the latest one is kept
    * for each recent boot ID.
    */
-  readonly written: readonly ProgressMark[];
+  readonly written: readonly ProgressMarker[];
   /** The latest progress mark that this server received from a primary. */
-  readonly witnessed?: ProgressMark;
+  readonly witnessed?: ProgressMarker;
 }
 
 /**
  * The progress marks that the operator relays between the primary and its standbys in heartbeat
  * responses.
  */
-export interface RelayedMarks {
+export interface ReplicatedProgressMarkers {
   /** The primary's progress marks, sent to standbys. Absent if the primary is not reporting any. */
-  readonly written?: readonly ProgressMark[];
+  readonly written?: readonly ProgressMarker[];
   /** The progress marks that the standbys have stored in this term, sent to the primary. */
-  readonly witnessed?: readonly ProgressMark[];
+  readonly witnessed?: readonly ProgressMarker[];
   /**
    * Set if `witnessed` may be incomplete, because a new operator leader has not yet heard from
    * every standby.
@@ -49,10 +49,10 @@ export interface RelayedMarks {
 
 const MAX_MARKS = 8;
 
-export function appendMark(
-  written: readonly ProgressMark[],
-  { term, bootId }: Omit<ProgressMark, 'tick'>,
-): readonly ProgressMark[] {
+export function appendProgressMarker(
+  written: readonly ProgressMarker[],
+  { term, bootId }: Omit<ProgressMarker, 'tick'>,
+): readonly ProgressMarker[] {
   const tick = (written.at(-1)?.tick ?? 0) + 1;
   const earlier = written.filter((each) => each.term === term && each.bootId !== bootId);
   return [...earlier, { term, bootId, tick }].slice(-MAX_MARKS);
@@ -62,14 +62,20 @@ export function appendMark(
  * Whether the primary has no record of a progress mark that it previously reported, which indicates
  * that its volume was rolled back.
  */
-export function isMarkForgotten(written: readonly ProgressMark[], mark: ProgressMark): boolean {
+export function isProgressMarkerMissing(
+  written: readonly ProgressMarker[],
+  mark: ProgressMarker,
+): boolean {
   const own = written.find(({ bootId }) => bootId === mark.bootId);
   if (own !== undefined) return mark.tick > own.tick;
   const hasExpired = written.length >= MAX_MARKS && mark.tick < (written[0]?.tick ?? 0);
   return !hasExpired;
 }
 
-export function relayMarks(view: ClusterView, server: string): RelayedMarks {
+export function selectProgressMarkersToSend(
+  view: ClusterView,
+  server: string,
+): ReplicatedProgressMarkers {
   const { state, primary, servers } = view;
   if (server !== state.primary) {
     const written = primary?.report?.ledger?.written;
@@ -79,7 +85,7 @@ export function relayMarks(view: ClusterView, server: string): RelayedMarks {
     const ledger = lastReport?.ledger;
     const isOfTerm =
       ledger?.witnessed?.term === state.term &&
-      containsTerm(lineageOfRecord(state), latestTerm(ledger.lineage));
+      containsTerm(getRecordLineage(state), latestTerm(ledger.lineage));
     return isOfTerm ? [ledger.witnessed] : [];
   });
   const isIncomplete =

@@ -39,7 +39,7 @@ export interface RecordLineage extends StoredLineage {
  * - `behind`: the record is missing changes from its current term, but names the correct primary.
  * - `stale`: the record is missing a term, or its primary was chosen using outdated information.
  */
-export type RecordVerdict = 'current' | 'behind' | 'stale';
+export type RecordFreshness = 'current' | 'behind' | 'stale';
 
 const MAX_TERMS = 16;
 
@@ -49,7 +49,7 @@ export const latestTerm = ({ terms }: StoredLineage): TermEntry =>
 export const containsTerm = ({ terms }: StoredLineage, { term, id }: TermEntry): boolean =>
   terms.some((each) => each.term === term && each.id === id);
 
-export function lineageOfRecord(state: ClusterState): RecordLineage {
+export function getRecordLineage(state: ClusterState): RecordLineage {
   const { term, lineage = { revision: 0, terms: [] } } = state;
   const recordId = state.incarnation ?? state.uid;
   const isListed = latestTerm(lineage).term === term;
@@ -61,11 +61,14 @@ export function lineageOfRecord(state: ClusterState): RecordLineage {
  * Whether two lineages share a record ID or a term. If not, their term numbers are not comparable,
  * because earlier versions restart the numbering when a cluster is recreated.
  */
-export const areRelated = (a: RecordLineage, b: RecordLineage): boolean =>
+export const haveCommonAncestor = (a: RecordLineage, b: RecordLineage): boolean =>
   a.recordId === b.recordId || a.terms.some((entry) => containsTerm(b, entry));
 
-export function judgeRecord(record: RecordLineage, volume: RecordLineage): RecordVerdict {
-  if (!areRelated(record, volume)) return 'current';
+export function checkRecordFreshness(
+  record: RecordLineage,
+  volume: RecordLineage,
+): RecordFreshness {
+  if (!haveCommonAncestor(record, volume)) return 'current';
   const known = latestTerm(volume);
   if (known.term > latestTerm(record).term) return 'stale';
   if (!containsTerm(record, known)) return isMissingTerm(record, volume) ? 'stale' : 'current';
@@ -102,7 +105,7 @@ export function advanceLineage(before: ClusterState, next: ClusterState, at: str
   if (before.term === 0 || next.lineage !== before.lineage) return next;
   const isNewTerm = next.term !== before.term;
   if (!isNewTerm && !isUnsafeToForget(before, next)) return next;
-  const { revision, terms } = lineageOfRecord(before);
+  const { revision, terms } = getRecordLineage(before);
   const lineage = {
     ...before.lineage,
     revision: revision + 1,

@@ -1,25 +1,25 @@
 /** Resolves a rollback once the user has chosen which server's data to keep. */
 import { initialLeaseContract } from '../failover/contract';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
-import { dataPositionOf, isAhead, isMeasuringWal } from '../servers/data-position';
+import { getDataPosition, isPositionAhead, isMeasuringWal } from '../servers/data-position';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
-import { serverVolumeTag, type ClusterView, type ServerView } from '../situation';
+import { getServerVolumeTag, type ClusterView, type ServerView } from '../situation';
 import { type ClusterState } from '../state';
 import { cancelPendingWork } from '../transitions/rollback';
 import { commitStorageMove } from '../transitions/storage';
-import { findNewestServer, hasClusterData, nextTerm, storedLineage } from './evidence';
+import { findServerWithNewestData, hasClusterData, nextTerm, storedLineage } from './evidence';
 import {
   appendTerm,
   containsTerm,
   latestTerm,
-  lineageOfRecord,
+  getRecordLineage,
   type StoredLineage,
 } from './lineage';
 
 const MAX_DISCARDED_TERMS = 48;
 
 /** Returns why the server cannot become the primary now, or null if it can. */
-export function findResolutionObstacle(view: ClusterView, kept: ServerView): string | null {
+export function findResolutionBlocker(view: ClusterView, kept: ServerView): string | null {
   const { name, report } = kept;
   if (report === null) return `${name} is not responding`;
   if (!hasClusterData(kept, view)) return `${name} has no usable data`;
@@ -37,16 +37,16 @@ export function findResolutionObstacle(view: ClusterView, kept: ServerView): str
 
 /** Lists the reasons why acknowledged commits could be lost if only this server's data is kept. */
 export function listDataLossRisks(view: ClusterView, kept: ServerView): readonly string[] {
-  const newest = findNewestServer(view);
-  const own = dataPositionOf(kept);
+  const newest = findServerWithNewestData(view);
+  const own = getDataPosition(kept);
   return view.servers.flatMap((server) => {
     const { name } = server;
     if (server === kept || hasNoData(server, view)) return [];
-    const position = dataPositionOf(server);
+    const position = getDataPosition(server);
     if (position === null) return `the data on ${name} could not be examined`;
     if (server === newest) return `${name} has the newest data`;
     const mayBeAhead =
-      own === null || server.report?.walEndLsn === undefined || isAhead(position, own);
+      own === null || server.report?.walEndLsn === undefined || isPositionAhead(position, own);
     return position.wasPrimary || mayBeAhead || !sharesHistory(server, kept, view)
       ? `${name} may have commits that ${kept.name} lacks`
       : [];
@@ -68,7 +68,7 @@ function withCompletedMove(view: ClusterView): ClusterState {
   if (storageMove === undefined || server === undefined || !hasClusterData(server, view)) {
     return state;
   }
-  const isOldVolume = serverVolumeTag(server)?.volumeId === volumes[server.name]?.volumeId;
+  const isOldVolume = getServerVolumeTag(server)?.volumeId === volumes[server.name]?.volumeId;
   return isOldVolume ? state : commitStorageMove(state, storageMove);
 }
 
@@ -104,7 +104,7 @@ export function resolveRollback(view: ClusterView, kept: ServerView, by: string)
   const { state, spec, servers } = view;
   if (state.rollback === undefined) throw new Error('there is no rollback to resolve');
   const [primary, term, at] = [kept.name, nextTerm(view), view.situation.now];
-  const timelines = servers.map((each) => dataPositionOf(each)?.timeline ?? 0);
+  const timelines = servers.map((each) => getDataPosition(each)?.timeline ?? 0);
   const request = { id: `resolve ${at}`, by, isRequired: true as const };
   const move = { from: state.primary ?? primary, to: primary, at };
   const override = { ...move, number: 1, declared: spec.primary, reason: `${by} kept its data` };
@@ -129,7 +129,7 @@ export function resolveRollback(view: ClusterView, kept: ServerView, by: string)
 }
 
 function resolvedLineage(view: ClusterView, kept: ServerView, term: number): StoredLineage {
-  const record = lineageOfRecord(view.state);
+  const record = getRecordLineage(view.state);
   const all = [record, ...view.servers.flatMap((each) => storedLineage(each) ?? [])];
   const base = storedLineage(kept) ?? record;
   const abandoned = all.flatMap(({ terms }) => terms.filter((each) => !containsTerm(base, each)));
@@ -154,7 +154,7 @@ const reportedVolumes = (
 ): ClusterState['volumes'] =>
   Object.fromEntries(
     servers.flatMap((server) => {
-      const tag = hasClusterData(server, view) ? serverVolumeTag(server) : null;
+      const tag = hasClusterData(server, view) ? getServerVolumeTag(server) : null;
       return tag === null ? [] : [[server.name, { volumeId: tag.volumeId }]];
     }),
   );

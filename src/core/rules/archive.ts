@@ -6,7 +6,7 @@ import { findOffSiteProblem, type OffSiteProblem } from '../remote/status';
 import { formatDuration } from '../spec/quantities';
 import { type ClusterView } from '../situation';
 import { clearArchivePause } from '../transitions/maintenance';
-import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
 
 /**
  * How long archiving must keep failing before the failure is reported. Brief failures are ignored
@@ -14,7 +14,7 @@ import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './
  */
 const FAILING_AFTER_MS = 15_000;
 
-const notArchived = (reason: string): RaisedCondition => ({ type: 'WalArchived', reason });
+const notArchived = (reason: string): FailedCondition => ({ type: 'WalArchived', reason });
 
 interface FailingArchive {
   readonly server: string;

@@ -7,7 +7,7 @@ import { hasDelayedReplay } from '../replication/delayed';
 import { type ServerView, type ClusterView } from '../situation';
 import { recordBackupStart, recordBackupResult } from '../transitions/backups';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
-import { isReplicatingAsDeclared } from '../servers/following';
+import { isReplicatingAsConfigured } from '../servers/following';
 
 /**
  * The request fields used to choose a server. `method` is optional because restore drills and
@@ -141,7 +141,7 @@ export const describeBackupBlocker = (
 const canTakeBackup = (server: ServerView, view: ClusterView): boolean =>
   server.asPrimary !== null ||
   (server.asStandby !== null &&
-    isReplicatingAsDeclared(server, view) &&
+    isReplicatingAsConfigured(server, view) &&
     server.asStandby.isWarm !== true);
 
 function orderFor(

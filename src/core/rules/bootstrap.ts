@@ -6,27 +6,27 @@ import { highestReceivedLsn } from '../failover/candidates';
 import { initialLeaseContract } from '../failover/contract';
 import { MIN_PROTOCOL_FOR_RESTORE_ROLLBACK, type Report, type VolumeTag } from '../protocol';
 import { withInheritedPasswords } from '../recovery/passwords';
-import { describeBootstrapRestore, type BootstrapRestore } from '../restore/bootstrap';
+import { describeBootstrapRestore, type BootstrapRestoreConfig } from '../restore/bootstrap';
 import {
-  serverBeingInitialized,
+  findInitializingServer,
   type ServerView,
   type ClusterView,
-  serverVolumeTag,
+  getServerVolumeTag,
 } from '../situation';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterState } from '../state';
-import { beginInitialization, recordFirstPrimary } from '../transitions/roles';
-import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { beginInitialization, recordInitialPrimary } from '../transitions/roles';
+import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
 import {
-  dataPositionOf,
+  getDataPosition,
   describeDataPosition,
-  isAhead,
+  isPositionAhead,
   isMeasuringWal,
 } from '../servers/data-position';
 import { inheritLineage } from '../rollback/adoption';
 
-const notReady = (reason: string): RaisedCondition => ({ type: 'Ready', reason });
+const notReady = (reason: string): FailedCondition => ({ type: 'Ready', reason });
 
 const isNew = ({ state }: ClusterView): boolean => state.systemIdentifier === null;
 
@@ -47,7 +47,7 @@ function whyUnknown(server: ServerView, view: ClusterView): string | null {
   if (isRevertingRestore(report)) {
     return `${name} is reverting to its original data because an earlier in-place restore was not accepted`;
   }
-  if (isMeasuringWal(server) && dataPositionOf(server)?.wasPrimary === false) {
+  if (isMeasuringWal(server) && getDataPosition(server)?.wasPrimary === false) {
     return `${name} is still reading its WAL`;
   }
   // Until the standby has read all its local WAL, its reported LSN may be too low.
@@ -64,9 +64,9 @@ const isRevertingRestore = ({ restored, protocol = 1 }: Report): boolean =>
   restored !== null && protocol >= MIN_PROTOCOL_FOR_RESTORE_ROLLBACK;
 
 function findExistingVolumes(view: ClusterView): ExistingVolumes | null {
-  if (!isNew(view) || serverBeingInitialized(view) !== null) return null;
+  if (!isNew(view) || findInitializingServer(view) !== null) return null;
   if (view.servers.some((server) => whyUnknown(server, view) !== null)) return null;
-  const tags = view.servers.map(serverVolumeTag).filter((tag) => tag !== null);
+  const tags = view.servers.map(getServerVolumeTag).filter((tag) => tag !== null);
   return tags.length === 0 ? null : { tags, obstacle: adoptionObstacle(view, tags) };
 }
 
@@ -77,7 +77,7 @@ function adoptionObstacle(view: ClusterView, tags: readonly VolumeTag[]): string
 /** Rejects a volume that is tagged for a different server or cluster. */
 function strayVolume(view: ClusterView): string | null {
   for (const server of view.servers) {
-    const tag = serverVolumeTag(server);
+    const tag = getServerVolumeTag(server);
     if (tag === null || (tag.cluster === view.spec.cluster && tag.server === server.name)) continue;
     return `the data volume attached to ${server.name} belongs to server ${tag.server} of cluster ${tag.cluster}; attach the correct volume`;
   }
@@ -98,16 +98,18 @@ function checkNewestData(view: ClusterView, tags: readonly VolumeTag[]): string 
   const { primary } = view.spec;
   const declared = view.servers.find(({ name }) => name === primary);
   const own =
-    declared === undefined || serverVolumeTag(declared) === null ? null : dataPositionOf(declared);
+    declared === undefined || getServerVolumeTag(declared) === null
+      ? null
+      : getDataPosition(declared);
   if (own === null) {
     const other = tags.find(({ server }) => server !== primary)?.server ?? '';
     return `the declared primary ${primary} has no data, but ${other} does; declare ${other} as primary`;
   }
   for (const server of view.servers) {
-    if (server === declared || serverVolumeTag(server) === null) continue;
-    const position = dataPositionOf(server);
+    if (server === declared || getServerVolumeTag(server) === null) continue;
+    const position = getDataPosition(server);
     if (position === null) return `the WAL position of ${server.name} is not yet known`;
-    if (isAhead(position, own)) {
+    if (isPositionAhead(position, own)) {
       return `${server.name} ${position.isOpen ? 'was the primary and did not shut down cleanly, so it may have' : 'has'} newer data (${describeDataPosition(position)}) than the declared primary ${primary} (${describeDataPosition(own)}); declare ${server.name} as primary, and switch back once both servers are running`;
     }
   }
@@ -123,10 +125,10 @@ function stateWithFirstPrimary(
   // With shared storage, only the primary's directory holds current data. The other directories are
   // outdated.
   const tags = begun.tags.filter((tag) => !usesSharedStorage(view) || tag.server === server.name);
-  const first = recordFirstPrimary(view.state, server.name, {
+  const first = recordInitialPrimary(view.state, server.name, {
     ...begun,
     tags,
-    timeline: begun.kind === 'initialised' ? (dataPositionOf(server)?.timeline ?? null) : null,
+    timeline: begun.kind === 'initialised' ? (getDataPosition(server)?.timeline ?? null) : null,
     contract: initialLeaseContract(view, server.name),
     at: view.situation.now,
   });
@@ -139,7 +141,7 @@ const findUnusableVolume = (view: ClusterView): ServerView | null =>
 
 const restoreMessages = (
   server: string,
-  order: BootstrapRestore,
+  order: BootstrapRestoreConfig,
 ): { readonly summary: string; readonly message: string } => ({
   summary: `restore ${server} from ${describeBootstrapRestore(order)}`,
   message: `restoring ${server} from ${describeBootstrapRestore(order)}`,
@@ -165,13 +167,13 @@ export const bootstrapRules: readonly Rule[] = [
     about: 'Starts the first primary in term 1 once its data directory has been initialized.',
     when: (view) => {
       const server = view.servers.find(({ name }) => name === view.state.initialising);
-      return server !== undefined && isNew(view) && serverVolumeTag(server) !== null
+      return server !== undefined && isNew(view) && getServerVolumeTag(server) !== null
         ? server
         : null;
     },
     because: ({ name }) => `${name} has been initialized`,
     steps: (server, view) => {
-      const tags = [serverVolumeTag(server)].filter((tag) => tag !== null);
+      const tags = [getServerVolumeTag(server)].filter((tag) => tag !== null);
       return buildStateUpdateSteps(
         stateWithFirstPrimary(view, server, { kind: 'initialised', tags }),
         {
@@ -234,7 +236,7 @@ export const bootstrapRules: readonly Rule[] = [
     about: 'Initializes the declared primary once every server has reported an empty data volume.',
     when: (view) => {
       const isEmpty = view.servers.every(({ volume }) => volume?.kind === 'empty');
-      return isNew(view) && serverBeingInitialized(view) === null && isEmpty ? view.servers : null;
+      return isNew(view) && findInitializingServer(view) === null && isEmpty ? view.servers : null;
     },
     because: () => 'all data volumes are empty and the cluster was never initialized',
     steps: (_, view) => {

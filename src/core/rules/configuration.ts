@@ -3,21 +3,21 @@
  * themselves. Changes that need a restart or a new container are applied to one server at a time,
  * and the rollout stops if a server fails to start with them.
  */
-import { type Problem } from '../protocol';
+import { type ServerProblem } from '../protocol';
 import {
   findFencedSwitchoverCandidate,
   promotableStandbys,
-  restartDelayReason,
+  findRestartBlocker,
 } from '../restarts/rollout';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState, type RollingRestart, type Rollout } from '../state';
 import { clearRollingRestart, restartInPlace, beginRollout } from '../transitions/maintenance';
-import { needsSwitchoverBeforeRestart, nextServerToRestart } from '../restarts/order';
+import { isSwitchoverRequiredForRestart, nextServerToRestart } from '../restarts/order';
 import { findPrimaryServiceDrift } from '../swarm/drift';
-import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
 import { deferredParameters, pendingRestartParameters } from '../restarts/pending';
 
-const notApplied = (reason: string): RaisedCondition => ({ type: 'UpToDate', reason });
+const notApplied = (reason: string): FailedCondition => ({ type: 'UpToDate', reason });
 
 /**
  * The number of rolling restarts allowed for one spec generation before exponential backoff
@@ -37,7 +37,7 @@ const REJECTION_REASONS: readonly string[] = ['ParameterRefused', 'HbaRefused'];
 
 interface Refusal {
   readonly server: string;
-  readonly problem: Problem;
+  readonly problem: ServerProblem;
 }
 
 /** The servers that rejected the new settings and kept the previous ones, with the reasons. */
@@ -121,7 +121,7 @@ function rolloutDelayReason(view: ClusterView, rolloutStart: RolloutStart): stri
   if (isBackingOff) {
     return `the configuration change has not taken effect after ${rollouts.count} rolling restarts`;
   }
-  return whyNotInPlace(view, rolloutStart) ?? restartDelayReason(view, rolloutStart.server);
+  return whyNotInPlace(view, rolloutStart) ?? findRestartBlocker(view, rolloutStart.server);
 }
 
 /**
@@ -306,7 +306,7 @@ export const configurationRules: readonly Rule[] = [
     section: 'configuration',
     about: 'Restarts the primary in place when no standby is available for a switchover.',
     when: (view) =>
-      needsSwitchoverBeforeRestart(view.state) && promotableStandbys(view).length === 0
+      isSwitchoverRequiredForRestart(view.state) && promotableStandbys(view).length === 0
         ? view.primary
         : null,
     because: ({ name }) => `${name} must be restarted in place because no standby can take over`,

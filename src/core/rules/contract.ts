@@ -8,8 +8,8 @@ import {
   assignedLeaseContract,
   isLeaseContractAcknowledged,
   isSameLeaseContract,
-  narrowLeaseContract,
-  skippablePeerCount,
+  restrictLeaseContract,
+  maxUnreachablePeers,
   desiredLeaseContract,
   withSelfRenewal,
 } from '../failover/contract';
@@ -22,7 +22,7 @@ import { nextSelfRenewalStage } from '../failover/self-renewal';
 
 function describeContract(contract: LeaseContract | null): string {
   if (contract === null) return 'no lease';
-  const skipped = skippablePeerCount(contract);
+  const skipped = maxUnreachablePeers(contract);
   const without =
     skipped === 0
       ? ''
@@ -87,7 +87,7 @@ export const leaseContractRules: readonly Rule[] = [
     about:
       'Records a change to the failover settings before the primary applies it. This order is required when removing a failover candidate, lengthening or disabling the lease, or allowing lease extensions while one standby is unreachable.',
     when: (view) => {
-      const next = narrowLeaseContract(view);
+      const next = restrictLeaseContract(view);
       return isSettled(view) && !isSameLeaseContract(next, view.state.contract) ? { next } : null;
     },
     because: ({ next }) => `the failover settings have changed (${describeContract(next)})`,

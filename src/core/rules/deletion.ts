@@ -12,9 +12,9 @@ import {
   type ObservedTask,
 } from '../observation';
 import { type ServerView, type ClusterView } from '../situation';
-import { rule, type RaisedCondition, type Rule } from './rule';
+import { rule, type FailedCondition, type Rule } from './rule';
 
-const deleting: RaisedCondition = { type: 'Ready', reason: 'Deleting' };
+const deleting: FailedCondition = { type: 'Ready', reason: 'Deleting' };
 
 const isDeleted = (view: ClusterView): boolean => view.situation.record.deletion !== null;
 

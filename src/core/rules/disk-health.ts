@@ -1,5 +1,5 @@
 /** Rules that report stalled or failing data disks. */
-import { findDiskFailoverObstacle } from '../failover/disk-failure';
+import { findDiskFailoverBlocker } from '../failover/disk-failure';
 import { describeDiskFault, findDiskFault } from '../servers/disk-health';
 import { type ServerView } from '../situation';
 import { rule, type Rule } from './rule';
@@ -14,7 +14,7 @@ export const diskHealthRules: readonly Rule[] = [
       const { primary, state } = view;
       const fault = findDiskFault(primary);
       if (primary === null || fault === null || state.change?.phase === 'electing') return null;
-      return [describeDiskFault(primary), findDiskFailoverObstacle(view, fault)]
+      return [describeDiskFault(primary), findDiskFailoverBlocker(view, fault)]
         .filter((part) => part !== null)
         .join('; ');
     },

@@ -7,7 +7,7 @@ import { formatSize } from '../spec/quantities';
 import { serverArchiveLocation, serverDataLocation } from '../spec/volumes';
 import { type ServerView, type ClusterView } from '../situation';
 import { rule, type ConditionType, type Rule } from './rule';
-import { serversWithAbandonedSlots } from '../replication/abandoned-slots';
+import { findServersWithAbandonedSlots } from '../replication/abandoned-slots';
 
 interface LowSpaceVolume {
   readonly server: ServerView;
@@ -26,7 +26,7 @@ export const diskSpaceRules: readonly Rule[] = [
     words: ({ server, room }, view) =>
       [
         `data volume ${serverDataLocation(view.spec, server.name)} on ${server.nodeName ?? 'its node'}: ${describeVolumeSpace(room)}`,
-        ...serversWithAbandonedSlots(view, server).map(
+        ...findServersWithAbandonedSlots(view, server).map(
           (absentServer) => `WAL is no longer retained for the unreachable server ${absentServer}`,
         ),
         ...(room.stage === 'full' ? ['new transactions are read-only'] : []),

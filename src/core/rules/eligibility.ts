@@ -3,11 +3,11 @@
  * leader reject a lagging standby even if it never hears from the primary. The rules record no
  * events, to avoid displacing more important ones from the history.
  */
-import { findPrimaryLsnToStore, STORE_POSITION_RULE } from '../failover/primary-position';
+import { findPrimaryLsnToStore, STORE_PRIMARY_LSN_RULE_ID } from '../failover/primary-position';
 import { type Lsn } from '../postgres/lsn';
-import { findAwaitedSlotsToStore } from '../replication/subscribers';
+import { findSynchronizedSlotsToStore } from '../replication/subscribers';
 import { type ClusterView } from '../situation';
-import { recordAwaitedSlots, recordPrimaryPosition } from '../transitions/eligibility';
+import { recordSynchronizedSlots, recordPrimaryPosition } from '../transitions/eligibility';
 import { rule, type Rule } from './rule';
 
 /**
@@ -19,7 +19,7 @@ const canStore = ({ state: { paused, change } }: ClusterView): boolean =>
 
 export const eligibilityRules: readonly Rule[] = [
   rule<Lsn>({
-    id: STORE_POSITION_RULE,
+    id: STORE_PRIMARY_LSN_RULE_ID,
     section: 'failover',
     about:
       "Stores the primary's WAL position, at most every 30 seconds, while a standby's lag is unknown or exceeds `failover.maxLag`.",
@@ -38,12 +38,12 @@ export const eligibilityRules: readonly Rule[] = [
     section: 'failover',
     about:
       'Stores which standbys logical subscribers wait for. A standby is removed before the subscribers stop waiting for it, and added after they have started.',
-    when: (view) => (canStore(view) ? findAwaitedSlotsToStore(view) : null),
+    when: (view) => (canStore(view) ? findSynchronizedSlotsToStore(view) : null),
     because: () => 'the standbys that logical subscribers wait for have changed',
     steps: ({ slots }, { state }) => [
       {
         kind: 'record',
-        next: recordAwaitedSlots(state, slots),
+        next: recordSynchronizedSlots(state, slots),
         summary: `store the standby slots that subscribers wait for (${(slots ?? []).join(', ') || 'none'})`,
       },
     ],

@@ -1,5 +1,5 @@
 /** Rules that manage endpoints, which give clients a stable address for the current primary. */
-import { isEndpointStranded } from '../endpoint/discovery';
+import { hasStaleServerList } from '../endpoint/discovery';
 import { type ObservedService, type ObservedTask } from '../observation';
 import { MIN_PROTOCOL_FOR_ENDPOINTS } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
@@ -7,9 +7,9 @@ import { type DesiredService } from '../steps';
 import { diffServiceSpec } from '../swarm/diff';
 import { resolveNode } from '../swarm/nodes';
 import { listEndpointServers, preserveEndpointServerList } from '../swarm/endpoints';
-import { rule, type RaisedCondition, type Rule } from './rule';
+import { rule, type FailedCondition, type Rule } from './rule';
 
-const notReady = (reason: string): RaisedCondition => ({ type: 'EndpointReady', reason });
+const notReady = (reason: string): FailedCondition => ({ type: 'EndpointReady', reason });
 
 /** Returns the desired endpoints. There are none until the cluster has been initialized. */
 const endpointsOf = ({
@@ -88,7 +88,7 @@ function drifts(view: ClusterView): readonly Drift[] {
     if (seen === undefined) return [];
     const task = taskOf(view, service);
     const isStranded =
-      task?.state === 'running' && isEndpointStranded(view, listEndpointServers(seen.spec), task);
+      task?.state === 'running' && hasStaleServerList(view, listEndpointServers(seen.spec), task);
     const required = isStranded ? service : preserveEndpointServerList(service, seen.spec);
     const paths = diffServiceSpec(required.spec, seen.spec, ids);
     // Every update restarts the endpoint anyway, so refresh its server list at the same time.

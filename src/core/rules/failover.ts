@@ -11,15 +11,15 @@ import {
   type FailoverCandidate,
   type CandidateEvaluation,
 } from '../failover/candidates';
-import { describeSplitBrainRisk, rollCallFencingQuorum } from '../failover/fencing-quorum';
+import { describeSplitBrainRisk, getElectionFencingQuorum } from '../failover/fencing-quorum';
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { formatMissingSlotsSuffix } from '../replication/subscribers';
+import { formatMissingSlotsWarning } from '../replication/subscribers';
 import { type RoleChange } from '../state';
 import { hasReportGracePeriodElapsed, type ClusterView } from '../situation';
-import { beginFailover, restartRollCall, abortFailover } from '../transitions/roles';
+import { beginFailover, restartFailoverElection, abortFailover } from '../transitions/roles';
 import {
   findRoleChangeInPhase,
-  stateWithNewPrimary,
+  withNewPrimary,
   findConfirmedShutdownReport,
   type ActiveRoleChange,
 } from './promotion';
@@ -29,13 +29,13 @@ import {
   haveAllLeaseHoldersExited,
   haveActiveLeaseHoldersExited,
   isLeaseExpired,
-  isSelfRenewalRuledOut,
+  hasSelfRenewalStopped,
   detectPrimaryFailure,
   type PrimaryFailure,
 } from '../failover/primary-failure';
 import { SLOW_CANDIDATE_TIMEOUT_MS } from '../failover/timing';
 import { recordDataLossAssessment } from '../transitions/losses';
-import { proveLosslessPromotion, type NoDataLossProof } from '../failover/loss-proof';
+import { proveLosslessPromotion, type LosslessFailoverProof } from '../failover/loss-proof';
 import { findSubscriptionsAtRisk } from '../replication/lost-changes';
 import { describeSelfRenewalRisk } from '../failover/self-renewal';
 
@@ -70,7 +70,7 @@ function describeMissingPeers(found: Election, view: ClusterView): string {
     request?.primaryIsDead === true ||
     findConfirmedShutdownReport(found.from, found.change) !== null ||
     haveAllLeaseHoldersExited(view);
-  return isProven ? '' : rollCallFencingQuorum(found.change.id, view).missing;
+  return isProven ? '' : getElectionFencingQuorum(found.change.id, view).missing;
 }
 
 function election(view: ClusterView): Election | null {
@@ -184,7 +184,7 @@ export const failoverRules: readonly Rule[] = [
     },
     because: ({ harmless }) => `${harmless}, so the standbys' WAL positions are now final`,
     steps: ({ change, harmless }, view) =>
-      buildStateUpdateSteps(restartRollCall(view.state, change, harmless), {
+      buildStateUpdateSteps(restartFailoverElection(view.state, change, harmless), {
         summary: 'collect the final WAL position of every server',
         message: `${harmless}; collecting the final WAL position of every server`,
       }),
@@ -205,11 +205,7 @@ export const failoverRules: readonly Rule[] = [
     steps: ({ change, candidate, judgement }, view) => {
       const { name } = candidate.server;
       const proof = proveLosslessPromotion(view, candidate.receivedLsn);
-      const named = stateWithNewPrimary(
-        view,
-        withFinalLsns(change, candidate, judgement, proof),
-        name,
-      );
+      const named = withNewPrimary(view, withFinalLsns(change, candidate, judgement, proof), name);
       const subscriptions = findSubscriptionsAtRisk({ ...view, state: named }, view.state.term, [
         view.primary,
       ]);
@@ -220,7 +216,7 @@ export const failoverRules: readonly Rule[] = [
       });
       return buildStateUpdateSteps(next, {
         summary: `promote ${name}`,
-        message: `${change.harmless ?? ''}; promoting ${name}, which has received WAL up to ${candidate.receivedLsn}${formatMissingSlotsSuffix(view, name)}`,
+        message: `${change.harmless ?? ''}; promoting ${name}, which has received WAL up to ${candidate.receivedLsn}${formatMissingSlotsWarning(view, name)}`,
       });
     },
   }),
@@ -316,7 +312,7 @@ export const failoverRules: readonly Rule[] = [
 const isSelfRenewingOutOfReach = (view: ClusterView): boolean =>
   view.primary?.report === null &&
   hasReportGracePeriodElapsed(view) &&
-  !isSelfRenewalRuledOut(view);
+  !hasSelfRenewalStopped(view);
 
 const describeOldPrimary = (found: Election, view: ClusterView): string =>
   isOldPrimaryFenced(found, view)
@@ -332,7 +328,7 @@ function withFinalLsns(
   change: RoleChange,
   { receivedLsn }: FailoverCandidate,
   { knownLsn }: CandidateEvaluation,
-  proof: NoDataLossProof | null,
+  proof: LosslessFailoverProof | null,
 ): RoleChange {
   return { ...change, shutdownLsn: receivedLsn, knownLsn: proof === null ? knownLsn : receivedLsn };
 }

@@ -9,7 +9,7 @@ import { recordKeyRotation, completeKeyRotation } from '../transitions/credentia
 import { hasEndpointDrifted } from './endpoints';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import {
-  isKeySwitchPending,
+  isKeyActivationPending,
   describePendingServiceUpdate,
   findKeyRotationBlocker,
 } from '../servers/key-rotation';
@@ -96,7 +96,7 @@ export const keyRotationRules: readonly Rule[] = [
     about:
       'Switches to the new keys and rotates the generated passwords once every server has received the keys.',
     when: (view) =>
-      isKeySwitchPending(view) && findKeyRotationBlocker(view) === null
+      isKeyActivationPending(view) && findKeyRotationBlocker(view) === null
         ? (view.situation.fingerprints?.next ?? null)
         : null,
     because: () => 'every server has the keys derived from the new root key',

@@ -13,11 +13,11 @@ import { type ServerView, type ClusterView } from '../situation';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { recordInterruptions } from '../transitions/interruptions';
 import {
-  lostOnlyUnacknowledgedCommits,
-  removeRuledOutDataLoss,
+  isLossLimitedToUnacknowledgedCommits,
+  clearSuspectedDataLoss,
   recordMeasuredDataLoss,
 } from '../transitions/losses';
-import { findRuledOutDataLoss } from '../failover/loss-proof';
+import { findDisprovedDataLoss } from '../failover/loss-proof';
 
 interface ServerInterruptions {
   readonly server: string;
@@ -85,10 +85,10 @@ export const dataLossRules: readonly Rule[] = [
     section: 'contract',
     about:
       'The old primary has rejoined the cluster and verified that no commits were lost in the failover.',
-    when: findRuledOutDataLoss,
+    when: findDisprovedDataLoss,
     because: ({ server }) => `the primary has every commit from ${server}`,
     steps: (loss, { state }) =>
-      buildStateUpdateSteps(removeRuledOutDataLoss(state, loss), {
+      buildStateUpdateSteps(clearSuspectedDataLoss(state, loss), {
         summary: `record that no commits from ${loss.server} were lost`,
         message: `no data lost in term ${loss.term}: the primary has every commit from ${loss.server}`,
       }),
@@ -133,7 +133,7 @@ function measured(view: ClusterView, server: ServerView, divergence: WalDivergen
 
 function describeLossKind(state: ClusterState, { term }: WalDivergence): string {
   if (state.restoredTerms?.includes(term) === true) return 'data discarded by a restore';
-  return lostOnlyUnacknowledgedCommits(state, term)
+  return isLossLimitedToUnacknowledgedCommits(state, term)
     ? 'unacknowledged commits discarded'
     : 'data lost';
 }

@@ -3,22 +3,22 @@
  * the previous one is healthy again, so a setting that prevents startup takes down one standby
  * rather than the cluster.
  */
-import { isReceivingPrimaryData } from '../replication/cascade';
+import { isReceivingWal } from '../replication/cascade';
 import { hasDelayedReplay } from '../replication/delayed';
 import {
   nextPendingReclone,
-  recloneDelayReason,
+  findRecloneBlocker,
   describeRecloneOutcome,
   type PendingReclone,
 } from '../replication/reclone';
-import { restartDelayReason } from '../restarts/rollout';
+import { findRestartBlocker } from '../restarts/rollout';
 import { isIdleOnSharedStorage } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { clearRecloneRequest, markServerRestarted } from '../transitions/maintenance';
-import { needsSwitchoverBeforeRestart, nextServerToRestart } from '../restarts/order';
+import { isSwitchoverRequiredForRestart, nextServerToRestart } from '../restarts/order';
 import { isContainerBeingReplaced, hasServiceDrifted } from '../swarm/drift';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
-import { isReplicatingAsDeclared } from '../servers/following';
+import { isReplicatingAsConfigured } from '../servers/following';
 
 interface CurrentRestart {
   readonly name: string;
@@ -52,7 +52,7 @@ function describeRestartOutcome(
   if (hasServiceDrifted(server, view) || isContainerBeingReplaced(server, view)) return null;
   if (server.asPrimary !== null) return `${name} has restarted and is accepting writes`;
   if (hasDelayedReplay(server.spec)) {
-    return isReplicatingAsDeclared(server, view)
+    return isReplicatingAsConfigured(server, view)
       ? `${name} has restarted and is replaying WAL`
       : null;
   }
@@ -64,7 +64,7 @@ function describeRestartOutcome(
  * report may predate the restart.
  */
 const streamsAgain = (server: ServerView, view: ClusterView): boolean =>
-  server.asStandby?.receiver?.status === 'streaming' && isReceivingPrimaryData(server, view);
+  server.asStandby?.receiver?.status === 'streaming' && isReceivingWal(server, view);
 
 function describeRestartProgress({ name, server }: CurrentRestart, view: ClusterView): string {
   const { state } = view;
@@ -78,11 +78,11 @@ function describeRestartProgress({ name, server }: CurrentRestart, view: Cluster
 }
 
 function describeRestartWait(name: string, view: ClusterView): string {
-  if (needsSwitchoverBeforeRestart(view.state)) {
+  if (isSwitchoverRequiredForRestart(view.state)) {
     return `waiting for a switchover before restarting ${name}`;
   }
   const isRollout = view.state.restart?.rollout !== undefined;
-  const why = isRollout ? restartDelayReason(view, name) : null;
+  const why = isRollout ? findRestartBlocker(view, name) : null;
   return why === null
     ? `waiting for ${name} to restart PostgreSQL`
     : `the restart of ${name} is postponed: ${why}`;
@@ -90,7 +90,7 @@ function describeRestartWait(name: string, view: ClusterView): string {
 
 function describeRecloneProgress(pending: PendingReclone, view: ClusterView): string {
   const { name, server } = pending;
-  const reason = recloneDelayReason(pending, view);
+  const reason = findRecloneBlocker(pending, view);
   if (reason !== null) return `recloning ${name} has been postponed: ${reason}`;
   const report = server?.report ?? null;
   if (report?.problem != null) return `${name}: ${report.problem.message}`;

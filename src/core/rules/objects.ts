@@ -3,7 +3,7 @@
  * server. They create missing objects, revert manual edits and remove obsolete objects. They never
  * modify volumes, so a recreated service reuses the existing data.
  */
-import { type DesiredService, type Step } from '../steps';
+import { type DesiredService, type ReconcileStep } from '../steps';
 import { buildDesiredNetwork, buildNetworkOptions } from '../swarm/desired';
 import { type ObservedNetwork, type ObservedService } from '../observation';
 import { findFreeSubnet, EMPTY_VALIDATION_CONTEXT, listUsedSubnets } from '../spec/free-subnet';
@@ -16,7 +16,7 @@ import { hasEndpointWithOldKey, findEndpointNodeProblem } from './endpoints';
 import { listSyncSetMembers } from '../replication/sync';
 import { isIdleOnSharedStorage } from '../shared-storage/shared-storage';
 import { nextServerToRestart } from '../restarts/order';
-import { rule, type RaisedCondition, type Rule } from './rule';
+import { rule, type FailedCondition, type Rule } from './rule';
 import { isImageMissing } from '../servers/unresponsive';
 import {
   type ServiceDrift,
@@ -26,7 +26,7 @@ import {
   isContainerBeingReplaced,
 } from '../swarm/drift';
 
-const notReady = (reason: string): RaisedCondition => ({ type: 'ObjectsReady', reason });
+const notReady = (reason: string): FailedCondition => ({ type: 'ObjectsReady', reason });
 
 /** Whether the primary is next in a rolling restart and will be restarted without a switchover. */
 const isPrimaryRestartingInPlace = ({ state }: ClusterView): boolean =>
@@ -220,7 +220,7 @@ export const swarmObjectRules: readonly Rule[] = [
     because: (_, view) => `the network ${networkName(view.spec.cluster)} does not exist`,
     steps: (_, view) => [{ kind: 'create-network', network: buildDesiredNetwork(view.spec) }],
   }),
-  rule<readonly Step[]>({
+  rule<readonly ReconcileStep[]>({
     id: 'secrets-create',
     section: 'objects',
     about:

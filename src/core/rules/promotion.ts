@@ -11,7 +11,7 @@ import {
   type RoleChange,
 } from '../state';
 import { recordWritesResumed, finishRoleChange, recordNewPrimary } from '../transitions/roles';
-import { needsSwitchoverBeforeRestart } from '../restarts/order';
+import { isSwitchoverRequiredForRestart } from '../restarts/order';
 import { activePrimaryOverride } from './request';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
@@ -67,7 +67,7 @@ export function findConfirmedShutdownReport(
 /**
  * Returns the updated cluster state, in which `primary` becomes the primary and a new term starts.
  */
-export function stateWithNewPrimary(
+export function withNewPrimary(
   view: ClusterView,
   change: RoleChange,
   primary: string,
@@ -109,7 +109,7 @@ function overrideFor(
 const isForRollout = (view: ClusterView, { cause }: RoleChange): boolean =>
   cause === 'turn' &&
   activePrimaryOverride(view) === null &&
-  needsSwitchoverBeforeRestart(view.state);
+  isSwitchoverRequiredForRestart(view.state);
 
 /**
  * Returns the write downtime so far. For a restore, the downtime is measured with the wall clock,

@@ -1,6 +1,6 @@
 /** Rules for recreating a cluster that was deleted or lost. */
 import { type LoginRotations } from '../postgres/logins';
-import { lacksRecoverySource } from '../recovery/identity';
+import { isRecoverySourceMissing } from '../recovery/identity';
 import { recordInheritedLogins } from '../recovery/passwords';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 
@@ -12,7 +12,7 @@ export const recoveryRules: readonly Rule[] = [
       'A cluster from a recovery file has only empty volumes and no backup to restore. It is never initialized as an empty cluster.',
     when: ({ spec, state, servers }) =>
       state.systemIdentifier === null &&
-      lacksRecoverySource(spec, state) &&
+      isRecoverySourceMissing(spec, state) &&
       servers.every(({ volume }) => volume?.kind === 'empty')
         ? true
         : null,

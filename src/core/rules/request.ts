@@ -9,10 +9,10 @@ import { describeCommit } from '../git/source';
 import { type ServerView, type ClusterView } from '../situation';
 import { type PrimaryOverride, type RoleChange } from '../state';
 import { beginSwitchover, clearPrimaryOverride } from '../transitions/roles';
-import { needsSwitchoverBeforeRestart, restartSwitchoverReason } from '../restarts/order';
+import { isSwitchoverRequiredForRestart, describeSwitchoverForRestart } from '../restarts/order';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { hasSpaceForSwitchover, isDataVolumeFull } from '../servers/volume';
-import { findSwitchoverObstacle, type SwitchoverObstacle } from '../failover/switchover-obstacle';
+import { findSwitchoverBlocker, type SwitchoverBlocker } from '../failover/switchover-blocker';
 
 /** The initial retry delay after an aborted switchover. It doubles each time, up to an hour. */
 export const INITIAL_SWITCHOVER_RETRY_DELAY_MS = 60_000;
@@ -26,7 +26,7 @@ export function switchoverRetryDelayMs(attempts: number): number {
 /** A pending switchover, with its reason and any obstacle that blocks it. */
 interface Request extends Pick<RoleChange, 'reason' | 'cause'> {
   readonly target: ServerView;
-  readonly obstacle: SwitchoverObstacle | null;
+  readonly obstacle: SwitchoverBlocker | null;
 }
 
 /**
@@ -124,8 +124,8 @@ function findHandoverReason({ primary, swarm, state }: ClusterView): HandoverRea
   if (node?.availability === 'drain') return urgent(`the node ${node.hostname} is drained`);
   if (isForRoom) return urgent(`the data volume for ${name} is full`);
   if (report?.isLeaving === true) return urgent(`the container for ${name} is shutting down`);
-  if (!needsSwitchoverBeforeRestart(state)) return null;
-  return { reason: restartSwitchoverReason(state), cause: 'turn', isUrgent: false, isForRoom };
+  if (!isSwitchoverRequiredForRestart(state)) return null;
+  return { reason: describeSwitchoverForRestart(state), cause: 'turn', isUrgent: false, isForRoom };
 }
 
 /**
@@ -137,7 +137,7 @@ function handoverRequest(view: ClusterView): Request | null {
   const handover = findHandoverReason(view);
   if (handover === null) return null;
   const { isUrgent, isForRoom, ...why } = handover;
-  const obstacleTo = isUrgent ? findSwitchoverObstacle : obstacleOf;
+  const obstacleTo = isUrgent ? findSwitchoverBlocker : obstacleOf;
   const target = view.servers
     .filter((server) => server !== primary && failoverPriority(server.name, view) > 0)
     .filter((server) => !isForRoom || hasSpaceForSwitchover(server))
@@ -146,7 +146,7 @@ function handoverRequest(view: ClusterView): Request | null {
   return target === undefined ? null : { target, ...why, obstacle: null };
 }
 
-function obstacleOf(view: ClusterView, target: ServerView): SwitchoverObstacle | null {
+function obstacleOf(view: ClusterView, target: ServerView): SwitchoverBlocker | null {
   const { refusal } = view.state;
   if (refusal?.generation === view.generation && refusal.to === target.name) {
     const nextMs = Date.parse(refusal.at) + switchoverRetryDelayMs(refusal.attempts);
@@ -156,7 +156,7 @@ function obstacleOf(view: ClusterView, target: ServerView): SwitchoverObstacle |
       return { reason: 'SwitchoverGivenUp', because };
     }
   }
-  return findSwitchoverObstacle(view, target);
+  return findSwitchoverBlocker(view, target);
 }
 
 /** A message suffix that explains how the declared and the actual primary will be reconciled. */
@@ -216,7 +216,7 @@ export const switchoverRequestRules: readonly Rule[] = [
         },
       ),
   }),
-  rule<Request & { obstacle: SwitchoverObstacle }>({
+  rule<Request & { obstacle: SwitchoverBlocker }>({
     id: 'switchover-refused',
     section: 'request',
     about: 'A switchover has been requested but cannot be performed safely at the moment.',

@@ -12,7 +12,7 @@ import {
   beginRestore,
   endRestore,
   promoteRestoredServer,
-  refuseRestore,
+  rejectRestoreRequest,
 } from '../transitions/restore';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
@@ -87,10 +87,13 @@ export const restoreRules: readonly Rule[] = [
     },
     because: ({ prospect }) => prospect.words,
     steps: ({ prospect, order }, view) =>
-      buildStateUpdateSteps(refuseRestore(view.state, order, prospect.words, view.situation.now), {
-        summary: 'reject the restore request without changing any data',
-        message: `could not restore to ${describeRecoveryTarget(order.target)}: ${prospect.words}`,
-      }),
+      buildStateUpdateSteps(
+        rejectRestoreRequest(view.state, order, prospect.words, view.situation.now),
+        {
+          summary: 'reject the restore request without changing any data',
+          message: `could not restore to ${describeRecoveryTarget(order.target)}: ${prospect.words}`,
+        },
+      ),
   }),
   rule<RestoreAttempt & { prospect: RestoreFeasibility }>({
     id: 'restore-begin',

@@ -9,12 +9,16 @@
 import {
   describeServerData,
   detectRollback,
-  findNewestServer,
-  verdictOf,
+  findServerWithNewestData,
+  getRecordFreshness,
   type Rollback,
 } from '../rollback/evidence';
 import { type ClusterView, type ServerView } from '../situation';
-import { catchUpRecord, finishResolution, holdAfterRollback } from '../transitions/rollback';
+import {
+  fastForwardStateRecord,
+  finishRollbackResolution,
+  suspendAfterRollback,
+} from '../transitions/rollback';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { type ClusterState } from '../state';
 import { recordBackupRequest } from '../transitions/backups';
@@ -23,7 +27,7 @@ import { recordBackupRequest } from '../transitions/backups';
  * The IDs of other rules that remain active after a rollback, because they are needed to start the
  * instance managers.
  */
-export const RULES_DURING_ROLLBACK: readonly string[] = [
+export const RULES_ALLOWED_DURING_ROLLBACK: readonly string[] = [
   'swarm-unseen',
   'network-overlaps',
   'network-create',
@@ -35,7 +39,7 @@ export const RULES_DURING_ROLLBACK: readonly string[] = [
 ];
 
 function describeHold({ evidence }: Rollback, view: ClusterView): string {
-  const newest = findNewestServer(view);
+  const newest = findServerWithNewestData(view);
   const silent = view.servers.filter(({ report }) => report === null).map(({ name }) => name);
   return [
     evidence,
@@ -85,7 +89,7 @@ export const rollbackRules: readonly Rule[] = [
     },
     because: ({ evidence }) => evidence,
     steps: (rollback, { state }) =>
-      buildStateUpdateSteps(holdAfterRollback(state, rollback), {
+      buildStateUpdateSteps(suspendAfterRollback(state, rollback), {
         summary: 'stop all servers',
         message: `${rollback.evidence}; stopping all servers`,
       }),
@@ -98,14 +102,17 @@ export const rollbackRules: readonly Rule[] = [
       'Cancels pending requests and withdraws the synchronous guarantee if the state record missed changes within the current term.',
     when: (view) =>
       view.state.rollback === undefined
-        ? (view.servers.find((server) => verdictOf(server, view) === 'behind') ?? null)
+        ? (view.servers.find((server) => getRecordFreshness(server, view) === 'behind') ?? null)
         : null,
     because: ({ name }) => `${name} has seen a later revision of the cluster state`,
     steps: ({ name, lastReport }, { state }) =>
-      buildStateUpdateSteps(catchUpRecord(state, lastReport?.ledger?.lineage.revision ?? 0), {
-        summary: 'cancel pending requests and verify the replication settings',
-        message: `${name} has seen a later revision of the cluster state; the primary is unchanged, and pending requests were cancelled`,
-      }),
+      buildStateUpdateSteps(
+        fastForwardStateRecord(state, lastReport?.ledger?.lineage.revision ?? 0),
+        {
+          summary: 'cancel pending requests and verify the replication settings',
+          message: `${name} has seen a later revision of the cluster state; the primary is unchanged, and pending requests were cancelled`,
+        },
+      ),
   }),
   rule<number>({
     id: 'rollback-finish',
@@ -117,7 +124,7 @@ export const rollbackRules: readonly Rule[] = [
         : null,
     because: (_, { state }) => `${state.primary ?? ''} is accepting writes`,
     steps: (timeline, view) =>
-      buildStateUpdateSteps(finishResolution(withNewBackup(view), timeline), {
+      buildStateUpdateSteps(finishRollbackResolution(withNewBackup(view), timeline), {
         summary: 'start the standbys',
         message: `${view.state.primary ?? ''} is now the primary, on timeline ${timeline}`,
       }),

@@ -5,7 +5,7 @@
  */
 import { type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
-import { type WriteStateRecordStep, type Step } from '../steps';
+import { type WriteStateRecordStep, type ReconcileStep } from '../steps';
 import { describeServerStates, describeSpecSource } from '../history';
 import { appendClusterEvent } from '../transitions/roles';
 import { advanceLineage } from '../rollback/lineage';
@@ -45,14 +45,14 @@ export interface Rule {
 export interface RuleOutcome {
   readonly because: string;
   /** The steps to execute. Empty if the rule matches but has to wait. */
-  readonly steps: readonly Step[];
+  readonly steps: readonly ReconcileStep[];
   /** Prevents later rules from acting while this one waits. */
   readonly blocks: boolean;
   /** The condition that becomes False while the rule matches. */
-  readonly condition: RaisedCondition | null;
+  readonly condition: FailedCondition | null;
 }
 
-export interface RaisedCondition {
+export interface FailedCondition {
   readonly type: ConditionType;
   /** A stable CamelCase identifier. */
   readonly reason: string;
@@ -93,8 +93,8 @@ interface Definition<Found> {
    */
   readonly when: (view: ClusterView) => Found | null;
   readonly because: (found: Found, view: ClusterView) => string;
-  readonly steps?: (found: Found, view: ClusterView) => readonly (Step | StateUpdate)[];
-  readonly condition?: RaisedCondition | ((found: Found) => RaisedCondition);
+  readonly steps?: (found: Found, view: ClusterView) => readonly (ReconcileStep | StateUpdate)[];
+  readonly condition?: FailedCondition | ((found: Found) => FailedCondition);
   readonly blocks?: boolean;
 }
 

@@ -3,11 +3,7 @@
  * backup is still taken if there is no operator leader at the scheduled time. A single backup
  * makes up for all missed runs.
  */
-import {
-  countDueOccurrences,
-  nextCronOccurrence,
-  type DueCronOccurrences,
-} from '../backup/schedule';
+import { countDueCronRuns, nextCronOccurrence, type DueCronRuns } from '../backup/schedule';
 import { type ScheduleFailure } from '../backup/task';
 import { type ClusterView } from '../situation';
 import { type ScheduleSpec } from '../spec/spec';
@@ -74,7 +70,7 @@ export const backupScheduleRules: readonly Rule[] = [
     because: ({ spec, since }) => `a backup for schedule ${spec.name} has been due since ${since}`,
     steps: ({ spec, followed, since }, view) => {
       const { now } = view.situation;
-      const due = countDueOccurrences(spec, since, now) ?? { at: since, count: 1 };
+      const due = countDueCronRuns(spec, since, now) ?? { at: since, count: 1 };
       const next = {
         name: spec.name,
         followed: {
@@ -156,7 +152,7 @@ const describe = (schedules: Schedules): string =>
     .map(([name, { nextDueAt }]) => `${name}, next run ${nextDueAt ?? 'not scheduled'}`)
     .join('; ') || 'no schedule is active';
 
-const describeDueRuns = ({ at, count }: DueCronOccurrences, since: string): string =>
+const describeDueRuns = ({ at, count }: DueCronRuns, since: string): string =>
   count === 1
     ? `due at ${at}`
     : `due at ${at}, with ${count - 1} missed ${count === 2 ? 'run' : 'runs'} since ${since}`;

@@ -5,19 +5,19 @@ import { type VolumeTag } from '../protocol';
 import { formatSize } from '../spec/quantities';
 import { serverDataLocation } from '../spec/volumes';
 import { isRestoring } from '../restore/task';
-import { type ServerView, type ClusterView, serverVolumeTag } from '../situation';
+import { type ServerView, type ClusterView, getServerVolumeTag } from '../situation';
 import {
   usesSharedStorage,
   findSharedStorageTakeoverBlocker,
 } from '../shared-storage/shared-storage';
 import { recordVolume } from '../transitions/roles';
-import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
 import { findDataVolumeProblem, dataVolumeFreeBytes, isDataVolumeFull } from '../servers/volume';
-import { isReplicatingAsDeclared } from '../servers/following';
+import { isReplicatingAsConfigured } from '../servers/following';
 import { describeDiskFault } from '../servers/disk-health';
 
-const notReady = (reason: string): RaisedCondition => ({ type: 'ServersReady', reason });
+const notReady = (reason: string): FailedCondition => ({ type: 'ServersReady', reason });
 
 const isInitialised = ({ state }: ClusterView): boolean => state.systemIdentifier !== null;
 
@@ -31,11 +31,11 @@ export const serverRules: readonly Rule[] = [
       if (!isInitialised(view) || usesSharedStorage(view)) return null;
       const server = view.servers.find(
         (each) =>
-          serverVolumeTag(each) !== null &&
+          getServerVolumeTag(each) !== null &&
           view.state.volumes[each.name] === undefined &&
           findDataVolumeProblem(each, view) === null,
       );
-      return server === undefined ? null : serverVolumeTag(server);
+      return server === undefined ? null : getServerVolumeTag(server);
     },
     because: ({ server, volumeId }) => `the data volume for ${server} is ready (${volumeId})`,
     steps: (tag, view) =>
@@ -94,7 +94,7 @@ export const serverRules: readonly Rule[] = [
       const isUnhealthy = (server: ServerView): boolean =>
         server !== view.primary &&
         !view.state.fenced.includes(server.name) &&
-        !isReplicatingAsDeclared(server, view);
+        !isReplicatingAsConfigured(server, view);
       return view.servers.find(isUnhealthy) ?? null;
     },
     because: (server, view) => describeDiskFault(server) ?? describeStandbyProblem(server, view),

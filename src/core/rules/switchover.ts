@@ -9,7 +9,7 @@
  * afterwards. The state record never permits two primaries.
  */
 import { hasDelayedReplay } from '../replication/delayed';
-import { slotsAwaitingSync, formatMissingSlotsSuffix } from '../replication/subscribers';
+import { listSlotsPendingSync, formatMissingSlotsWarning } from '../replication/subscribers';
 import { compareLsn, lagBytes, type Lsn } from '../postgres/lsn';
 import {
   usesSharedStorage,
@@ -19,11 +19,11 @@ import { hasReportGracePeriodElapsed, type ServerView, type ClusterView } from '
 import { abortSwitchover, stopOldPrimary } from '../transitions/roles';
 import {
   findRoleChangeInPhase,
-  stateWithNewPrimary,
+  withNewPrimary,
   findConfirmedShutdownReport,
   type ActiveRoleChange,
 } from './promotion';
-import { findSwitchoverObstacle } from '../failover/switchover-obstacle';
+import { findSwitchoverBlocker } from '../failover/switchover-blocker';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 
 /**
@@ -91,7 +91,7 @@ export const switchoverRules: readonly Rule[] = [
       `${change.from} has stopped at ${lsn} and ${change.to} has replayed all of its WAL`,
     steps: ({ change, lsn }, view) =>
       buildStateUpdateSteps(
-        stateWithNewPrimary(view, { ...change, shutdownLsn: lsn }, change.to ?? ''),
+        withNewPrimary(view, { ...change, shutdownLsn: lsn }, change.to ?? ''),
         {
           summary: `promote ${change.to}`,
           message: `${change.from} stopped at ${lsn}; promoting ${change.to}, which has replayed all WAL`,
@@ -166,7 +166,7 @@ export const switchoverRules: readonly Rule[] = [
     steps: ({ change }, view) =>
       buildStateUpdateSteps(stopOldPrimary(view.state, change), {
         summary: `stop PostgreSQL on ${change.from} (write downtime starts here)`,
-        message: `stopping ${change.from} so that ${change.to} can take over${formatMissingSlotsSuffix(view, change.to)}`,
+        message: `stopping ${change.from} so that ${change.to} can take over${formatMissingSlotsWarning(view, change.to)}`,
       }),
   }),
   rule<ActiveRoleChange>({
@@ -179,7 +179,7 @@ export const switchoverRules: readonly Rule[] = [
       if (from?.report?.checkpointedFor === change.id) {
         return `waiting for ${change.to} to catch up with ${change.from}`;
       }
-      const slots = slotsAwaitingSync(view);
+      const slots = listSlotsPendingSync(view);
       return slots.length === 0
         ? `${change.from} is running a CHECKPOINT`
         : `waiting for logical replication slots to be synchronized to ${change.to}: ${slots.join(', ')}`;
@@ -205,7 +205,7 @@ function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string 
     return null;
   }
   if (to === null) return 'the switchover target is no longer in the spec';
-  return findSwitchoverObstacle(view, to)?.because ?? null;
+  return findSwitchoverBlocker(view, to)?.because ?? null;
 }
 
 function isClose({ from, to }: ActiveRoleChange): boolean {

@@ -15,11 +15,11 @@ import {
   type SyncStep,
 } from '../replication/sync';
 import { setSyncState } from '../transitions/roles';
-import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
 import { eligibleSyncStandbys, toSyncCandidate } from '../replication/sync-candidates';
 import { findDiskFault } from '../servers/disk-health';
 
-const notSynchronous = (reason: string): RaisedCondition => ({ type: 'Synchronous', reason });
+const notSynchronous = (reason: string): FailedCondition => ({ type: 'Synchronous', reason });
 
 /**
  * Returns the primary's latest report. Returns null if the report is stale, the server is not

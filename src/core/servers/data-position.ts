@@ -19,7 +19,7 @@ export interface DataPosition {
   readonly term?: number | undefined;
 }
 
-export function dataPositionOf({ report }: ServerView): DataPosition | null {
+export function getDataPosition({ report }: ServerView): DataPosition | null {
   const postgres = report?.postgres;
   if (postgres?.state === 'stopped' && postgres.control !== null) {
     const { timeline, endLsn, clusterState } = postgres.control;
@@ -46,7 +46,7 @@ export const isMeasuringWal = ({ report }: ServerView): boolean =>
 
 const furthest = (a: Lsn, b: Lsn | null): Lsn => (b !== null && compareLsn(b, a) > 0 ? b : a);
 
-export function isAhead(a: DataPosition, b: DataPosition): boolean {
+export function isPositionAhead(a: DataPosition, b: DataPosition): boolean {
   if (a.timeline !== b.timeline) return a.timeline > b.timeline;
   // Compare terms, because two primaries can choose the same timeline ID if the first one failed
   // right after its promotion.

@@ -38,7 +38,7 @@ export const isDiskHung = (disk: DiskHealth | undefined): boolean =>
  * Whether the disk is returning errors, or has been stalled for too long to be explained by a file
  * system snapshot.
  */
-export const hasLastingDiskFault = ({ report }: ServerView): boolean =>
+export const hasPersistentDiskFault = ({ report }: ServerView): boolean =>
   report?.dataDisk?.state === 'failing' || isDiskHung(report?.dataDisk);
 
 /**

@@ -4,8 +4,10 @@ import { type ClusterView } from '../situation';
 import { isContainerBeingReplaced, hasServiceDrifted } from '../swarm/drift';
 
 /** Whether a key rotation has started but the new keys are not in use yet. */
-export const isKeySwitchPending = ({ state, situation: { fingerprints } }: ClusterView): boolean =>
-  fingerprints?.next !== undefined && state.key !== fingerprints.next;
+export const isKeyActivationPending = ({
+  state,
+  situation: { fingerprints },
+}: ClusterView): boolean => fingerprints?.next !== undefined && state.key !== fingerprints.next;
 
 /**
  * Explains why a server's service is not up to date yet, or returns null if all services are up to
@@ -29,7 +31,7 @@ export function describePendingServiceUpdate(view: ClusterView): string | null {
  * if no rotation is pending.
  */
 export function findKeyRotationBlocker(view: ClusterView): string | null {
-  if (!isKeySwitchPending(view)) return null;
+  if (!isKeyActivationPending(view)) return null;
   const { spec, state, primary, servers } = view;
   if (state.paused !== null) return `the cluster is paused; run: pgswarm resume ${spec.cluster}`;
   const missing = describePendingServiceUpdate(view);

@@ -4,14 +4,15 @@ import { type VolumeTag } from '../protocol';
 import { serverDataLocation } from '../spec/volumes';
 import { type ServerView, type ClusterView } from '../situation';
 import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-storage';
-import { moveDestination } from '../storage/active';
+import { getStorageMoveTarget } from '../storage/active';
 
 /**
  * Explains why this server's volume must not be used, or returns null if it is usable. A volume
  * that should contain data but is empty is also rejected, so that the user can investigate first.
  */
 export function findDataVolumeProblem(server: ServerView, view: ClusterView): string | null {
-  if (moveDestination(view.state, server.name) === null) return findContentProblem(server, view);
+  if (getStorageMoveTarget(view.state, server.name) === null)
+    return findContentProblem(server, view);
   return `${server.name} is moving to new storage. To keep its old data, run: pgswarm reclone ${view.spec.cluster} ${server.name} --cancel`;
 }
 

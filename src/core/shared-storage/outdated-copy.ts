@@ -1,13 +1,13 @@
 /** Decides which WAL to keep before an outdated data directory on shared storage is deleted. */
 import { findForkPoint, type ForkPoint, type TimelineLineage } from '../replication/timelines';
 
-export type WalToKeep =
+export type WalPreservationPlan =
   { readonly kind: 'none' | 'all' } | { readonly kind: 'after-fork'; readonly fork: ForkPoint };
 
-export function chooseWalToKeep(
+export function planWalPreservation(
   outdated: TimelineLineage & { readonly standbySignal: boolean },
   current: TimelineLineage,
-): WalToKeep {
+): WalPreservationPlan {
   // A data directory that was never promoted has no commits of its own, so none of its WAL needs to
   // be kept.
   if (outdated.standbySignal) return { kind: 'none' };

@@ -69,7 +69,7 @@ export const isIdleOnSharedStorage = ({ name, report }: ServerView, view: Cluste
 const MAX_COPY_BYTES = 256 * 1024 ** 2;
 
 /** Returns why copying the data would make a switchover too slow, or null if it would not. */
-export function describeSlowDataCopy({ name, report }: ServerView): string | null {
+export function buildSlowCopyWarning({ name, report }: ServerView): string | null {
   const { canClone = true, bytes = 0 } = report?.shared ?? {};
   if (canClone || bytes <= MAX_COPY_BYTES) return null;
   const size = `${Math.round(bytes / 1024 ** 2)} MB`;

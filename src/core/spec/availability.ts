@@ -19,7 +19,7 @@ import {
 import { DEFAULTS } from './generated';
 import { findClosestMatch } from './suggestions';
 import { checkUpstreams } from './upstream-checks';
-import { describeWeakCommitMode } from './unprotected-commits';
+import { describeUnsafeCommitMode } from './unprotected-commits';
 
 /** Validates `replication` and `failover` against the declared servers. */
 export function checkHighAvailabilitySpec(spec: SpecDraft): ValidationFinding[] {
@@ -85,7 +85,7 @@ function checkCommits({ replication, postgres }: SpecDraft): ValidationFinding[]
   return Object.entries(postgres?.parameters ?? {}).flatMap(([name, value]) => {
     if (name.toLowerCase() !== 'synchronous_commit' || value === undefined) return [];
     const text = formatParameterValue(value).toLowerCase();
-    const consequence = describeWeakCommitMode(text);
+    const consequence = describeUnsafeCommitMode(text);
     if (consequence === null) return [];
     const message = `${consequence}, so a failover may lose commits despite synchronous replication`;
     const hint = `remove this parameter; sessions that can tolerate data loss can run: SET synchronous_commit = ${text}`;

@@ -8,7 +8,7 @@ import { checkHighAvailabilitySpec } from './availability';
 import { checkEndpointSpec } from '../endpoint/checks';
 import { checkBackupSchedules } from '../backup/check-schedules';
 import { checkSpecValueRanges } from './bounds';
-import { type Draft, type ServerDraft, type SpecDraft } from './draft';
+import { type ClusterFileDraft, type ServerDraft, type SpecDraft } from './draft';
 import { DEFAULTS, type NodeChoice, type PostgresCluster } from './generated';
 import {
   createFieldError,
@@ -50,7 +50,7 @@ import {
 
 /** Validates a document whose fields already have the correct types. */
 export function checkSpec(
-  document: Draft<PostgresCluster>,
+  document: ClusterFileDraft<PostgresCluster>,
   others: readonly ExistingCluster[] = [],
   context: ValidationContext = EMPTY_VALIDATION_CONTEXT,
 ): ValidationFinding[] {
@@ -108,7 +108,10 @@ function checkServers(spec: SpecDraft, cluster: string | undefined): ValidationF
   });
 }
 
-function checkLabels(at: string, node: Draft<NodeChoice> | undefined): ValidationFinding[] {
+function checkLabels(
+  at: string,
+  node: ClusterFileDraft<NodeChoice> | undefined,
+): ValidationFinding[] {
   if (node?.labels === undefined || Object.keys(node.labels).length > 0) return [];
   const hint = 'specify a label that identifies one node, such as `labels: { rack: b }`';
   return [
@@ -238,7 +241,7 @@ interface PortBinding {
  * host name, ID or labels. Without that list, only identical selectors count as the same node.
  */
 function resolvePortBinding(
-  choice: Draft<NodeChoice> | undefined,
+  choice: ClusterFileDraft<NodeChoice> | undefined,
   port: number = DEFAULTS.servers.port,
   nodes: readonly ObservedNode[] = [],
 ): PortBinding | null {
@@ -252,7 +255,11 @@ function resolvePortBinding(
 }
 
 /** Returns null if the selector is incomplete. */
-function selectorOf({ hostname, id, labels = {} }: Draft<NodeChoice>): NodeSelector | null {
+function selectorOf({
+  hostname,
+  id,
+  labels = {},
+}: ClusterFileDraft<NodeChoice>): NodeSelector | null {
   if (hostname !== undefined) return { hostname };
   if (id !== undefined) return { id };
   const definedEntries = Object.entries(labels).flatMap(([name, value]) =>

@@ -5,17 +5,14 @@ import { serverVolumeSources } from './volumes';
 import { type RetentionSpec, type ServerSpec, type Spec } from './spec';
 import { changedVolumeKinds } from '../storage/location';
 
-export interface SpecChangeConsequence {
+export interface SpecChangeImpact {
   /** The change is irreversible: reapplying the old file does not undo it. */
   readonly isFinal: boolean;
   readonly text: string;
 }
 
 /** Lists the consequences of a spec change, starting with those that are irreversible. */
-export function listChangeConsequences(
-  before: Spec,
-  after: Spec,
-): readonly SpecChangeConsequence[] {
+export function listSpecChangeImpacts(before: Spec, after: Spec): readonly SpecChangeImpact[] {
   const all = [
     ...retentionTightened(before.backup.retention, after.backup.retention),
     ...protectionReduced(before, after),
@@ -26,12 +23,12 @@ export function listChangeConsequences(
   return [...all.filter(({ isFinal }) => isFinal), ...all.filter(({ isFinal }) => !isFinal)];
 }
 
-const reversibleConsequence = (text: string): SpecChangeConsequence => ({ isFinal: false, text });
+const reversibleConsequence = (text: string): SpecChangeImpact => ({ isFinal: false, text });
 
 function retentionTightened(
   before: RetentionSpec,
   after: RetentionSpec,
-): readonly SpecChangeConsequence[] {
+): readonly SpecChangeImpact[] {
   const kept = (rules: RetentionSpec): string =>
     [
       ...(rules.keep === null ? [] : [`the newest ${rules.keep}`]),
@@ -48,7 +45,7 @@ function retentionTightened(
   return [{ isFinal: true, text }];
 }
 
-function protectionReduced(before: Spec, after: Spec): readonly SpecChangeConsequence[] {
+function protectionReduced(before: Spec, after: Spec): readonly SpecChangeImpact[] {
   const isSafe = ({ replication: { synchronous } }: Spec): boolean =>
     synchronous?.durability === 'required';
   const hasAutomaticFailover = ({ failover }: Spec): boolean => failover.mode === 'automatic';
@@ -66,7 +63,7 @@ function protectionReduced(before: Spec, after: Spec): readonly SpecChangeConseq
   ];
 }
 
-function storageChanged(before: Spec, after: Spec): readonly SpecChangeConsequence[] {
+function storageChanged(before: Spec, after: Spec): readonly SpecChangeImpact[] {
   const isChanged = listSpecDifferences(before, after).some(({ path }) =>
     path.startsWith('spec.sharedStorage.'),
   );
@@ -81,7 +78,7 @@ function storageChanged(before: Spec, after: Spec): readonly SpecChangeConsequen
 function locationChanged(
   { name, storage }: ServerSpec,
   { cluster, servers }: Spec,
-): readonly SpecChangeConsequence[] {
+): readonly SpecChangeImpact[] {
   const now = servers.find((each) => each.name === name);
   if (now === undefined || changedVolumeKinds(storage, now.storage).length === 0) return [];
   return [
@@ -91,7 +88,7 @@ function locationChanged(
   ];
 }
 
-function serverChanged(server: ServerSpec, after: Spec): readonly SpecChangeConsequence[] {
+function serverChanged(server: ServerSpec, after: Spec): readonly SpecChangeImpact[] {
   const { servers } = after;
   const { name } = server;
   const volumes = serverVolumeSources({ ...after, servers: [server] }, name).join(' and ');

@@ -6,10 +6,10 @@ import { parseNodeSelector } from '../swarm/nodes';
 import { FIRST_CANDIDATE_SUBNET } from './free-subnet';
 import { DEFAULTS, type NodeChoice, type PostgresCluster, type RemoteArchive } from './generated';
 import { ROTATING_LOG_DRIVER, LOG_ROTATION_OPTIONS } from '../swarm/user-settings';
-import { buildBootstrapRestore } from '../restore/bootstrap';
+import { buildBootstrapRestoreConfig } from '../restore/bootstrap';
 import { parseDuration, parseSize, type ParsedQuantity } from './quantities';
 import type {
-  ResourceAmounts,
+  ResourceQuantities,
   ArchiveSpec,
   BackupSpec,
   EndpointSpec,
@@ -72,7 +72,7 @@ export function applySpecDefaults(
       .sort((a, b) => compare(a.name, b.name)),
     ...(spec.bootstrap === undefined
       ? {}
-      : { bootstrap: { restore: buildBootstrapRestore(spec.bootstrap.restore) } }),
+      : { bootstrap: { restore: buildBootstrapRestoreConfig(spec.bootstrap.restore) } }),
     replication: {
       synchronous:
         synchronous === undefined ? null : { ...DEFAULTS.replication.synchronous, ...synchronous },
@@ -258,7 +258,7 @@ function containerOf({
 const amountsOf = ({
   cpus = 0,
   memory,
-}: { readonly cpus?: number; readonly memory?: string } = {}): ResourceAmounts => ({
+}: { readonly cpus?: number; readonly memory?: string } = {}): ResourceQuantities => ({
   cpus,
   memoryBytes: memory === undefined ? 0 : valueOf(parseSize(memory)),
 });

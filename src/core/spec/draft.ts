@@ -5,13 +5,13 @@
 import type { PostgresCluster } from './generated';
 
 /** Makes all fields and array items optional, recursively. */
-export type Draft<T> = T extends readonly (infer Item)[]
-  ? readonly (Draft<Item> | undefined)[]
+export type ClusterFileDraft<T> = T extends readonly (infer Item)[]
+  ? readonly (ClusterFileDraft<Item> | undefined)[]
   : T extends object
-    ? { readonly [Key in keyof T]?: Draft<T[Key]> | undefined }
+    ? { readonly [Key in keyof T]?: ClusterFileDraft<T[Key]> | undefined }
     : T;
 
-export type SpecDraft = Draft<PostgresCluster['spec']>;
+export type SpecDraft = ClusterFileDraft<PostgresCluster['spec']>;
 export type ScheduleDraft = NonNullable<
   NonNullable<NonNullable<SpecDraft['backup']>['schedules']>[number]
 >;

@@ -1,5 +1,5 @@
 /** The existing clusters against which a document is validated. */
-import { type Draft } from './draft';
+import { type ClusterFileDraft } from './draft';
 import { type NodeChoice } from './generated';
 import { type ServerSpec } from './spec';
 
@@ -13,7 +13,7 @@ export interface ExistingCluster {
   readonly sharedStorage?: object;
   readonly servers?: readonly {
     readonly name: string;
-    readonly node: Draft<NodeChoice>;
+    readonly node: ClusterFileDraft<NodeChoice>;
     readonly port?: number;
     readonly storage?: ServerSpec['storage'];
   }[];
@@ -26,6 +26,6 @@ export interface ExistingCluster {
   readonly endpoint?: {
     readonly port: number;
     readonly readOnlyPort: number | null;
-    readonly nodes?: readonly Draft<NodeChoice>[];
+    readonly nodes?: readonly ClusterFileDraft<NodeChoice>[];
   };
 }

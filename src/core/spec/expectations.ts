@@ -6,7 +6,7 @@
 import { DEFAULT_FAILOVER_PRIORITY } from '../failover/priority';
 import { hasDelayedReplay } from '../replication/delayed';
 import { LEADERSHIP_TIMING } from '../failover/leadership';
-import { computeLeaseTimes } from '../failover/lease';
+import { computeLeaseTimings } from '../failover/lease';
 import { HEARTBEAT_INTERVAL_MS } from '../protocol';
 import { formatDuration, formatSize, parseSize } from './quantities';
 import { SLOW_CANDIDATE_TIMEOUT_MS } from '../failover/timing';
@@ -17,7 +17,7 @@ import {
   userParameters,
 } from '../postgres/settings';
 import { type ServerSpec, type Spec } from './spec';
-import { describeUnprotectedCommits, hasUnflushedCommits } from './unprotected-commits';
+import { describeAsyncCommitRisk, hasUnflushedCommits } from './unprotected-commits';
 import {
   findPrimaryNode,
   isNeededForQuorum,
@@ -26,7 +26,7 @@ import {
 } from '../what-if/quorum-loss';
 import { buildQuorumWarning, type QuorumWarning } from '../what-if/quorum-warning';
 
-export interface ClusterEstimates {
+export interface ReliabilityEstimates {
   /**
    * The estimated write downtime for each failure scenario. Empty if automatic failover is
    * unavailable.
@@ -98,11 +98,11 @@ const SEGMENT_BYTES = 16 * MEGABYTE;
  * smallest data volume, or null if none exists yet. Without a `layout`, the Swarm is assumed to
  * retain quorum.
  */
-export function computeClusterEstimates(
+export function computeReliabilityEstimates(
   spec: Spec,
   dataVolumeBytes: number | null = null,
   layout: ClusterLayout | null = null,
-): ClusterEstimates {
+): ReliabilityEstimates {
   const successors = successorsOf(spec);
   const isAutomatic = spec.failover.mode === 'automatic' && successors.length > 0;
   const hasCandidateOnOtherNode = successors.some(
@@ -262,7 +262,7 @@ function caveatOf(
  * Describes the potential data loss on shared storage. If the old primary is not fenced in time, it
  * keeps writing to an obsolete copy of the data.
  */
-export function describeSharedStorageLoss(spec: Spec): string {
+export function describeSharedStorageDataLoss(spec: Spec): string {
   const usual = hasUnflushedCommits(spec)
     ? 'recent commits made with synchronous_commit = off'
     : 'normally none (shared storage)';
@@ -271,14 +271,14 @@ export function describeSharedStorageLoss(spec: Spec): string {
 
 function estimateLoss(spec: Spec, isAutomatic: boolean): DataLossEstimate {
   if (spec.sharedStorage !== undefined) {
-    return { bytesMax: null, because: describeSharedStorageLoss(spec) };
+    return { bytesMax: null, because: describeSharedStorageDataLoss(spec) };
   }
   const { synchronous } = spec.replication;
   const asynchronousLoss = lossOfAsynchronous(spec, isAutomatic);
   if (synchronous === null) return asynchronousLoss;
   const { number, durability } = synchronous;
   const awaited = number === 1 ? 'a standby' : `${number} standbys`;
-  const uncovered = describeUnprotectedCommits(spec);
+  const uncovered = describeAsyncCommitRisk(spec);
   if (uncovered !== null) {
     const while_ = durability === 'required' ? '' : ' as long as a standby is streaming';
     return {
@@ -299,7 +299,7 @@ function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): DataLossE
   if (!isAutomatic) {
     return { bytesMax: 0, because: 'a failover that would lose data requires user confirmation' };
   }
-  const partitionWindow = formatDuration(computeLeaseTimes(failover.ttlMs).goneAtMs);
+  const partitionWindow = formatDuration(computeLeaseTimings(failover.ttlMs).goneAtMs);
   const known = `up to ${formatSize(failover.lagBytesMax)} of WAL (failover.maxLag)`;
   const because = `${known}, plus up to ${partitionWindow} of commits if a network partition isolates the primary`;
   return { bytesMax: null, because };

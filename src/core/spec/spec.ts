@@ -1,6 +1,6 @@
 import { type Commit, type AppliedGitRevision } from '../git/source';
 import { type RemoteArchiveSpec } from '../remote/spec';
-import { type BootstrapRestore } from '../restore/bootstrap';
+import { type BootstrapRestoreConfig } from '../restore/bootstrap';
 import { type ServerStorage } from '../storage/location';
 
 /**
@@ -19,7 +19,7 @@ export interface Spec {
   /** The servers, sorted by name. There is always at least one. */
   readonly servers: readonly ServerSpec[];
   /** The source of the initial data. If absent, the cluster starts empty. */
-  readonly bootstrap?: { readonly restore: BootstrapRestore };
+  readonly bootstrap?: { readonly restore: BootstrapRestoreConfig };
   readonly switchover: {
     /** The maximum replication lag, in bytes, that a switchover target may have. */
     readonly lagBytesMax: number;
@@ -109,12 +109,12 @@ export interface NetworkSpec {
 }
 
 export interface ResourcesSpec {
-  readonly limits: ResourceAmounts;
-  readonly reservations: ResourceAmounts;
+  readonly limits: ResourceQuantities;
+  readonly reservations: ResourceQuantities;
 }
 
 /** CPU and memory amounts for a limit or reservation. A value of 0 means that none is set. */
-export interface ResourceAmounts {
+export interface ResourceQuantities {
   readonly cpus: number;
   readonly memoryBytes: number;
 }

@@ -12,7 +12,7 @@ const LOCAL: readonly string[] = [...OFF, 'local'];
  * Describes how a `synchronous_commit` value weakens durability. Returns null if commits wait for
  * standbys to flush the WAL.
  */
-export function describeWeakCommitMode(value: string): string | null {
+export function describeUnsafeCommitMode(value: string): string | null {
   const word = value.trim().toLowerCase();
   if (LOCAL.includes(word)) return 'commits do not wait for standbys';
   return word === 'remote_write' ? 'commits do not wait for standbys to flush WAL to disk' : null;
@@ -22,8 +22,8 @@ export function describeWeakCommitMode(value: string): string | null {
  * Lists the sessions whose commits are not protected by synchronous replication, as phrases such as
  * `the role app`. Empty if all commits are protected.
  */
-export const listUnprotectedSessions = (spec: Spec): readonly string[] =>
-  sessionsWith(spec, (value) => describeWeakCommitMode(value) !== null);
+export const listAsyncCommitSessions = (spec: Spec): readonly string[] =>
+  sessionsWith(spec, (value) => describeUnsafeCommitMode(value) !== null);
 
 /** Whether some commits are acknowledged before they reach the primary's own disk. */
 export const hasUnflushedCommits = (spec: Spec): boolean =>
@@ -50,8 +50,8 @@ function sessionsWith(
  * Describes the commits that synchronous replication does not protect, for example `commits of the
  * role app (synchronous_commit)`. Returns null if all commits are protected.
  */
-export function describeUnprotectedCommits(spec: Spec): string | null {
-  const sessions = listUnprotectedSessions(spec);
+export function describeAsyncCommitRisk(spec: Spec): string | null {
+  const sessions = listAsyncCommitSessions(spec);
   return sessions.length === 0
     ? null
     : `commits from ${sessions.join(' and ')} (because of synchronous_commit)`;

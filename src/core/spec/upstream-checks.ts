@@ -1,5 +1,5 @@
 /** Checks that each `upstream` chain reaches the primary through standbys that can forward WAL. */
-import { ancestorStandbys } from '../replication/tree';
+import { getUpstreamChain } from '../replication/tree';
 import { declaresDelayedStandby } from './delayed-checks';
 import type { SpecDraft } from './draft';
 import {
@@ -72,7 +72,7 @@ function checkUpstream(server: NamedServer, servers: readonly NamedServer[]): Va
 function checkLoops(servers: readonly NamedServer[]): ValidationFinding[] {
   const known = new Set<string>();
   return servers.flatMap(({ at, name }) => {
-    const line = ancestorStandbys(name, { primary: '', servers });
+    const line = getUpstreamChain(name, { primary: '', servers });
     const last = servers.find((each) => each.name === line.at(-1));
     if (known.has(name) || line.length === 0 || last?.upstream !== name) return [];
     for (const each of [name, ...line]) known.add(each);
@@ -96,7 +96,7 @@ function checkDirect(spec: SpecDraft, servers: readonly NamedServer[]): Validati
   if (primary === undefined) return [];
   const standbys = servers.filter(({ name, isDelayed }) => name !== primary && !isDelayed);
   const direct = standbys.filter(
-    ({ name }) => ancestorStandbys(name, { primary, servers }).length === 0,
+    ({ name }) => getUpstreamChain(name, { primary, servers }).length === 0,
   );
   const candidates = direct.filter(({ name }) => failover?.priorities?.[name] !== 0);
   const number = replication?.synchronous?.number ?? 1;

@@ -11,7 +11,7 @@ import { locationDigest, type ServerStorage } from './location';
  * Returns the destination of the server's pending storage move, or null if there is none. The
  * primary's storage is never moved.
  */
-export const moveDestination = (
+export const getStorageMoveTarget = (
   { storageMove, primary }: ClusterState,
   server: string,
 ): ServerStorage | null =>
@@ -30,7 +30,7 @@ export function withActiveStorage(spec: Spec, state: ClusterState): Spec {
   const isDeclared = spec.servers.some(({ storage }) => storage !== undefined);
   if (!isDeclared && (state.storage ?? state.storageMove) === undefined) return spec;
   const servers = spec.servers.map(({ storage: _, ...server }) => {
-    const storage = moveDestination(state, server.name) ?? recordedStorage(state, server.name);
+    const storage = getStorageMoveTarget(state, server.name) ?? recordedStorage(state, server.name);
     return storage === undefined ? server : { ...server, storage };
   });
   return { ...spec, servers };

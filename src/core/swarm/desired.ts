@@ -21,7 +21,12 @@ import {
   type KeyPurpose,
   type SecretPurpose,
 } from '../names';
-import { type ResourceAmounts, type NetworkSpec, type ServerSpec, type Spec } from '../spec/spec';
+import {
+  type ResourceQuantities,
+  type NetworkSpec,
+  type ServerSpec,
+  type Spec,
+} from '../spec/spec';
 import { MANAGED_SETTINGS_LABEL } from './user-settings';
 import { type ObservedNode } from '../observation';
 import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '../steps';
@@ -219,7 +224,7 @@ function resourcesOf({ resources }: Spec): {
   readonly Resources?: Readonly<Record<string, unknown>>;
 } {
   if (resources === undefined) return {};
-  const amounts = ({ cpus, memoryBytes }: ResourceAmounts): unknown => ({
+  const amounts = ({ cpus, memoryBytes }: ResourceQuantities): unknown => ({
     NanoCPUs: Math.round(cpus * NANO),
     MemoryBytes: memoryBytes,
   });

@@ -8,7 +8,7 @@ export const recordPrimaryPosition = (state: ClusterState, lsn: Lsn, at: string)
 });
 
 /** Records the slots that subscribers wait for. Null means that there are no failover slots. */
-export function recordAwaitedSlots(
+export function recordSynchronizedSlots(
   state: ClusterState,
   slots: readonly string[] | null,
 ): ClusterState {

@@ -1,6 +1,6 @@
 /** State transitions that update the data loss records and their summary in `lastChange`. */
-import { summarizeDataLossInTerms } from '../failover/data-loss';
-import { type NoDataLossProof } from '../failover/loss-proof';
+import { summarizeDataLossForTerms } from '../failover/data-loss';
+import { type LosslessFailoverProof } from '../failover/loss-proof';
 import { lagBytes } from '../postgres/lsn';
 import { type WalDivergence } from '../protocol';
 import { MAX_DATA_LOSS_RECORDS, type ClusterState, type DataLoss } from '../state';
@@ -14,12 +14,12 @@ export function setDataLossRecords(state: ClusterState, losses: readonly DataLos
     lastChange:
       last?.terms === undefined
         ? last
-        : { ...last, ...summarizeDataLossInTerms(losses, last.terms) },
+        : { ...last, ...summarizeDataLossForTerms(losses, last.terms) },
   };
 }
 
 interface Assessment {
-  readonly proof: NoDataLossProof | null;
+  readonly proof: LosslessFailoverProof | null;
   readonly at: string;
   /** OIDs of the subscriptions that may have lost changes. */
   readonly subscriptions: readonly number[];
@@ -68,7 +68,7 @@ function addAffectedSubscriptions(
 }
 
 /** Removes a possible data loss after the old primary has verified that no commits were lost. */
-export function removeRuledOutDataLoss(state: ClusterState, loss: DataLoss): ClusterState {
+export function clearSuspectedDataLoss(state: ClusterState, loss: DataLoss): ClusterState {
   return setDataLossRecords(
     state,
     state.losses.filter((each) => each !== loss),
@@ -106,7 +106,7 @@ export function recordMeasuredDataLoss(
     measured,
     ...(isLost ? { subscriptions: lacking } : {}),
     ...(state.restoredTerms?.includes(term) === true ? { isGivenUp: true } : {}),
-    ...(lostOnlyUnacknowledgedCommits(state, term) ? { isUnacknowledged: true } : {}),
+    ...(isLossLimitedToUnacknowledgedCommits(state, term) ? { isUnacknowledged: true } : {}),
   };
   return setDataLossRecords(state, [...state.losses.filter((each) => !isPending(each)), loss]);
 }
@@ -116,7 +116,7 @@ export function recordMeasuredDataLoss(
  * the term does not prove this, because a later failover or restore can still discard the term's
  * commits.
  */
-export function lostOnlyUnacknowledgedCommits(
+export function isLossLimitedToUnacknowledgedCommits(
   { synchronousTerms = [], restoredTerms = [], losses }: ClusterState,
   term: number,
 ): boolean {

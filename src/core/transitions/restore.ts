@@ -42,7 +42,7 @@ export function recordRestoreDecision(
   return { ...state, restore: isUntouched ? null : { ...restore, wanted: null, decision } };
 }
 
-export function refuseRestore(
+export function rejectRestoreRequest(
   state: ClusterState,
   order: InPlaceRestoreRequest,
   words: string,

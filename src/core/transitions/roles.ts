@@ -14,7 +14,7 @@ import {
   type SyncReplicationState,
 } from '../state';
 import { truncate } from '../truncate';
-import { summarizeDataLossInTerms } from '../failover/data-loss';
+import { summarizeDataLossForTerms } from '../failover/data-loss';
 
 /** Appends an event to the history, dropping the oldest events beyond `MAX_STORED_EVENTS`. */
 export function appendClusterEvent(
@@ -45,7 +45,7 @@ export function beginInitialization(state: ClusterState, server: string): Cluste
 }
 
 /** Records a cluster's first primary, either newly initialised or adopted from existing volumes. */
-export function recordFirstPrimary(
+export function recordInitialPrimary(
   state: ClusterState,
   primary: string,
   begun: {
@@ -179,7 +179,7 @@ export function beginFailover(
  * Asks the standbys for their LSNs again once the old primary can no longer write, so that the
  * reported LSNs are final.
  */
-export function restartRollCall(
+export function restartFailoverElection(
   state: ClusterState,
   change: RoleChange,
   harmless: string,
@@ -284,7 +284,7 @@ export function finishRoleChange(
   const terms = endedTerms(state);
   const loss =
     kind === 'failover'
-      ? { terms, ...summarizeDataLossInTerms(state.losses, terms) }
+      ? { terms, ...summarizeDataLossForTerms(state.losses, terms) }
       : { lostBytes: 0, ...(kind === 'restore' ? { loss: 'unknown' as const } : {}) };
   return {
     ...state,

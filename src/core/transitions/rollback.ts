@@ -1,6 +1,6 @@
 /** State transitions that handle a rollback of the state record or of the primary's data volume. */
 import { type Rollback } from '../rollback/evidence';
-import { lineageOfRecord } from '../rollback/lineage';
+import { getRecordLineage } from '../rollback/lineage';
 import { type ClusterState } from '../state';
 
 /**
@@ -30,7 +30,7 @@ export function cancelPendingWork(state: ClusterState): ClusterState {
   };
 }
 
-export const holdAfterRollback = (state: ClusterState, rollback: Rollback): ClusterState => ({
+export const suspendAfterRollback = (state: ClusterState, rollback: Rollback): ClusterState => ({
   ...cancelPendingWork(state),
   rollback,
 });
@@ -39,13 +39,13 @@ export const holdAfterRollback = (state: ClusterState, rollback: Rollback): Clus
  * Withdraws the user's choice of primary after a rollback. The chosen server is stopped, and the
  * user can then choose a different one.
  */
-export function withdrawResolution(state: ClusterState): ClusterState {
+export function cancelRollbackResolution(state: ClusterState): ClusterState {
   if (state.rollback?.forkAbove === undefined) return state;
   const { forkAbove: _, ...rollback } = state.rollback;
   return { ...state, rollback };
 }
 
-export function finishResolution(
+export function finishRollbackResolution(
   { rollback: _, ...state }: ClusterState,
   timeline: number,
 ): ClusterState {
@@ -57,7 +57,7 @@ export function finishResolution(
  * lease contract and the synchronous replication guarantee are cleared until the primary confirms
  * them again. The promotion that started the term remains valid.
  */
-export function catchUpRecord(state: ClusterState, revision: number): ClusterState {
+export function fastForwardStateRecord(state: ClusterState, revision: number): ClusterState {
   const { change, restore, sync } = state;
   return {
     ...cancelPendingWork(state),
@@ -65,6 +65,6 @@ export function catchUpRecord(state: ClusterState, revision: number): ClusterSta
     restore: restore?.decision === 'accepted' ? restore : null,
     contract: null,
     sync: { wanted: sync.wanted, guaranteed: null, barrier: null },
-    lineage: { ...state.lineage, terms: lineageOfRecord(state).terms, revision: revision + 1 },
+    lineage: { ...state.lineage, terms: getRecordLineage(state).terms, revision: revision + 1 },
   };
 }

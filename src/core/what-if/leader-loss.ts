@@ -10,7 +10,7 @@ import {
   type DurationRange,
 } from '../spec/expectations';
 import { LEADERSHIP_TIMING } from '../failover/leadership';
-import { computeLeaseTimes } from '../failover/lease';
+import { computeLeaseTimings } from '../failover/lease';
 import { HEARTBEAT_INTERVAL_MS } from '../protocol';
 import { type Spec } from '../spec/spec';
 
@@ -60,7 +60,7 @@ function primaryStopTime(
   { bestMs, typicalMs, worstMs }: TimeEstimate,
   ttlMs: number,
 ): TimeEstimate {
-  const marginMs = ttlMs - computeLeaseTimes(ttlMs).stopAtMs;
+  const marginMs = ttlMs - computeLeaseTimings(ttlMs).stopAtMs;
   return timeEstimate(bestMs - marginMs, typicalMs - marginMs, worstMs - marginMs);
 }
 

@@ -3,7 +3,7 @@
  * `apply`, `status`, `doctor`, `init` and `simulate` all use `predictWritesWithoutQuorum`, and a
  * test checks that the manual matches its predictions.
  */
-import { peersToSkip, skippablePeerCount } from '../failover/contract';
+import { countOptionalPeers, maxUnreachablePeers } from '../failover/contract';
 import {
   listManagers,
   needsSelfRenewal,
@@ -30,13 +30,13 @@ export interface WriteRequirements {
 }
 
 export type ClusterLayout = ServerPlacement & WriteRequirements;
-export type WriteObstacle = 'no-failover' | 'lease' | 'synchronous';
+export type WriteBlocker = 'no-failover' | 'lease' | 'synchronous';
 
 /** Lists everything that prevents writes after the `lost` servers have failed. */
 export function predictWritesWithoutQuorum(
   { primary, contract, sync }: WriteRequirements,
   lost: readonly string[],
-): readonly WriteObstacle[] {
+): readonly WriteBlocker[] {
   if (primary === null || lost.includes(primary)) return ['no-failover'];
   const isBlocked =
     sync !== null && sync.names.filter((name) => !lost.includes(name)).length < sync.number;
@@ -56,7 +56,7 @@ export function findMissingPeers(
 ): readonly string[] {
   if (contract === null || contract.selfRenewal === 'active') return [];
   const missing = contract.peers.filter((peer) => lost.includes(peer));
-  return missing.length > skippablePeerCount(contract) ? missing : [];
+  return missing.length > maxUnreachablePeers(contract) ? missing : [];
 }
 
 /** Whether the Swarm has too few managers to tolerate the loss of one. */
@@ -75,7 +75,7 @@ export const isNeededForQuorum = (node: ObservedNode, nodes: readonly ObservedNo
 
 export interface CriticalNode {
   readonly hostname: string;
-  readonly obstacles: readonly WriteObstacle[];
+  readonly obstacles: readonly WriteBlocker[];
 }
 
 /**
@@ -119,7 +119,7 @@ export function plannedLayout(
   const standbys = spec.servers.filter((each) => each.name !== primary && !hasDelayedReplay(each));
   const peers = standbys.map(({ name }) => name);
   // The duration of the lease does not affect the prediction.
-  const lease = { ttlMs: 0, peers, maySkip: peersToSkip(peers) };
+  const lease = { ttlMs: 0, peers, maySkip: countOptionalPeers(peers) };
   const contract: LeaseContract =
     canSelfRenew && needsSelfRenewal(placement, lease)
       ? { ...lease, selfRenewal: 'active' }

@@ -6,7 +6,7 @@
 import { buildAssignment } from '../assignment';
 import { decide, type Decision } from '../decide';
 import { simulateStep } from '../model';
-import { type Observation } from '../observation';
+import { type ClusterObservation } from '../observation';
 import {
   REPORT_MAX_AGE_MS,
   type PostgresReport,
@@ -89,7 +89,7 @@ function withLoss(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnap
     observation: {
       ...observation,
       grants: [{ endsAtMs: nowMs + ttlMs, taskId }],
-      reports: Object.fromEntries(reports) as Observation['reports'],
+      reports: Object.fromEntries(reports) as ClusterObservation['reports'],
       swarm: swarmWithout(situation, lost),
     },
   };
@@ -112,7 +112,7 @@ function disconnectLostServers(report: Report, primary: string, lost: FailureTar
 function swarmWithout(
   { observation }: ClusterSnapshot,
   lost: FailureTargets,
-): Observation['swarm'] {
+): ClusterObservation['swarm'] {
   const { swarm, reports } = observation;
   if (swarm === null) return null;
   const ended = lost.servers.flatMap((server) => reports[server]?.report.taskId ?? []);
@@ -157,7 +157,7 @@ function advanceTime(situation: ClusterSnapshot, lost: FailureTargets): ClusterS
     now: new Date(Date.parse(situation.now) + TICK_MS).toISOString(),
     observation: {
       ...observation,
-      reports: Object.fromEntries(reports) as Observation['reports'],
+      reports: Object.fromEntries(reports) as ClusterObservation['reports'],
       swarm: swarm === null ? null : { ...swarm, seenAtMs: nowMs },
     },
   };

@@ -4,13 +4,13 @@
  */
 import { evaluateFailoverCandidates, type CandidateEvaluation } from '../failover/candidates';
 import {
-  describeSharedStorageLoss,
+  describeSharedStorageDataLoss,
   estimateDowntime,
   type FailureScenario,
   type DowntimeEstimate,
 } from '../spec/expectations';
-import { computeLeaseTimes } from '../failover/lease';
-import { describeUnprotectedCommits } from '../spec/unprotected-commits';
+import { computeLeaseTimings } from '../failover/lease';
+import { describeAsyncCommitRisk } from '../spec/unprotected-commits';
 import { formatDuration, formatSize } from '../spec/quantities';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
@@ -154,18 +154,18 @@ function predictFailover(
 function predictDataLoss({ sync }: ClusterState, { state, spec }: ClusterView): PredictedDataLoss {
   const knownBytes = state.lastChange?.lostBytes ?? 0;
   if (spec.sharedStorage !== undefined) {
-    return { knownBytes, because: describeSharedStorageLoss(spec) };
+    return { knownBytes, because: describeSharedStorageDataLoss(spec) };
   }
   if (sync.guaranteed !== null) {
     const place = describeSyncSet(sync.guaranteed);
-    const uncovered = describeUnprotectedCommits(spec);
+    const uncovered = describeAsyncCommitRisk(spec);
     const because =
       uncovered === null
         ? `none (every acknowledged commit is replicated to ${place})`
         : `possibly ${uncovered}; all other acknowledged commits are replicated to ${place}`;
     return { knownBytes, because };
   }
-  const isolationTime = formatDuration(computeLeaseTimes(spec.failover.ttlMs).goneAtMs);
+  const isolationTime = formatDuration(computeLeaseTimings(spec.failover.ttlMs).goneAtMs);
   const known =
     knownBytes === 0 ? 'none at the current replication lag' : `${formatSize(knownBytes)} of WAL`;
   return {

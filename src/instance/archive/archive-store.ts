@@ -12,7 +12,7 @@
  */
 import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import { syncDirectory, syncFile } from '../../adapters/postgres/durable-files';
 import {
   walSubdirectory,
@@ -25,14 +25,14 @@ import { formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { ensureArchiveFormatFile, assertSupportedArchiveFormat } from './format-file';
 import { WalCatalogue } from './catalogue';
-import { findWalFileDamage } from './checksum';
+import { detectWalFileCorruption } from './checksum';
 import { copyAndHashInput, computeFileDigest } from './copy';
 import { extractWalFile } from './extract';
 import { getCompressCommand } from './filters';
-import { LostWalFiles } from './lost-files';
+import { LostWalFileTracker } from './lost-files';
 import {
   ARCHIVE_MISSING_CODE,
-  archiveMissingError,
+  createArchiveMissingError,
   getErrno,
   explainVolumeError,
   isReadError,
@@ -61,7 +61,7 @@ export interface ArchiveDiskSpace {
   readonly freeBytes: number;
 }
 
-export interface LocatedWalFile {
+export interface WalFileLocation {
   readonly stored: StoredWalFile;
   readonly path: string;
 }
@@ -73,7 +73,7 @@ const CORRUPT = 'corrupt';
 
 export class ArchiveStore {
   readonly directory: string;
-  readonly losses: LostWalFiles;
+  readonly losses: LostWalFileTracker;
   compression: Compression;
   readonly #options: ArchiveStoreOptions;
   #catalogue = new WalCatalogue();
@@ -91,7 +91,7 @@ export class ArchiveStore {
 
   constructor(options: ArchiveStoreOptions) {
     this.#options = options;
-    this.losses = new LostWalFiles(options.segmentBytes);
+    this.losses = new LostWalFileTracker(options.segmentBytes);
     this.directory = join(options.volume, options.systemIdentifier);
     this.compression = options.compression;
   }
@@ -161,7 +161,7 @@ export class ArchiveStore {
    * Lists the files in a WAL subdirectory, including those that exist only in the catalogue or only
    * on disk.
    */
-  async filesIn(folder: string): Promise<LocatedWalFile[]> {
+  async filesIn(folder: string): Promise<WalFileLocation[]> {
     const files = await this.#catalogue.filesIn(join(this.directory, WAL), folder);
     return files.map((stored) => ({ stored, path: this.#pathOf(stored) }));
   }
@@ -174,12 +174,12 @@ export class ArchiveStore {
    * Locates an archived file without decompressing it, for example to send it to a peer. Returns
    * null if the file is not archived.
    */
-  locate(file: WalFile): LocatedWalFile | null {
+  locate(file: WalFile): WalFileLocation | null {
     const [stored] = this.#catalogue.find(file);
     return stored === undefined ? null : { stored, path: this.#pathOf(stored) };
   }
 
-  *paths(): Generator<LocatedWalFile> {
+  *paths(): Generator<WalFileLocation> {
     for (const stored of this.files()) yield { stored, path: this.#pathOf(stored) };
   }
 
@@ -187,7 +187,7 @@ export class ArchiveStore {
   async storedAtMs(file: WalFile): Promise<number | null> {
     const path = this.locate(file)?.path;
     if (path === undefined) return null;
-    return await stat(path).then(({ mtimeMs }) => mtimeMs, fallbackIfFileMissing(null));
+    return await stat(path).then(({ mtimeMs }) => mtimeMs, defaultOnMissingFile(null));
   }
 
   /** A token that changes whenever the set of archived files changes. */
@@ -235,7 +235,7 @@ export class ArchiveStore {
   async #read(): Promise<void> {
     // Do not recreate a directory that has disappeared: a different file system may be mounted now.
     if (this.#wasOpened && !(await pathExists(this.directory))) {
-      throw archiveMissingError(this.directory);
+      throw createArchiveMissingError(this.directory);
     }
     await Promise.allSettled(this.#writing);
     await assertSupportedArchiveFormat(this.directory);
@@ -358,7 +358,7 @@ export class ArchiveStore {
 
   async #verify(stored: StoredWalFile): Promise<boolean> {
     const path = this.#pathOf(stored);
-    const because = await findWalFileDamage(path, stored).catch(
+    const because = await detectWalFileCorruption(path, stored).catch(
       async (error: unknown) => await this.#describeMissingFile(error, path),
     );
     if (because !== null) {

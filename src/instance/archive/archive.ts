@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type ArchivedFile } from '../../adapters/control/peer-server';
 import { type PeerClient } from '../../adapters/control/peer-client';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { createTimeoutSignal } from '../../adapters/timeout';
 import { type BaseBackup } from '../../core/archive/backups';
@@ -25,8 +25,8 @@ import {
   subtractSegmentInventory,
   type SegmentInventory,
 } from '../../core/archive/inventory';
-import { type ArchiveWithWalEvidence } from '../../core/restore/later-wal';
-import { walEvidenceFromLostSegments } from '../../core/restore/lost-wal';
+import { type ArchiveWithKnownPositions } from '../../core/restore/later-wal';
+import { walPositionsFromLostSegments } from '../../core/restore/lost-wal';
 import { formatStoredWalFileName, type StoredWalFile } from '../../core/archive/stored-files';
 import {
   segmentFileEndLsn,
@@ -35,7 +35,7 @@ import {
   type WalFile,
 } from '../../core/archive/wal-files';
 import {
-  extendRecoveryWindowToOpenSegment,
+  extendWindowWithPartialWal,
   type RecoveryWindowReport,
 } from '../../core/archive/window-report';
 import { type WalRetentionDecision } from '../../core/retention/wal';
@@ -72,7 +72,12 @@ import { ArchiveRepairer } from './repair';
 import { WalRestorer, type WalRestorerOptions } from './restorer';
 import { ArchiveScrubber, SCRUB_INTERVAL_MS } from './scrub';
 import { ArchiveReplayTracker } from './replay-tracker';
-import { retryLaterResponse, openWalSocket, type WalResponse, type WalRequest } from './wal-socket';
+import {
+  createRetryResponse,
+  openWalSocket,
+  type WalResponse,
+  type WalRequest,
+} from './wal-socket';
 import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
 
 export interface ArchiveOptions {
@@ -90,7 +95,7 @@ export interface ArchiveOptions {
   readonly log: Log;
 }
 
-export type AvailableWal = Omit<ArchiveWithWalEvidence, 'backups'>;
+export type AvailableWal = Omit<ArchiveWithKnownPositions, 'backups'>;
 
 /** Read access to the archived files, for components that copy them. */
 export interface WalArchiveReader extends DatabaseSystemIdentity {
@@ -477,7 +482,7 @@ export class Archive implements WalRetentionPort {
       waiting: waiting ?? 0,
       pausedLeftMs: pausedForMs === null ? null : Math.round(pausedForMs),
       room: this.#space,
-      window: extendRecoveryWindowToOpenSegment(this.#window, following.archived, {
+      window: extendWindowWithPartialWal(this.#window, following.archived, {
         segmentBytes: database.segmentBytes,
         has: (file) => store.has(file),
       }),
@@ -518,7 +523,7 @@ export class Archive implements WalRetentionPort {
     return {
       segmentBytes: database.segmentBytes,
       inventory,
-      evidence: walEvidenceFromLostSegments(lost, database.segmentBytes),
+      evidence: walPositionsFromLostSegments(lost, database.segmentBytes),
       histories: this.#histories.all,
       milestones: await readSegmentTimestamps(store, own, database.segmentBytes),
     };
@@ -649,7 +654,7 @@ export class Archive implements WalRetentionPort {
     disconnectSignal: AbortSignal,
   ): Promise<WalResponse> {
     if (this.#components === null) {
-      return retryLaterResponse('the instance manager has not opened the WAL archive yet');
+      return createRetryResponse('the instance manager has not opened the WAL archive yet');
     }
     const { archiver, restorer } = this.#components;
     if (request.verb !== 'archive') {
@@ -672,7 +677,7 @@ export class Archive implements WalRetentionPort {
     if (parts === null) return;
     try {
       // There is no data directory during a clone or a restore.
-      await parts.archiver.countWaiting().catch(fallbackIfFileMissing(0));
+      await parts.archiver.countWaiting().catch(defaultOnMissingFile(0));
     } finally {
       await this.#inspectVolume(parts);
     }

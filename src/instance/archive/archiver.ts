@@ -18,7 +18,7 @@ import { GrowthRateEstimator } from '../volume/growth-rate';
 import { type ArchiveMetricsRecorder } from '../instance-metrics';
 import {
   SUCCESS_RESPONSE,
-  retryLaterResponse,
+  createRetryResponse,
   SHUTDOWN_RESPONSE,
   type WalResponse,
 } from './wal-socket';
@@ -136,7 +136,7 @@ export class Archiver {
     if (this.#isStopping) return SHUTDOWN_RESPONSE;
     const { pausedForMs } = this.state;
     if (pausedForMs !== null) {
-      return retryLaterResponse(
+      return createRetryResponse(
         `archiving is paused for another ${Math.ceil(pausedForMs / 1000)} s`,
       );
     }
@@ -151,7 +151,7 @@ export class Archiver {
       return SUCCESS_RESPONSE;
     } catch (error) {
       this.#noteFailure(name, error);
-      return retryLaterResponse(errorMessage(error));
+      return createRetryResponse(errorMessage(error));
     }
   }
 

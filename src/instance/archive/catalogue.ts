@@ -4,7 +4,7 @@
  */
 import { readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import {
   walSubdirectory,
   parseStoredWalFileName,
@@ -62,7 +62,7 @@ export class WalCatalogue {
   /** Lists the subdirectories that are in the index or on disk, in name order. */
   async folders(directory: string): Promise<string[]> {
     const entries = await readdir(directory, { withFileTypes: true }).catch(
-      fallbackIfFileMissing([]),
+      defaultOnMissingFile([]),
     );
     const found = entries.filter((each) => each.isDirectory()).map(({ name }) => name);
     return [...new Set([...this.#folders.keys(), ...found])].toSorted();
@@ -70,7 +70,7 @@ export class WalCatalogue {
 
   /** Lists a subdirectory's files in name order, whether they are in the index or on disk. */
   async filesIn(directory: string, folder: string): Promise<StoredWalFile[]> {
-    const found = await readdir(join(directory, folder)).catch(fallbackIfFileMissing([]));
+    const found = await readdir(join(directory, folder)).catch(defaultOnMissingFile([]));
     return [...new Set([...(this.#folders.get(folder) ?? []), ...found])]
       .toSorted()
       .flatMap((name) => parseStoredWalFileName(name) ?? [])

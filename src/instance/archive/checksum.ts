@@ -13,7 +13,7 @@ import { getDecompressCommand, type FilterCommand } from './filters';
 const READ_OPTIONS = { highWaterMark: 1024 ** 2 };
 
 /** Describes the damage, or returns null if the file is intact. Throws if it cannot be read. */
-export async function findWalFileDamage(
+export async function detectWalFileCorruption(
   path: string,
   stored: StoredWalFile,
 ): Promise<string | null> {

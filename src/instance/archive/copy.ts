@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { type FileHandle } from 'node:fs/promises';
-import { FilterProcess, isFilterExitError, type FilterCommand } from './filters';
+import { FilterProcess, isFilterProcessError, type FilterCommand } from './filters';
 
 /**
  * The chunk size is large enough to amortize call overhead, but small enough not to block the event
@@ -82,7 +82,7 @@ async function copy({ from, to, filter }: FileCopyOptions, onRead: ChunkHandler)
     await process.done();
   } catch (error) {
     process.kill();
-    if (isFilterExitError(error)) await assertWritable(to);
+    if (isFilterProcessError(error)) await assertWritable(to);
     throw error;
   }
 }

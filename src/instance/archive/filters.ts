@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { type FileHandle } from 'node:fs/promises';
-import { type Child } from '../../adapters/child-process/child';
+import { type ChildProcessHandle } from '../../adapters/child-process/child';
 import { spawnChild } from '../../adapters/child-process/spawn';
 import { type Compression } from '../../core/archive/stored-files';
 import { OperatingError } from '../../core/errors';
@@ -48,7 +48,7 @@ const STDERR_MAX_LENGTH = 500;
 
 /** A compression or decompression process whose output goes directly to a file. */
 export class FilterProcess {
-  readonly #child: Child;
+  readonly #child: ChildProcessHandle;
   readonly #ended: Promise<number | NodeJS.Signals | Error>;
   readonly #name: string;
   #stderr = '';
@@ -102,7 +102,7 @@ export class FilterProcess {
 }
 
 /** Whether a filter rejected its input or could not write its output. */
-export const isFilterExitError = (error: unknown): boolean =>
+export const isFilterProcessError = (error: unknown): boolean =>
   error instanceof OperatingError && error.code === 'FilterRefused';
 
 async function findAvailable(): Promise<readonly Compression[]> {

@@ -10,7 +10,7 @@ import {
   segmentNumberAtLsn,
   type WalFile,
 } from '../../core/archive/wal-files';
-import { isSegmentInLineage } from '../../core/archive/lineage-segments';
+import { isSegmentInTimelineHistory } from '../../core/archive/lineage-segments';
 import { errorMessage } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { timelineHistoryDirectory } from '../../core/postgres/settings';
@@ -139,7 +139,7 @@ export class TimelineHistoryCache {
     const lineage = findTimelineLineage(this.#limit, this.all);
     return segment === null || lineage === null
       ? this.belongs(file, segmentBytes)
-      : isSegmentInLineage(segment, lineage, segmentBytes);
+      : isSegmentInTimelineHistory(segment, lineage, segmentBytes);
   }
 
   belongs(file: WalFile, segmentBytes: number): boolean {
@@ -147,14 +147,14 @@ export class TimelineHistoryCache {
     if (segment === null) return true;
     const histories = this.all;
     if (this.#target === null) {
-      return isSegmentInLineage(segment, newestTimelineLineage(histories), segmentBytes);
+      return isSegmentInTimelineHistory(segment, newestTimelineLineage(histories), segmentBytes);
     }
     const { timeline, endLsn } = this.#target;
     // The restore does not need WAL beyond `endLsn`, so do not wait for an unreachable peer to
     // supply it.
     if (endLsn !== null && segment.number >= segmentNumberAtLsn(endLsn, segmentBytes)) return false;
     const lineage = findTimelineLineage(timeline, histories) ?? newestTimelineLineage(histories);
-    return isSegmentInLineage(segment, lineage, segmentBytes);
+    return isSegmentInTimelineHistory(segment, lineage, segmentBytes);
   }
 
   /** Loads any archived timeline history files that are not cached yet. */

@@ -1,13 +1,13 @@
 /** Tracks archived files that were found damaged or deleted and have not been replaced yet. */
 import { readdir } from 'node:fs/promises';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import { createSegmentInventory, type SegmentInventory } from '../../core/archive/inventory';
 import { parseStoredWalFileName } from '../../core/archive/stored-files';
 import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 
 type Cause = 'damaged' | 'deleted';
 
-export class LostWalFiles {
+export class LostWalFileTracker {
   readonly #causes = new Map<string, Cause>();
   readonly #segmentBytes: number;
 
@@ -17,7 +17,7 @@ export class LostWalFiles {
 
   /** Loads the files that were quarantined earlier. */
   async read(quarantine: string, isReplaced: (file: WalFile) => boolean): Promise<void> {
-    for (const name of await readdir(quarantine).catch(fallbackIfFileMissing([]))) {
+    for (const name of await readdir(quarantine).catch(defaultOnMissingFile([]))) {
       const file = parseStoredWalFileName(name)?.file;
       if (file !== undefined && !isReplaced(file)) this.add(file, 'damaged');
     }

@@ -20,7 +20,7 @@ import {
 } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { isOpenSegmentObsolete, type WalEndPosition } from '../../core/archive/archive-lag';
 import {
@@ -61,7 +61,7 @@ const OPEN = 'open';
 const NEW = '.new';
 const CHUNK_BYTES = 1024 * 1024;
 
-export const openSegmentDirectory = (archive: string): string => join(archive, OPEN);
+export const getOpenSegmentDirectory = (archive: string): string => join(archive, OPEN);
 
 export class OpenSegmentCopier {
   readonly #options: OpenSegmentCopierOptions;
@@ -84,7 +84,11 @@ export class OpenSegmentCopier {
   get copied(): { readonly name: string; readonly path: string; readonly bytes: number } | null {
     if (this.#copy === null) return null;
     const { name, bytes } = this.#copy;
-    return { name, bytes, path: join(openSegmentDirectory(this.#options.store.directory), name) };
+    return {
+      name,
+      bytes,
+      path: join(getOpenSegmentDirectory(this.#options.store.directory), name),
+    };
   }
 
   /** Forces a full copy, because PostgreSQL may overwrite parts of the segment after a restart. */
@@ -156,8 +160,8 @@ export class OpenSegmentCopier {
    * archived even though recovery could not replay it.
    */
   async #isIntact({ name, bytes, checksum, mtimeMs }: Copy): Promise<boolean> {
-    const path = join(openSegmentDirectory(this.#options.store.directory), name);
-    const found = await stat(path).catch(fallbackIfFileMissing(null));
+    const path = join(getOpenSegmentDirectory(this.#options.store.directory), name);
+    const found = await stat(path).catch(defaultOnMissingFile(null));
     if (found?.size !== bytes || found.mtimeMs !== mtimeMs) return false;
     if (performance.now() - this.#verifiedAtMs < VERIFY_EVERY_MS) return true;
     this.#verifiedAtMs = performance.now();
@@ -173,14 +177,14 @@ export class OpenSegmentCopier {
     const { store, walDirectory } = this.#options;
     const ready = await listWalFilesReadyToArchive(walDirectory);
     if (ready.some((file) => file.kind === 'segment' && !store.has(file))) return true;
-    const known = await stat(join(openSegmentDirectory(store.directory), name)).catch(
-      fallbackIfFileMissing(null),
+    const known = await stat(join(getOpenSegmentDirectory(store.directory), name)).catch(
+      defaultOnMissingFile(null),
     );
     return known !== null && known.size > bytes;
   }
 
   async #begin(name: string, bytes: number, expectedChecksum?: number): Promise<Fingerprint> {
-    const folder = openSegmentDirectory(this.#options.store.directory);
+    const folder = getOpenSegmentDirectory(this.#options.store.directory);
     // Do not create parent directories, because an archive directory that has disappeared must not
     // be recreated.
     await mkdir(folder, { mode: 0o700 }).catch((error: unknown) => {
@@ -200,7 +204,7 @@ export class OpenSegmentCopier {
   }
 
   async #append({ name, bytes: from, checksum }: Copy, to: number): Promise<Fingerprint> {
-    const path = join(openSegmentDirectory(this.#options.store.directory), name);
+    const path = join(getOpenSegmentDirectory(this.#options.store.directory), name);
     return await this.#copyInto(path, 'r+', { name, from, to }, checksum);
   }
 
@@ -228,7 +232,7 @@ export class OpenSegmentCopier {
   /** Deletes partial copies that are superseded by a complete segment or by a later timeline. */
   async #removeSuperseded({ name: own, timeline }: Copy): Promise<void> {
     const { store } = this.#options;
-    const folder = openSegmentDirectory(store.directory);
+    const folder = getOpenSegmentDirectory(store.directory);
     for (const name of await readdir(folder)) {
       const file = parseWalFileName(name);
       if (name === own) continue;
@@ -287,8 +291,8 @@ export interface PartialSegment {
 export async function listPartialSegments(
   store: Pick<ArchiveStore, 'directory' | 'has'>,
 ): Promise<readonly PartialSegment[]> {
-  const folder = openSegmentDirectory(store.directory);
-  const names = await readdir(folder).catch(fallbackIfFileMissing([]));
+  const folder = getOpenSegmentDirectory(store.directory);
+  const names = await readdir(folder).catch(defaultOnMissingFile([]));
   const found: PartialSegment[] = [];
   for (const name of names.toSorted()) {
     const file = parseWalFileName(name);

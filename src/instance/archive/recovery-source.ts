@@ -7,7 +7,7 @@ import { containsSegment, type SegmentInventory } from '../../core/archive/inven
 import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { type TimelineHistories } from '../../core/replication/timelines';
 import { WalRestorer, type WalRestorerOptions } from './restorer';
-import { retryLaterResponse, openWalSocket } from './wal-socket';
+import { createRetryResponse, openWalSocket } from './wal-socket';
 
 /**
  * The WAL that the recovery may read. Later WAL is excluded, so that recovery ends at the planned
@@ -46,7 +46,7 @@ export async function openRecoverySource(options: RecoverySourceOptions): Promis
   await restorer.open();
   const server = await openWalSocket(socket, async (request, disconnectSignal) =>
     request.verb === 'archive'
-      ? retryLaterResponse('WAL archiving is disabled for temporary database copies')
+      ? createRetryResponse('WAL archiving is disabled for temporary database copies')
       : await restorer.restore(request, disconnectSignal),
   );
   return {

@@ -21,7 +21,7 @@ import { moveFile, WalSpool } from './spool';
 import {
   NOT_FOUND_RESPONSE,
   SUCCESS_RESPONSE,
-  retryLaterResponse,
+  createRetryResponse,
   type WalResponse,
   type WalRequest,
 } from './wal-socket';
@@ -153,10 +153,10 @@ export class WalRestorer {
     }
     const answer = await this.#fetchFromPeers(file, path, limits);
     if (answer === 'fetched') return SUCCESS_RESPONSE;
-    if (localError !== null) return retryLaterResponse(localError);
+    if (localError !== null) return createRetryResponse(localError);
     return answer === 'absent'
       ? NOT_FOUND_RESPONSE
-      : retryLaterResponse(
+      : createRetryResponse(
           'the file is not in the local archive, and another server that may have it is unreachable',
         );
   }
@@ -244,7 +244,7 @@ export class WalRestorer {
     const isKnown =
       this.#lastError?.words === words && nowMs - this.#lastError.atMs < REPEAT_SUPPRESSION_MS;
     if (!isKnown) this.#lastError = { words, atMs: nowMs };
-    return retryLaterResponse(isKnown ? '' : words);
+    return createRetryResponse(isKnown ? '' : words);
   }
 }
 

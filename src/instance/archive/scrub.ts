@@ -6,9 +6,9 @@
 import { randomInt } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { type ArchiveStore, type LocatedWalFile } from './archive-store';
+import { type ArchiveStore, type WalFileLocation } from './archive-store';
 
 /**
  * The interval between scrub runs. The detection times in the manual are derived from this value
@@ -41,15 +41,15 @@ type Store = Pick<ArchiveStore, 'folders' | 'filesIn' | 'has' | 'verify'>;
 export class ArchiveScrubber {
   readonly #store: Store;
   readonly #fingerprints = new Map<string, Fingerprints>();
-  readonly #modified = new Map<string, LocatedWalFile>();
-  readonly #unreadable = new Map<string, { file: LocatedWalFile; error: unknown }>();
+  readonly #modified = new Map<string, WalFileLocation>();
+  readonly #unreadable = new Map<string, { file: WalFileLocation; error: unknown }>();
   /**
    * Newly discovered files. They are verified because they may have been modified before their
    * attributes were first recorded.
    */
-  readonly #new: LocatedWalFile[] = [];
+  readonly #new: WalFileLocation[] = [];
   #statPass = { dueAtMs: 0, folders: [] as string[] };
-  readonly #checksumPass = { dueAtMs: 0, folders: [] as string[], files: [] as LocatedWalFile[] };
+  readonly #checksumPass = { dueAtMs: 0, folders: [] as string[], files: [] as WalFileLocation[] };
 
   constructor(store: Store) {
     this.#store = store;
@@ -92,7 +92,7 @@ export class ArchiveScrubber {
    */
   async #statFolder(
     folder: string,
-    files: LocatedWalFile[],
+    files: WalFileLocation[],
     run: ArchiveScrubRun,
   ): Promise<boolean> {
     const before = this.#fingerprints.get(folder);
@@ -112,8 +112,8 @@ export class ArchiveScrubber {
   }
 
   /** Returns the file's fingerprint, or 0 to make the next pass treat the file as modified. */
-  async #statFile(file: LocatedWalFile, previous: number | undefined): Promise<number> {
-    const stats = await stat(file.path).catch(fallbackIfFileMissing(null));
+  async #statFile(file: WalFileLocation, previous: number | undefined): Promise<number> {
+    const stats = await stat(file.path).catch(defaultOnMissingFile(null));
     if (stats === null || stats.size === 0) {
       await this.#verify(file);
       return 0;
@@ -155,7 +155,7 @@ export class ArchiveScrubber {
     if (file !== undefined) await this.#verify(file);
   }
 
-  async #verify(file: LocatedWalFile): Promise<void> {
+  async #verify(file: WalFileLocation): Promise<void> {
     this.#modified.delete(file.path);
     this.#unreadable.delete(file.path);
     await this.#store.verify(file.stored).catch((error: unknown) => {
@@ -167,7 +167,7 @@ export class ArchiveScrubber {
    * Adds an unreadable file to the retry list. The list is kept short, so that the reported failure
    * clears soon after the volume recovers.
    */
-  #noteUnreadable(file: LocatedWalFile, error: unknown): void {
+  #noteUnreadable(file: WalFileLocation, error: unknown): void {
     if (this.#unreadable.size < SUSPECTS_PER_RUN) this.#unreadable.set(file.path, { file, error });
   }
 }

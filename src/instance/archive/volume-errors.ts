@@ -73,5 +73,5 @@ export function explainVolumeError(
   return new OperatingError(kind, code, `${attempted} in archive ${archive}: ${words}`, error);
 }
 
-export const archiveMissingError = (archive: string): OperatingError =>
+export const createArchiveMissingError = (archive: string): OperatingError =>
   new OperatingError(GONE.kind, GONE.code, `could not open archive ${archive}: ${GONE.words}`);

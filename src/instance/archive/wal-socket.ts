@@ -36,7 +36,7 @@ export type WalRequestHandler = (request: WalRequest, signal: AbortSignal) => Pr
 export const SUCCESS_RESPONSE: WalResponse = { kind: 'done' };
 export const NOT_FOUND_RESPONSE: WalResponse = { kind: 'absent' };
 export const SHUTDOWN_RESPONSE: WalResponse = { kind: 'leave' };
-export const retryLaterResponse = (because: string): WalResponse => ({ kind: 'later', because });
+export const createRetryResponse = (because: string): WalResponse => ({ kind: 'later', because });
 
 /**
  * PostgreSQL treats a status above 125 as termination by a signal: the archiver exits instead of
@@ -99,7 +99,7 @@ async function answerLine(
   try {
     return formatWalResponse(request.verb, await answer(request, disconnected));
   } catch (error) {
-    return formatWalResponse(request.verb, retryLaterResponse(errorMessage(error)));
+    return formatWalResponse(request.verb, createRetryResponse(errorMessage(error)));
   }
 }
 

@@ -21,7 +21,7 @@ import { type WorkerSupervisor } from '../workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { AwaitableWorker } from './awaitable-worker';
 import { BackupCatalogue, type BackupListing } from './catalogue';
-import { type OpenedBackupFile } from './copies';
+import { type BackupFileHandle } from './copies';
 import { BackupIntegrityChecker } from './integrity';
 import { DumpLoader } from './dump-loader';
 import { PeerBackups, type PeerBackupClient } from './peer-backups';
@@ -31,7 +31,7 @@ import {
   type WalRetentionPort,
 } from '../retention/retention';
 import { scrubBackups } from './scrub';
-import { takeBackupWithFullFallback } from './full-fallback';
+import { takeBackupWithFallback } from './full-fallback';
 import { verifyBackup } from './verify';
 
 export interface BackupManagerOptions {
@@ -153,7 +153,7 @@ export class BackupManager {
     return await (await this.#open()).peerBackups.copies.files(id, scope);
   }
 
-  async openFile(id: string, path: string): Promise<OpenedBackupFile | null> {
+  async openFile(id: string, path: string): Promise<BackupFileHandle | null> {
     return await (await this.#open()).peerBackups.copies.open(id, path);
   }
 
@@ -276,7 +276,7 @@ export class BackupManager {
       };
       const onProgress = ({ percent }: { readonly percent: number }): void =>
         setProgress(`${percent}% written`);
-      await takeBackupWithFullFallback(
+      await takeBackupWithFallback(
         { order, source, catalogue, signal, onProgress },
         this.#options.log,
       );

@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { dirname, join, sep } from 'node:path';
 import { type Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { type Backup, type CataloguedBackup } from '../../core/backup/backup';
 import { parseBackupMetadata } from '../../core/backup/backup-json';
@@ -43,7 +43,7 @@ export interface BackupPeers {
   openFile(peer: string, id: string, path: string, signal: AbortSignal): Promise<Readable>;
 }
 
-export interface OpenedBackupFile {
+export interface BackupFileHandle {
   readonly bytes: number;
   readonly stream: Readable;
 }
@@ -109,7 +109,7 @@ export class BackupCopier {
    * Opens a file, or returns null if `files` does not list it. Leases the backup until the stream
    * closes.
    */
-  async open(id: string, path: string): Promise<OpenedBackupFile | null> {
+  async open(id: string, path: string): Promise<BackupFileHandle | null> {
     if (!isSafeRelativePath(path)) return null;
     const lease = await this.#catalogue.lease(id);
     try {
@@ -126,7 +126,7 @@ export class BackupCopier {
     }
   }
 
-  async #openListed(id: string, path: string): Promise<OpenedBackupFile | null> {
+  async #openListed(id: string, path: string): Promise<BackupFileHandle | null> {
     const file = await this.#catalogue.findFileEntry(id, path);
     if (file === null) return null;
     const opened = await openInside(this.#catalogue.folderOf(id), path);
@@ -355,8 +355,8 @@ export class BackupCopier {
 }
 
 /** Opens a file below `directory`. Returns null if it is missing or its path contains a symlink. */
-async function openInside(directory: string, path: string): Promise<OpenedBackupFile | null> {
-  const real = await realpath(join(directory, path)).catch(fallbackIfFileMissing(null));
+async function openInside(directory: string, path: string): Promise<BackupFileHandle | null> {
+  const real = await realpath(join(directory, path)).catch(defaultOnMissingFile(null));
   if (real !== join(await realpath(directory), path) || real.endsWith(sep)) return null;
   const file = await open(real, constants.O_RDONLY | constants.O_NOFOLLOW);
   const { size: bytes } = await file.stat();

@@ -1,5 +1,5 @@
 /** Translates backup failures into actionable messages. */
-import { explainFailure } from '../../adapters/postgres/failures';
+import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
 import { truncate } from '../../core/truncate';
 
@@ -145,7 +145,7 @@ export function explainBackupFailure(error: unknown, attempted: string): unknown
   const known = KNOWN_FAILURES.find(({ pattern }) => causes.some((line) => pattern.test(line)));
   if (known === undefined) {
     const failure = new OperatingError('transient', 'ProgramFailed', summary, error);
-    return explainFailure(failure, { attempted, otherwise: 'BackupFailed' });
+    return explainPostgresFailure(failure, { attempted, otherwise: 'BackupFailed' });
   }
   const { kind, reason, advice } = known;
   return new OperatingError(kind, reason, `${attempted}: ${summary} (${advice})`, error);

@@ -28,7 +28,7 @@ const NO_FALLBACK_CODES: readonly string[] = [
   'WalSendersExhausted',
 ];
 
-export async function takeBackupWithFullFallback(
+export async function takeBackupWithFallback(
   options: TakeBackupOptions,
   log: Log,
 ): Promise<CataloguedBackup> {

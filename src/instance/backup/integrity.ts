@@ -4,13 +4,13 @@
  */
 import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import {
   describeCorruptBackup,
   isBackupCorrupt,
-  backupsToVerifyBeforeDeletion,
+  selectBackupsToVerify,
 } from '../../core/backup/damage';
 import { summarizeBackup } from '../../core/backup/task';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -58,7 +58,7 @@ export class BackupIntegrityChecker {
   /** Returns the wall-clock time at which the copy was created or last matched its checksums. */
   async lastVerifiedAtMs(id: string): Promise<number> {
     const folder = this.#catalogue.folderOf(id);
-    const checked = await stat(join(folder, CHECKED)).catch(fallbackIfFileMissing(null));
+    const checked = await stat(join(folder, CHECKED)).catch(defaultOnMissingFile(null));
     const { mtimeMs } = checked ?? (await stat(join(folder, BACKUP_METADATA_FILE)));
     return this.#unsavedChecks.get(id) ?? mtimeMs;
   }
@@ -97,7 +97,7 @@ export class BackupIntegrityChecker {
     for (const backup of backups) {
       const atMs = this.#expiredAtMs.get(backup.id);
       if (atMs === undefined) continue;
-      const due = backupsToVerifyBeforeDeletion(backup, remaining).find(
+      const due = selectBackupsToVerify(backup, remaining).find(
         (id) => !this.#catalogue.wasIntactAfter(id, atMs),
       );
       if (due === undefined) continue;

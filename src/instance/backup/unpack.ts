@@ -2,7 +2,7 @@
 import { lstat, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
-import { explainFailure } from '../../adapters/postgres/failures';
+import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import { runProgram } from '../../adapters/postgres/programs';
 import { convertTablespaceMap } from '../../adapters/postgres/tablespaces';
 import { isPhysicalBackup } from '../../core/backup/backup';
@@ -93,7 +93,7 @@ export async function unpackBackupChain(
     await runProgram('initdb', ['--sync-only', '-D', directory], options);
   } catch (error) {
     options.signal.throwIfAborted();
-    throw explainFailure(error, { attempted, otherwise: 'UnpackFailed' });
+    throw explainPostgresFailure(error, { attempted, otherwise: 'UnpackFailed' });
   }
 }
 

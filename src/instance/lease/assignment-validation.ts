@@ -1,5 +1,5 @@
 /** Pure functions that decide whether to accept an assignment. */
-import { invalidatesPromises } from '../../core/failover/promise';
+import { invalidatesLeaseExtensions } from '../../core/failover/promise';
 import { type Assignment, type AssignedTask } from '../../core/protocol';
 import { type InstanceIdentity } from '../local-state';
 
@@ -61,5 +61,5 @@ export function shouldDeferAssignment(
   if (task.kind !== 'primary' || task.contract === null) return false;
   if (leaseMs !== null && leaseMs >= Math.min(task.contract.ttlMs, MIN_LEASE_MS)) return false;
   if (current?.task.kind !== 'primary' || current.term !== term) return false;
-  return invalidatesPromises(current.task.contract, task.contract);
+  return invalidatesLeaseExtensions(current.task.contract, task.contract);
 }

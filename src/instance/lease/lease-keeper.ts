@@ -9,9 +9,9 @@
 import { elapsedMs, totalSuspendedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
 import { runAfterPendingIo } from '../../adapters/timeout';
-import { skippablePeerCount } from '../../core/failover/contract';
-import { computeLeaseTimes } from '../../core/failover/lease';
-import { invalidatesPromises } from '../../core/failover/promise';
+import { maxUnreachablePeers } from '../../core/failover/contract';
+import { computeLeaseTimings } from '../../core/failover/lease';
+import { invalidatesLeaseExtensions } from '../../core/failover/promise';
 import { type LeaseContract, type HeartbeatResponse } from '../../core/protocol';
 import { type Watchdog } from './watchdog';
 import { type InstanceIdentity } from '../local-state';
@@ -152,7 +152,7 @@ export class LeaseKeeper {
     if (isNew) {
       this.#deadlineMs = contract === null ? Infinity : -Infinity;
       this.#grantedUntilMs = -Infinity;
-    } else if (contract !== null && invalidatesPromises(this.#contract, contract)) {
+    } else if (contract !== null && invalidatesLeaseExtensions(this.#contract, contract)) {
       const latestMs = elapsedMs() + contract.ttlMs;
       this.#grantedUntilMs = Math.min(this.#grantedUntilMs, latestMs);
       this.#deadlineMs = Math.min(this.#deadlineMs, this.#grantedUntilMs);
@@ -232,7 +232,7 @@ export class LeaseKeeper {
     readonly killAtMs: number;
   } {
     const beginMs = this.#deadlineMs - ttlMs;
-    const { stopAtMs, quitAtMs, killAtMs } = computeLeaseTimes(ttlMs);
+    const { stopAtMs, quitAtMs, killAtMs } = computeLeaseTimings(ttlMs);
     return {
       stopAtMs: beginMs + stopAtMs,
       quitAtMs: beginMs + quitAtMs,
@@ -285,7 +285,7 @@ export class LeaseKeeper {
       forMs: contract.ttlMs,
     };
     try {
-      const skipped = skippablePeerCount(contract);
+      const skipped = maxUnreachablePeers(contract);
       const { isPromised, refusals } = await peers.requestPromises(
         request,
         contract.peers,
@@ -293,7 +293,8 @@ export class LeaseKeeper {
       );
       if (refusals.some(({ isSuperseded }) => isSuperseded === true)) this.#supersededTerm = term;
       const isSame =
-        this.#primaryAssignment.term === term && !invalidatesPromises(contract, this.#contract);
+        this.#primaryAssignment.term === term &&
+        !invalidatesLeaseExtensions(contract, this.#contract);
       if (isPromised && this.#isPrimary && isSame) {
         this.#extend(askedAtMs, contract.ttlMs);
         if (!this.#isFailsafe) {

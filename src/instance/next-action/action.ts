@@ -1,11 +1,15 @@
 /** The actions that an instance performs, one at a time, and the rules for aborting them. */
 import { type Lsn } from '../../core/postgres/lsn';
-import { type BootstrapRestore } from '../../core/restore/bootstrap';
+import { type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
 import { type InPlaceRestoreRequest } from '../../core/restore/task';
 import { type SyncStandbySet, type AssignedTask, type Upstream } from '../../core/protocol';
 
 export type InstanceAction =
-  | { readonly kind: 'initialise'; readonly volumeId: string; readonly restore?: BootstrapRestore }
+  | {
+      readonly kind: 'initialise';
+      readonly volumeId: string;
+      readonly restore?: BootstrapRestoreConfig;
+    }
   | { readonly kind: 'clone'; readonly volumeId: string; readonly from: Upstream }
   /** Copy the data from another server's directory on shared storage. */
   | { readonly kind: 'take-over'; readonly from: string; readonly volumeId: string }

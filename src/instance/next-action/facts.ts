@@ -4,7 +4,7 @@ import { type LogicalSlotReport } from '../../core/postgres/logical-slots';
 import { type Lsn } from '../../core/postgres/lsn';
 import {
   type PostgresReport,
-  type Problem,
+  type ServerProblem,
   type AssignedTask,
   type Upstream,
   type VolumeReport,
@@ -23,7 +23,7 @@ export interface LeasePermissions {
   readonly mayPromote: boolean;
 }
 
-export interface LocalServerFacts extends LeasePermissions {
+export interface LocalServerState extends LeasePermissions {
   /** The assigned task, or null if no assignment has been received since startup. */
   readonly task: AssignedTask | null;
   readonly term: number | null;
@@ -70,9 +70,9 @@ export interface LocalServerFacts extends LeasePermissions {
    */
   readonly isUnreadable: boolean;
   /** Why the running server is not responding; null until the problem has persisted. */
-  readonly silence: Problem | null;
+  readonly silence: ServerProblem | null;
   /** Why the standby is not streaming. Brief interruptions are not reported. */
-  readonly streamProblem: Problem | null;
+  readonly streamProblem: ServerProblem | null;
   /**
    * Whether streaming has been failing for too long to be explained by a switchover or failover.
    */

@@ -4,32 +4,32 @@ import { planSlotChanges, findSlotsToAdvance } from '../../adapters/postgres/slo
 import { type SyncStandbySet, type AssignedTask } from '../../core/protocol';
 import { renderSynchronousStandbyNames } from '../../core/replication/sync';
 import { type InstanceAction } from './action';
-import { type LocalServerFacts } from './facts';
+import { type LocalServerState } from './facts';
 
 /**
  * Plans actions for an unresponsive server. These actions need no database connection, and may
  * allow pgswarm to connect again.
  */
 export const planUnresponsiveServerActions = (
-  facts: LocalServerFacts,
+  facts: LocalServerState,
   task: { readonly restartFor: string | null },
 ): readonly InstanceAction[] =>
   facts.silence === null
     ? []
     : [...planReconfiguration(facts), ...planRestart(facts, task.restartFor)];
 
-export function planTermUpdate({ term, marks }: LocalServerFacts): readonly InstanceAction[] {
+export function planTermUpdate({ term, marks }: LocalServerState): readonly InstanceAction[] {
   return term === null || term === marks.primaryTerm ? [] : [{ kind: 'note-term', term }];
 }
 
 export const planSwitchoverPreparation = (
-  { isReadyToChange }: LocalServerFacts,
+  { isReadyToChange }: LocalServerState,
   isAboutToChange = false,
 ): readonly InstanceAction[] =>
   isAboutToChange === isReadyToChange ? [] : [{ kind: 'get-ready', isAboutToChange }];
 
 export function planSyncStandbyUpdate(
-  { syncApplied }: LocalServerFacts,
+  { syncApplied }: LocalServerState,
   wanted: SyncStandbySet | null,
 ): readonly InstanceAction[] {
   return syncApplied === renderSynchronousStandbyNames(wanted)
@@ -38,7 +38,7 @@ export function planSyncStandbyUpdate(
 }
 
 export function planRestart(
-  { restartedFor }: LocalServerFacts,
+  { restartedFor }: LocalServerState,
   requestId: string | null,
 ): readonly InstanceAction[] {
   return requestId === null || requestId === restartedFor ? [] : [{ kind: 'restart', requestId }];
@@ -48,7 +48,7 @@ export function planSlotAdvance({
   slots: observedSlots,
   positions,
   postgres,
-}: LocalServerFacts): readonly InstanceAction[] {
+}: LocalServerState): readonly InstanceAction[] {
   if (observedSlots === null || postgres.state !== 'standby') return [];
   const to = findSlotsToAdvance(observedSlots, positions, postgres.replayedLsn);
   return Object.keys(to).length === 0 ? [] : [{ kind: 'advance-slots', to }];
@@ -59,7 +59,7 @@ export function planSlotAdvance({
  * would otherwise retain WAL.
  */
 export function planIdleSlotAdvance(
-  { slots: observedSlots, positions, postgres }: LocalServerFacts,
+  { slots: observedSlots, positions, postgres }: LocalServerState,
   idle: readonly string[],
 ): readonly InstanceAction[] {
   if (observedSlots === null || postgres.state !== 'primary') return [];
@@ -73,7 +73,7 @@ export function planIdleSlotAdvance(
  * expected to reconnect soon.
  */
 export function planSlotXminRelease(
-  { slots: observedSlots }: LocalServerFacts,
+  { slots: observedSlots }: LocalServerState,
   idle: readonly string[] = [],
 ): readonly InstanceAction[] {
   const isKeeping = ({ name, keepsRows, hasRows }: PhysicalSlotInfo): boolean =>
@@ -83,7 +83,7 @@ export function planSlotXminRelease(
 }
 
 export function planCheckpoint(
-  { checkpointedFor }: LocalServerFacts,
+  { checkpointedFor }: LocalServerState,
   { checkpointFor: changeId, isAboutToStop }: Extract<AssignedTask, { kind: 'primary' }>,
 ): readonly InstanceAction[] {
   if (changeId === null || changeId === checkpointedFor) return [];
@@ -91,7 +91,7 @@ export function planCheckpoint(
 }
 
 export function planSlotAction(
-  { slots: observedSlots }: LocalServerFacts,
+  { slots: observedSlots }: LocalServerState,
   wanted: readonly string[],
 ): readonly InstanceAction[] {
   if (observedSlots === null) return [];
@@ -104,7 +104,7 @@ export function planSlotAction(
  * PostgreSQL would wait for them indefinitely and some versions reject them.
  */
 export function planSynchronizedSlotsUpdate(
-  { awaited: known, slots: observedSlots, logicalSlots }: LocalServerFacts,
+  { awaited: known, slots: observedSlots, logicalSlots }: LocalServerState,
   {
     subscribersAwait: wanted,
   }: Pick<Extract<AssignedTask, { kind: 'primary' }>, 'subscribersAwait'>,
@@ -121,7 +121,7 @@ export function planSynchronizedSlotsUpdate(
 }
 
 export function planOutdatedSlotRemoval(
-  { logicalSlots }: LocalServerFacts,
+  { logicalSlots }: LocalServerState,
   { outdatedSlots: outdated = [] }: Extract<AssignedTask, { kind: 'standby' }>,
 ): readonly InstanceAction[] {
   const found = logicalSlots
@@ -132,4 +132,4 @@ export function planOutdatedSlotRemoval(
 
 export const planReconfiguration = ({
   hasSettings,
-}: LocalServerFacts): readonly InstanceAction[] => (hasSettings ? [] : [{ kind: 'reconfigure' }]);
+}: LocalServerState): readonly InstanceAction[] => (hasSettings ? [] : [{ kind: 'reconfigure' }]);

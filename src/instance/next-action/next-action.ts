@@ -8,7 +8,7 @@
  * promotion, which starts a new timeline.
  */
 import {
-  type Problem,
+  type ServerProblem,
   type AssignedTask,
   type Upstream,
   type VolumeTag,
@@ -17,13 +17,13 @@ import { type InPlaceRestoreRequest } from '../../core/restore/task';
 import { type InstanceAction } from './action';
 import { planPrimaryActions } from './primary-actions';
 import { planStandbyActions, planRequestedReclone } from './standby-actions';
-import { isPostgresRunning, type LocalServerFacts } from './facts';
+import { isPostgresRunning, type LocalServerState } from './facts';
 import { planReconfiguration } from './maintenance-actions';
 
 export interface ActionDecision {
   readonly action: InstanceAction | null;
   /** Why the task is blocked, or null if it is not. */
-  readonly problem: Problem | null;
+  readonly problem: ServerProblem | null;
 }
 
 /**
@@ -31,7 +31,7 @@ export interface ActionDecision {
  * they do not block other actions.
  */
 export function chooseNextAction(
-  facts: LocalServerFacts,
+  facts: LocalServerState,
   heldBack: readonly InstanceAction['kind'][],
 ): ActionDecision {
   const problem = findBlockingProblem(facts);
@@ -49,7 +49,7 @@ const EMPTY_VOLUME_TASKS: readonly AssignedTask['kind'][] = [
   'idle',
 ];
 
-function findBlockingProblem({ task, volume, marks }: LocalServerFacts): Problem | null {
+function findBlockingProblem({ task, volume, marks }: LocalServerState): ServerProblem | null {
   if (task === null || task.kind === 'wait' || task.kind === 'stop') return null;
   if (volume.kind === 'foreign' || volume.kind === 'unusable') {
     const message = `the data volume cannot be used: ${volume.detail}`;
@@ -64,14 +64,17 @@ function findBlockingProblem({ task, volume, marks }: LocalServerFacts): Problem
   return { reason: 'VolumeEmpty', message };
 }
 
-const HALF_REWOUND: Problem = {
+const HALF_REWOUND: ServerProblem = {
   reason: 'RewindCutShort',
   message:
     'could not start PostgreSQL: an interrupted rewind left the data directory unusable. ' +
     'The server will be recloned if it is assigned the standby role',
 };
 
-function foreignUpstream({ systemIdentifier }: VolumeTag, upstream: Upstream): Problem | null {
+function foreignUpstream(
+  { systemIdentifier }: VolumeTag,
+  upstream: Upstream,
+): ServerProblem | null {
   if (systemIdentifier === upstream.systemIdentifier) return null;
   const message =
     `could not replicate from ${upstream.server}: the local system identifier is ${systemIdentifier}, ` +
@@ -80,7 +83,7 @@ function foreignUpstream({ systemIdentifier }: VolumeTag, upstream: Upstream): P
 }
 
 /** Returns the pending actions in order of priority. */
-function planActions(facts: LocalServerFacts): readonly InstanceAction[] {
+function planActions(facts: LocalServerState): readonly InstanceAction[] {
   const { task, volume } = facts;
   if (facts.isUnreadable) {
     const copying =
@@ -117,7 +120,7 @@ function planActions(facts: LocalServerFacts): readonly InstanceAction[] {
   }
 }
 
-function planStopActions(facts: LocalServerFacts, isHeld: boolean): readonly InstanceAction[] {
+function planStopActions(facts: LocalServerState, isHeld: boolean): readonly InstanceAction[] {
   if (isPostgresRunning(facts.postgres)) return [{ kind: 'stop' }];
   return isHeld && isUnmeasured(facts) ? [{ kind: 'measure-wal', sharesArchive: true }] : [];
 }
@@ -126,7 +129,7 @@ function planStopActions(facts: LocalServerFacts, isHeld: boolean): readonly Ins
  * Plans the actions for a waiting server. The end of its WAL must be measured before existing
  * volumes are adopted, so that the operator can choose the volume with the most WAL.
  */
-const planWaitActions = (facts: LocalServerFacts): readonly InstanceAction[] =>
+const planWaitActions = (facts: LocalServerState): readonly InstanceAction[] =>
   facts.term === 0 &&
   isUnmeasured(facts) &&
   facts.postgres.state === 'stopped' &&
@@ -134,7 +137,7 @@ const planWaitActions = (facts: LocalServerFacts): readonly InstanceAction[] =>
     ? [{ kind: 'measure-wal', sharesArchive: false }]
     : [];
 
-const isUnmeasured = ({ postgres, volume, walEndLsn }: LocalServerFacts): boolean =>
+const isUnmeasured = ({ postgres, volume, walEndLsn }: LocalServerState): boolean =>
   volume.kind === 'tagged' && postgres.state === 'stopped' && walEndLsn === null;
 
 /**
@@ -142,7 +145,7 @@ const isUnmeasured = ({ postgres, volume, walEndLsn }: LocalServerFacts): boolea
  * owns the data.
  */
 function planIdleActions(
-  { postgres, volume }: LocalServerFacts,
+  { postgres, volume }: LocalServerState,
   holder: string,
   isOutdated: boolean,
 ): readonly InstanceAction[] {
@@ -154,7 +157,7 @@ function planIdleActions(
 /**
  * Whether the data directory is a restored copy that must be rolled back before the task can run.
  */
-function hasUnwantedRestore({ task, term, marks: { restored } }: LocalServerFacts): boolean {
+function hasUnwantedRestore({ task, term, marks: { restored } }: LocalServerState): boolean {
   if (restored === null) return false;
   switch (task?.kind) {
     case 'standby':
@@ -169,13 +172,13 @@ function hasUnwantedRestore({ task, term, marks: { restored } }: LocalServerFact
   }
 }
 
-function planRestoreRollback({ postgres: { state } }: LocalServerFacts): readonly InstanceAction[] {
+function planRestoreRollback({ postgres: { state } }: LocalServerState): readonly InstanceAction[] {
   if (state === 'stopped') return [{ kind: 'leave-restored' }];
   return state === 'stopping' ? [] : [{ kind: 'stop' }];
 }
 
 function planRestoreActions(
-  facts: LocalServerFacts,
+  facts: LocalServerState,
   { id, ...order }: InPlaceRestoreRequest,
 ): readonly InstanceAction[] {
   const { postgres, marks, isSecluded } = facts;
@@ -207,7 +210,7 @@ function planWithoutAssignment({
   volume,
   marks,
   postgres,
-}: LocalServerFacts): readonly InstanceAction[] {
+}: LocalServerState): readonly InstanceAction[] {
   const isIntact = !marks.isHalfRewound && marks.strayLsn === undefined;
   const isStandby = postgres.state === 'stopped' && postgres.standbySignal && isIntact;
   return volume.kind === 'tagged' && isStandby ? [{ kind: 'start-standby', upstream: null }] : [];

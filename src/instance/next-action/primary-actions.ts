@@ -1,7 +1,7 @@
 /** Chooses the actions that start and maintain a primary. */
 import { type AssignedTask, type PostgresReport } from '../../core/protocol';
 import { type InstanceAction } from './action';
-import { isPostgresRunning, type LocalServerFacts } from './facts';
+import { isPostgresRunning, type LocalServerState } from './facts';
 import {
   planIdleSlotAdvance,
   planSynchronizedSlotsUpdate,
@@ -26,7 +26,7 @@ const needsPromotion = (
 ): boolean => standbySignal || (control !== null && control.timeline <= forkAbove);
 
 export function planPrimaryActions(
-  facts: LocalServerFacts,
+  facts: LocalServerState,
   task: Extract<AssignedTask, { kind: 'primary' }>,
 ): readonly InstanceAction[] {
   const { postgres } = facts;

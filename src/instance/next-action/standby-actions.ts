@@ -1,7 +1,7 @@
 /**
  * Chooses the actions that make a server a streaming standby, with a rewind or reclone if needed.
  */
-import { streamingSource } from '../../core/postgres/settings';
+import { getStreamingSource } from '../../core/postgres/settings';
 import { type AssignedTask, type Upstream } from '../../core/protocol';
 import { isStreaming } from '../postgres/stream-failures';
 import {
@@ -10,7 +10,7 @@ import {
   type UpstreamComparison,
 } from '../rejoin/rejoin-method';
 import { type InstanceAction } from './action';
-import { type LocalServerFacts } from './facts';
+import { type LocalServerState } from './facts';
 import {
   planSlotAdvance,
   planSynchronizedSlotsUpdate,
@@ -25,12 +25,12 @@ import {
 } from './maintenance-actions';
 
 export function planStandbyActions(
-  facts: LocalServerFacts,
+  facts: LocalServerState,
   task: Extract<AssignedTask, { kind: 'standby' }>,
 ): readonly InstanceAction[] {
   const { upstream: assigned } = task;
   const upstream =
-    streamingSource(assigned).address === facts.misledBy ? withoutAddress(assigned) : assigned;
+    getStreamingSource(assigned).address === facts.misledBy ? withoutAddress(assigned) : assigned;
   return [
     ...planRequestedReclone(facts, task, upstream),
     ...planForCurrentState(facts, task, upstream),
@@ -42,7 +42,7 @@ export function planStandbyActions(
  * start.
  */
 export function planRequestedReclone(
-  { marks, isToLeave }: LocalServerFacts,
+  { marks, isToLeave }: LocalServerState,
   { recloneFor: requestId }: Extract<AssignedTask, { kind: 'standby' }>,
   upstream: Upstream,
 ): readonly InstanceAction[] {
@@ -54,7 +54,7 @@ export function planRequestedReclone(
 }
 
 function planForCurrentState(
-  facts: LocalServerFacts,
+  facts: LocalServerState,
   task: Extract<AssignedTask, { kind: 'standby' }>,
   upstream: Upstream,
 ): readonly InstanceAction[] {
@@ -93,7 +93,7 @@ function planForCurrentState(
 
 /** Actions that need a database connection. */
 const planSqlActions = (
-  facts: LocalServerFacts,
+  facts: LocalServerState,
   task: Extract<AssignedTask, { kind: 'standby' }>,
 ): readonly InstanceAction[] => [
   ...planSyncStandbyUpdate(facts, task.sync),
@@ -104,7 +104,7 @@ const planSqlActions = (
   ...planSlotXminRelease(facts),
 ];
 
-const planDetach = ({ hasLeft }: LocalServerFacts): readonly InstanceAction[] =>
+const planDetach = ({ hasLeft }: LocalServerState): readonly InstanceAction[] =>
   hasLeft ? [] : [{ kind: 'leave-upstream' }];
 
 const alignedStart = (upstream: Upstream): InstanceAction => ({
@@ -118,7 +118,7 @@ const alignedStart = (upstream: Upstream): InstanceAction => ({
  * have diverged.
  */
 const isAligned = (
-  { postgres, marks, rejoin }: LocalServerFacts,
+  { postgres, marks, rejoin }: LocalServerState,
   { endsAt, upstream }: Extract<AssignedTask, { kind: 'standby' }>,
 ): boolean =>
   endsAt !== undefined &&
@@ -134,7 +134,7 @@ const isAligned = (
  * afterwards. A former primary is checked for WAL divergence first.
  */
 function chooseRejoinAction(
-  { postgres, marks, rejoin, isToLeave }: LocalServerFacts,
+  { postgres, marks, rejoin, isToLeave }: LocalServerState,
   upstream: Upstream,
 ): InstanceAction {
   const { strayLsn } = marks;
@@ -170,7 +170,7 @@ export const PERMANENT_STREAMING_FAILURES: readonly string[] = [
  * because the operator redirects them to the primary if their upstream cannot serve them.
  */
 function planDivergenceCheck(
-  { streamProblem }: LocalServerFacts,
+  { streamProblem }: LocalServerState,
   upstream: Upstream,
 ): readonly InstanceAction[] {
   if (upstream.through !== undefined) return [];
@@ -185,7 +185,7 @@ function planDivergenceCheck(
  * its rejoin is complete as soon as it has reached a consistent state.
  */
 function planRejoinCleanup(
-  { postgres, marks, rejoin, streamProblem }: LocalServerFacts,
+  { postgres, marks, rejoin, streamProblem }: LocalServerState,
   { slot }: Upstream,
 ): readonly InstanceAction[] {
   if (postgres.state !== 'standby' || streamProblem !== null) return [];
@@ -195,11 +195,11 @@ function planRejoinCleanup(
 }
 
 function planUpstreamChange(
-  { upstream: known, isOutOfReach }: LocalServerFacts,
+  { upstream: known, isOutOfReach }: LocalServerState,
   upstream: Upstream,
 ): readonly InstanceAction[] {
   if (known === null || !isSameUpstream(known, upstream)) return [{ kind: 'follow', upstream }];
-  const [from, to] = [streamingSource(known), streamingSource(upstream)];
+  const [from, to] = [getStreamingSource(known), getStreamingSource(upstream)];
   if (isOutOfReach && from.address !== undefined && from.address === to.address) {
     return [{ kind: 'follow', upstream: withoutAddress(upstream), misledBy: from.address }];
   }
@@ -212,7 +212,7 @@ function planUpstreamChange(
  * cascading standby verifies its WAL against the primary.
  */
 function isSameUpstream(known: Upstream, upstream: Upstream): boolean {
-  const [from, to] = [streamingSource(known), streamingSource(upstream)];
+  const [from, to] = [getStreamingSource(known), getStreamingSource(upstream)];
   const isSource = from.host === to.host && from.port === to.port && known.slot === upstream.slot;
   const isPrimary =
     known.host === upstream.host &&

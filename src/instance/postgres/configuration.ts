@@ -3,16 +3,16 @@
  * start with them.
  */
 import { checkHba, checkSettings } from '../../adapters/postgres/check-configuration';
-import { readPrimaryLimitSettings } from '../../adapters/postgres/control-data';
+import { readHotStandbyLimits } from '../../adapters/postgres/control-data';
 import { OperatingError } from '../../core/errors';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
 import { type InstanceSettings, type PostgresReport } from '../../core/protocol';
 import { renderHba, renderIsolatedHba } from '../../core/postgres/hba-file';
-import { limitsRequiredByPrimary, renderSettings } from '../../core/postgres/settings';
+import { getRequiredStandbyLimits, renderSettings } from '../../core/postgres/settings';
 import {
   hasSettingsFile,
   hasStandbySignal,
-  raiseLimitsToMatchPrimary,
+  raiseHotStandbyLimits,
   restorePreviousHbaFile,
   restoreFallbackSettings,
   writeHbaFile,
@@ -41,7 +41,7 @@ export async function applyAssignedSettings(
     await validateAndWriteSettings(context, directory, text);
     state.set({ refused: null });
   }
-  state.set({ heldBack: Object.keys(limitsRequiredByPrimary(settings, machine, limits)) });
+  state.set({ heldBack: Object.keys(getRequiredStandbyLimits(settings, machine, limits)) });
   await writeHbaFile(directory, await renderAssignedHba(context), use);
   return settings;
 }
@@ -104,7 +104,7 @@ export async function startWithPreviousSettings(
 ): Promise<void> {
   const directory = dataDirectory(environment.dataVolume);
   const startWithRaisedLimits = async (): Promise<void> => {
-    await raiseLimitsToMatchPrimary(
+    await raiseHotStandbyLimits(
       directory,
       await loadPrimaryParameterLimits(directory, environment.binDirectory),
     );
@@ -143,9 +143,7 @@ export const loadPrimaryParameterLimits = async (
   directory: string,
   binDirectory: string,
 ): Promise<HotStandbyLimits> =>
-  (await hasStandbySignal(directory))
-    ? await readPrimaryLimitSettings(directory, binDirectory)
-    : {};
+  (await hasStandbySignal(directory)) ? await readHotStandbyLimits(directory, binDirectory) : {};
 
 /** Allows superuser logins from the operators' networks. */
 export async function allowSuperuserLogins(

@@ -1,7 +1,7 @@
 /** Reads and writes the files that pgswarm manages in the data directory. */
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import {
   readTextFileIfExists,
   removeFileDurably,
@@ -28,7 +28,7 @@ import {
   WAL_SUMMARY_CONFIG_FILE,
   SYNC_REPLICATION_CONFIG_FILE,
   UPSTREAM_CONFIG_FILE,
-  raiseToPrimaryLimits,
+  applyRequiredStandbyLimits,
   type ServerEnvironment,
 } from '../../core/postgres/settings';
 
@@ -126,14 +126,14 @@ export async function restoreFallbackSettings(directory: string): Promise<string
 }
 
 /** Raises parameters such as `max_connections` on a standby to match the primary's values. */
-export async function raiseLimitsToMatchPrimary(
+export async function raiseHotStandbyLimits(
   directory: string,
   primary: HotStandbyLimits,
 ): Promise<void> {
   const path = join(directory, SETTINGS_FILE);
   const current = await readTextFileIfExists(path);
   if (current === null) return;
-  const raised = raiseToPrimaryLimits(primary, current);
+  const raised = applyRequiredStandbyLimits(primary, current);
   if (raised !== current) await writeFileDurably(path, raised);
 }
 
@@ -227,5 +227,5 @@ export async function removeStalePidFile(directory: string): Promise<void> {
 }
 
 async function exists(path: string): Promise<boolean> {
-  return await access(path).then(() => true, fallbackIfFileMissing(false));
+  return await access(path).then(() => true, defaultOnMissingFile(false));
 }

@@ -3,7 +3,7 @@
  * change from the primary. This worker detects when that has happened and causes the settings to be
  * reapplied. The standby then reports a pending restart.
  */
-import { type ServerEnvironment, limitsRequiredByPrimary } from '../../core/postgres/settings';
+import { type ServerEnvironment, getRequiredStandbyLimits } from '../../core/postgres/settings';
 import { loadPrimaryParameterLimits } from './configuration';
 import { type LocalState } from '../local-state';
 import { type Worker } from '../workers/worker';
@@ -40,7 +40,7 @@ export class ParameterLimitsMonitor implements Worker {
     const limits = await loadPrimaryParameterLimits(directory, binDirectory);
     const { heldBack, settingsApplied } = state.values;
     if (settingsApplied === null) return false;
-    const names = Object.keys(limitsRequiredByPrimary(settingsApplied, machine, limits));
+    const names = Object.keys(getRequiredStandbyLimits(settingsApplied, machine, limits));
     return names.join() !== heldBack.join();
   }
 }

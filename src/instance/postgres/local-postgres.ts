@@ -6,25 +6,25 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { readControlData } from '../../adapters/postgres/control-data';
-import { explainFailure, explainQueryFailure } from '../../adapters/postgres/failures';
+import { explainPostgresFailure, explainQueryFailure } from '../../adapters/postgres/failures';
 import { readLastCheckpoint } from '../../adapters/postgres/last-checkpoint';
 import {
   type LocalPostgresAddress,
   type LocalConnection,
 } from '../../adapters/postgres/local-connection';
 import { type LogEntry } from '../../adapters/postgres/log-line';
-import { type InitialDatabase, type ServerDetails } from '../../adapters/postgres/observe';
+import { type InitialDatabaseInfo, type ServerDetails } from '../../adapters/postgres/observe';
 import { Postmaster, type PostmasterExit } from '../../adapters/postgres/postmaster';
 import { killLeftoverProcesses, killServerProcesses } from '../../adapters/postgres/processes';
 import { disconnectSubscribers } from '../../adapters/postgres/slots';
 import { PROMOTE_SQL } from '../../adapters/postgres/sql';
 import { createTablespaceDirectories } from '../../adapters/postgres/tablespaces';
 import { readStandbyControlData } from '../../adapters/postgres/standby-timeline';
-import { measureWalAfterLsn } from '../../adapters/postgres/wal-end';
+import { countWalBytesAfterLsn } from '../../adapters/postgres/wal-end';
 import { type Log } from '../../adapters/log';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
-import { type ControlData, type PostgresReport, type Problem } from '../../core/protocol';
+import { type ControlData, type PostgresReport, type ServerProblem } from '../../core/protocol';
 import {
   hasPostgresData,
   hasStandbySignal,
@@ -67,7 +67,7 @@ export interface LocalPostgresOptions {
   /** The WAL segment size, or null if unknown. */
   readonly segmentBytes?: () => number | null;
   /** Returns the initial database and owner to look for, or null to skip the check. */
-  readonly provision?: () => InitialDatabase | null;
+  readonly provision?: () => InitialDatabaseInfo | null;
   /** The recorder for PostgreSQL lifecycle metrics. If absent, no metrics are recorded. */
   readonly meter?: PostgresMetricsRecorder;
   readonly log: Log;
@@ -189,7 +189,7 @@ export class LocalPostgres {
    * The latest query error if queries to the running server are failing persistently, otherwise
    * null.
    */
-  get silence(): Problem | null {
+  get silence(): ServerProblem | null {
     const detail = this.#phase === 'running' ? this.#observer.silence : null;
     return detail === null ? null : explainQueryFailure(detail);
   }
@@ -198,13 +198,13 @@ export class LocalPostgres {
    * The reason for a persistent streaming failure, or null if the standby is streaming or the
    * reason is unknown.
    */
-  get streamProblem(): Problem | null {
+  get streamProblem(): ServerProblem | null {
     const detail = this.#streamFailures.findPersistentError(
       performance.now(),
       this.#observer.isStreaming,
     );
     if (detail === null) return null;
-    const { code, message } = explainFailure(
+    const { code, message } = explainPostgresFailure(
       new OperatingError('transient', 'ProgramFailed', detail),
       { attempted: 'could not stream WAL from the upstream', otherwise: 'NotStreaming' },
     ) as OperatingError;
@@ -249,7 +249,7 @@ export class LocalPostgres {
       this.#stopped = { state: 'stopped', control, standbySignal };
     } catch (error) {
       this.#isUnreadable = true;
-      throw explainFailure(error, CONTROL_DATA_ERROR_CONTEXT);
+      throw explainPostgresFailure(error, CONTROL_DATA_ERROR_CONTEXT);
     } finally {
       this.#options.onChange();
     }
@@ -301,7 +301,7 @@ export class LocalPostgres {
     this.#fences.throwIfAnySince(fences);
     if (!postmaster.hasExited) return;
     await this.#ended;
-    throw explainFailure(
+    throw explainPostgresFailure(
       new OperatingError('transient', 'ProgramFailed', this.#messages.startupError),
       {
         attempted: 'could not start PostgreSQL',
@@ -326,7 +326,7 @@ export class LocalPostgres {
     const [missing] = await createTablespaceDirectories(this.#options.directory, wanted);
     if (missing === undefined) return;
     const detail = `directory "${missing}" does not exist`;
-    throw explainFailure(new OperatingError('transient', 'ProgramFailed', detail), {
+    throw explainPostgresFailure(new OperatingError('transient', 'ProgramFailed', detail), {
       attempted: 'could not replay CREATE TABLESPACE',
       otherwise: 'StartFailed',
     });
@@ -486,7 +486,10 @@ export class LocalPostgres {
   async #bytesToRecover(): Promise<number | null> {
     const control = this.#stopped?.control ?? null;
     if (control === null || control.clusterState.startsWith('shut down')) return null;
-    return await measureWalAfterLsn(join(this.#options.directory, 'pg_wal'), control.checkpointLsn);
+    return await countWalBytesAfterLsn(
+      join(this.#options.directory, 'pg_wal'),
+      control.checkpointLsn,
+    );
   }
 
   #enter(phase: Phase): void {

@@ -6,7 +6,7 @@ import {
 import {
   observeServerDetails,
   observeServer,
-  type InitialDatabase,
+  type InitialDatabaseInfo,
   type ServerDetails,
   type RunningServerReport,
 } from '../../adapters/postgres/observe';
@@ -16,7 +16,7 @@ import { errorMessage } from '../../core/errors';
 import { maxLsn, type Lsn } from '../../core/postgres/lsn';
 import { type PrimaryReport, type StandbyReport } from '../../core/protocol';
 import { ReplayTimeline } from './replay-timeline';
-import { wakePostmaster, logStandbySnapshot, SlotSyncAccelerator } from './slot-sync';
+import { wakePostmaster, logStandbySnapshot, SlotSyncTrigger } from './slot-sync';
 
 const OBSERVE_EVERY_MS = 1000;
 /**
@@ -48,7 +48,7 @@ export interface PostgresObserverOptions {
   /**
    * Returns the initial database and owner to look for. If null or absent, the check is skipped.
    */
-  readonly provision?: () => InitialDatabase | null;
+  readonly provision?: () => InitialDatabaseInfo | null;
   readonly log: Log;
   readonly onChange: () => void;
 }
@@ -58,8 +58,8 @@ export class PostgresObserver {
   readonly #directory: string;
   readonly #log: Log;
   readonly #onChange: () => void;
-  readonly #provision: () => InitialDatabase | null;
-  readonly #slotCopies: SlotSyncAccelerator;
+  readonly #provision: () => InitialDatabaseInfo | null;
+  readonly #slotCopies: SlotSyncTrigger;
   readonly #replayTimeline: ReplayTimeline;
   /** Samples are numbered, so that a slow poll cannot overwrite the result of a later one. */
   #samples = 0;
@@ -93,7 +93,7 @@ export class PostgresObserver {
 
   constructor(options: PostgresObserverOptions) {
     this.connection = new LocalConnection(options.address);
-    this.#slotCopies = new SlotSyncAccelerator({
+    this.#slotCopies = new SlotSyncTrigger({
       logSnapshot: async () => await logStandbySnapshot(options.address),
       connect: async () => await wakePostmaster(options.address),
     });

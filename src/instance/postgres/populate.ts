@@ -1,6 +1,6 @@
 /** Creates a data directory, either from scratch or by cloning the upstream. */
 import { readControlData } from '../../adapters/postgres/control-data';
-import { explainFailure } from '../../adapters/postgres/failures';
+import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import {
   cloneDataDirectory,
   type NewDataDirectoryOptions,
@@ -21,7 +21,7 @@ import {
   writeUpstreamConfig,
 } from './data-directory';
 import { type ActionDependencies } from '../action-context';
-import { type DataDirectoryCommitter, type CloneRequest } from '../rejoin/reclone';
+import { type DataDirectoryInstaller, type CloneRequest } from '../rejoin/reclone';
 import { createStagingDirectory, commitStagingDirectory, openDataVolume } from '../volume/volume';
 
 export async function cloneFromUpstream(
@@ -36,7 +36,7 @@ export async function cloneFromUpstream(
   };
   const tablespaces = await inspectUpstream().catch((error: unknown) => {
     const attempted = `could not prepare to clone from ${from.server} (${from.host}:${from.port})`;
-    throw explainFailure(error, { attempted, otherwise: 'CloneFailed' });
+    throw explainPostgresFailure(error, { attempted, otherwise: 'CloneFailed' });
   });
   const write = async (options: NewDataDirectoryOptions): Promise<void> => {
     const onProgress = (progress: string): void =>
@@ -67,7 +67,7 @@ export async function populateDataDirectory(
   context: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
   signal: AbortSignal,
   write: (options: NewDataDirectoryOptions) => Promise<void>,
-  commit: DataDirectoryCommitter,
+  commit: DataDirectoryInstaller,
 ): Promise<void> {
   const { environment, machine, postgres, state } = context;
   const { binDirectory, dataVolume, cluster, server } = environment;
@@ -99,8 +99,8 @@ export async function populateDataDirectory(
   }
 }
 
-export const createVolumeCommitter =
-  ({ environment }: ActionDependencies<'environment'>, volumeId: string): DataDirectoryCommitter =>
+export const createDataDirectoryInstaller =
+  ({ environment }: ActionDependencies<'environment'>, volumeId: string): DataDirectoryInstaller =>
   async (systemIdentifier) => {
     const { dataVolume, cluster, server } = environment;
     await commitStagingDirectory(dataVolume, { cluster, server, systemIdentifier, volumeId });

@@ -22,7 +22,7 @@ import { IS_STANDBY_SQL, LOG_STANDBY_SNAPSHOT_SQL } from '../../adapters/postgre
 const ACCELERATION_PERIOD_MS = 60_000;
 const TIMEOUT_MS = 3000;
 
-export interface SlotSyncAcceleratorOptions {
+export interface SlotSyncTriggerOptions {
   /**
    * Logs a snapshot of running transactions on the primary, which standbys need to finish
    * synchronizing their slots.
@@ -32,13 +32,13 @@ export interface SlotSyncAcceleratorOptions {
   readonly connect: () => Promise<void>;
 }
 
-export class SlotSyncAccelerator {
-  readonly #options: SlotSyncAcceleratorOptions;
+export class SlotSyncTrigger {
+  readonly #options: SlotSyncTriggerOptions;
   #slots = '';
   #untilMs = -Infinity;
   #isQueryRunning = false;
 
-  constructor(options: SlotSyncAcceleratorOptions) {
+  constructor(options: SlotSyncTriggerOptions) {
     this.#options = options;
   }
 

@@ -22,7 +22,11 @@ import {
 import { type InstanceAction } from '../next-action/action';
 import { PERMANENT_STREAMING_FAILURES } from '../next-action/standby-actions';
 import { type ActionDependencies } from '../action-context';
-import { clearComparisonResult, hasRejoinFindings, getRejoinState } from '../rejoin/rejoin-method';
+import {
+  clearComparisonResult,
+  hasWalComparisonResult,
+  getRejoinState,
+} from '../rejoin/rejoin-method';
 import { clearStaleTimelineWal, verifyWalBeforeStandbyStart } from '../rejoin/local-wal-check';
 import { readRestoreState } from '../restore/in-place';
 import { configureUpstream } from './upstream';
@@ -90,7 +94,7 @@ export async function startStandby(
   await writeStandbySignal(dataDirectory(environment.dataVolume));
   const known =
     upstream === null ? null : clearComparisonResult(getRejoinState(state.values.rejoin, upstream));
-  state.set({ rejoin: known !== null && hasRejoinFindings(known) ? known : null });
+  state.set({ rejoin: known !== null && hasWalComparisonResult(known) ? known : null });
   if (isAligned !== true && !(await verifyWalBeforeStandbyStart(context, upstream, signal))) return;
   if (upstream !== null && postgres.lacksDirectory) {
     await createUpstreamTablespaceDirectories(context, upstream);

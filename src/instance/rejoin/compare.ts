@@ -4,7 +4,7 @@ import { readControlFields } from '../../adapters/postgres/control-data';
 import { summarizeDivergedWal, type WalSource } from '../../adapters/postgres/diverged-wal';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { type WalDirectory } from '../../adapters/postgres/wal-pages';
-import { explainFailure } from '../../adapters/postgres/failures';
+import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import {
   timelineRangesAfterFork,
   findForkPoint,
@@ -27,7 +27,7 @@ import { hasBackupLabel } from '../postgres/data-directory';
 import { dataDirectory, recordWalMismatchLsn, readVolumeMarkers } from '../volume/volume';
 import { applyComparisonResult, getRejoinState, type UpstreamComparison } from './rejoin-method';
 import { findWalMismatchBeforeLsn, type UpstreamContext } from './stray-wal';
-import { recordNoDataLoss } from './lossless';
+import { recordLosslessRejoin } from './lossless';
 
 /** The WAL of the stopped local server. */
 export interface LocalWalState extends TimelineLineage, Pick<WalSource, 'walDirectory'> {
@@ -79,7 +79,7 @@ export async function compareWalWithUpstream(
   if (fork === 'endless') assertNotAhead(own, seen, upstream);
   else if (await extendsPastFork(context, own, fork, signal)) {
     return { kind: 'diverged', fork };
-  } else await recordNoDataLoss(context);
+  } else await recordLosslessRejoin(context);
   const segment = MISSING_SEGMENT.exec(suspicion ?? '')?.[1];
   if (segment === undefined || (await upstreamHasSegment(upstream, secrets.replication, segment))) {
     return { kind: 'aligned' };
@@ -223,6 +223,6 @@ async function queryUpstreamOrExplain(
   } catch (error) {
     const { server, host, port } = upstream;
     const attempted = `could not query upstream ${server} (${host}:${port})`;
-    throw explainFailure(error, { attempted, otherwise: 'UpstreamUnreachable' });
+    throw explainPostgresFailure(error, { attempted, otherwise: 'UpstreamUnreachable' });
   }
 }

@@ -4,13 +4,13 @@
  */
 import { type PostgresReport } from '../../core/protocol';
 import { type ActionDependencies } from '../action-context';
-import { recordNoDataLossForTerm, readVolumeMarkers, type VolumeMarkers } from '../volume/volume';
+import { markTermLossless, readVolumeMarkers, type VolumeMarkers } from '../volume/volume';
 
 /**
  * Returns the server's last term as primary if the data directory still contains all WAL written in
  * that term, otherwise null.
  */
-export function findTermForDataLossCheck(
+export function findUnverifiedPrimaryTerm(
   postgres: PostgresReport,
   marks: VolumeMarkers,
 ): number | null {
@@ -22,14 +22,14 @@ export function findTermForDataLossCheck(
  * Records that no commits were lost. Call this after verifying that there are no commits past the
  * timeline fork, and before modifying the data directory.
  */
-export async function recordNoDataLoss({
+export async function recordLosslessRejoin({
   environment,
   postgres,
   state,
 }: ActionDependencies<'environment' | 'postgres' | 'state'>): Promise<void> {
   const { dataVolume } = environment;
-  if (findTermForDataLossCheck(postgres.report, await readVolumeMarkers(dataVolume)) !== null) {
-    await recordNoDataLossForTerm(dataVolume);
+  if (findUnverifiedPrimaryTerm(postgres.report, await readVolumeMarkers(dataVolume)) !== null) {
+    await markTermLossless(dataVolume);
   }
   state.set({ marks: await readVolumeMarkers(dataVolume) });
 }

@@ -3,7 +3,7 @@ import { type ForkPoint } from '../../core/replication/timelines';
 import { type ActionDependencies } from '../action-context';
 import { readLocalWalState, createWalDumpSource } from './compare';
 import { saveDivergedWal } from './diverged-wal';
-import { recordNoDataLoss } from './lossless';
+import { recordLosslessRejoin } from './lossless';
 
 /**
  * Durably saves the WAL written after the timeline fork. The data directory must not be overwritten
@@ -24,7 +24,7 @@ export async function preserveDivergedWal(
     term: getDivergedTerm(context),
     now: new Date(),
   });
-  if (divergence === null) await recordNoDataLoss(context);
+  if (divergence === null) await recordLosslessRejoin(context);
   else state.set({ divergence });
 }
 

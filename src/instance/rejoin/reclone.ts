@@ -21,13 +21,13 @@ import { preserveDivergedWal } from './preserve-wal';
 import { requireDataVolumeSpace } from './disk-space';
 
 /** Installs the populated staging directory as the volume's data directory. */
-export type DataDirectoryCommitter = (systemIdentifier: string) => Promise<void>;
+export type DataDirectoryInstaller = (systemIdentifier: string) => Promise<void>;
 
 export interface CloneRequest {
   readonly from: Upstream;
   /** The reason for replacing the current data directory. Absent if no data directory exists. */
   readonly because?: string;
-  readonly commit: DataDirectoryCommitter;
+  readonly commit: DataDirectoryInstaller;
 }
 
 const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };

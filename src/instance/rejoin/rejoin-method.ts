@@ -41,7 +41,7 @@ export interface RejoinMethod {
   readonly because: string;
 }
 
-export interface RejoinFacts {
+export interface RejoinContext {
   readonly upstream: string;
   readonly isHalfRewound: boolean;
   readonly standing: UpstreamComparison;
@@ -53,13 +53,13 @@ export interface RejoinFacts {
  */
 const REJOIN_METHODS: readonly {
   readonly name: RejoinMethodName;
-  readonly obstacle: (facts: RejoinFacts) => string | null;
+  readonly obstacle: (facts: RejoinContext) => string | null;
 }[] = [
   { name: 'start', obstacle: findStartObstacle },
   { name: 'rewind', obstacle: findRewindObstacle },
 ];
 
-export function chooseRejoinMethod(facts: RejoinFacts): RejoinMethod {
+export function chooseRejoinMethod(facts: RejoinContext): RejoinMethod {
   const reasons: string[] = [];
   for (const { name, obstacle } of REJOIN_METHODS) {
     const reason = obstacle(facts) ?? facts.failed[name] ?? null;
@@ -89,7 +89,7 @@ export const clearComparisonResult = (known: RejoinState): RejoinState => ({
  * Whether the rejoin state holds any check results or errors that could affect the choice of
  * method.
  */
-export const hasRejoinFindings = ({
+export const hasWalComparisonResult = ({
   standing,
   suspicion,
   isAcquitted,
@@ -111,7 +111,7 @@ export function applyComparisonResult(
   return { ...before, standing, suspicion: null, isAcquitted: true, failed };
 }
 
-function findStartObstacle({ upstream, isHalfRewound, standing }: RejoinFacts): string | null {
+function findStartObstacle({ upstream, isHalfRewound, standing }: RejoinContext): string | null {
   if (isHalfRewound) return 'an interrupted rewind left the data directory unusable';
   switch (standing.kind) {
     case 'aligned':
@@ -127,7 +127,7 @@ function findStartObstacle({ upstream, isHalfRewound, standing }: RejoinFacts): 
   }
 }
 
-function findRewindObstacle({ isHalfRewound, standing }: RejoinFacts): string | null {
+function findRewindObstacle({ isHalfRewound, standing }: RejoinContext): string | null {
   if (isHalfRewound) return 'an interrupted rewind cannot be retried';
   return standing.kind === 'diverged' ? null : 'pg_rewind can only repair a timeline divergence';
 }

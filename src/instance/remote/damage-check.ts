@@ -5,16 +5,16 @@
  */
 import { hasWrongPartSize, uploadPartId } from '../../core/remote/damage';
 import { BACKUPS_PREFIX } from '../../core/remote/items';
-import { type ListedUploadPart, type UploadPart } from '../../core/remote/parts';
-import { type DrillDamageReport } from '../../core/remote/report';
+import { type UploadPartListEntry, type UploadPart } from '../../core/remote/parts';
+import { type DrillCorruptionReport } from '../../core/remote/report';
 import {
-  markPartDamaged,
-  type ItemUpload,
+  markPartCorrupt,
+  type FileUpload,
   type OffSiteStoreIndex,
 } from '../../core/remote/store-index';
 import { hasErrorCode, isUnreadableObjectError } from './failures';
 
-export class DamagedObjectDetector {
+export class CorruptObjectDetector {
   readonly #reported: ReadonlySet<string> | null;
   readonly #suspects: UploadPart[] = [];
   /** The final parts of backup uploads whose size cannot be checked against an earlier listing. */
@@ -25,7 +25,7 @@ export class DamagedObjectDetector {
    * After each restore drill, objects already marked as damaged are rechecked, because a user may
    * have repaired them.
    */
-  constructor(newDrill: DrillDamageReport | undefined) {
+  constructor(newDrill: DrillCorruptionReport | undefined) {
     this.#reported = newDrill === undefined ? null : new Set(newDrill.parts);
   }
 
@@ -33,7 +33,7 @@ export class DamagedObjectDetector {
    * Queues a part for verification if it may be damaged. `previous` is the state of its upload in
    * the previous listing.
    */
-  consider(part: ListedUploadPart, previous: ItemUpload | undefined): void {
+  consider(part: UploadPartListEntry, previous: FileUpload | undefined): void {
     if (previous?.damagedPart === part.index) {
       (this.#reported === null ? this.#known : this.#suspects).push(part);
     } else if (
@@ -48,9 +48,9 @@ export class DamagedObjectDetector {
 
   async mark(
     index: OffSiteStoreIndex,
-    download: (part: UploadPart, run: ItemUpload) => Promise<unknown>,
+    download: (part: UploadPart, run: FileUpload) => Promise<unknown>,
   ): Promise<void> {
-    for (const part of this.#known) markPartDamaged(index.find(part.item, part.run), part.index);
+    for (const part of this.#known) markPartCorrupt(index.find(part.item, part.run), part.index);
     for (const part of [...this.#suspects, ...this.#unverified]) {
       const run = index.find(part.item, part.run);
       if (run?.damagedPart !== null) continue;
@@ -59,7 +59,7 @@ export class DamagedObjectDetector {
       } catch (error) {
         if (this.#isOnlyKeyMissing(part, run, error)) continue;
         if (hasErrorCode(error, 'RemoteGone')) index.remove(part);
-        else if (isUnreadableObjectError(error)) markPartDamaged(run, part.index);
+        else if (isUnreadableObjectError(error)) markPartCorrupt(run, part.index);
         else throw error;
       }
     }
@@ -69,12 +69,12 @@ export class DamagedObjectDetector {
    * Whether the error means only that the upload's encryption key is missing from the secret. This
    * does not count as damage, and the missing key is reported separately.
    */
-  #isOnlyKeyMissing(part: UploadPart, run: ItemUpload, error: unknown): boolean {
+  #isOnlyKeyMissing(part: UploadPart, run: FileUpload, error: unknown): boolean {
     return (
       this.#unverified.has(part) && run.key === null && hasErrorCode(error, 'RemoteKeyMissing')
     );
   }
 }
 
-const isNewFinalBackupPart = (part: UploadPart, previous: ItemUpload | undefined): boolean =>
+const isNewFinalBackupPart = (part: UploadPart, previous: FileUpload | undefined): boolean =>
   part.isLast && part.item.startsWith(BACKUPS_PREFIX) && previous?.last !== part.index;

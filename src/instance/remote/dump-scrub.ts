@@ -3,7 +3,7 @@
  * rate is fixed regardless of the size and number of dumps.
  */
 import { randomInt } from 'node:crypto';
-import { getUploadPart, isUploadReadable, type ItemUpload } from '../../core/remote/store-index';
+import { getUploadPart, isUploadReadable, type FileUpload } from '../../core/remote/store-index';
 import { type WorkerRunContext } from '../workers/worker';
 import { type OffSiteLocation } from './location';
 
@@ -15,7 +15,7 @@ const PART_EVERY_MS = 60_000;
 const PASS_EVERY_MS = 7 * 86_400_000;
 
 interface ScrubProgress {
-  readonly run: ItemUpload;
+  readonly run: FileUpload;
   /**
    * The part at which verification starts. It is chosen at random, so that frequent restarts do not
    * cause the same parts to be checked every time.

@@ -7,14 +7,14 @@ import { type Log } from '../../adapters/log';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { chooseDatabaseToRestore, planDownload, type DownloadPlan } from '../../core/remote/choose';
-import { describeDamagedObjects } from '../../core/remote/damage';
+import { describeCorruptObjects } from '../../core/remote/damage';
 import { UPLOAD_PART_SIZE_BYTES, type UploadPart } from '../../core/remote/parts';
-import { listSkippedStoreItems } from '../../core/remote/stored-database';
-import { type BootstrapRestore } from '../../core/restore/bootstrap';
+import { listSkippedRemoteFiles } from '../../core/remote/stored-database';
+import { type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
 import {
   downloadPlannedFiles,
   pruneDirectory,
-  listStartedBackupDownloads,
+  listPartialBackupDownloads,
   type RestoreDownloadOptions,
 } from '../restore/download';
 import { createRestoreSourceError } from '../restore/source-archive';
@@ -49,7 +49,7 @@ const LISTING_FRESH_MS = 5000;
 const LOGGED_MAX = 10;
 
 export async function downloadOffSiteArchive(
-  order: BootstrapRestore,
+  order: BootstrapRestoreConfig,
   options: ArchiveDownloadOptions,
 ): Promise<DownloadedArchive> {
   options.onProgress(`searching the off-site store for cluster ${order.remoteOf ?? ''}`);
@@ -65,7 +65,7 @@ export async function downloadOffSiteArchive(
  * client's retries of individual requests.
  */
 async function fetchWithRetries(
-  order: BootstrapRestore,
+  order: BootstrapRestoreConfig,
   options: ArchiveDownloadOptions,
 ): Promise<DownloadedArchive> {
   let furthest = 0;
@@ -90,7 +90,7 @@ async function fetchWithRetries(
 }
 
 async function fetchOnce(
-  order: BootstrapRestore,
+  order: BootstrapRestoreConfig,
   options: ArchiveDownloadOptions,
   onProgress: RestoreDownloadOptions['onProgress'],
 ): Promise<DownloadedArchive> {
@@ -105,7 +105,7 @@ async function fetchOnce(
   try {
     return { ...(await fetchFrom(readers, order, options, onProgress).finally(collect)), damaged };
   } catch (error) {
-    throw addDamageDetails(error, damaged);
+    throw addCorruptionDetails(error, damaged);
   }
 }
 
@@ -113,20 +113,20 @@ async function fetchOnce(
  * Adds the names of the damaged objects to an error message, unless it already mentions one of
  * them.
  */
-export function addDamageDetails(
+export function addCorruptionDetails(
   error: unknown,
   damaged: ReadonlyMap<string, UploadPart>,
 ): unknown {
   const names = [...damaged.keys()];
   if (!(error instanceof OperatingError) || names.length === 0) return error;
   if (names.some((name) => error.message.includes(name))) return error;
-  const message = `${describeDamagedObjects(names)}; ${error.message}`;
+  const message = `${describeCorruptObjects(names)}; ${error.message}`;
   return new OperatingError(error.kind, error.code, message, error);
 }
 
 async function fetchFrom(
   readers: readonly OffSiteStoreReader[],
-  order: BootstrapRestore,
+  order: BootstrapRestoreConfig,
   { directory, signal, log }: ArchiveDownloadOptions,
   onProgress: RestoreDownloadOptions['onProgress'],
 ): Promise<Omit<DownloadedArchive, 'damaged'>> {
@@ -137,14 +137,14 @@ async function fetchFrom(
   await reader.readWalMetadata();
   for (;;) {
     await reader.readOpenSegments(order);
-    const plan = planDownload(order, reader, await listStartedBackupDownloads(reader));
+    const plan = planDownload(order, reader, await listPartialBackupDownloads(reader));
     if ('because' in plan) throw createRestoreSourceError(order, plan.code, plan.because);
     const known = unreadable.size;
     await downloadPlannedFiles(reader, plan, { signal, onProgress });
     // Plan again if more files turned out to be unreadable. An older backup or another copy of a
     // segment may be usable instead.
     if (unreadable.size > known) continue;
-    const skipped = readers.flatMap(listSkippedStoreItems).map(({ problem }) => problem);
+    const skipped = readers.flatMap(listSkippedRemoteFiles).map(({ problem }) => problem);
     if (skipped.length > 0) {
       const fields = { count: skipped.length, problems: skipped.slice(-LOGGED_MAX) };
       log.warn('Skipped unreadable or incomplete items in the off-site store', fields);

@@ -8,7 +8,7 @@ import {
   isUploadComplete,
   getUploadPart,
   type EncryptionKeyState,
-  type ItemUpload,
+  type FileUpload,
   type OffSiteStoreIndex,
 } from '../../core/remote/store-index';
 import { type WorkerRunContext } from '../workers/worker';
@@ -27,7 +27,7 @@ export async function detectEncryptionKeys(
   probe: Probe,
   work: WorkerRunContext,
 ): Promise<void> {
-  const groups = new Map<string, ItemUpload[]>();
+  const groups = new Map<string, FileUpload[]>();
   await forEachWithYield(index.entries(), work, (entry) => {
     if (entry.startsWith(OPEN_SEGMENT_PREFIX) || isMarkerObject(entry)) return;
     for (const run of index.runs(entry)) {
@@ -52,7 +52,7 @@ export async function detectEncryptionKeys(
  * Segments are uploaded in order, so if two use the same key, all segments between them are assumed
  * to use it too.
  */
-async function bisect(runs: readonly ItemUpload[], probe: Probe): Promise<void> {
+async function bisect(runs: readonly FileUpload[], probe: Probe): Promise<void> {
   const [first, last] = [runs[0], runs.at(-1)];
   if (first === undefined || last === undefined) return;
   first.key ??= await keyOf(first, probe);
@@ -70,7 +70,7 @@ async function bisect(runs: readonly ItemUpload[], probe: Probe): Promise<void> 
  * Determines an upload's encryption key. The first and last parts may use different keys, because
  * version 0.2.0 could resume an upload after a key change.
  */
-async function keyOf(run: ItemUpload, probe: Probe): Promise<EncryptionKeyState> {
+async function keyOf(run: FileUpload, probe: Probe): Promise<EncryptionKeyState> {
   const first = await probe(getUploadPart(run, 0));
   if (run.parts === 1 || first === 'unreadable') return first;
   const last = await probe(getUploadPart(run, run.parts - 1));

@@ -12,22 +12,22 @@ import { hasWrongPartSize } from '../../core/remote/damage';
 import {
   BACKUP_METADATA_PREFIX,
   BACKUPS_PREFIX,
-  indexKeyForItem,
+  getRemoteFileIndexKey,
   WAL_PREFIX,
 } from '../../core/remote/items';
 import { type UploadPart } from '../../core/remote/parts';
-import { type DrillDamageReport } from '../../core/remote/report';
+import { type DrillCorruptionReport } from '../../core/remote/report';
 import {
   isUploadComplete,
-  markPartDamaged,
+  markPartCorrupt,
   getUploadPart,
   listUploadParts,
   OffSiteStoreIndex,
   type EncryptionKeyState,
-  type ItemUpload,
+  type FileUpload,
 } from '../../core/remote/store-index';
 import { type WorkerRunContext } from '../workers/worker';
-import { DamagedObjectDetector } from './damage-check';
+import { CorruptObjectDetector } from './damage-check';
 import { hasErrorCode, isUnreadableObjectError } from './failures';
 import { detectEncryptionKeys } from './key-probe';
 import { forEachWithYield, type TransferRunContext } from './pacing';
@@ -106,10 +106,10 @@ export class OffSiteLocation {
       .map(({ id }) => BACKUPS_PREFIX + id);
   }
 
-  async list(work: WorkerRunContext, drill?: DrillDamageReport): Promise<void> {
+  async list(work: WorkerRunContext, drill?: DrillCorruptionReport): Promise<void> {
     const startedAtMs = performance.now();
     const index = new OffSiteStoreIndex(this.segmentBytes);
-    const check = new DamagedObjectDetector(
+    const check = new CorruptObjectDetector(
       drill?.id === this.#listing?.checkedDrill ? undefined : drill,
     );
     let objects = 0;
@@ -169,7 +169,7 @@ export class OffSiteLocation {
    * Yields the parts of an upload in order. An upload that cannot be decrypted is marked
    * unreadable.
    */
-  async *read(run: ItemUpload, { signal, progress }: WorkerRunContext): AsyncGenerator<Buffer> {
+  async *read(run: FileUpload, { signal, progress }: WorkerRunContext): AsyncGenerator<Buffer> {
     // Read the part count once, so that a concurrent deletion causes an error instead of a
     // truncated result.
     const { parts } = run;
@@ -183,7 +183,7 @@ export class OffSiteLocation {
       if (isUnreadableObjectError(error)) {
         this.#change(run.item, (index) => {
           const failed = index.find(run.item, run.id) ?? run;
-          if (hasErrorCode(error, 'RemoteDamaged')) markPartDamaged(failed, at);
+          if (hasErrorCode(error, 'RemoteDamaged')) markPartCorrupt(failed, at);
           else failed.key = 'unreadable';
         });
       }
@@ -200,7 +200,7 @@ export class OffSiteLocation {
         this.#change(part.item, (index) => index.remove(part));
       } else if (isUnreadableObjectError(error)) {
         this.#change(part.item, (index) =>
-          markPartDamaged(index.find(part.item, part.run), part.index),
+          markPartCorrupt(index.find(part.item, part.run), part.index),
         );
       } else throw error;
     }
@@ -220,7 +220,7 @@ export class OffSiteLocation {
    * Deletes an upload's parts in reverse order, so that a partially deleted upload never appears
    * complete.
    */
-  async remove(run: ItemUpload, work: TransferRunContext): Promise<void> {
+  async remove(run: FileUpload, work: TransferRunContext): Promise<void> {
     for (const part of listUploadParts(run).toReversed()) {
       work.signal.throwIfAborted();
       await this.remote.removePart(this.base, part, work.signal);
@@ -234,7 +234,7 @@ export class OffSiteLocation {
    * Checks that the store lists every known part of an upload with a valid size. Missing parts are
    * removed from the index.
    */
-  async confirm(run: ItemUpload, { signal, progress }: WorkerRunContext): Promise<boolean> {
+  async confirm(run: FileUpload, { signal, progress }: WorkerRunContext): Promise<boolean> {
     let isSuspect = false;
     const missing = new Map(listUploadParts(run).map((part) => [part.index, part]));
     for await (const parts of this.remote.parts(this.base, `${run.item}/${run.id}/`, signal)) {
@@ -251,13 +251,13 @@ export class OffSiteLocation {
   #change(item: string, apply: (index: OffSiteStoreIndex) => void): void {
     const change = (index: OffSiteStoreIndex): void => {
       apply(index);
-      index.summarize(indexKeyForItem(item));
+      index.summarize(getRemoteFileIndexKey(item));
     };
     change(this.#index);
     this.#journal?.push(change);
   }
 
-  async #verifyWal(run: ItemUpload, work: WorkerRunContext): Promise<void> {
+  async #verifyWal(run: FileUpload, work: WorkerRunContext): Promise<void> {
     const path = join(this.#spoolDirectory, `${run.id}.verify`);
     await mkdir(this.#spoolDirectory, { recursive: true, mode: 0o700 });
     try {

@@ -11,7 +11,7 @@ import { stat } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import {
   formatSegmentName,
   parseWalSegmentName,
@@ -20,7 +20,7 @@ import {
 import { OperatingError } from '../../core/errors';
 import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
 import { type UploadPart } from '../../core/remote/parts';
-import { type ItemUpload } from '../../core/remote/store-index';
+import { type FileUpload } from '../../core/remote/store-index';
 import { timelineHistoryFileName } from '../../core/replication/timelines';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
 import { type WorkerRunContext } from '../workers/worker';
@@ -60,7 +60,7 @@ export class OpenSegmentUploader {
   }
 
   /** The upload to which this server is appending. */
-  get own(): ItemUpload | undefined {
+  get own(): FileUpload | undefined {
     const current = this.#current;
     return current === null ? undefined : this.#location.index.find(current.item, current.id);
   }
@@ -70,7 +70,7 @@ export class OpenSegmentUploader {
   }
 
   /** Returns the number of WAL bytes in an upload, or zero if that is unknown. */
-  bytesOf({ id, parts, key }: ItemUpload): number {
+  bytesOf({ id, parts, key }: FileUpload): number {
     return key === 'unreadable' ? 0 : (this.#ends.get(id)?.offsets[parts - 1] ?? 0);
   }
 
@@ -83,7 +83,7 @@ export class OpenSegmentUploader {
     await this.#flush(work);
     if (segment === null || !this.#isNext(segment.name, archive)) return false;
     // The local copy is deleted once the complete segment has been archived.
-    const hasGrown = await this.#prepare(segment).catch(fallbackIfFileMissing(false));
+    const hasGrown = await this.#prepare(segment).catch(defaultOnMissingFile(false));
     await this.#flush(work);
     return hasGrown;
   }
@@ -105,7 +105,7 @@ export class OpenSegmentUploader {
    * Downloads the contents of an upload and records their length. Returns null if the upload is
    * unreadable or has been deleted.
    */
-  async download(run: ItemUpload, work: WorkerRunContext): Promise<Buffer | null> {
+  async download(run: FileUpload, work: WorkerRunContext): Promise<Buffer | null> {
     const pieces: Buffer[] = [];
     try {
       for await (const part of this.#location.read(run, work)) pieces.push(await decompress(part));
@@ -144,7 +144,7 @@ export class OpenSegmentUploader {
       .some((run) => this.bytesOf(run) === 0 || this.bytesOf(run) > bytes);
   }
 
-  #newestRuns(): readonly ItemUpload[] {
+  #newestRuns(): readonly FileUpload[] {
     const { index } = this.#location;
     return index.runs([...index.open].toSorted().at(-1) ?? '');
   }

@@ -17,7 +17,7 @@ import {
   segmentStartLsn,
   type WalSegment,
 } from '../../core/archive/wal-files';
-import { segmentsInLineage } from '../../core/archive/lineage-segments';
+import { filterSegmentsByTimelineHistory } from '../../core/archive/lineage-segments';
 import { OperatingError } from '../../core/errors';
 import { lagBytes } from '../../core/postgres/lsn';
 import { OPEN_SEGMENT_PREFIX, OWNER_MARKER_PREFIX } from '../../core/remote/items';
@@ -96,7 +96,7 @@ function newestSegment(
   lineage: TimelineLineage,
 ): WalSegment | undefined {
   const complete = intersectSegmentInventories(
-    segmentsInLineage(lineage, segmentBytes),
+    filterSegmentsByTimelineHistory(lineage, segmentBytes),
     index.inventory,
   ).map(({ timeline, to }) => ({ timeline, number: to }));
   const open = [...index.open]
@@ -130,7 +130,8 @@ async function compare(
   // If the timeline switched within this segment, the new timeline's file contains the WAL that
   // precedes the switch.
   const { timeline } =
-    segmentsInLineage(lineage, segmentBytes).find(({ to }) => number <= to) ?? segment;
+    filterSegmentsByTimelineHistory(lineage, segmentBytes).find(({ to }) => number <= to) ??
+    segment;
   const own = await readSegment(formatSegmentName({ timeline, number }, segmentBytes));
   if (own === null) {
     if (number < segmentNumberBeforeLsn(end.lsn, segmentBytes)) return 'unknown';

@@ -11,9 +11,9 @@ import { extract, pack, type Headers, type Pack } from 'tar-stream';
 import { isSafeRelativePath } from '../../core/backup/names';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 import { OperatingError } from '../../core/errors';
-import { type OpenedBackupFile } from '../backup/copies';
+import { type BackupFileHandle } from '../backup/copies';
 
-type Open = (path: string) => Promise<OpenedBackupFile | null>;
+type Open = (path: string) => Promise<BackupFileHandle | null>;
 
 /** Yields the tar stream. Throws if a file no longer matches its recorded size or checksum. */
 export async function* packBackupStream(list: BackupFileList, open: Open): AsyncGenerator<Buffer> {
@@ -86,7 +86,7 @@ async function fill(tar: Pack, { directories, files }: BackupFileList, open: Ope
 async function add(
   tar: Pack,
   file: BackupFileEntry,
-  opened: OpenedBackupFile | null,
+  opened: BackupFileHandle | null,
 ): Promise<void> {
   if (opened?.bytes !== file.bytes) {
     opened?.stream.destroy();

@@ -16,11 +16,11 @@ import { OperatingError } from '../../core/errors';
 import { type OffSiteReport } from '../../core/protocol';
 import {
   computeOffSiteCoverage,
-  findDamagedObjects,
+  findCorruptObjects,
   type OffSiteCoverage,
   type OffSiteStoreContents,
 } from '../../core/remote/coverage';
-import { describeDamagedObjects } from '../../core/remote/damage';
+import { describeCorruptObjects } from '../../core/remote/damage';
 import { OPEN_SEGMENT_PREFIX, OWNER_MARKER_PREFIX } from '../../core/remote/items';
 import {
   findAbandonedBackupUploads,
@@ -29,7 +29,7 @@ import {
   findUnusedReplacementMarkers,
 } from '../../core/remote/obsolete';
 import { newestRecoverablePosition, addWalPositionSample } from '../../core/remote/positions';
-import { type DrillDamageReport, type WalPositionAtTimestamp } from '../../core/remote/report';
+import { type DrillCorruptionReport, type WalPositionAtTimestamp } from '../../core/remote/report';
 import { newestTimelineLineage } from '../../core/replication/timelines';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
@@ -67,7 +67,7 @@ export interface OffSiteClusterContext {
   /** Null if the operator is older than 0.3.0. */
   readonly clusterUid: string | null;
   readonly primary: WalPositionAtTimestamp | null;
-  readonly drill: DrillDamageReport | undefined;
+  readonly drill: DrillCorruptionReport | undefined;
   /** The end of the primary's WAL or, if that is unknown, the end of this server's WAL. */
   readonly end: WalEndPosition | null;
   readonly guidance: RetentionContext;
@@ -249,9 +249,9 @@ export class OffSiteSession {
     const warnings = [...this.#backups.warnings];
     const { unreadable } = this.location.index;
     const [example] = unreadable;
-    const damaged = findDamagedObjects(this.#contents());
+    const damaged = findCorruptObjects(this.#contents());
     if (damaged.length > 0 && this.#coverage()?.obstacle?.reason !== 'RemoteDamaged') {
-      warnings.push(describeDamagedObjects(damaged));
+      warnings.push(describeCorruptObjects(damaged));
     }
     if (example !== undefined && unreadable.size > damaged.length) {
       warnings.push(

@@ -4,19 +4,19 @@
  */
 import { rm } from 'node:fs/promises';
 import { OperatingError } from '../../core/errors';
-import { parseWalItemName } from '../../core/remote/items';
-import { findWalFileDamage } from '../archive/checksum';
+import { parseRemoteWalName } from '../../core/remote/items';
+import { detectWalFileCorruption } from '../archive/checksum';
 import { listAvailableCompressionMethods } from '../archive/filters';
 
 /** Verifies a downloaded file. If the file is damaged, it is deleted and an error is thrown. */
 export async function verifyDownloadedWalChecksum(item: string, path: string): Promise<void> {
-  const stored = parseWalItemName(item);
+  const stored = parseRemoteWalName(item);
   // Skip the check if the decompressor is not installed, as may be the case when the CLI lists a
   // store.
   if (stored === null || !(await listAvailableCompressionMethods()).includes(stored.compression)) {
     return;
   }
-  const damage = await findWalFileDamage(path, stored);
+  const damage = await detectWalFileCorruption(path, stored);
   if (damage === null) return;
   await rm(path);
   throw new OperatingError('refused', 'RemoteDamaged', `${item} is damaged: ${damage}`);

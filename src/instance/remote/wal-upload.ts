@@ -1,7 +1,7 @@
 /** Uploads archived WAL files. Segments are sent in order, so an interruption leaves no gap. */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import { type StoredWalFile } from '../../core/archive/stored-files';
 import {
   formatSegmentName,
@@ -12,7 +12,7 @@ import {
   type WalSegment,
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { walItemName } from '../../core/remote/items';
+import { formatRemoteWalName } from '../../core/remote/items';
 import { isUploadReadable } from '../../core/remote/store-index';
 import { type WalArchiveReader } from '../archive/archive';
 import { type WorkerRunContext } from '../workers/worker';
@@ -89,7 +89,7 @@ export class WalUploader {
   async #upload({ stored, path }: LocalFile, work: WorkerRunContext): Promise<void> {
     if (this.#isStored(stored)) return;
     // Retention may have deleted the file. If it was needed, the status reports the gap.
-    const stats = await stat(path).catch(fallbackIfFileMissing(null));
+    const stats = await stat(path).catch(defaultOnMissingFile(null));
     if (stats === null) return;
     this.#waitingSinceMs = stats.mtimeMs;
     const { verify } = await this.#options.archive();
@@ -98,7 +98,7 @@ export class WalUploader {
     });
     // The verification has quarantined the damaged file. A later scan will find its replacement.
     if (!isIntact) return;
-    await this.#writer.write(walItemName(stored), contentOf(path), work);
+    await this.#writer.write(formatRemoteWalName(stored), contentOf(path), work);
   }
 
   #isStored({ file, hash }: StoredWalFile): boolean {

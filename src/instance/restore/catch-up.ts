@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { OperatingError } from '../../core/errors';
 import { type TimelineHistories } from '../../core/replication/timelines';
-import { checkDrillReachedPrimaryLsn } from '../../core/restore/drill-position';
+import { verifyDrillEndLsn } from '../../core/restore/drill-position';
 
 const GRACE_MS = 60_000;
 const FIRST_DELAY_MS = 250;
@@ -34,11 +34,11 @@ export async function retryUntilCaughtUp<T>(
   }
 }
 
-export function assertPrimaryPositionReached(
+export function assertCaughtUpWithPrimary(
   reached: WalEndPosition,
   primary: WalEndPosition,
   histories: TimelineHistories,
 ): void {
-  const problem = checkDrillReachedPrimaryLsn(reached, primary, histories);
+  const problem = verifyDrillEndLsn(reached, primary, histories);
   if (problem !== null) throw new OperatingError('refused', problem.reason, problem.message);
 }

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rename, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { syncDirectory, syncTree } from '../../adapters/postgres/durable-files';
-import { parseBackupRemarks } from '../../core/backup/remarks';
+import { parseBackupWarnings } from '../../core/backup/remarks';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { unpackBackupStream } from '../remote/packed-backup';
 import { OffSiteStoreReader, type StoreLocation } from './store-reader';
@@ -47,5 +47,5 @@ export async function downloadDump(
   if (problem !== undefined) refuse('RemoteDamaged', problem);
   return reader.backups
     .filter((each) => each.id === id)
-    .flatMap(({ because }) => parseBackupRemarks(because));
+    .flatMap(({ because }) => parseBackupWarnings(because));
 }

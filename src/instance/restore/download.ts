@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import { readdir, readFile, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import {
   createDirectoryDurably,
   syncDirectory,
@@ -29,9 +29,9 @@ export interface RestoreDownloadOptions {
 }
 
 const listDirectory = async (folder: string): Promise<readonly string[]> =>
-  await readdir(folder).catch(fallbackIfFileMissing([]));
+  await readdir(folder).catch(defaultOnMissingFile([]));
 
-export const listStartedBackupDownloads = async ({
+export const listPartialBackupDownloads = async ({
   folder,
 }: OffSiteStoreReader): Promise<readonly string[]> => [
   ...(await listDirectory(join(folder, 'backups'))),

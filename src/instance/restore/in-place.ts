@@ -25,7 +25,7 @@ import {
   type RestorePhase,
   type RestoreStep,
 } from '../../core/restore/in-place';
-import { extractLimitSettings } from '../../core/restore/in-place-settings';
+import { extractHotStandbyLimits } from '../../core/restore/in-place-settings';
 import { withLatestRecoveryTarget } from '../../core/restore/target';
 import { RESTORE_CONFIG_FILE } from '../../core/postgres/settings';
 
@@ -117,7 +117,7 @@ export async function clearRecoveryTarget(dataDirectory: string): Promise<void> 
   const text = await readTextFileIfExists(path);
   if (text === null) return;
   const prepared = await readdir(join(dataDirectory, 'pg_twophase'));
-  const limitSettings = prepared.length === 0 ? '' : extractLimitSettings(text);
+  const limitSettings = prepared.length === 0 ? '' : extractHotStandbyLimits(text);
   if (limitSettings === '') await rm(path, { force: true });
   else await writeFileDurably(path, limitSettings);
   await syncDirectory(dataDirectory);

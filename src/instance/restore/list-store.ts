@@ -9,7 +9,7 @@ import {
   buildStoreListing,
   type StoreListing,
 } from '../../core/remote/listing';
-import { isItemAvailable } from '../../core/remote/stored-database';
+import { isRemoteFileAvailable } from '../../core/remote/stored-database';
 import { forEachConcurrently } from './concurrently';
 import { listUploadParts, OffSiteStoreReader, type StoreLocation } from './store-reader';
 
@@ -30,7 +30,7 @@ export async function listOffSiteStoreContents(
 async function verifyDumps(reader: OffSiteStoreReader): Promise<void> {
   for (const { id, method } of reader.backups) {
     const item = `backups/${id}`;
-    if (method !== 'dump' || !isItemAvailable(reader, item)) continue;
+    if (method !== 'dump' || !isRemoteFileAvailable(reader, item)) continue;
     await reader.withRun(item, async (run) => {
       await forEachConcurrently(
         listUploadParts(item, run),

@@ -11,7 +11,7 @@ import { runProgram } from '../../adapters/postgres/programs';
 import { openOffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { type Log } from '../../adapters/log';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/archive/wal-files';
-import { describeRestoreSource, type BootstrapRestore } from '../../core/restore/bootstrap';
+import { describeRestoreSource, type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
 import { type RecoveryResult } from '../../core/restore/recovery';
 import {
   RECOVERY_CONFIG_FILE,
@@ -25,7 +25,7 @@ import { BACKUP_MANIFEST_FILE } from '../backup/catalogue';
 import { unpackBackupChain } from '../backup/unpack';
 import { compareWithManifest } from '../backup/verify';
 import { type ActionContext } from '../action-context';
-import { downloadOffSiteArchive, addDamageDetails } from '../remote/fetch-archive';
+import { downloadOffSiteArchive, addCorruptionDetails } from '../remote/fetch-archive';
 import { spoolDirectoryPath } from '../volume/volume';
 import { removeDownload } from './download';
 import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
@@ -66,7 +66,7 @@ const STALE_FILES: readonly string[] = [
  */
 export function createRestoreInitializer(
   { environment, state, log }: Pick<ActionContext, 'environment' | 'state' | 'log'>,
-  order: BootstrapRestore,
+  order: BootstrapRestoreConfig,
 ): (options: NewDataDirectoryOptions) => Promise<void> {
   const { parameters = {} } = state.values.assignment?.settings ?? {};
   const libraries = userParameters({ parameters })['shared_preload_libraries'];
@@ -98,7 +98,7 @@ export function createRestoreInitializer(
       const target = { ...order.target, timeline: end.timeline };
       await restoreDirectory({ ...order, target }, { ...common, source: directory }).catch(
         (error: unknown) => {
-          throw addDamageDetails(error, damaged);
+          throw addCorruptionDetails(error, damaged);
         },
       );
     }
@@ -109,7 +109,7 @@ export function createRestoreInitializer(
 
 /** Restores into an empty directory. The data is flushed to disk before this function returns. */
 async function restoreDirectory(
-  order: BootstrapRestore,
+  order: BootstrapRestoreConfig,
   options: NewClusterOptions,
 ): Promise<void> {
   const { directory, spoolDirectory, binDirectory, signal, log } = options;
@@ -142,7 +142,7 @@ async function restoreDirectory(
 
 interface Attempt {
   readonly archive: SourceArchive;
-  readonly order: BootstrapRestore;
+  readonly order: BootstrapRestoreConfig;
   readonly options: NewClusterOptions;
 }
 

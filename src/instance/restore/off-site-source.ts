@@ -15,8 +15,8 @@ import { type UploadPart } from '../../core/remote/parts';
 import { type RemoteArchiveSpec } from '../../core/remote/spec';
 import { type ScratchRestoreInstruction } from '../../core/restore/scratch-restore';
 import { type Archive } from '../archive/archive';
-import { downloadOffSiteArchive, addDamageDetails } from '../remote/fetch-archive';
-import { assertPrimaryPositionReached, retryUntilCaughtUp } from './catch-up';
+import { downloadOffSiteArchive, addCorruptionDetails } from '../remote/fetch-archive';
+import { assertCaughtUpWithPrimary, retryUntilCaughtUp } from './catch-up';
 import { scratchRootDirectory } from './scratch-copy';
 import { createRestoreSourceError, SourceArchive } from './source-archive';
 
@@ -69,11 +69,11 @@ export async function withOffSiteSource<T>(
         const because = `the only usable backups belong to an earlier cluster with the same name (system identifier ${fetched.systemIdentifier}). Take a backup and wait until it is uploaded`;
         throw createRestoreSourceError(order, 'SourceEmpty', because);
       }
-      if (primary !== null) assertPrimaryPositionReached(fetched.end, primary, fetched.histories);
+      if (primary !== null) assertCaughtUpWithPrimary(fetched.end, primary, fetched.histories);
     }, signal);
     return await work(await SourceArchive.find(order, { directory, spoolDirectory, log }));
   } catch (error) {
-    throw addDamageDetails(error, damaged);
+    throw addCorruptionDetails(error, damaged);
   } finally {
     for (const each of [directory, spoolDirectory]) {
       await rm(each, { recursive: true, force: true });

@@ -5,22 +5,22 @@
 import { selectBaseBackups } from '../../core/archive/backups';
 import {
   chooseBackup,
-  describeUnreachableTarget,
+  describeUnreachableRecoveryTarget,
   type RestorableArchive,
   type RestoreRequest,
 } from '../../core/archive/choose-backup';
-import { segmentsStartingAt, type SegmentInventory } from '../../core/archive/inventory';
+import { filterSegmentsFrom, type SegmentInventory } from '../../core/archive/inventory';
 import { segmentNumberAtLsn } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import {
-  walEvidenceFromBackups,
+  walPositionsFromBackups,
   incompleteRestoreReason,
-  type ChosenBackup,
-  type ArchiveWithWalEvidence,
+  type SelectedBackup,
+  type ArchiveWithKnownPositions,
 } from '../../core/restore/later-wal';
-import { describeDamagedWal } from '../../core/restore/lost-wal';
-import { replayRange } from '../../core/restore/replay-range';
+import { describeCorruptWal } from '../../core/restore/lost-wal';
+import { computeWalReplayRange } from '../../core/restore/replay-range';
 import { describeRecoveryTarget, type RestoreTarget } from '../../core/restore/target';
 import { type RecoveryWalMetadata } from '../archive/recovery-source';
 import { type BackupCatalogue } from '../backup/catalogue';
@@ -58,7 +58,7 @@ export interface RestorePlan {
 
 export interface RestoreSources {
   readonly archive: {
-    contents(): Promise<Omit<ArchiveWithWalEvidence, 'backups'> | null>;
+    contents(): Promise<Omit<ArchiveWithKnownPositions, 'backups'> | null>;
     damaged?(): SegmentInventory;
   };
   readonly catalogue: Pick<BackupCatalogue, 'list'>;
@@ -83,7 +83,7 @@ export async function planRestore(
     const message = 'the instance manager has not opened the WAL archive yet. Try again later';
     throw new OperatingError('transient', 'NoDatabase', message);
   }
-  const evidence = [...(contents.evidence ?? []), ...walEvidenceFromBackups(backups)];
+  const evidence = [...(contents.evidence ?? []), ...walPositionsFromBackups(backups)];
   const restorable = { ...contents, backups: selectBaseBackups(backups), evidence };
   try {
     return await planWithin(restorable, request, sources);
@@ -95,8 +95,8 @@ export async function planRestore(
     const starts = restorable.backups.map(({ startLsn }) =>
       segmentNumberAtLsn(startLsn, restorable.segmentBytes),
     );
-    const note = describeDamagedWal(
-      segmentsStartingAt(damaged, Math.min(...starts)),
+    const note = describeCorruptWal(
+      filterSegmentsFrom(damaged, Math.min(...starts)),
       restorable.segmentBytes,
     );
     throw note === '' ? error : new OperatingError('refused', error.code, error.message + note);
@@ -104,7 +104,7 @@ export async function planRestore(
 }
 
 async function planWithin(
-  restorable: ArchiveWithWalEvidence,
+  restorable: ArchiveWithKnownPositions,
   request: RestoreRequest,
   { records, completeUntilMs = null }: RestoreSources,
 ): Promise<RestorePlan> {
@@ -119,7 +119,7 @@ async function planWithin(
     completeUntilMs,
   });
   if (resolution.kind === 'refused') {
-    const because = describeUnreachableTarget(resolution.because, request, restorable);
+    const because = describeUnreachableRecoveryTarget(resolution.because, request, restorable);
     throw unreachable(request.target, because, 'TargetNotReached');
   }
   if (kind === 'time' && resolution.isBehindAll === true) {
@@ -136,8 +136,8 @@ async function planWithin(
 
 function requireAllWal(
   request: RestoreRequest,
-  choice: ChosenBackup,
-  restorable: ArchiveWithWalEvidence,
+  choice: SelectedBackup,
+  restorable: ArchiveWithKnownPositions,
 ): void {
   const because = incompleteRestoreReason(request, choice, restorable);
   if (because === null) return;
@@ -145,7 +145,7 @@ function requireAllWal(
   throw new OperatingError('refused', 'WalMissing', message);
 }
 
-function choose(request: RestoreRequest, restorable: RestorableArchive): ChosenBackup {
+function choose(request: RestoreRequest, restorable: RestorableArchive): SelectedBackup {
   const choice = chooseBackup(request, restorable);
   if (choice.kind === 'chosen') return choice;
   throw unreachable(request.target, choice.because);
@@ -153,13 +153,13 @@ function choose(request: RestoreRequest, restorable: RestorableArchive): ChosenB
 
 function buildPlan(
   { target }: RestoreRequest,
-  choice: ChosenBackup,
+  choice: SelectedBackup,
   archive: RestorableArchive,
   caveat: string | null,
 ): RestorePlan {
   const { segmentBytes, histories } = archive;
   const { backup, older, timeline, reach } = choice;
-  const { segments, ...ends } = replayRange(target, choice, archive);
+  const { segments, ...ends } = computeWalReplayRange(target, choice, archive);
   const wal = { segmentBytes, segments, histories };
   const ids = [backup, ...older].map(({ id }) => id);
   const basePlan = { backups: ids, target: { ...target, timeline }, wal, ...ends };

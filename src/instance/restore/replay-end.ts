@@ -2,11 +2,11 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
-import { segmentsStartingAt } from '../../core/archive/inventory';
+import { filterSegmentsFrom } from '../../core/archive/inventory';
 import { segmentNumberBeforeLsn } from '../../core/archive/wal-files';
 import { timelineHistoryFileName, parseTimelineHistory } from '../../core/replication/timelines';
 import { formatAcceptDataLossHint } from '../../core/restore/later-wal';
-import { describeDamagedWal } from '../../core/restore/lost-wal';
+import { describeCorruptWal } from '../../core/restore/lost-wal';
 import { type RestoreProgress } from '../../core/restore/task';
 import { type Archive } from '../archive/archive';
 import { dataDirectory } from '../volume/volume';
@@ -47,9 +47,9 @@ export async function detectIncompleteReplay(
   ) {
     return null;
   }
-  const damaged = segmentsStartingAt(archive.damaged(), segmentNumberBeforeLsn(end.endLsn, bytes));
+  const damaged = filterSegmentsFrom(archive.damaged(), segmentNumberBeforeLsn(end.endLsn, bytes));
   const remark =
     `could not replay all WAL: replay ended at ${end.endLsn}, but the archive extends to ` +
-    `${journal.walEndsAtLsn}${describeDamagedWal(damaged, bytes)}. ${formatAcceptDataLossHint({ timeline: end.timeline, lsn: end.endLsn })}`;
+    `${journal.walEndsAtLsn}${describeCorruptWal(damaged, bytes)}. ${formatAcceptDataLossHint({ timeline: end.timeline, lsn: end.endLsn })}`;
   return { state: 'ended', remark };
 }

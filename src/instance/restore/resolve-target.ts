@@ -1,5 +1,5 @@
 /** Translates the user's recovery target into the one that is passed to PostgreSQL. */
-import { type BackupChoice, type RestoreRequest } from '../../core/archive/choose-backup';
+import { type BackupSelection, type RestoreRequest } from '../../core/archive/choose-backup';
 import { type BaseBackup } from '../../core/archive/backups';
 import { describeSegmentRange } from '../../core/archive/inventory';
 import { segmentNumberBeforeLsn } from '../../core/archive/wal-files';
@@ -28,7 +28,7 @@ export type RecoveryTargetResolution =
 
 interface ResolutionContext {
   /** The backup and WAL selected for the originally requested target. */
-  readonly choice: Extract<BackupChoice, { kind: 'chosen' }>;
+  readonly choice: Extract<BackupSelection, { kind: 'chosen' }>;
   readonly segmentBytes: number;
   readonly records: WalReader;
   readonly completeUntilMs: number | null;

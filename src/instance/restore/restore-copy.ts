@@ -4,7 +4,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readControlData, readPrimaryLimitSettings } from '../../adapters/postgres/control-data';
+import { readControlData, readHotStandbyLimits } from '../../adapters/postgres/control-data';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import {
   formatSegmentName,
@@ -104,7 +104,7 @@ async function settingsOfCopy(
   directory: string,
   target: RestoreTarget,
 ): Promise<string> {
-  const limits = await readPrimaryLimitSettings(directory, environment.binDirectory);
+  const limits = await readHotStandbyLimits(directory, environment.binDirectory);
   return renderRestoreConfig({
     target,
     machine,

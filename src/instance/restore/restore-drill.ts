@@ -2,7 +2,7 @@
  * A restore drill restores a backup into a temporary server, checks it and deletes it. This proves
  * that the backup is usable and measures the recovery time.
  */
-import { explainFailure } from '../../adapters/postgres/failures';
+import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import { errorMessage, OperatingError } from '../../core/errors';
 import {
   type RecoveryResult,
@@ -149,7 +149,7 @@ class Drill {
 const isRunning = ({ end }: RecoveryResult): boolean => end === 'promoted' || end === 'paused';
 
 function problemOf(error: unknown): RecoveryProblem {
-  const explained = explainFailure(error, {
+  const explained = explainPostgresFailure(error, {
     attempted: 'could not restore the backup into a temporary server',
     otherwise: 'DrillFailed',
   });

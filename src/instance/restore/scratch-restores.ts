@@ -5,9 +5,9 @@
 import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type InstanceSettings, type Report } from '../../core/protocol';
-import { buildDamageReport } from '../../core/remote/damage';
+import { buildCorruptionReport } from '../../core/remote/damage';
 import { type UploadPart } from '../../core/remote/parts';
-import { checkDrillReachedPrimaryLsn } from '../../core/restore/drill-position';
+import { verifyDrillEndLsn } from '../../core/restore/drill-position';
 import { type RecoveryProblem } from '../../core/restore/recovery';
 import {
   DRILL_RECOVERY_TARGET,
@@ -21,7 +21,7 @@ import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { type BackupCatalogue, type BackupLease } from '../backup/catalogue';
 import { checkWalSpaceReserve } from '../backup/disk-space';
-import { assertPrimaryPositionReached, retryUntilCaughtUp } from './catch-up';
+import { assertCaughtUpWithPrimary, retryUntilCaughtUp } from './catch-up';
 import {
   scratchRootDirectory,
   withScratchCopy,
@@ -146,7 +146,8 @@ export class ScratchRestoreRunner {
     );
     const words = outcome.problem?.message ?? `completed ${formatRestoreOutcome(outcome)}`;
     log.info('Restore drill or preview finished', { id, kind, words });
-    const damage = active.damaged.size === 0 ? {} : { damage: buildDamageReport(active.damaged) };
+    const damage =
+      active.damaged.size === 0 ? {} : { damage: buildCorruptionReport(active.damaged) };
     this.#setStatus(order, { state: 'ended', words, outcome: { ...outcome, ...damage } });
     if (this.#active === active) this.#active = null;
   }
@@ -203,7 +204,7 @@ export class ScratchRestoreRunner {
       return await retryUntilCaughtUp(async () => {
         const plan = await planRestore(order, source);
         const end = { timeline: plan.target.timeline, lsn: plan.reachableLsn };
-        assertPrimaryPositionReached(end, primary, plan.wal.histories);
+        assertCaughtUpWithPrimary(end, primary, plan.wal.histories);
         return plan;
       }, abort.signal);
     }
@@ -292,7 +293,7 @@ export class ScratchRestoreRunner {
       signal,
     );
     const end = { timeline, lsn: restoredTo?.lsn ?? '0/0' };
-    const shortfall = checkDrillReachedPrimaryLsn(end, primary, plan.wal.histories);
+    const shortfall = verifyDrillEndLsn(end, primary, plan.wal.histories);
     return { backup, restoredTo, durations, problem: problem ?? shortfall };
   }
 

@@ -6,10 +6,10 @@
 import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import { parseControlData, readControlFields } from '../../adapters/postgres/control-data';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
-import { explainFailure } from '../../adapters/postgres/failures';
+import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import {
   LocalConnection,
   type LocalPostgresAddress,
@@ -34,11 +34,11 @@ import {
 } from '../../core/restore/recovery-log';
 import { withLatestRecoveryTarget, type RestoreTarget } from '../../core/restore/target';
 import {
-  parseMinimumRecoverySettings,
-  mergeMinimumRecoverySettings,
+  parseRecoveryParameterLimits,
+  mergeRecoveryParameterLimits,
   renderScratchServerHba,
   renderScratchServerSettings,
-  type MinimumRecoverySettings,
+  type RecoveryParameterLimits,
 } from '../../core/restore/scratch-settings';
 import { MAIN_CONFIG_FILE, HBA_FILE } from '../../core/postgres/settings';
 import { startWatchdog, type Watchdog } from '../lease/watchdog';
@@ -167,7 +167,7 @@ export class ScratchServer {
       }
       // The original server raised these parameters after the backup was taken. Restart with the
       // higher values to resume replay.
-      minimums = mergeMinimumRecoverySettings(minimums, observation.log.tooLow);
+      minimums = mergeRecoveryParameterLimits(minimums, observation.log.tooLow);
       await this.stop();
     }
   }
@@ -221,7 +221,7 @@ export class ScratchServer {
   }
 
   async #readControl(): Promise<{
-    readonly minimums: MinimumRecoverySettings;
+    readonly minimums: RecoveryParameterLimits;
     readonly segmentBytes: number;
   }> {
     const { scratch, binDirectory } = this.#options;
@@ -229,10 +229,10 @@ export class ScratchServer {
       binDirectory,
     });
     const { segmentBytes } = parseControlData(text);
-    return { minimums: parseMinimumRecoverySettings(text), segmentBytes: Number(segmentBytes) };
+    return { minimums: parseRecoveryParameterLimits(text), segmentBytes: Number(segmentBytes) };
   }
 
-  async #prepare(order: RecoveryRequest, minimums: MinimumRecoverySettings): Promise<void> {
+  async #prepare(order: RecoveryRequest, minimums: RecoveryParameterLimits): Promise<void> {
     const { scratch, access } = this.#options;
     const { dataDirectory } = scratch;
     const { socketDirectory, port } = this.address;
@@ -349,7 +349,7 @@ export class ScratchServer {
     const recovery = evaluateRecovery(observation);
     if (recovery.problem?.reason !== 'RecoveryFailed') return recovery;
     const failure = new OperatingError('transient', 'ProgramFailed', recovery.problem.message);
-    const explained = explainFailure(failure, {
+    const explained = explainPostgresFailure(failure, {
       attempted: 'could not replay WAL on the restored copy',
       otherwise: 'RecoveryFailed',
     }) as OperatingError;
@@ -359,7 +359,7 @@ export class ScratchServer {
 }
 
 async function emptyDirectory(path: string): Promise<void> {
-  for (const name of await readdir(path).catch(fallbackIfFileMissing([]))) {
+  for (const name of await readdir(path).catch(defaultOnMissingFile([]))) {
     await rm(join(path, name), { recursive: true });
   }
 }

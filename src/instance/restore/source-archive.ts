@@ -4,7 +4,7 @@
  */
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { selectBaseBackups } from '../../core/archive/backups';
 import {
@@ -23,12 +23,12 @@ import {
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
-import { describeRestoreSource, type BootstrapRestore } from '../../core/restore/bootstrap';
+import { describeRestoreSource, type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
 import {
-  walEvidenceFromFile,
+  walPositionFromFile,
   withBackupTimelines,
-  type ArchiveWithWalEvidence,
-  type WalEvidence,
+  type ArchiveWithKnownPositions,
+  type KnownWalPosition,
 } from '../../core/restore/later-wal';
 import { parseTimelineHistory, type TimelineHistories } from '../../core/replication/timelines';
 import { ArchiveStore } from '../archive/archive-store';
@@ -45,7 +45,7 @@ import {
 } from '../archive/recovery-source';
 import { WalRestorer, type WalRestorerOptions } from '../archive/restorer';
 import { getErrno } from '../archive/volume-errors';
-import { retryLaterResponse, openWalSocket } from '../archive/wal-socket';
+import { createRetryResponse, openWalSocket } from '../archive/wal-socket';
 import { BackupCatalogue, type BrokenBackup } from '../backup/catalogue';
 
 export interface SourceArchiveOptions {
@@ -79,7 +79,7 @@ export class SourceArchive {
    * has a suitable backup.
    */
   static async find(
-    order: BootstrapRestore,
+    order: BootstrapRestoreConfig,
     options: SourceArchiveOptions,
   ): Promise<SourceArchive> {
     const names = await readdir(options.directory).catch((error: unknown) => {
@@ -131,7 +131,7 @@ export class SourceArchive {
   }
 
   /** Lists the available WAL. */
-  async contents(): Promise<Omit<ArchiveWithWalEvidence, 'backups'>> {
+  async contents(): Promise<Omit<ArchiveWithKnownPositions, 'backups'>> {
     const segmentBytes = DEFAULT_WAL_SEGMENT_BYTES;
     await this.#store.open();
     // Look for signs of newer WAL first, because reading the timeline history files removes any
@@ -158,16 +158,16 @@ export class SourceArchive {
     return { segmentBytes, inventory, begun, histories, milestones, evidence };
   }
 
-  async #evidence(): Promise<readonly WalEvidence[]> {
+  async #evidence(): Promise<readonly KnownWalPosition[]> {
     const corrupt = await readdir(join(this.#store.directory, 'corrupt')).catch(
-      fallbackIfFileMissing([]),
+      defaultOnMissingFile([]),
     );
     return [
       ...corrupt
         .flatMap((name) => parseStoredWalFileName(name)?.file ?? [])
         .filter((file) => !this.#store.has(file))
         .map((file) =>
-          walEvidenceFromFile(
+          walPositionFromFile(
             file,
             `${formatWalFileName(file)} is corrupt`,
             DEFAULT_WAL_SEGMENT_BYTES,
@@ -176,7 +176,7 @@ export class SourceArchive {
       ...[...this.#store.files()]
         .filter(({ file }) => file.kind !== 'segment')
         .map(({ file }) =>
-          walEvidenceFromFile(file, `the archive contains ${formatWalFileName(file)}`, 0),
+          walPositionFromFile(file, `the archive contains ${formatWalFileName(file)}`, 0),
         ),
     ];
   }
@@ -228,7 +228,7 @@ export class SourceArchive {
     await restorer.open();
     const server = await openWalSocket(socket, async (request, disconnectSignal) =>
       request.verb === 'archive'
-        ? retryLaterResponse("the source cluster's archive is read-only")
+        ? createRetryResponse("the source cluster's archive is read-only")
         : await restorer.restore(request, disconnectSignal),
     );
     try {
@@ -278,7 +278,7 @@ const NO_ARCHIVE_MESSAGE =
   'the volume contains no archive. Docker creates an empty volume if no volume with that name exists on the node. ' +
   'Use `docker volume ls` to find the node that has the archive, and declare a server on that node as the primary';
 
-function noBackup({ backup }: BootstrapRestore, broken: readonly BrokenBackup[]): string {
+function noBackup({ backup }: BootstrapRestoreConfig, broken: readonly BrokenBackup[]): string {
   const named = broken.filter(({ id }) => backup === null || id === backup);
   const problems = named
     .map(({ id, problem }) => `; backup ${id} is unusable: ${problem}`)
@@ -289,7 +289,7 @@ function noBackup({ backup }: BootstrapRestore, broken: readonly BrokenBackup[])
 }
 
 export function createRestoreSourceError(
-  order: BootstrapRestore,
+  order: BootstrapRestoreConfig,
   code: string,
   because: string,
 ): OperatingError {

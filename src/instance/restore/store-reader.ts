@@ -14,21 +14,21 @@ import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/archive/wal-files';
 import { type Backup } from '../../core/backup/backup';
 import { parseBackupMetadata } from '../../core/backup/backup-json';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { chooseOpenSegments } from '../../core/remote/choose';
-import { StoredItemCollector } from '../../core/remote/item-collector';
+import { selectOpenWalSegments } from '../../core/remote/choose';
+import { RemoteFileCollector } from '../../core/remote/item-collector';
 import {
   formatPartName,
-  type StoredItems,
-  type StoredItem,
+  type RemoteFileMap,
+  type RemoteFile,
   type UploadPart,
 } from '../../core/remote/parts';
 import { isUploadReplaced } from '../../core/remote/replacements';
 import {
   listStoredBackupIds,
-  isItemAvailable,
-  iterateWalItems,
-  type StoredDatabase,
-  type WalItem,
+  isRemoteFileAvailable,
+  iterateRemoteWalFiles,
+  type RemoteDatabaseArchive,
+  type RemoteWalFile,
 } from '../../core/remote/stored-database';
 import { parseTimelineHistory, type TimelineHistories } from '../../core/replication/timelines';
 import { extractWalFile } from '../archive/extract';
@@ -43,7 +43,7 @@ export interface StoreLocation {
   readonly signal: AbortSignal;
 }
 
-type Run = NonNullable<StoredItem['whole']>;
+type Run = NonNullable<RemoteFile['whole']>;
 
 export const hasErrorCode = (error: unknown, ...codes: readonly string[]): boolean =>
   error instanceof OperatingError && codes.includes(error.code);
@@ -57,13 +57,13 @@ const damaged = (item: string, cause: string): OperatingError =>
 export const listUploadParts = (item: string, { run, parts }: Run): readonly UploadPart[] =>
   Array.from({ length: parts }, (_, index) => ({ item, run, index, isLast: index === parts - 1 }));
 
-export class OffSiteStoreReader implements StoredDatabase {
+export class OffSiteStoreReader implements RemoteDatabaseArchive {
   readonly systemIdentifier: string;
   readonly folder: string;
   readonly backups: Backup[] = [];
   readonly openBytes = new Map<string, number>();
   readonly unreadable = new Map<string, string>();
-  items: StoredItems = new Map();
+  items: RemoteFileMap = new Map();
   histories: TimelineHistories = {};
   readonly #location: StoreLocation;
   readonly #base: string;
@@ -96,12 +96,12 @@ export class OffSiteStoreReader implements StoredDatabase {
     const histories = join(this.folder, 'wal', 'histories');
     await rm(histories, { recursive: true, force: true });
     await mkdir(histories, { recursive: true, mode: 0o700 });
-    const wanted = iterateWalItems(
+    const wanted = iterateRemoteWalFiles(
       this.items,
-      ({ item, file }) => file.kind === 'history' || !isItemAvailable(this, item),
+      ({ item, file }) => file.kind === 'history' || !isRemoteFileAvailable(this, item),
     );
     await forEachConcurrently([...wanted], async (wal) => {
-      if (!isItemAvailable(this, wal.item)) await this.#checkIncomplete(wal.item);
+      if (!isRemoteFileAvailable(this, wal.item)) await this.#checkIncomplete(wal.item);
       else if (wal.file.kind === 'history') await this.#readHistory(wal);
     });
   }
@@ -109,7 +109,7 @@ export class OffSiteStoreReader implements StoredDatabase {
   async readOpenSegments(request: RestoreRequest): Promise<void> {
     await rm(join(this.folder, 'open'), { recursive: true, force: true });
     this.openBytes.clear();
-    for (const item of chooseOpenSegments(request, this)) await this.#readOpenSegment(item);
+    for (const item of selectOpenWalSegments(request, this)) await this.#readOpenSegment(item);
   }
 
   /** Calls `read` with each complete upload of an item until it finds a readable upload. */
@@ -180,7 +180,7 @@ export class OffSiteStoreReader implements StoredDatabase {
 
   async #list(): Promise<void> {
     const { remote, signal } = this.#location;
-    const collector = new StoredItemCollector();
+    const collector = new RemoteFileCollector();
     for await (const page of remote.parts(this.#base, '', signal)) {
       for (const part of page) collector.add(part);
     }
@@ -199,7 +199,7 @@ export class OffSiteStoreReader implements StoredDatabase {
     this.backups.sort((a, b) => Date.parse(a.stoppedAt) - Date.parse(b.stoppedAt));
   }
 
-  async #readHistory(stored: WalItem): Promise<void> {
+  async #readHistory(stored: RemoteWalFile): Promise<void> {
     const path = join(this.folder, stored.item);
     const destination = `${path}.text`;
     await this.withRun(stored.item, async (run) => {

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { dumpWal } from '../../adapters/postgres/waldump';
+import { runPgWaldump } from '../../adapters/postgres/waldump';
 import { type SegmentInventory, type SegmentRange } from '../../core/archive/inventory';
 import {
   formatSegmentName,
@@ -137,7 +137,7 @@ export class WalRecordReader {
       await this.#cacheSegment(recoveryPath, number);
     }
     const where = [`--path=${directory}`, `--timeline=${TIMELINE}`, `--start=${startLsn}`];
-    await dumpWal([...where, ...options], { binDirectory }, onLine);
+    await runPgWaldump([...where, ...options], { binDirectory }, onLine);
   }
 
   /**

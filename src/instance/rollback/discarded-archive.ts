@@ -6,7 +6,7 @@
  */
 import { mkdir, readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { type ActionDependencies } from '../action-context';
 
@@ -23,7 +23,7 @@ export async function moveArchiveAside(
   await mkdir(target, { recursive: true, mode: 0o700 });
   if ((await readdir(target)).includes(systemIdentifier)) return;
   await rename(join(volume, systemIdentifier), join(target, systemIdentifier)).catch(
-    fallbackIfFileMissing(undefined),
+    defaultOnMissingFile(undefined),
   );
   await syncDirectory(target);
   await syncDirectory(volume);
@@ -31,7 +31,7 @@ export async function moveArchiveAside(
 
 const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
 
-export async function setAsideDiscardedArchive(
+export async function quarantineDiscardedArchive(
   context: ActionDependencies<'archive' | 'backups' | 'environment' | 'postgres' | 'state'>,
 ): Promise<void> {
   const { archive, backups, environment, postgres, state } = context;

@@ -12,12 +12,12 @@ import {
   type Report,
 } from '../../core/protocol';
 import {
-  appendMark,
-  isMarkForgotten,
-  type ProgressMark,
+  appendProgressMarker,
+  isProgressMarkerMissing,
+  type ProgressMarker,
   type VolumeLedger,
 } from '../../core/rollback/ledger';
-import { judgeRecord, latestTerm } from '../../core/rollback/lineage';
+import { checkRecordFreshness, latestTerm } from '../../core/rollback/lineage';
 import { type InstanceAction } from '../next-action/action';
 
 export interface LedgerStorage {
@@ -101,11 +101,13 @@ export class LedgerKeeper {
   check({ assignment: { lineage, task, term }, marks }: HeartbeatResponse): string | null {
     if (lineage === undefined) return null;
     const own = this.#ledger;
-    if (own !== null && judgeRecord(lineage, own.lineage) !== 'current') {
+    if (own !== null && checkRecordFreshness(lineage, own.lineage) !== 'current') {
       return `the cluster state is older than this volume, which has seen revision ${own.lineage.revision} in term ${latestTerm(own.lineage).term}`;
     }
     if (task.kind !== 'primary') return null;
-    if (marks?.witnessed?.some((mark) => isMarkForgotten(own?.written ?? [], mark)) === true) {
+    if (
+      marks?.witnessed?.some((mark) => isProgressMarkerMissing(own?.written ?? [], mark)) === true
+    ) {
       this.#rolledBackInTerm = term;
     }
     return this.#rolledBackInTerm === term ? 'this data volume was rolled back' : null;
@@ -124,7 +126,7 @@ export class LedgerKeeper {
     const { written: relayed } = response.marks ?? {};
     const before = this.#witnessedIn(lineage);
     const isSuspect =
-      before !== undefined && relayed !== undefined && isMarkForgotten(relayed, before);
+      before !== undefined && relayed !== undefined && isProgressMarkerMissing(relayed, before);
     const latest = relayed?.at(-1);
     const witnessed = !isSuspect && latest?.term === term ? latest : before;
     const written = this.#countProgress(response, postgres);
@@ -150,7 +152,7 @@ export class LedgerKeeper {
       : NONE;
   }
 
-  #witnessedIn(lineage: VolumeLedger['lineage']): ProgressMark | undefined {
+  #witnessedIn(lineage: VolumeLedger['lineage']): ProgressMarker | undefined {
     if (this.#ledger === null) return undefined;
     const [own, current] = [latestTerm(this.#ledger.lineage), latestTerm(lineage)];
     return own.id === current.id && own.term === current.term ? this.#ledger.witnessed : undefined;
@@ -159,7 +161,7 @@ export class LedgerKeeper {
   #countProgress(
     { assignment: { task, term } }: HeartbeatResponse,
     postgres: PostgresReport,
-  ): readonly ProgressMark[] {
+  ): readonly ProgressMarker[] {
     const written = this.#ledger?.written ?? [];
     if (task.kind !== 'primary' || postgres.state !== 'primary') return written;
     const [last, atMs] = [this.#marked, performance.now()];
@@ -167,7 +169,7 @@ export class LedgerKeeper {
       last?.term !== term || (last.lsn !== postgres.lsn && atMs - last.atMs >= MARK_INTERVAL_MS);
     if (!isDue) return written;
     this.#marked = { term, lsn: postgres.lsn, atMs };
-    return appendMark(written, { term, bootId: this.#ports.bootId });
+    return appendProgressMarker(written, { term, bootId: this.#ports.bootId });
   }
 
   /**

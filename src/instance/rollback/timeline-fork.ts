@@ -13,14 +13,14 @@ import { type ActionDependencies } from '../action-context';
 import { openArchive } from '../postgres/starting';
 import { dataDirectory } from '../volume/volume';
 
-export const isForkAssigned = (assignment: Assignment | null): boolean =>
+export const isTimelineForkRequested = (assignment: Assignment | null): boolean =>
   assignment?.task.kind === 'primary' && assignment.task.forkAbove !== undefined;
 
 /**
  * Makes a stopped server's archive available to its peers, and adds any timeline history files that
  * have not been archived yet.
  */
-export async function shareArchive(
+export async function openArchiveForPeers(
   context: ActionDependencies<'archive' | 'backups' | 'environment' | 'postgres'>,
 ): Promise<void> {
   const { archive, environment } = context;

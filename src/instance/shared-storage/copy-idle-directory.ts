@@ -6,11 +6,11 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import { runProgram } from '../../adapters/postgres/programs';
 import { OperatingError } from '../../core/errors';
 
-export interface IdleDirectoryCopyOptions {
+export interface QuiescedCopyOptions {
   readonly from: string;
   /** The destination directory, which must be empty. */
   readonly to: string;
@@ -29,13 +29,13 @@ const LEFT_OUT = ['postmaster.pid', 'postmaster.opts'];
 const TABLESPACE = /^l .* (pg_tblspc\/\d+)$/m;
 const MEGABYTE = 1024 ** 2;
 
-export async function copyIdleDataDirectory({
+export async function copyQuiescedDataDirectory({
   from,
   to,
   signal,
   onProgress,
-}: IdleDirectoryCopyOptions): Promise<void> {
-  if ((await stat(from).catch(fallbackIfFileMissing(null))) === null) {
+}: QuiescedCopyOptions): Promise<void> {
+  if ((await stat(from).catch(defaultOnMissingFile(null))) === null) {
     const text = `could not copy the data directory: ${from} does not exist. Check that the shared storage is mounted on this node.`;
     throw new OperatingError('transient', 'SharedDataMissing', text);
   }

@@ -12,7 +12,7 @@ import {
   timelineHistoryFileName,
   type TimelineLineage,
 } from '../../core/replication/timelines';
-import { chooseWalToKeep } from '../../core/shared-storage/outdated-copy';
+import { planWalPreservation } from '../../core/shared-storage/outdated-copy';
 import { type ActionDependencies } from '../action-context';
 import { hasStandbySignal } from '../postgres/data-directory';
 import { preserveDivergedWal } from '../rejoin/preserve-wal';
@@ -29,7 +29,7 @@ export async function preserveOutdatedWal(
 ): Promise<void> {
   const { dataVolume, sharedFolder, binDirectory } = context.environment;
   const own = dataDirectory(dataVolume);
-  const keep = chooseWalToKeep(
+  const keep = planWalPreservation(
     { ...(await readLineage(own, binDirectory)), standbySignal: await hasStandbySignal(own) },
     await readLineage(dataDirectory(join(sharedFolder ?? '', holder)), binDirectory),
   );

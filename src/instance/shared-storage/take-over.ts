@@ -8,7 +8,7 @@ import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
 import { runProgram } from '../../adapters/postgres/programs';
 import { writeStandbySignal, writeUpstreamConfig } from '../postgres/data-directory';
-import { createVolumeCommitter, populateDataDirectory } from '../postgres/populate';
+import { createDataDirectoryInstaller, populateDataDirectory } from '../postgres/populate';
 import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';
 import {
@@ -17,7 +17,7 @@ import {
   openDataVolume,
   readVolumeMarkers,
 } from '../volume/volume';
-import { copyIdleDataDirectory } from './copy-idle-directory';
+import { copyQuiescedDataDirectory } from './copy-idle-directory';
 import { preserveOutdatedWal } from './outdated-wal';
 
 /**
@@ -36,13 +36,18 @@ export async function takeOverSharedData(
     binDirectory,
     onProgress,
   }: NewDataDirectoryOptions): Promise<void> => {
-    await copyIdleDataDirectory({ from: source, to: directory, signal, onProgress });
+    await copyQuiescedDataDirectory({ from: source, to: directory, signal, onProgress });
     await offerToArchive(join(directory, 'pg_wal/archive_status'));
     await writeUpstreamConfig(directory, null, machine);
     await writeStandbySignal(directory);
     await runProgram('initdb', ['--sync-only', '-D', directory], { binDirectory, signal });
   };
-  await populateDataDirectory(context, signal, write, createVolumeCommitter(context, volumeId));
+  await populateDataDirectory(
+    context,
+    signal,
+    write,
+    createDataDirectoryInstaller(context, volumeId),
+  );
 }
 
 /**

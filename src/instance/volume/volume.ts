@@ -32,7 +32,7 @@
  */
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { defaultOnMissingFile } from '../../adapters/files/missing';
 import {
   createDirectoryDurably,
   readTextFileIfExists,
@@ -260,7 +260,7 @@ export async function clearPrimaryTerm(volume: string): Promise<void> {
 }
 
 /** Records that the new primary has all commits from this server's last term as primary. */
-export async function recordNoDataLossForTerm(volume: string): Promise<void> {
+export async function markTermLossless(volume: string): Promise<void> {
   const { primaryTerm } = await readVolumeMarkers(volume);
   if (primaryTerm !== null) {
     await writeFileDurably(join(volume, TERM), `${LOSSLESS}${primaryTerm}\n`);
@@ -342,7 +342,7 @@ export async function removeOldDataDirectory(volume: string, signal: AbortSignal
 
 /** Installs `pgdata.next`. Safe to repeat after a crash at any step. */
 async function swapIn(volume: string): Promise<void> {
-  const old = await readdir(join(volume, OLD)).catch(fallbackIfFileMissing(null));
+  const old = await readdir(join(volume, OLD)).catch(defaultOnMissingFile(null));
   if (old?.includes(DELETING) === true) await removeTree(join(volume, OLD));
   const names = await readdir(volume);
   if (names.includes(DATA)) {

@@ -11,8 +11,8 @@ import { mergeHistories, type HistoryEntry } from '../../core/history';
 import { LEADERSHIP_TIMING } from '../../core/failover/leadership';
 import { trackConditions, type TrackedCondition } from '../../core/conditions/tracking';
 import { type OperatorProblems } from '../../core/conditions/verdict';
-import { NO_OPERATOR_PROBLEMS, evaluateConditions } from '../../core/conditions/verdicts';
-import { type Observation } from '../../core/observation';
+import { EMPTY_OPERATOR_PROBLEMS, evaluateConditions } from '../../core/conditions/verdicts';
+import { type ClusterObservation } from '../../core/observation';
 import { buildClusterDetail, type ClusterDetail } from '../../core/overview';
 import { type Clock, type Store, type StoredRecord, type Swarm } from '../../core/ports';
 import { type HeartbeatResponse, type Report } from '../../core/protocol';
@@ -21,9 +21,9 @@ import { type ClusterSnapshot, type ClusterView } from '../../core/situation';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { buildClusterStatus, type GitSourceProblem, type ClusterStatus } from '../../core/status';
-import { describeStep, type Step } from '../../core/steps';
+import { describeStep, type ReconcileStep } from '../../core/steps';
 import { recordLeaderTakeover } from '../../core/transitions/roles';
-import { type WatchRequest } from '../../adapters/control/server';
+import { type AssignmentPollRequest } from '../../adapters/control/server';
 import { type Log } from '../../adapters/log';
 import { ClusterHistory } from './history';
 import {
@@ -96,7 +96,7 @@ export class ClusterController implements ClusterReconcileLoop {
   /** True once the previous leader's writes are fenced off. Only then may leases be granted. */
   #hasTakenOver = false;
   #decision: Decision | null = null;
-  #problems: OperatorProblems = NO_OPERATOR_PROBLEMS;
+  #problems: OperatorProblems = EMPTY_OPERATOR_PROBLEMS;
   /**
    * The reasons why cluster files were rejected. They are tracked per source, so that a successful
    * Git poll does not clear an error from the watched directory.
@@ -142,7 +142,7 @@ export class ClusterController implements ClusterReconcileLoop {
         this.#instances.wake();
       },
     });
-    const onSeen = (seen: Observation['swarm'] & object): void =>
+    const onSeen = (seen: ClusterObservation['swarm'] & object): void =>
       this.#memory.note({ kind: 'swarm', seen });
     const onFailure = (message: string): void =>
       void this.#ports.log.warn('Could not read the Swarm state', { cluster, message });
@@ -257,7 +257,7 @@ export class ClusterController implements ClusterReconcileLoop {
   }
 
   /** Resolves when the server's assignment no longer matches the digest in the request. */
-  waitForChange(request: WatchRequest, signal: AbortSignal): Promise<void> {
+  waitForChange(request: AssignmentPollRequest, signal: AbortSignal): Promise<void> {
     return this.#instances.waitForChange(request, signal);
   }
 
@@ -265,7 +265,7 @@ export class ClusterController implements ClusterReconcileLoop {
    * Returns the new assignment after a long poll, or null if the server must send a heartbeat to
    * fetch it.
    */
-  changedAssignment(request: WatchRequest): HeartbeatResponse | null {
+  changedAssignment(request: AssignmentPollRequest): HeartbeatResponse | null {
     return this.#hasTakenOver ? this.#instances.changedAssignment(request) : null;
   }
 
@@ -302,7 +302,7 @@ export class ClusterController implements ClusterReconcileLoop {
   }
 
   /** Returns the reports and timestamps that the CLI needs to evaluate the rules locally. */
-  observation(): Observation {
+  observation(): ClusterObservation {
     return this.#memory.observation();
   }
 
@@ -416,7 +416,7 @@ export class ClusterController implements ClusterReconcileLoop {
 
   // ── effects ──────────────────────────────────────────────────────────────────────────────
 
-  async #applyStep(step: Step): Promise<void> {
+  async #applyStep(step: ReconcileStep): Promise<void> {
     switch (step.kind) {
       case 'record':
         await this.#records.write(step.next);
@@ -432,7 +432,7 @@ export class ClusterController implements ClusterReconcileLoop {
     }
   }
 
-  #noteDone(step: Step): void {
+  #noteDone(step: ReconcileStep): void {
     if (step.kind === 'remove-volumes') {
       this.#memory.note({ kind: 'volumes-removed', server: step.server });
     }

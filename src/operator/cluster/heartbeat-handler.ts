@@ -1,6 +1,6 @@
 /** Responds to a cluster's instance managers with their assignments and the primary's lease. */
 import { createHash } from 'node:crypto';
-import { type WatchRequest } from '../../adapters/control/server';
+import { type AssignmentPollRequest } from '../../adapters/control/server';
 import { type Log } from '../../adapters/log';
 import { archivePauseRemainingMs } from '../../core/archive/pause';
 import { findAssignment, collectFlushLsns } from '../../core/assignment';
@@ -11,9 +11,9 @@ import { type Assignment, type HeartbeatResponse, type Report } from '../../core
 import { buildUploadContext } from '../../core/remote/uploader';
 import { type ClusterView } from '../../core/situation';
 import { type PendingObservationUpdate, type ClusterObservationTracker } from './memory';
-import { findReportError } from './usable-report';
+import { validateInstanceReport } from './usable-report';
 import { AssignmentWatchers } from './watchers';
-import { relayMarks } from '../../core/rollback/ledger';
+import { selectProgressMarkersToSend } from '../../core/rollback/ledger';
 
 export interface HeartbeatHandlerPorts {
   readonly cluster: string;
@@ -67,7 +67,7 @@ export class HeartbeatHandler {
    * with a heartbeat. A server that remains the primary always needs a heartbeat, because its lease
    * is measured from the time that request was sent.
    */
-  changedAssignment({ server, bootId, digest }: WatchRequest): HeartbeatResponse | null {
+  changedAssignment({ server, bootId, digest }: AssignmentPollRequest): HeartbeatResponse | null {
     const view = this.#ports.memory.view();
     const assignment = findAssignment(view, server);
     const report = this.#ports.memory.now.reports.newest[server]?.report;
@@ -92,7 +92,7 @@ export class HeartbeatHandler {
     const atMs = clock.monotonicMs();
     const offSite = assignment.copiesOffSite === true ? { offSite: buildUploadContext(view) } : {};
     const positions = collectFlushLsns(view);
-    const marks = relayMarks(view, server);
+    const marks = selectProgressMarkersToSend(view, server);
     return { assignment, leaseMs, positions, marks, archivePauseMs, now, atMs, ...offSite };
   }
 
@@ -123,9 +123,12 @@ export class HeartbeatHandler {
 
   /** Rejects a report that cannot be processed, so that it does not block the whole cluster. */
   #validateReport(report: Report, view: ClusterView | null): void {
-    const problem = findReportError(view, report.server);
+    const problem = validateInstanceReport(view, report.server);
     // If processing also fails without this report, the report is not the cause.
-    if (problem === null || findReportError(this.#ports.memory.view(), report.server) !== null) {
+    if (
+      problem === null ||
+      validateInstanceReport(this.#ports.memory.view(), report.server) !== null
+    ) {
       return;
     }
     this.#refuse(report, problem);
@@ -165,7 +168,7 @@ export class HeartbeatHandler {
   }
 
   /** Resolves when the server's assignment no longer matches the digest in the request. */
-  waitForChange(request: WatchRequest, signal: AbortSignal): Promise<void> {
+  waitForChange(request: AssignmentPollRequest, signal: AbortSignal): Promise<void> {
     const { server, bootId = '' } = request;
     const watching = this.#watchers.wait(request, signal, () => {
       this.#ports.memory.note({ kind: 'hung-up', bootId });

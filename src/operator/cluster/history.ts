@@ -1,7 +1,7 @@
 /** Writes the operator leader's decisions and the state record's events to the journal. */
 import { type Decision } from '../../core/decide';
 import { describeServerStates, describeSpecSource, type HistoryEntry } from '../../core/history';
-import { STORE_POSITION_RULE } from '../../core/failover/primary-position';
+import { STORE_PRIMARY_LSN_RULE_ID } from '../../core/failover/primary-position';
 import { type ClusterView } from '../../core/situation';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
@@ -38,7 +38,7 @@ export class ClusterHistory {
   recordDecision({ rule, because, steps }: Decision, view: ClusterView, durationMs: number): void {
     // Do not record this rule. It fires repeatedly while a standby is down and would flood the
     // history.
-    if (rule === STORE_POSITION_RULE) return;
+    if (rule === STORE_PRIMARY_LSN_RULE_ID) return;
     const { record, now } = view.situation;
     const known = new Set(view.state.events);
     const events = steps.flatMap((step) =>

@@ -3,14 +3,14 @@
  * core functions are pure, so this class supplies the clock.
  */
 import {
-  createEmptyClusterMemory,
+  createEmptyClusterCache,
   lastLeaseExpiryMs,
   buildObservation,
-  applyMemoryEvent,
-  type ClusterMemoryState,
+  applyCacheEvent,
+  type ClusterCacheState,
 } from '../../core/memory/memory';
-import { type ClusterMemoryEvent } from '../../core/memory/events';
-import { type Observation } from '../../core/observation';
+import { type ClusterCacheEvent } from '../../core/memory/events';
+import { type ClusterObservation } from '../../core/observation';
 import { type Clock } from '../../core/ports';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../core/situation';
 import { type DecisionRecorder } from './recorder';
@@ -32,32 +32,32 @@ export interface ClusterObservationTrackerPorts {
 
 /** An event and the in-memory state that would result from it. `take` commits the update. */
 export interface PendingObservationUpdate {
-  readonly event: ClusterMemoryEvent;
+  readonly event: ClusterCacheEvent;
   readonly atMs: number;
-  readonly memory: ClusterMemoryState;
+  readonly memory: ClusterCacheState;
 }
 
 export class ClusterObservationTracker {
   readonly #ports: ClusterObservationTrackerPorts;
-  #memory: ClusterMemoryState;
+  #memory: ClusterCacheState;
   #leaseTimer: NodeJS.Timeout | null = null;
 
   constructor(ports: ClusterObservationTrackerPorts) {
     this.#ports = ports;
-    this.#memory = createEmptyClusterMemory(ports.clock.monotonicMs());
+    this.#memory = createEmptyClusterCache(ports.clock.monotonicMs());
   }
 
-  get now(): ClusterMemoryState {
+  get now(): ClusterCacheState {
     return this.#memory;
   }
 
-  note(event: ClusterMemoryEvent): void {
+  note(event: ClusterCacheEvent): void {
     this.take(this.after(event));
   }
 
-  after(event: ClusterMemoryEvent): PendingObservationUpdate {
+  after(event: ClusterCacheEvent): PendingObservationUpdate {
     const atMs = this.#ports.clock.monotonicMs();
-    return { event, atMs, memory: applyMemoryEvent(this.#memory, event, atMs) };
+    return { event, atMs, memory: applyCacheEvent(this.#memory, event, atMs) };
   }
 
   take({ event, atMs, memory }: PendingObservationUpdate): void {
@@ -71,7 +71,7 @@ export class ClusterObservationTracker {
     if (this.#leaseTimer !== null) clearTimeout(this.#leaseTimer);
   }
 
-  observation(): Observation {
+  observation(): ClusterObservation {
     return buildObservation(this.#memory, this.#ports.clock.monotonicMs());
   }
 

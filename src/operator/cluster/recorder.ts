@@ -6,8 +6,8 @@
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { type Decision } from '../../core/decide';
-import { type ClusterMemoryEvent } from '../../core/memory/events';
-import { type ClusterMemoryState } from '../../core/memory/memory';
+import { type ClusterCacheEvent } from '../../core/memory/events';
+import { type ClusterCacheState } from '../../core/memory/memory';
 import { type DecisionRecording } from '../../core/memory/recording';
 import { type ClusterSnapshot } from '../../core/situation';
 
@@ -19,20 +19,20 @@ const pack = async (recording: DecisionRecording): Promise<Buffer> =>
   await promisify(gzip)(JSON.stringify(recording));
 
 export class DecisionRecorder {
-  #from: ClusterMemoryState | null = null;
+  #from: ClusterCacheState | null = null;
   #entries: DecisionRecording['entries'][number][] = [];
   #rule = '';
   #hasChanged = false;
   #packed: readonly Promise<Buffer>[] = [];
 
   /** Records an event. `before` is the in-memory state before the event. */
-  recordEvent(before: ClusterMemoryState, event: ClusterMemoryEvent, atMs: number): void {
+  recordEvent(before: ClusterCacheState, event: ClusterCacheEvent, atMs: number): void {
     this.#from ??= before;
     this.#entries.push({ atMs, event });
   }
 
   recordDecision(
-    memory: ClusterMemoryState,
+    memory: ClusterCacheState,
     { rule, because, steps }: Decision,
     situation: ClusterSnapshot,
   ): void {
@@ -52,11 +52,11 @@ export class DecisionRecorder {
     return this.#from === null ? packed : [...packed, await pack(this.#recording(this.#from))];
   }
 
-  #recording(from: ClusterMemoryState): DecisionRecording {
+  #recording(from: ClusterCacheState): DecisionRecording {
     return { format: 1, from, entries: this.#entries };
   }
 
-  #startRecording(memory: ClusterMemoryState): void {
+  #startRecording(memory: ClusterCacheState): void {
     if (this.#hasChanged && this.#from !== null) {
       this.#packed = [...this.#packed, pack(this.#recording(this.#from))].slice(-RECORDINGS_MAX);
     }

@@ -11,7 +11,7 @@ import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import {
   clusterIdentity,
-  discardsIdentity,
+  shouldDiscardIdentity,
   identityRecordName,
   withIdentity,
   type ClusterIdentity,
@@ -122,7 +122,7 @@ export class ClusterRecords {
     const { spec, state } = this;
     const name = identityRecordName(cluster);
     const stored = await store.read<ClusterIdentity>(name);
-    if (spec !== null && discardsIdentity(spec.value, state)) {
+    if (spec !== null && shouldDiscardIdentity(spec.value, state)) {
       if (stored !== null) await store.remove(stored);
     } else if (state?.systemIdentifier != null) {
       const identity = clusterIdentity(state);

@@ -15,7 +15,7 @@ import { buildClusterStatus } from '../../core/status';
  * The status is skipped for the primary. Rejecting its report would prevent lease renewal and stop
  * writes, which is too drastic for a status error.
  */
-export function findReportError(view: ClusterView | null, server: string): string | null {
+export function validateInstanceReport(view: ClusterView | null, server: string): string | null {
   if (view === null) return null;
   try {
     const decision = decide(view.situation);

@@ -1,7 +1,7 @@
-import { type WatchRequest } from '../../adapters/control/server';
+import { type AssignmentPollRequest } from '../../adapters/control/server';
 
 /** A pending long poll from an instance manager, with the digest of its last assignment. */
-interface Watcher extends WatchRequest {
+interface Watcher extends AssignmentPollRequest {
   readonly resolve: () => void;
 }
 
@@ -18,7 +18,7 @@ export class AssignmentWatchers {
    * Resolves when the server's assignment changes or `signal` is aborted. Calls `onHangUp` if the
    * abort was caused by a closed connection rather than a timeout.
    */
-  wait(request: WatchRequest, signal: AbortSignal, onHangUp: () => void): Promise<void> {
+  wait(request: AssignmentPollRequest, signal: AbortSignal, onHangUp: () => void): Promise<void> {
     return new Promise((resolve) => {
       const watcher: Watcher = { ...request, resolve };
       this.#waiting.add(watcher);

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { errorMessage } from '../../core/errors';
 import { type ValidationFinding, formatFindings } from '../../core/spec/findings';
 import { type Spec } from '../../core/spec/spec';
-import { readFileChangeToken } from '../../adapters/files/stamp';
+import { readFileFingerprint } from '../../adapters/files/stamp';
 import { type Log } from '../../adapters/log';
 
 /**
@@ -101,7 +101,7 @@ export class SpecDirectoryWatcher {
   }
 
   async #checkFile(path: string): Promise<'moving' | 'seen'> {
-    const stamp = await readFileChangeToken(path);
+    const stamp = await readFileFingerprint(path);
     const before = this.#processedFiles.get(path);
     if (stamp === null || before?.stamp === stamp) return 'seen';
     if (this.#unsettled.get(path) !== stamp) {
@@ -113,7 +113,7 @@ export class SpecDirectoryWatcher {
       .digest('hex');
     const { spec, document, findings } = await this.#ports.validate(path);
     // The file was read twice. If it changed in between, the digest may not match the spec.
-    if ((await readFileChangeToken(path)) !== stamp) return 'moving';
+    if ((await readFileFingerprint(path)) !== stamp) return 'moving';
     if (before?.digest !== digest) await this.#submit({ path, digest, spec, document }, findings);
     this.#processedFiles.set(path, { stamp, digest });
     this.#unsettled.delete(path);

@@ -6,20 +6,20 @@ import { type ParsedGitFile } from '../../adapters/git/files';
 import { editDeclaredPrimary } from '../../adapters/files/edit-primary';
 import { type GitRepository } from '../../adapters/git/repository';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { planPrimaryAdoption, type PrimaryAdoption } from '../../core/git/adopt';
+import { planGitWriteBack, type GitWriteBack } from '../../core/git/adopt';
 import { describeCommit } from '../../core/git/source';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { type GitSourceProblem } from '../../core/status';
 import { type GitSyncResult } from './sync';
 
-export interface PrimaryAdoptionPorts {
+export interface GitWriteBackPorts {
   readonly repository: GitRepository;
   readonly state: (cluster: string) => Promise<ClusterState | null>;
   readonly note: (cluster: string, rule: string, message: string) => Promise<void>;
 }
 
-export interface PrimaryAdoptionResult {
+export interface GitWriteBackResult {
   /** True if this operator or another writer advanced the branch, so it must be fetched again. */
   readonly isMoved: boolean;
   readonly troubles: ReadonlyMap<string, GitSourceProblem>;
@@ -29,18 +29,18 @@ export interface PrimaryAdoptionResult {
  * Updates cluster files to declare their current primaries. A file is edited only if it has not
  * changed since it was last applied.
  */
-export async function adoptCurrentPrimaries(
-  ports: PrimaryAdoptionPorts,
+export async function writePrimariesBackToGit(
+  ports: GitWriteBackPorts,
   { commit, fates, files, records }: GitSyncResult,
   signal: AbortSignal,
-): Promise<PrimaryAdoptionResult> {
+): Promise<GitWriteBackResult> {
   const troubles = new Map<string, GitSourceProblem>();
   for (const record of records) {
     const { cluster } = record.spec;
     const isSettled = fates.some(
       (fileResult) => fileResult.cluster === cluster && fileResult.outcome === 'unchanged',
     );
-    const adoption = isSettled ? planPrimaryAdoption(record, await ports.state(cluster)) : null;
+    const adoption = isSettled ? planGitWriteBack(record, await ports.state(cluster)) : null;
     const file = files.find((each) => each.cluster === cluster);
     if (adoption === null || file === undefined || !isApplied(file, record)) continue;
     try {
@@ -66,8 +66,8 @@ const isApplied = ({ blob }: ParsedGitFile, { followed }: SpecRecord): boolean =
   followed?.blob === blob;
 
 async function adopt(
-  { repository, note }: PrimaryAdoptionPorts,
-  { cluster, from, to, message }: PrimaryAdoption,
+  { repository, note }: GitWriteBackPorts,
+  { cluster, from, to, message }: GitWriteBack,
   { file, head }: { readonly file: ParsedGitFile; readonly head: string },
   signal: AbortSignal,
 ): Promise<void> {

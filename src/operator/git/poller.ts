@@ -8,7 +8,7 @@ import { type Log } from '../../adapters/log';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { shortCommitId } from '../../core/git/source';
 import { type GitSourceProblem } from '../../core/status';
-import { type PrimaryAdoptionResult } from './adopt';
+import { type GitWriteBackResult } from './adopt';
 import { type FileSyncOutcome, type GitSyncResult } from './sync';
 import { ignoreAbortError } from '../../adapters/abort';
 
@@ -16,11 +16,11 @@ export interface GitPollerPorts {
   readonly log: Log;
   readonly pollMs: number;
   readonly look: (signal: AbortSignal) => Promise<GitSyncResult>;
-  readonly adopt: (round: GitSyncResult, signal: AbortSignal) => Promise<PrimaryAdoptionResult>;
+  readonly adopt: (round: GitSyncResult, signal: AbortSignal) => Promise<GitWriteBackResult>;
   /** Reports a problem with the repository, which affects all clusters defined in it. */
   readonly troubled: (problem: GitSourceProblem) => void;
   /** Reports the per-cluster results of a successful poll. */
-  readonly seen: (round: GitSyncResult, adopted: PrimaryAdoptionResult) => void;
+  readonly seen: (round: GitSyncResult, adopted: GitWriteBackResult) => void;
   /** Publishes the sync result for a commit. Called only when the commit or the result changes. */
   readonly report: (round: GitSyncResult) => void;
 }

@@ -15,7 +15,7 @@ import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { type GitSourceProblem } from '../../core/status';
 import { acceptSpec, listExistingClusters } from '../accept-spec';
-import { adoptCurrentPrimaries, type PrimaryAdoptionResult } from './adopt';
+import { writePrimariesBackToGit, type GitWriteBackResult } from './adopt';
 import { GitPoller } from './poller';
 import {
   summarizeUnmatchedFiles,
@@ -80,7 +80,7 @@ function buildPoller(settings: GitSettings, dependencies: GitSourceDependencies)
     pollMs: settings.pollMs,
     look: (signal) => syncRepository(ports, signal),
     adopt: (round, signal) =>
-      adoptCurrentPrimaries({ repository, state, note: ports.note }, round, signal),
+      writePrimariesBackToGit({ repository, state, note: ports.note }, round, signal),
     troubled: (sourceProblem) => reportSourceProblem(dependencies, sourceProblem),
     seen: (round, adopted) => reportSyncResult(dependencies, round, adopted),
     report: (round) => void report(settings, log, round),
@@ -158,7 +158,7 @@ function reportSourceProblem(
 function reportSyncResult(
   { operator }: GitSourceDependencies,
   round: GitSyncResult,
-  adopted: PrimaryAdoptionResult,
+  adopted: GitWriteBackResult,
 ): void {
   const names = operator.clusters();
   const common = summarizeUnmatchedFiles(round.fates, names);

@@ -4,7 +4,7 @@ import { LocalConnection } from '../../../src/adapters/postgres/local-connection
 import { type BackupProgress } from '../../../src/core/backup/base-backup';
 import { BackupCatalogue } from '../../../src/instance/backup/catalogue';
 import { loadDump } from '../../../src/instance/backup/load-dump';
-import { takeBackupWithFullFallback } from '../../../src/instance/backup/full-fallback';
+import { takeBackupWithFallback } from '../../../src/instance/backup/full-fallback';
 import { createDataDirectoryFromBackup } from '../../../src/instance/backup/unpack';
 import { verifyBackup } from '../../../src/instance/backup/verify';
 import { errorMessage, OperatingError } from '../../../src/core/errors';
@@ -66,7 +66,7 @@ async function carryOut(
           signal,
           onProgress: (progress: BackupProgress) => say({ progress }),
         };
-        return await takeBackupWithFullFallback(taking, createLog({ component: 'test' }));
+        return await takeBackupWithFallback(taking, createLog({ component: 'test' }));
       } finally {
         connection.close();
       }

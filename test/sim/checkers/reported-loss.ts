@@ -1,5 +1,5 @@
 /** S9: an acknowledged commit never disappears without being reported as a known or unknown loss. */
-import { isDataLoss, getDataLossVerdict } from '../../../src/core/failover/data-loss';
+import { isDataLoss, getDataLossStatus } from '../../../src/core/failover/data-loss';
 import { type ClusterState } from '../../../src/core/state';
 import { type WorldEvent } from '../world/journal';
 import { contains, positionText, type Branch, type Position } from '../world/wal';
@@ -47,7 +47,7 @@ export class ReportedLoss implements Checker {
       if (!losses.some((loss) => loss.term >= term && isDataLoss(loss))) {
         return `${missing}, but no loss is listed`;
       }
-      if (getDataLossVerdict(lastChange) === 'none' && lastChange.terms?.includes(term) === true) {
+      if (getDataLossStatus(lastChange) === 'none' && lastChange.terms?.includes(term) === true) {
         return `${missing}, but the status reports "no data lost"`;
       }
     }

@@ -9,7 +9,7 @@ import { type Log } from '../../../src/adapters/log';
 import { PEER_PORT } from '../../../src/core/names';
 import {
   type WalDivergence,
-  type PromiseRequest,
+  type LeaseExtensionRequest,
   type VolumeTag,
 } from '../../../src/core/protocol';
 import { Instance } from '../../../src/instance/instance';
@@ -250,7 +250,7 @@ export class Container {
         process: this.manager,
         channel: 'peers',
         answer: ({ body }) => {
-          const promise = instance.promise(JSON.parse(body) as PromiseRequest);
+          const promise = instance.promise(JSON.parse(body) as LeaseExtensionRequest);
           return Promise.resolve({ status: 200, body: JSON.stringify(promise) });
         },
       },

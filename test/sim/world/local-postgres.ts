@@ -1,8 +1,8 @@
 /** Replaces `LocalPostgres`, connecting the instance manager to the PostgreSQL model. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { OperatingError } from '../../../src/core/errors';
-import { type PostgresReport, type Problem } from '../../../src/core/protocol';
-import { streamingSource } from '../../../src/core/postgres/settings';
+import { type PostgresReport, type ServerProblem } from '../../../src/core/protocol';
+import { getStreamingSource } from '../../../src/core/postgres/settings';
 import { renderSynchronousStandbyNames } from '../../../src/core/replication/sync';
 import { type ServerDetails } from '../../../src/adapters/postgres/observe';
 import {
@@ -85,7 +85,7 @@ export class SimLocalPostgres implements PostgresPort {
     return this.#observed === null ? null : this.#rare;
   }
 
-  get streamProblem(): Problem | null {
+  get streamProblem(): ServerProblem | null {
     const failure = this.#model.receiver?.failure ?? null;
     const sinceMs = this.#notStreamingSinceMs;
     if (failure === null || sinceMs === null) return null;
@@ -315,7 +315,7 @@ export class SimLocalPostgres implements PostgresPort {
     }
     const upstreamLsn = receiver?.upstreamEnd == null ? null : lsnText(receiver.upstreamEnd.lsn);
     const upstream = this.#model.data?.upstream ?? null;
-    const host = upstream === null ? '' : streamingSource(upstream).host;
+    const host = upstream === null ? '' : getStreamingSource(upstream).host;
     return {
       state: 'standby',
       ...both,

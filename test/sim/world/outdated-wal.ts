@@ -1,8 +1,8 @@
 /** Mirrors `instance/shared-storage/outdated-wal`. */
 import { OperatingError } from '../../../src/core/errors';
 import { lagBytes, type Lsn } from '../../../src/core/postgres/lsn';
-import { chooseWalToKeep } from '../../../src/core/shared-storage/outdated-copy';
-import { findTermForDataLossCheck } from '../../../src/instance/rejoin/lossless';
+import { planWalPreservation } from '../../../src/core/shared-storage/outdated-copy';
+import { findUnverifiedPrimaryTerm } from '../../../src/instance/rejoin/lossless';
 import { type Performer } from './perform';
 import { lineageOf, lsnText, RECORD_BYTES } from './wal';
 
@@ -15,8 +15,8 @@ export function preserveOutdatedWal(
     throw new OperatingError('transient', 'ProgramFailed', 'could not read pg_control');
   }
   const { end, isStandby: standbySignal } = model.data;
-  const keep = chooseWalToKeep({ ...lineageOf(end), standbySignal }, lineageOf(current.end));
-  const term = findTermForDataLossCheck(postgres.report, volume.marks);
+  const keep = planWalPreservation({ ...lineageOf(end), standbySignal }, lineageOf(current.end));
+  const term = findUnverifiedPrimaryTerm(postgres.report, volume.marks);
   volume.marks = { ...volume.marks, primaryTerm: null };
   if (keep.kind !== 'after-fork') return keep.kind === 'all' ? { savedFromLsn: '0/0' } : {};
   const { timeline, endLsn: fromLsn } = keep.fork;

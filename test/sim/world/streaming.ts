@@ -2,7 +2,7 @@
  * Models streaming replication, with a WAL receiver on the standby and a WAL sender on its
  * upstream.
  */
-import { streamingSource } from '../../../src/core/postgres/settings';
+import { getStreamingSource } from '../../../src/core/postgres/settings';
 import { type SimProcess } from '../kernel/process';
 import { type Postgres, type PostgresWorld } from './postgres';
 import { contains, type Position } from './wal';
@@ -62,7 +62,7 @@ export class Receiver {
   /** The host name of the configured upstream. */
   get #host(): string | null {
     const upstream = this.#own.data?.upstream ?? null;
-    return upstream === null ? null : streamingSource(upstream).host;
+    return upstream === null ? null : getStreamingSource(upstream).host;
   }
 
   #later(): void {

@@ -4,10 +4,10 @@
  */
 import { type Log } from '../adapters/log';
 import { errorMessage } from '../core/errors';
-import { planSwarmLeaderMove } from '../core/failover/swarm-lead';
+import { planSwarmLeadershipTransfer } from '../core/failover/swarm-lead';
 import { type ObservedNode } from '../core/observation';
 
-export interface SwarmLeaderMoverPorts {
+export interface SwarmLeadershipBalancerPorts {
   /** Whether new leadership transfers may start. An interrupted transfer is always completed. */
   readonly isWanted: boolean;
   /** Demotes the Swarm leader to a worker, then promotes it to a manager again. */
@@ -17,11 +17,11 @@ export interface SwarmLeaderMoverPorts {
   readonly log: Pick<Log, 'info' | 'warn'>;
 }
 
-export class SwarmLeaderMover {
-  readonly #ports: SwarmLeaderMoverPorts;
+export class SwarmLeadershipBalancer {
+  readonly #ports: SwarmLeadershipBalancerPorts;
   #isMoving = false;
 
-  constructor(ports: SwarmLeaderMoverPorts) {
+  constructor(ports: SwarmLeadershipBalancerPorts) {
     this.#ports = ports;
   }
 
@@ -37,7 +37,7 @@ export class SwarmLeaderMover {
     if (this.#isMoving) return;
     const mayBegin = isQuiet && this.#ports.isWanted;
     const now = new Date().toISOString();
-    const move = planSwarmLeaderMove(nodes, primaryNodes, { mayBegin, now });
+    const move = planSwarmLeadershipTransfer(nodes, primaryNodes, { mayBegin, now });
     if (move === null) return;
     this.#isMoving = true;
     const { log } = this.#ports;

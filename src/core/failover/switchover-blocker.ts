@@ -1,7 +1,10 @@
 /** The preconditions of a switchover. */
 import { evaluateFailoverCandidates } from './candidates';
 import { describeSplitBrainRisk } from './fencing-quorum';
-import { delayedStandbyPromotionHint, delayedStandbyReason } from '../replication/delayed';
+import {
+  delayedStandbyPromotionHint,
+  describeDelayedStandbyRestriction,
+} from '../replication/delayed';
 import { lagBytes } from '../postgres/lsn';
 import {
   MIN_PROTOCOL_FOR_HANDOVER,
@@ -12,7 +15,7 @@ import {
 import {
   usesSharedStorage,
   findSharedStorageTakeoverBlocker,
-  describeSlowDataCopy,
+  buildSlowCopyWarning,
 } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { describeUnconfirmedPeers } from './primary-failure';
@@ -22,17 +25,17 @@ import { describeDiskFault } from '../servers/disk-health';
  * Explains why a switchover to `target` is not currently possible, or returns null if it is
  * possible.
  */
-export function findSwitchoverObstacle(
+export function findSwitchoverBlocker(
   view: ClusterView,
   target: ServerView,
-): SwitchoverObstacle | null {
+): SwitchoverBlocker | null {
   const { primary, state } = view;
   const limit = view.spec.switchover.lagBytesMax;
   if (primary === null) return { reason: 'NoPrimary', because: 'the cluster has no primary yet' };
   if (primary.asPrimary === null) {
     return { reason: 'PrimaryUnknown', because: describeUnavailablePrimary(view, primary, target) };
   }
-  const late = delayedStandbyReason(target.spec);
+  const late = describeDelayedStandbyRestriction(target.spec);
   if (late !== null) {
     const because = `${target.name} cannot be promoted: ${late}; ${delayedStandbyPromotionHint(target.spec)}`;
     return { reason: 'TargetLate', because };
@@ -94,15 +97,15 @@ function describeUnavailablePrimary(
     : describeSplitBrainRisk(view, missing);
 }
 
-function obstacleOnSharedStorage(view: ClusterView, target: ServerView): SwitchoverObstacle | null {
+function obstacleOnSharedStorage(view: ClusterView, target: ServerView): SwitchoverBlocker | null {
   const because = findSharedStorageTakeoverBlocker(target, view);
   if (because !== null) return { reason: 'TargetNotReady', because };
-  const copyObstacle = describeSlowDataCopy(target);
+  const copyObstacle = buildSlowCopyWarning(target);
   if (copyObstacle !== null) return { reason: 'CopyTooLong', because: copyObstacle };
   return diskObstacle(target) ?? transientObstacle(view, target);
 }
 
-function diskObstacle(target: ServerView): SwitchoverObstacle | null {
+function diskObstacle(target: ServerView): SwitchoverBlocker | null {
   const because = describeDiskFault(target);
   return because === null ? null : { reason: 'TargetDiskFault', because };
 }
@@ -124,7 +127,7 @@ function whyNotStreaming(
 function transientObstacle(
   { state }: ClusterView,
   { name, report, asStandby }: ServerView,
-): SwitchoverObstacle | null {
+): SwitchoverBlocker | null {
   if (report?.isLeaving === true) {
     return { reason: 'TargetLeaving', because: `the container for ${name} is shutting down` };
   }
@@ -145,7 +148,7 @@ function lagObstacle(
   { lsn }: PrimaryReport,
   { replayedLsn }: StandbyReport,
   { limit, name }: { readonly limit: number; readonly name: string },
-): SwitchoverObstacle | null {
+): SwitchoverBlocker | null {
   const lag = lagBytes(lsn, replayedLsn);
   if (lag > limit) {
     const because = `${name} is ${lag} bytes behind, which exceeds switchover.maxLag (${limit} bytes)`;
@@ -154,7 +157,7 @@ function lagObstacle(
   return null;
 }
 
-export interface SwitchoverObstacle {
+export interface SwitchoverBlocker {
   readonly reason: string;
   readonly because: string;
 }
