@@ -158,7 +158,7 @@ const SCENARIOS: readonly Scenario[] = [
     mutant: {
       name: 'the standbys that subscribers wait for are not stored',
       invariant: 'S14',
-      install: () => replaced(subscribers, { findAwaitedSlotsToStore: () => null }),
+      install: () => replaced(subscribers, { findSynchronizedSlotsToStore: () => null }),
     },
   },
   {
@@ -182,7 +182,7 @@ const SCENARIOS: readonly Scenario[] = [
     mutant: {
       name: 'a late container exit replaces the second answer',
       invariant: 'S1',
-      install: () => replaced(containerExits, { isExitLate: () => false }),
+      install: () => replaced(containerExits, { isExitReportLate: () => false }),
     },
   },
   {

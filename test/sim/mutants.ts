@@ -98,7 +98,7 @@ const heardAs = (change: (standby: StandbyReport) => StandbyReport): Undo =>
 /** Makes the operator trust every container exit that Swarm reports. */
 const believingSwarm = (): Undo =>
   together(
-    replaced(endingsModule, { mayContainerBeRunning: () => false }),
+    replaced(endingsModule, { isContainerPossiblyRunning: () => false }),
     heardAs((standby) => ({ ...standby, receiver: null })),
   );
 
@@ -171,7 +171,7 @@ export const MUTANTS: readonly Mutant[] = [
     faults: ['server cut off from the operators'],
     servers: null,
     seedsMax: 60,
-    install: () => replaced(promiseModule, { remainingPromiseMs: () => null }),
+    install: () => replaced(promiseModule, { remainingLeaseExtensionMs: () => null }),
   },
   {
     name: 'promises remain valid after a peer is added',
@@ -184,8 +184,8 @@ export const MUTANTS: readonly Mutant[] = [
     // Skipping is disabled, because a promise from one of two peers would otherwise be sufficient.
     install: () =>
       together(
-        replaced(promiseModule, { invalidatesPromises: () => false }),
-        replaced(protocolModule, { MIN_PROTOCOL_FOR_PEER_SKIPPING: Infinity }),
+        replaced(promiseModule, { invalidatesLeaseExtensions: () => false }),
+        replaced(protocolModule, { MIN_PROTOCOL_FOR_PEER_QUORUM: Infinity }),
       ),
   },
   {
@@ -195,7 +195,7 @@ export const MUTANTS: readonly Mutant[] = [
     servers: 2,
     ttlMs: 5_000,
     seedsMax: 20,
-    install: () => replaced(promiseModule, { invalidatesPromises: () => false }),
+    install: () => replaced(promiseModule, { invalidatesLeaseExtensions: () => false }),
   },
   {
     name: 'one answer is enough for a promotion, although the primary may skip one of its peers',
@@ -207,17 +207,17 @@ export const MUTANTS: readonly Mutant[] = [
     seedsMax: 20,
     install: (): Undo => {
       const {
-        getCurrentFencingQuorum: currentFencingQuorum,
-        getElectionFencingQuorum: rollCallFencingQuorum,
+        getCurrentFencingQuorum: getCurrentFencingQuorum,
+        getElectionFencingQuorum: getElectionFencingQuorum,
       } = ruleOutModule;
       const asIfNone = (view: ClusterView): ClusterView => ({
         ...view,
         state: { ...view.state, contract: needingAll(view.state.contract) },
       });
       return replaced(ruleOutModule, {
-        currentFencingQuorum: (view: ClusterView) => currentFencingQuorum(asIfNone(view)),
-        rollCallFencingQuorum: (rollCall: string, view: ClusterView) =>
-          rollCallFencingQuorum(rollCall, asIfNone(view)),
+        getCurrentFencingQuorum: (view: ClusterView) => getCurrentFencingQuorum(asIfNone(view)),
+        getElectionFencingQuorum: (rollCall: string, view: ClusterView) =>
+          getElectionFencingQuorum(rollCall, asIfNone(view)),
       });
     },
   },
@@ -233,13 +233,13 @@ export const MUTANTS: readonly Mutant[] = [
       const {
         assignedLeaseContract,
         desiredLeaseContract,
-        restrictLeaseContract: narrowLeaseContract,
+        restrictLeaseContract: restrictLeaseContract,
         initialLeaseContract,
       } = contractModule;
       return replaced(contractModule, {
         assignedLeaseContract: (view: ClusterView) => skippingOne(assignedLeaseContract(view)),
         desiredLeaseContract: (view: ClusterView) => needingAll(desiredLeaseContract(view)),
-        narrowLeaseContract: (view: ClusterView) => needingAll(narrowLeaseContract(view)),
+        restrictLeaseContract: (view: ClusterView) => needingAll(restrictLeaseContract(view)),
         initialLeaseContract: (...given: Parameters<typeof initialLeaseContract>) =>
           needingAll(initialLeaseContract(...given)),
       });

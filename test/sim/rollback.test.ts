@@ -14,14 +14,14 @@ const MUTANT_SEEDS_MAX = 10;
 
 type Install = () => () => void;
 
-const { checkRecordFreshness: judgeRecord, latestTerm } = lineageModule;
+const { checkRecordFreshness: checkRecordFreshness, latestTerm } = lineageModule;
 const { resolveRollback } = resolutionModule;
 
 const blindOperator: Install = () => replaced(evidenceModule, { detectRollback: () => null });
 const judging =
-  (judge: typeof judgeRecord): Install =>
+  (judge: typeof checkRecordFreshness): Install =>
   () =>
-    replaced(lineageModule, { judgeRecord: judge });
+    replaced(lineageModule, { checkRecordFreshness: judge });
 const withoutFork: typeof resolveRollback = (...given) => {
   const next = resolveRollback(...given);
   return { ...next, rollback: { ...next.rollback!, forkAbove: 0 } };
@@ -49,7 +49,7 @@ const MUTANTS: readonly (readonly [defect: string, invariant: string, Scenario, 
     'revisions are ignored',
     'R4',
     'the record repeats a request within its term',
-    judging((record, volume) => judgeRecord(record, { ...volume, revision: 0 })),
+    judging((record, volume) => checkRecordFreshness(record, { ...volume, revision: 0 })),
   ],
   [
     'the leader keeps its rolled-back epoch',
@@ -61,7 +61,7 @@ const MUTANTS: readonly (readonly [defect: string, invariant: string, Scenario, 
     "the primary's marks are ignored",
     'R2',
     'the primary returns from a snapshot',
-    () => replaced(ledgerModule, { isMarkForgotten: () => false }),
+    () => replaced(ledgerModule, { isProgressMarkerMissing: () => false }),
   ],
   [
     'the kept server stays on its timeline',

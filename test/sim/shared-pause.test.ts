@@ -65,7 +65,7 @@ describe('a paused primary on shared storage', function () {
   });
 
   it('violates S12 if the outdated copy is deleted without saving its WAL', async () => {
-    const undo = replaced(outdatedCopyModule, { chooseWalToKeep: () => ({ kind: 'none' }) });
+    const undo = replaced(outdatedCopyModule, { planWalPreservation: () => ({ kind: 'none' }) });
     expect((await pausePrimary().finally(undo)).violated).to.deep.equal(['S12']);
   });
 });

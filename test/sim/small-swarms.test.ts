@@ -263,7 +263,7 @@ const MUTANTS: readonly (readonly [
   [
     'S1',
     'lease expiry counts as proof',
-    () => replaced(selfRenewalModule, { maySelfRenew: () => false }),
+    () => replaced(selfRenewalModule, { isSelfRenewalPossible: () => false }),
     forceNewClusterOnStandby,
   ],
   [

@@ -41,7 +41,7 @@ export async function assertNoLogicalReplication(
 /** Drops the disabled subscriptions that pg_restore created, without contacting their publishers. */
 export async function dropRestoredSubscriptions(
   connection: LocalConnection,
-  address: Required<LocalPostgresAddress>,
+  address: LocalPostgresAddress & { readonly database: string },
   isSelected: (subscription: Subscription) => boolean = () => true,
 ): Promise<void> {
   const values = [address.database];

@@ -116,7 +116,7 @@ async function writeFolder(
   await mkdir(unfinished, { recursive: true, mode: 0o700 });
   await syncDirectory(volume);
   for (const part of parts) {
-    source.signal.throwIfAborted();
+    source.signal?.throwIfAborted();
     await copySegment(part, own.walDirectory, unfinished, source.segmentBytes);
   }
   if (own.history.length > 0) {
