@@ -12,10 +12,11 @@ export PGSWARM_TURN=${PGSWARM_TURN:-$((16#$commit % TURNS + 1))}
 echo "Long tests: turn $PGSWARM_TURN (PGSWARM_TURN=1 to $TURNS, or all)"
 
 # The web UI tests need a browser, and the WAL archive commands need socat.
-if ! { command -v chromium && command -v socat && command -v git && command -v mkfs.xfs; } > /dev/null &&
+if ! { command -v chromium && command -v socat && command -v git && command -v mkfs.xfs &&
+  command -v debugfs; } > /dev/null &&
   [ "$(id -u)" = 0 ] && command -v apt-get > /dev/null; then
   apt-get update -qq || true
-  apt-get install -y -qq --no-install-recommends chromium socat git xfsprogs > /dev/null || true
+  apt-get install -y -qq --no-install-recommends chromium socat git xfsprogs e2fsprogs > /dev/null || true
 fi
 
 # Prometheus tests the alert rules and scrapes the metrics. Unpack the package instead of installing

@@ -15,7 +15,7 @@ import { renderRecovery } from './recovery.mjs';
 import { subscribeToOverview } from './stream.mjs';
 import { renderTopology } from './topology.mjs';
 
-/** @typedef {import('./stream.mjs').Overview} Overview */
+/** @typedef {import('./stream.mjs').DashboardData} DashboardData */
 
 /** @param {string} id */
 const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
@@ -30,7 +30,7 @@ let chart = null;
 /** @type {string | null} */
 let chartedCluster = null;
 
-/** @param {Overview} overview */
+/** @param {DashboardData} overview */
 function renderOverview(overview) {
   const { cluster, clusters } = overview;
   const name = cluster?.cluster ?? null;
@@ -46,7 +46,7 @@ function renderOverview(overview) {
   document.title = formatTitle(cluster);
 }
 
-/** @param {Overview['cluster']} cluster */
+/** @param {DashboardData['cluster']} cluster */
 function formatTitle(cluster) {
   if (cluster === null) return 'pgswarm';
   const phase = cluster.phase === 'Ready' ? '' : ` · ${cluster.phase}`;
@@ -54,7 +54,7 @@ function formatTitle(cluster) {
   return `${count === 0 ? '' : `(${count}) `}${cluster.cluster}${phase} · pgswarm`;
 }
 
-/** @param {Overview} overview */
+/** @param {DashboardData} overview */
 function renderContent({ at, clusters, cluster }) {
   const nowMs = Date.parse(at);
   if (cluster === null) {

@@ -1,11 +1,11 @@
 /**
  * Receives live updates from the operator. EventSource reconnects after most failures, but it does
  * not detect a stalled connection or retry a rejected request, so this module handles both.
- * @typedef {import('../core/overview').Overview} Overview
- * @typedef {import('../core/overview').OverviewChange} OverviewChange
+ * @typedef {import('../core/overview').DashboardData} DashboardData
+ * @typedef {import('../core/overview').DashboardUpdate} DashboardUpdate
  *
  * @typedef {object} Listener
- * @property {(overview: Overview) => void} onUpdate
+ * @property {(overview: DashboardData) => void} onUpdate
  * @property {(problem: string | null, lastAtMs: number | null) => void} onConnectionChange
  */
 
@@ -18,9 +18,9 @@ const RECONNECT_DELAY_MS = 1_000;
 
 /**
  * Returns the overview that results from applying an incremental update.
- * @param {Overview | null} before
- * @param {OverviewChange} change
- * @returns {Overview}
+ * @param {DashboardData | null} before
+ * @param {DashboardUpdate} change
+ * @returns {DashboardData}
  */
 export function applyChange(before, { at, clusters, cluster, parts }) {
   const current = cluster === undefined ? (before?.cluster ?? null) : cluster;
@@ -37,7 +37,7 @@ export function applyChange(before, { at, clusters, cluster, parts }) {
  * @param {Listener} listener
  */
 export function subscribeToOverview(cluster, { onUpdate, onConnectionChange }) {
-  /** @type {Overview | null} */
+  /** @type {DashboardData | null} */
   let current = null;
   /** @type {number | null} */
   let lastAtMs = null;

@@ -99,8 +99,9 @@ spec:
 
   async function replaceSwarm(volumes: 'kept' | 'lost'): Promise<void> {
     await leaveSwarm();
-    if (volumes === 'lost')
+    if (volumes === 'lost') {
       await onNodes(deployment.lab.nodes(), 'docker volume ls -q | xargs -r docker volume rm');
+    }
     await deployment.lab.up({ image: 'none' });
   }
 
@@ -133,8 +134,9 @@ spec:
   });
 
   afterEach(async function () {
-    if (this.currentTest?.state === 'failed')
+    if (this.currentTest?.state === 'failed') {
       await deployment.keepLogs(CLUSTER, 'disaster-recovery');
+    }
   });
 
   after(async () => {

@@ -23,8 +23,9 @@ export async function arrange(cluster: MatrixCluster, cell: Cell): Promise<Scene
     if (problem === null) {
       await waitUntilFailoverReady(cluster);
       if (cell.leaders?.swarm === 'moved') await leadMoved(cluster);
-      if (cell.leaders?.operator === 'moved')
+      if (cell.leaders?.operator === 'moved') {
         await waitForOperatorHandover(cluster, status.primary);
+      }
       return captureScene(cluster, await cluster.settled());
     }
   }

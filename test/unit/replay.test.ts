@@ -5,18 +5,23 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { replayDecisions } from '../../src/core/memory/recording';
+import { replayDecisions, type ReplayedDecision } from '../../src/core/memory/recording';
 import { isEquivalent } from '../replay/compare';
 import { readRecordings } from '../replay/read';
 
 const FOLDER = join(__dirname, '../replay/recordings');
+
+/** The recordings predate this rule, which acts only where the recorded operator did nothing. */
+const isNewBookkeeping = ({ rule, noted }: ReplayedDecision): boolean =>
+  rule === 'primary-position-store' && noted.steps === 0;
 
 describe('operator recordings', () => {
   for (const file of readdirSync(FOLDER)) {
     it(`lead to the same decisions: ${file}`, () => {
       const decisions = readRecordings(join(FOLDER, file)).flatMap(replayDecisions);
       expect(decisions).to.not.be.empty;
-      expect(decisions.filter((each) => !isEquivalent(each)).slice(0, 3)).to.deep.equal([]);
+      const different = decisions.filter((each) => !isEquivalent(each) && !isNewBookkeeping(each));
+      expect(different.slice(0, 3)).to.deep.equal([]);
     });
   }
 });

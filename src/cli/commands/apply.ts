@@ -206,7 +206,7 @@ function printResult(
   }
   // Print the estimates only when a cluster is created. For an existing cluster, the user can see
   // them with `pgswarm plan`.
-  if (outcome === 'created')
+  if (outcome === 'created') {
     output.print(`\n${formatReliabilityEstimates(estimates, output.paint)}`);
-  else for (const line of formatQuorumWarning(estimates, output.paint)) output.print(line);
+  } else for (const line of formatQuorumWarning(estimates, output.paint)) output.print(line);
 }

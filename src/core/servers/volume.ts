@@ -11,8 +11,9 @@ import { getStorageMoveTarget } from '../storage/active';
  * that should contain data but is empty is also rejected, so that the user can investigate first.
  */
 export function findDataVolumeProblem(server: ServerView, view: ClusterView): string | null {
-  if (getStorageMoveTarget(view.state, server.name) === null)
+  if (getStorageMoveTarget(view.state, server.name) === null) {
     return findContentProblem(server, view);
+  }
   return `${server.name} is moving to new storage. To keep its old data, run: pgswarm reclone ${view.spec.cluster} ${server.name} --cancel`;
 }
 
