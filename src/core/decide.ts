@@ -152,8 +152,8 @@ function applicableRules({ situation, state }: ClusterView): readonly Rule[] {
 }
 
 /**
- * Evaluates the rules. If the cluster is paused, problems are still reported, but the only steps
- * returned are those that handle a rollback.
+ * Evaluates the rules. If the cluster is paused, problems are still reported, but the only rules
+ * that may act are those that handle a rollback of the state record or the primary's volume.
  */
 function evaluate(view: ClusterView): Decision {
   const rules = applicableRules(view);
@@ -175,9 +175,9 @@ function evaluate(view: ClusterView): Decision {
 }
 
 /**
- * Collects the findings of all rules that affect a condition, including rules that `decide` did not
- * reach. This is a separate function because `decide` must return as quickly as possible during a
- * failover.
+ * Collects the results of all matching rules that affect a condition, including rules that `decide`
+ * did not reach. This is a separate function because `decide` must return as quickly as possible
+ * during a failover.
  */
 export function collectRuleFindings(
   view: ClusterView,
@@ -187,7 +187,7 @@ export function collectRuleFindings(
   const wasReached = (id: string): boolean =>
     decision?.findings.some(({ rule }) => rule === id) === true;
   return applicableRules(view).flatMap((rule) => {
-    // Deletion and failover rules assume that the preceding rules did not match. A finding such as
+    // Deletion and failover rules assume that the preceding rules did not match. A result such as
     // "no server can take over" is therefore valid only if `decide` reached that rule.
     const isOrdered = isDeleting || failoverRules.includes(rule);
     if (!rule.raisesCondition || (isOrdered && !wasReached(rule.id))) return [];

@@ -1,7 +1,7 @@
 /**
- * The decision history, which records the rule, evidence, duration and spec behind each decision.
- * The state record holds the latest entries, and journals on the operators' volumes keep a longer
- * history.
+ * The decision history, which records each decision's rule, duration and spec, and the server
+ * states that led to it. The state record holds the latest entries, and journals on the operators'
+ * volumes keep a longer history.
  */
 import { describeCommit } from './git/source';
 import { lagBytes } from './postgres/lsn';

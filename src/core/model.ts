@@ -188,8 +188,8 @@ function withoutReport(situation: ClusterSnapshot, service: string): ClusterSnap
 }
 
 /**
- * Models standbys that wait for the primary to restart before they lower a limit such as
- * `max_connections`.
+ * Clears `heldBack` in the standbys' reports once the primary has no pending restart. This models
+ * standbys that cannot lower a limit such as `max_connections` until the primary has restarted.
  */
 function withLimitsReplayed(situation: ClusterSnapshot, { postgres }: Report): ClusterSnapshot {
   if (postgres.state !== 'primary' || postgres.pendingRestart.length > 0) return situation;

@@ -41,7 +41,10 @@ export interface ClusterObservation {
   readonly streamingSinceMs: Readonly<Record<string, number>>;
   /** Each standby's upstream; absent in recordings from earlier versions. */
   readonly feeds?: UpstreamConnections;
-  /** When each standby's current archive replay target was set (see `memory/archive-goals.ts`). */
+  /**
+   * When the operator set the archived LSN that each standby is expected to replay up to. An old
+   * timestamp indicates a stuck standby (see `memory/archive-goals.ts`).
+   */
   readonly lateSinceMs: Readonly<Record<string, number>>;
   /**
    * The last service update that this operator made for each server, including the server's boot ID
@@ -62,7 +65,10 @@ export interface ClusterObservation {
   readonly leadingSinceMs: number;
 }
 
-/** Identifies the old container, which keeps running briefly after a service update. */
+/**
+ * A service update made by this operator. `bootId` identifies the old container, which keeps
+ * running briefly after the update.
+ */
 export interface ServiceUpdateRecord {
   readonly atMs: number;
   readonly bootId: string | null;

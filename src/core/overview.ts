@@ -43,7 +43,10 @@ export interface ClusterDetail extends ClusterStatus {
   readonly offSiteSummary: string | null;
   /** Descriptions of the current decision's steps, in order. */
   readonly steps: readonly string[];
-  /** The findings of all rules except the one that made the decision. */
+  /**
+   * The other rules that matched, each with its explanation. The rule that made the decision is
+   * excluded.
+   */
   readonly findings: readonly Pick<RuleFinding, 'rule' | 'because'>[];
 }
 
@@ -107,8 +110,8 @@ export interface DashboardUpdate {
 }
 
 /**
- * Computes an update with only the changed fields of the cluster. Usually only the lag and the
- * remaining lease time change.
+ * Returns an incremental update that contains only what has changed since `before`. Updates are
+ * usually small, because little changes apart from the lag and the time left on the lease.
  */
 export function diffDashboardData(
   before: DashboardData | null,

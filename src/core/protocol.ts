@@ -107,7 +107,7 @@ export const ASSIGNMENT_POLL_TIMEOUT_MS = 20_000;
 export interface Report {
   readonly cluster: string;
   readonly server: string;
-  /** A random id, generated at each start of the instance manager. */
+  /** A random ID, generated each time the instance manager starts. */
   readonly bootId: string;
   /** The instance manager's `PROTOCOL_VERSION`; absent means 1. */
   readonly protocol?: number;
@@ -133,7 +133,7 @@ export interface Report {
      */
     readonly rollCall: string | null;
   } | null;
-  /** The Swarm task id of this container; null outside Swarm. */
+  /** The Swarm task ID of this container; null outside Swarm. */
   readonly taskId: string | null;
   /**
    * The time until the server can be promoted. It must wait after extending the primary's lease and
@@ -144,9 +144,9 @@ export interface Report {
   readonly isSelfRenewalOver?: true;
   /** Swarm is stopping the container. A primary requests a switchover before it stops. */
   readonly isLeaving: boolean;
-  /** The id of the last completed restart request. */
+  /** The ID of the last completed restart request. */
   readonly restartedFor: string | null;
-  /** The id of the last completed reclone request; absent if none is known. */
+  /** The ID of the last completed reclone request; absent if none is known. */
   readonly reclonedFor?: string;
   /** Primary only: whether a user has changed the owner's password; absent until checked. */
   readonly isPasswordChanged?: boolean;
@@ -193,7 +193,10 @@ export interface Report {
   readonly ledger?: VolumeLedger;
   /** The term in which this primary found that its volume had been rolled back. */
   readonly rolledBackInTerm?: number;
-  /** The end of a stopped server's WAL, measured only after a rollback or before adoption. */
+  /**
+   * The end of a stopped server's WAL. It is measured only after a rollback has been detected, or
+   * before a new cluster adopts existing data volumes.
+   */
   readonly walEndLsn?: Lsn;
   readonly postgres: PostgresReport;
   /** The assigned settings that are not in effect; absent in earlier versions. */
@@ -382,7 +385,10 @@ export interface ArchiveReport {
   readonly failure: ArchiveFailure | null;
   /** The number of files that PostgreSQL has marked ready and that are not archived yet. */
   readonly waiting: number;
-  /** The remaining time of a user-requested archiving pause. */
+  /**
+   * The time until WAL archiving resumes after `pgswarm archive pause`; null if archiving is not
+   * paused.
+   */
   readonly pausedLeftMs: number | null;
   /** Disk space on the archive volume; null if it could not be measured. */
   readonly room: VolumeSpace | null;
@@ -395,7 +401,7 @@ export interface ArchiveReport {
 }
 
 export interface SharedStorageReport {
-  /** The volume id of the data; null if there is no data. */
+  /** The volume ID of the inspected data directory; null if there is no data. */
   readonly volumeId: string | null;
   /**
    * Whether the file system can share blocks between copies, which makes copying almost instant.
@@ -514,7 +520,10 @@ export interface PrimaryReport {
   readonly connections?: ClientConnectionCounts;
 }
 
-/** Client connection counts. Superusers can connect beyond `allowed`. */
+/**
+ * The current and maximum number of client connections. `allowed` excludes the connection slots
+ * that are reserved for superusers.
+ */
 export interface ClientConnectionCounts {
   readonly used: number;
   readonly allowed: number;
@@ -603,12 +612,15 @@ export interface ArchivedWalInventory {
 export interface Assignment {
   readonly cluster: string;
   readonly server: string;
-  /** An instance ignores an assignment whose epoch or term is older than the last it accepted. */
+  /**
+   * A counter that increases with each change of operator leader. An instance ignores an assignment
+   * whose epoch or term is lower than that of the last assignment it accepted.
+   */
   readonly leaderEpoch: number;
   readonly term: number;
   /**
-   * Identifies the history of the state record. An instance ignores the assignment if the metadata
-   * on its volume shows that the record is outdated.
+   * The state record's recent terms and revision number. An instance ignores the assignment if the
+   * metadata on its volume shows that the record is outdated.
    */
   readonly lineage?: RecordLineage;
   /** The primary's timeline, if known. A standby must not follow any later timeline. */
@@ -639,18 +651,18 @@ export interface Assignment {
   readonly names?: readonly string[];
   /** The other servers in the spec. Servers fill gaps in their archives from one another. */
   readonly others: readonly string[];
-  /** A backup to take. Repeating the instruction does not start another backup. */
+  /** A backup to take. It is taken only once, even if several assignments include it. */
   readonly backup: BackupInstruction | null;
   /**
    * A restore drill or preview to run once. A preview is kept for as long as the assignment
-   * contains this instruction.
+   * includes it.
    */
   readonly rehearsal: ScratchRestoreInstruction | null;
   /**
    * A planned restore. The server should check whether its archive can reach the recovery target.
    */
   readonly prospect: InPlaceRestoreRequest | null;
-  /** A dump to load. Repeating the instruction does not load it again. */
+  /** A dump to load. It is loaded only once, even if several assignments include it. */
   readonly load?: DumpLoadInstruction | null;
   /** The report interval, which is shorter while a role change is waiting for this instance. */
   readonly reportEveryMs: number;
@@ -714,8 +726,8 @@ export type AssignedTask =
        */
       readonly accepted?: string;
       /**
-       * Set after a rollback. The server must start a new timeline with an ID greater than this
-       * value.
+       * Set when a user has chosen this server as the primary with `pgswarm resolve`. The server
+       * must start a new timeline with an ID greater than this value.
        */
       readonly forkAbove?: number;
     }
@@ -779,7 +791,10 @@ export type AssignedTask =
   | {
       readonly kind: 'stop';
       readonly because: string;
-      /** Set if the whole cluster is being kept stopped because a rollback was detected. */
+      /**
+       * Set if all servers are being kept stopped because the state record or the primary's volume
+       * was rolled back.
+       */
       readonly isHeld?: true;
     };
 
@@ -820,7 +835,10 @@ export interface HeartbeatResponse {
    * lease is granted.
    */
   readonly leaseMs: number | null;
-  /** Used to detect a rollback of the primary's volume; absent before 0.3.0. */
+  /**
+   * The progress counters that the operator relays between the primary and its standbys, so that
+   * they can detect a rollback of the primary's volume. Absent before version 0.3.0.
+   */
   readonly marks?: ReplicatedProgressMarkers;
   /** The last reported flush LSN of each server, used to advance slots. */
   readonly positions: Readonly<Record<string, Lsn>>;

@@ -20,8 +20,8 @@ export interface Condition {
 export interface TrackedCondition {
   readonly condition: Condition;
   /**
-   * When the verdict became `unknown`, on the operator leader's monotonic clock; null for any
-   * other verdict.
+   * When the check result became `unknown`, on the operator leader's monotonic clock; null for any
+   * other result.
    */
   readonly unknownSinceMs: number | null;
 }
@@ -34,7 +34,7 @@ export const MISSING_DATA_GRACE_PERIOD_MS = 60_000;
 export const AWAITING_EVIDENCE_REASON = 'AwaitingEvidence';
 
 /**
- * Converts a verdict to a condition. No grace period applies, because the previous status is
+ * Converts a check result to a condition. No grace period applies, because the previous status is
  * unknown.
  */
 export const checkResultToCondition = ({

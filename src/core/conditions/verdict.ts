@@ -78,7 +78,9 @@ export const SERVER_UNAVAILABLE_REASON = 'ServerUnavailable';
 const severity = ({ kind, reason }: ConditionCheckResult): number =>
   ({ met: 0, inactive: 1, unknown: reason === SERVER_UNAVAILABLE_REASON ? 2 : 3, failed: 4 })[kind];
 
-/** Returns the most severe verdict. If several are equally severe, their messages are combined. */
+/**
+ * Returns the most severe check result. If several are equally severe, their messages are combined.
+ */
 export function pickWorstResult(
   verdicts: readonly (ConditionCheckResult | null)[],
 ): ConditionCheckResult | null {

@@ -35,7 +35,10 @@ interface Column {
 
 const PASSWORD = 'scram-sha-256';
 const DATABASE_KEYWORDS = ['all', 'sameuser', 'replication'];
-/** PgBouncer versions before 1.23 do not support the address keyword `all`. */
+/**
+ * The ranges that replace the address keyword `all`, which PgBouncer does not support before
+ * version 1.23.
+ */
 const ALL_ADDRESSES = ['0.0.0.0/0', '::/0'];
 
 export function translateHbaForPgBouncer(line: string): HbaTranslation {

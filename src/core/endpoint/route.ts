@@ -38,7 +38,7 @@ export interface ServerRoutingReport {
 
 export type EndpointRoute =
   | { readonly kind: 'open'; readonly to: readonly ServerRoutingReport[] }
-  /** Clients are paused. */
+  /** No server is ready to serve clients, so PgBouncer is paused and the clients wait. */
   | { readonly kind: 'held'; readonly because: string };
 
 /**

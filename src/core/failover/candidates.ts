@@ -198,9 +198,9 @@ function checkAvailability(server: ServerView, view: ClusterView): PromotionBloc
 }
 
 /**
- * Rejects a candidate that is not one of the primary's lease peers. When no operator is reachable,
- * the primary asks only those peers to extend its lease. If any other server were promoted, the
- * primary might keep running and cause split-brain.
+ * Rejects a candidate that is not listed in `LeaseContract.peers`. When no operator is reachable,
+ * the primary asks only the listed servers to extend its lease. If any other server were promoted,
+ * the primary might keep running and cause split-brain.
  */
 function checkPeerEligibility(name: string, view: ClusterView): string | null {
   const { contract, request, primary } = view.state;

@@ -11,7 +11,7 @@ import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ServerSpec } from '../spec/spec';
 
-/** A peer that has not reported for this long is removed from the primary's list of lease peers. */
+/** A server that has not reported for this long is removed from `LeaseContract.peers`. */
 const PEER_REPORT_TIMEOUT_MS = 60_000;
 
 /** Returns how many peers may be unreachable when the primary asks them to extend its lease. */
@@ -133,10 +133,11 @@ function canSkip(primary: ServerView | null, { state }: ClusterView): boolean {
 }
 
 /**
- * Whether the server should be a lease peer. A server qualifies by replicating from this primary,
- * directly or through another standby. A peer that has not reported for a long time is removed,
- * because it cannot extend the lease. Peers are removed only while the primary is running, since
- * they could not be added back otherwise.
+ * Whether the server should be a peer, that is, one of the servers that the primary asks for lease
+ * extensions. A server qualifies by replicating from this primary, directly or through another
+ * standby. A peer that has not reported for a long time is removed, because it cannot extend the
+ * lease. Peers are removed only while the primary is running, since they could not be added back
+ * otherwise.
  */
 function isPeer(server: ServerView, view: ClusterView): boolean {
   const { name, spec, lastSeenMs } = server;

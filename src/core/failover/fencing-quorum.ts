@@ -17,13 +17,15 @@ export interface FencingQuorum {
   readonly missing: string;
 }
 
-/** Counts the peers that are not currently extending the primary's lease. */
+/**
+ * Checks whether enough peers have no active lease extension to prove that the primary has stopped.
+ */
 export const getCurrentFencingQuorum = (view: ClusterView): FencingQuorum =>
   countFencingQuorum(view, (server) => hasNoActivePromise(server, view));
 
 /**
- * Counts the peers that have answered the given failover roll call. They will not extend the
- * primary's lease until the roll call ends.
+ * Checks whether enough peers have answered the given roll call to prove that the primary has
+ * stopped. A peer that has answered does not extend the primary's lease until the roll call ends.
  */
 export const getElectionFencingQuorum = (rollCall: string, view: ClusterView): FencingQuorum =>
   countFencingQuorum(view, (server) => {

@@ -13,8 +13,8 @@ import { cleanShutdownLsn } from './candidates';
 export type LosslessFailoverProof = 'clean-shutdown' | 'shared-storage' | 'synchronous';
 
 /**
- * Returns the proof that promoting a standby at this LSN loses no commits, or null if there is no
- * such proof.
+ * Returns the reason why promoting a standby at this LSN cannot lose commits, or null if data loss
+ * cannot be ruled out.
  */
 export function proveLosslessPromotion(
   view: ClusterView,

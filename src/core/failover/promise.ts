@@ -74,9 +74,9 @@ function reasonToRefuse(
 }
 
 /**
- * Whether a new lease contract invalidates the primary's existing lease extensions. This can happen
- * because the contract makes other servers eligible for promotion, or shortens the time that a peer
- * must wait after a restart.
+ * Whether the primary's existing lease extensions become invalid, which is the case whenever the
+ * lease contract changes. The new contract may make other servers eligible for promotion, or
+ * shorten the time that a peer must wait after a restart.
  */
 export const invalidatesLeaseExtensions = (
   contract: LeaseContract | null,

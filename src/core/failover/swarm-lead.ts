@@ -17,8 +17,8 @@ export const SWARM_LEADER_LABEL = 'pgswarm.swarm-lead';
  */
 const PAUSE_MS = 10 * 60_000;
 /**
- * With fewer managers than this, the remaining managers would have no quorum while the leader is
- * demoted.
+ * The minimum number of managers for a leadership transfer. With fewer, the remaining managers
+ * would have no quorum while the leader is demoted.
  */
 const MANAGERS_MIN = 3;
 

@@ -134,7 +134,8 @@ const removeGitSettings: ServiceSpecEdit = (spec) => {
 const SECRETS_DIRECTORY = '/run/secrets/';
 
 /**
- * Mounts the default secret, unless it does not exist or the user has already configured a file.
+ * Mounts the default secret for the environment variable `file`, and points the variable at it.
+ * Does nothing if the secret does not exist or the variable is already set.
  */
 function withSecret(file: GitFile, secrets: SecretIdsByName): ServiceSpecEdit {
   const name = GIT_SECRETS[file];

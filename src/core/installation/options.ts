@@ -133,7 +133,7 @@ function page(chosen: InstallationOptions['page']): ServiceSpecEdit {
     const before = getEnvPort(spec, PAGE);
     const salt = getEnvVariable(spec, SALT) ?? '';
     const port = resolvePortOption(chosen, before, WEB_UI_PORT);
-    // Keep a non-empty salt, so that revoked links remain invalid if the page is re-enabled.
+    // Keep a non-empty salt, so that revoked links remain invalid if the web UI is re-enabled.
     const salted = setEnvVariable(SALT, port === null && salt === '' ? null : salt)(spec);
     return setPublishedPort(PAGE, before, port)(salted);
   };

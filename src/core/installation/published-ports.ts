@@ -12,8 +12,9 @@ export const resolvePortOption = (
 ): number | null => (chosen === true ? (before ?? defaultPort) : chosen === false ? null : chosen);
 
 /**
- * Updates a published port. It must equal the container port, because pgswarm uses that port in the
- * links it prints.
+ * Replaces the published port `before` with `port`, and updates the environment variable `name`.
+ * The published port must equal the container port, because pgswarm uses the container port in the
+ * links that it prints.
  */
 export function setPublishedPort(
   name: string,

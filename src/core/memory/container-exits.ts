@@ -12,7 +12,7 @@ const CONNECTION_LINGER_MS = 300;
 /** The longest expected gap between reports from a connected instance manager. */
 const SILENT_MS = HEARTBEAT_INTERVAL_MS + 500;
 
-/** The connection state of the instance managers, by boot id. */
+/** The connection state of the instance managers, by boot ID. */
 export interface InstanceConnections {
   /** The instance managers that have an open long-poll request. */
   readonly connected: readonly string[];

@@ -5,7 +5,7 @@ import { type Report } from '../protocol';
 export interface TrackedReports {
   /** The latest report of each server, keyed by server name. */
   readonly newest: Readonly<Record<string, ReceivedReport>>;
-  /** The highest sequence number received, keyed by server and boot id. */
+  /** The highest sequence number received, keyed by server and boot ID. */
   readonly sequences: Readonly<Record<string, number>>;
   /**
    * Each server's latest report, serialized without its volatile fields. The text is cached to make

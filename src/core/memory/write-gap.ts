@@ -10,9 +10,12 @@ import { type ClusterState } from '../state';
 
 export interface WriteDowntime {
   readonly stoppedAtMs: number | null;
-  /** Time until the new primary accepted writes; null unless both start and end were observed. */
+  /**
+   * The time from the start of the downtime until the new primary accepted writes; null unless both
+   * events were observed.
+   */
   readonly measuredMs: number | null;
-  /** Time until the new primary could acknowledge commits. */
+  /** The time from the start of the downtime until the new primary could acknowledge commits. */
   readonly answeredMs: number | null;
   /** When this term's primary last reported accepting writes; null if it has not yet. */
   readonly acceptedAtMs: number | null;

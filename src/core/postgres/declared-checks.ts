@@ -47,8 +47,8 @@ export function checkRolesAndDatabases({
 interface Names {
   readonly taken: readonly string[];
   /**
-   * The name of an object that is created at bootstrap and therefore must not be declared again in
-   * the list.
+   * The name of the role or database that is created at bootstrap. It must not be declared again in
+   * `spec.roles` or `spec.databases`.
    */
   readonly first?: string;
 }

@@ -351,7 +351,8 @@ export function renderPublisherConninfo(
     // Fail instead of silently omitting rows if a row-level security policy is added after
     // pgswarm's check.
     options: '-c row_security=off',
-    // Subscription workers ignore `connect_timeout`, because they use libpq's `PQconnectPoll`.
+    // Set a TCP timeout as well. Subscription workers ignore `connect_timeout`, because they use
+    // libpq's `PQconnectPoll`.
     tcp_user_timeout: 10_000,
     keepalives: 1,
     keepalives_idle: 5,
