@@ -12,8 +12,8 @@ import { openSync, readSync } from 'node:fs';
  */
 const SUSPENDED_MIN_MS = 50;
 /**
- * The first measurement takes the maximum of this many samples, because a delay between reading the
- * two clocks makes a sample too low.
+ * The number of samples for the first measurement of the time spent suspended. The highest sample
+ * is used, because a delay between reading the two clocks makes a sample too low.
  */
 const INITIAL_SAMPLES = 5;
 const NS_PER_MS = 1_000_000;

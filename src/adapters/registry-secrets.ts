@@ -17,7 +17,10 @@ import {
 } from './registry-credentials';
 import { defaultOnMissingFile } from './files/missing';
 
-/** Returns the X-Registry-Auth value for an image, or null if its registry has no credentials. */
+/**
+ * Returns the X-Registry-Auth value for an image, or null if the operator has no credentials for
+ * the image's registry.
+ */
 export type RegistryAuthLookup = (image: string) => string | null;
 
 const SECRETS_DIRECTORY = '/run/secrets';
@@ -50,15 +53,16 @@ export function buildRegistrySecret({
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 /**
- * Loads the mounted credentials once, as they cannot change. Calls `onBroken` for each invalid
- * file.
+ * Loads the registry credentials from the mounted secrets. They are read only once, because a
+ * running container's secrets cannot change. Calls `onBroken` for each invalid file.
  */
 export function loadMountedRegistryAuth(
   onBroken: (file: string) => void,
   directory: string = SECRETS_DIRECTORY,
 ): RegistryAuthLookup {
-  // Generated per-registry secrets take precedence over a user-supplied file, which may cover
-  // several registries. The generated secrets are distinguished by their longer names.
+  // Sort the longest file names first. The per-registry secrets that pgswarm generates have longer
+  // names than a user-supplied file, which may cover several registries, and must take precedence
+  // over it.
   const configs = listSecretFiles(directory)
     .toSorted((a, b) => b.length - a.length)
     .flatMap((file) => {

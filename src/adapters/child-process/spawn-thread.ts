@@ -19,7 +19,9 @@ function start({ program, args, options, port }: SpawnRequest): void {
     child.stdin?.on('error', () => undefined);
     for (const name of ['stdout', 'stderr'] as const) {
       child[name]?.on('data', (chunk: Buffer) => {
-        // After the exit, the rest must be drained. Otherwise, `close` would never be emitted.
+        // Pause the stream until the main thread asks for more data, but only while the child is
+        // running. Once the child has exited, its remaining output must be drained, or `close`
+        // would never be emitted.
         if (child.exitCode === null && child.signalCode === null) child[name]?.pause();
         send({ kind: 'data', name, chunk });
       });

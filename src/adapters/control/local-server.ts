@@ -1,7 +1,7 @@
 /**
  * The operator's API for the CLI, served on a Unix socket in the operator's container. Any user who
- * can run `docker exec` in that container has access. Non-operator leaders forward requests to the
- * leader.
+ * can run `docker exec` in that container has access. An operator that is not the leader forwards
+ * requests to the leader.
  */
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';

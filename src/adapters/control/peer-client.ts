@@ -59,7 +59,7 @@ export interface PeerClientOptions {
 export const PEER_TIMEOUT_MS = 1900;
 /** Interval at which `prepare` refreshes a peer's address. */
 const ADDRESS_REFRESH_MS = 10_000;
-/** Addresses are cached briefly to avoid a DNS query for every file in a backup. */
+/** How long DNS results are cached. The cache avoids a DNS query for every file in a backup. */
 const DNS_CACHE_TTL_MS = 1000;
 const OK = 200;
 const NOT_FOUND = 404;

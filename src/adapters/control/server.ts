@@ -39,7 +39,7 @@ const NOT_LEADER = 421;
 export interface AssignmentPollRequest {
   readonly server: string;
   readonly digest: string;
-  /** The boot ID of the instance manager, if the request includes it. */
+  /** The random ID that the instance manager generated at startup, if the request includes it. */
   readonly bootId?: string;
 }
 

@@ -19,7 +19,8 @@ interface CoercedScalar {
 }
 
 /**
- * Restores the original strings in place in `document`, which must have been parsed from `source`.
+ * Restores the original text of string fields that YAML parsed as numbers or booleans. Modifies
+ * `document`, which must have been parsed from `source`.
  */
 export function preserveStringScalars(
   document: unknown,
@@ -32,7 +33,8 @@ export function preserveStringScalars(
   try {
     written = loadAll(source, { ...options, schema: STRING_SCHEMA }).find(isContainer);
   } catch {
-    // The source has an explicit YAML tag, so keep the types that the user specified.
+    // Parsing with STRING_SCHEMA fails if the source has an explicit YAML tag such as `!!int`. In
+    // that case, keep the types that the user specified.
     return;
   }
   for (const { holder, path } of misread) {

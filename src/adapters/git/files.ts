@@ -21,8 +21,9 @@ type Content = Pick<ParsedGitFile, 'cluster' | 'text' | 'document' | 'findings'>
 /** Files containing none of these strings are skipped without parsing. */
 const MARKERS = ['pgswarm.dev/', 'PostgresCluster'];
 /**
- * Yield to the event loop after this many files, and after each parsed file (up to 1 MB), so that
- * the operator leader can keep granting leases.
+ * The number of files to process before yielding to the event loop, so that the operator leader can
+ * keep granting leases. The loop also yields after every file that it parses, because a file can be
+ * as large as 1 MB.
  */
 const FILES_PER_YIELD = 25;
 /** The maximum combined size of all pgswarm files, which is enough for thousands of clusters. */
@@ -39,8 +40,8 @@ export class GitFileCache {
   }
 
   /**
-   * Returns the pgswarm files at `head`. Paths in `ours` are parsed even if they contain none of
-   * the marker strings.
+   * Returns the pgswarm files in the commit `head`. `ours` holds the paths of the files that define
+   * existing clusters. Those files are parsed even if they contain none of the strings in MARKERS.
    */
   async at(
     head: string,
@@ -101,8 +102,9 @@ function sizeLimitError(): OperatingError {
 }
 
 /**
- * The cache key includes the path because it appears in validation messages. The key also records
- * whether the path is in `ours`, because those files are parsed even without a marker string.
+ * Builds a file's cache key. The key includes the path, because the path appears in validation
+ * messages. It also records whether the path is in `ours`, because those files are parsed even if
+ * they contain none of the strings in MARKERS.
  */
 const cacheKey = ({ path, blob }: GitTreeEntry, ours: ReadonlySet<string>): string =>
   `${blob} ${ours.has(path) ? 'ours' : ''} ${path}`;

@@ -18,7 +18,10 @@ export interface GitOptions {
 
 const TIMEOUT_MS = 60_000;
 const OUTPUT_BYTES_MAX = 64 * 1024 ** 2;
-/** Only the end of standard error is kept, since it contains the cause of a failure. */
+/**
+ * How many bytes of standard error to keep. The end of the output is kept, because that is where
+ * git reports the cause of a failure.
+ */
 const ERROR_BYTES_MAX = 8_192;
 
 interface GitResult {

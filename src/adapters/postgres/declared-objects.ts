@@ -25,7 +25,10 @@ export interface DeclaredDatabaseObjects {
   readonly databases: readonly DatabaseSpec[];
   /** Returns the password that pgswarm assigns to a role. */
   readonly passwordOf: (role: string) => string;
-  /** If true, an existing password is kept even if it was derived from different keys. */
+  /**
+   * If true, a password that came with the cluster's existing data is kept, even if it was not
+   * derived from this cluster's keys.
+   */
   readonly keepsPasswords?: boolean;
 }
 
@@ -44,7 +47,10 @@ export interface ObjectReconciliationResult {
 /** Role setting that stores a digest of the password verifier set by pgswarm. */
 const VERIFIER_SETTING = 'pgswarm.verifier';
 const SOURCE_SETTING = 'pgswarm.password_source';
-/** A role setting that indicates that the password was set from a secret rather than inherited. */
+/**
+ * A role setting that marks the password as having been set from `passwordSecret`. It distinguishes
+ * such a password from one that came with the cluster's existing data.
+ */
 const SECRET_MARKER = `${SOURCE_SETTING}=secret`;
 const DIGEST_DIGITS = 32;
 
@@ -149,9 +155,11 @@ function isOurs(verifier: string | null, password: string): boolean {
 }
 
 /**
- * Sets the role's password. If a user has changed or removed the password, leaves it unchanged and
- * returns true. A password that pgswarm derived from other keys is replaced unless `isKept` is set;
- * this happens, for example, when the data was restored from a different cluster.
+ * Sets the role's password, unless a user has changed or removed it or `isKept` is set. Returns
+ * true if the password was left unchanged for either of these reasons.
+ *
+ * A password that pgswarm derived from other keys does not count as a user's change. Such passwords
+ * occur, for example, in data that was restored from a different cluster.
  */
 async function ensurePassword(
   changes: StatementRunner,

@@ -21,8 +21,8 @@ export interface LocalPostgresAddress {
 
 const CONNECT_MAX_MS = 60_000;
 /**
- * A session keeps a reference to its socket, so that the connection can be closed without waiting
- * for a hung server.
+ * A PostgreSQL client and its socket. The socket is stored so that the connection can be closed
+ * without waiting for a hung server.
  */
 interface Session {
   readonly client: Client;

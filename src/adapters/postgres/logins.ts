@@ -22,8 +22,10 @@ export interface EnsureLoginRolesResult {
 const TIMEOUT_MS = 30_000;
 
 /**
- * Removes outdated password rotation markers. Returns the rotations recorded in the database while
- * `inheritedPasswords` is `pending`, and null otherwise.
+ * Removes outdated rotation markers. A marker is a role setting (ROTATION_NUMBER_SETTING) that
+ * records which rotation last set a login's password. If `inheritedPasswords` is `pending`, returns
+ * the password rotations found in the database so that the operator can add them to the state
+ * record. Otherwise returns null.
  */
 export async function reconcileRotationMarkers(
   connection: LocalConnection,

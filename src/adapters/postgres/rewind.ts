@@ -39,8 +39,8 @@ const ERROR_LINE = /^pg_rewind: (?:error|detail|hint): (.*)/;
 const NOTHING_TO_DO = /no rewind required/;
 
 /**
- * Disables session preload libraries, which may not be installed. Recovery connects to `template0`
- * because it always exists and is accessible in single-user mode.
+ * Options for crash recovery in single-user mode. They disable the session preload libraries, which
+ * may not be installed.
  */
 const SINGLE_USER_OPTIONS = ['-c', 'session_preload_libraries=', '-c', 'local_preload_libraries='];
 
@@ -48,6 +48,9 @@ const SINGLE_USER_OPTIONS = ['-c', 'session_preload_libraries=', '-c', 'local_pr
  * Runs crash recovery in single-user mode. pg_rewind can do this itself, but it disables fsync
  * (`postgres --single -F`). Recovering with fsync enabled keeps the data directory crash-safe until
  * the rewind modifies it.
+ *
+ * The session uses `template0`, because that database always exists and is accessible in
+ * single-user mode.
  */
 export async function recoverInSingleUserMode(
   directory: string,

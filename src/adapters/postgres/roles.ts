@@ -33,7 +33,10 @@ export interface DesiredRoles {
      */
     readonly owner: string | null;
   };
-  /** If true, an existing password is kept even if it was derived from different keys. */
+  /**
+   * If true, the owner's existing password is kept, even if it was not derived from this cluster's
+   * keys.
+   */
   readonly keepsPasswords?: boolean;
   /** The login roles used by endpoints. If omitted, existing endpoint roles are left unchanged. */
   readonly endpoints?: readonly EndpointLogin[];
@@ -66,8 +69,10 @@ const OWNER_VERIFIER_SETTING = 'pgswarm.owner_verifier';
 const NONE = 'none';
 
 /**
- * Settings stored on the replication role because only a superuser can set them. Dumps omit an
- * empty library list, so plpgsql, which is always available, is listed as a placeholder.
+ * Settings for the replication role's sessions. They are stored on the role because only a
+ * superuser can set them. No preload library is needed, but dumps omit an empty
+ * `session_preload_libraries`, so the list contains plpgsql as a placeholder. That library is
+ * always available.
  */
 const REPLICATION_SETTINGS: Readonly<Record<string, string>> = {
   session_preload_libraries: 'plpgsql',
@@ -104,8 +109,9 @@ export async function ensureRoles(
 }
 
 /**
- * Returns the new value for OWNER_VERIFIER_SETTING. If pgswarm has revoked the owner's password, a
- * special marker is stored so that a new cluster restored from this data will set its own password.
+ * Returns the new value for OWNER_VERIFIER_SETTING. If `pgswarm password` manages the owner's
+ * password (`password` is null), the value is LOGIN_DISABLED_MARKER, so that a new cluster restored
+ * from this data will set its own password.
  */
 function nextVerifierDigest(
   password: string | null,

@@ -59,9 +59,9 @@ export async function ensureSlots(
 }
 
 /**
- * Returns target LSNs for the slots mirrored on a standby. Each target is the position that the
- * primary reports for the slot's server, capped at the local replay LSN (manual:
- * `pg_replication_slot_advance`).
+ * Returns the slots that a standby should advance, each with its target LSN. A standby keeps slots
+ * for the other servers in case it is promoted. The target is the other server's LSN in
+ * `positions`, capped at the local replay LSN (manual: `pg_replication_slot_advance`).
  */
 export function findSlotsToAdvance(
   existing: readonly PhysicalSlotInfo[],

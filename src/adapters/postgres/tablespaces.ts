@@ -234,7 +234,7 @@ async function moveOut(dataDirectory: string, { oid, location }: Tablespace): Pr
   const kind = await entryKind(own);
   const isHalfIn = (await entryKind(files)) !== null;
   const isHalfOut = (await entryKind(link)) !== null;
-  // The tablespace was dropped or is already at its location.
+  // There is nothing to move if the tablespace was dropped or is already at its location.
   if (!isHalfIn && !isHalfOut && kind !== 'directory') return;
   if (!isHalfOut && kind !== 'link') await symlink(location, link);
   // The new link marks the move as in progress, so it must be durable before any file is moved.

@@ -22,8 +22,8 @@ const TEMPORARY = /\.new-[0-9a-f-]+$/;
 const ABANDONED_AFTER_MS = 24 * 3_600_000;
 const ENTRIES_PER_PAGE = 1000;
 /**
- * Reads run concurrently to hide network latency. The limit is low so that a hung mount cannot
- * block many I/O threads.
+ * The maximum number of concurrent reads. Concurrency hides network latency, but the limit is low
+ * so that a hung mount cannot block many I/O threads.
  */
 const CONCURRENT_READS = 4;
 const WRITE_ATTEMPTS = 5;
@@ -233,8 +233,8 @@ async function createFile(path: string, content: Buffer): Promise<void> {
     await publish(temporary, path);
   } finally {
     await unlink(temporary).catch((error: unknown) => {
-      // Uploads must succeed even on a volume that forbids deletion. Listings ignore the leftover
-      // temporary file.
+      // Ignore permission errors, because uploads must succeed even on a volume that forbids
+      // deletion. Listings skip the leftover temporary file.
       if (!['ENOENT', 'EACCES', 'EPERM'].includes(errorCode(error))) throw error;
     });
   }

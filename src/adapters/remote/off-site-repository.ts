@@ -37,8 +37,8 @@ export interface OffSiteRepositoryOptions {
 }
 
 /**
- * An upload's run ID starts with this many digits of the encryption key ID, followed by the same
- * number of random digits.
+ * The length of the key tag, a prefix of the encryption key's ID. Each upload has an ID (`run`)
+ * that consists of the key tag followed by the same number of random digits.
  */
 const KEY_TAG_DIGITS = 8;
 
@@ -62,8 +62,9 @@ export class OffSiteRepository {
   }
 
   /**
-   * Identifies the encryption key from an upload's run ID. Returns null if no key in the secret
-   * matches, either because the key was removed or because the data was uploaded by version 0.2.0.
+   * Determines from an upload's ID (`run`) whether the upload was encrypted with the current key or
+   * an old key. Returns null if no key in the off-site secret matches, either because the key was
+   * removed or because the data was uploaded by version 0.2.0.
    */
   keyOfRun(run: string): EncryptionKeyState | null {
     const position = this.#keyTags.indexOf(run.slice(0, KEY_TAG_DIGITS));

@@ -29,8 +29,8 @@ export const DEFAULT_S3_TIMING_OPTIONS: S3TimingOptions = {
 };
 const MAX_ATTEMPTS = 5;
 /**
- * Each stalled attempt lasts until the idle timeout, so stalls have a lower retry limit than other
- * failures.
+ * The limit on stalled attempts per request. It is lower than the limit for other failures, because
+ * each stalled attempt lasts until the idle timeout.
  */
 const MAX_STALLS = 2;
 const PAGE_SIZE = 1000;
@@ -129,8 +129,8 @@ export class S3Store implements ObjectStore {
           await upload({ IfNoneMatch: '*' });
           return;
         } catch (error) {
-          // The object already exists. An earlier attempt may have succeeded even though its
-          // response was lost.
+          // Status 412 means that the object already exists. Treat it as success, because an
+          // earlier attempt may have stored the object even though its response was lost.
           if (hasStatus(error, 412)) return;
           if (!hasStatus(error, 501)) throw error;
         }

@@ -41,10 +41,10 @@ export class ApiVersionNegotiator {
       const bounds = signal === undefined ? {} : { abortSignal: signal };
       this.#modem.dial({ ...options, ...bounds }, (error, answer) => {
         const hasAnswered = error === null || (error as { statusCode?: number }).statusCode != null;
-        // Docker did not respond, so retry on the next call.
+        // If Docker did not respond, negotiate again on the next call.
         if (!hasAnswered) this.#negotiation = null;
-        // The transport failed (ssh rejected a host key, for example). Fail now instead of
-        // connecting again.
+        // An OperatingError means that the transport failed, for example because ssh rejected a
+        // host key. Fail now instead of connecting again.
         if (error instanceof OperatingError) reject(error);
         resolve(hasAnswered ? (answer as Version | null)?.MinAPIVersion : null);
       });

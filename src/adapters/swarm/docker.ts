@@ -19,17 +19,17 @@ import { SshHttpAgent } from './ssh';
 const CALL_TIMEOUT_MS = 5_000;
 
 /**
- * Requests over SSH need a longer timeout, because each one opens a new connection and may prompt
- * the user to enter a passphrase or confirm a host key.
+ * The timeout for requests over SSH. It is longer than the default, because each request opens a
+ * new connection and may prompt the user to enter a passphrase or confirm a host key.
  */
 const LOGIN_TIMEOUT_MS = 60_000;
 
 export interface DockerCallOptions {
-  /** Object values, such as `filters`, are encoded as JSON. */
+  /** The URL query parameters. Object values, such as `filters`, are encoded as JSON. */
   readonly query?: Readonly<Record<string, unknown>>;
   readonly body?: unknown;
   readonly timeoutMs?: number;
-  /** The X-Registry-Auth header (see `registryAuth`), or null to omit it. */
+  /** The X-Registry-Auth header (see `resolveRegistryAuth`), or null to omit it. */
   readonly registryAuth?: string | null;
 }
 

@@ -46,9 +46,9 @@ export async function mountRootKey(
     await findSecret(docker, ROOT_KEY_SECRET),
     await findSecret(docker, NEXT_ROOT_KEY_SECRET),
   ];
-  // At the end of a rotation, the root key secret is deleted and recreated. In between, the
-  // next-key secret holds the only copy of the key, so mount that secret instead of generating a
-  // new key.
+  // At the end of a rotation, the root key secret is deleted and recreated. In between,
+  // NEXT_ROOT_KEY_SECRET holds the only copy of the key, so mount that secret instead of generating
+  // a new key.
   const only = present === null && next !== null ? { id: next.id, name: next.name } : null;
   const id = present?.id ?? (only === null ? await ensureRootKey(docker) : '');
   return await changeService(docker, containerId, (spec) => {
@@ -78,7 +78,7 @@ export async function finishRootKeyRotation(
   const text = rootKey.toString('hex');
   const mark = fingerprint(text);
   if (findRootKeySecret(service.Spec)?.SecretName !== NEXT_ROOT_KEY_SECRET) {
-    // Delete the next-key secret only if it contains the current root key. A different key means
+    // Delete NEXT_ROOT_KEY_SECRET only if it contains the current root key. A different key means
     // that another rotation is pending.
     if (next.mark === mark) await docker.delete(`/secrets/${next.id}`);
     return true;

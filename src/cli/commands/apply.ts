@@ -41,7 +41,10 @@ export interface ApplyOptions {
   readonly watch?: boolean;
 }
 
-/** The default timeout is long enough to create a small cluster and clone its standbys. */
+/**
+ * The default timeout for `--wait`. It is long enough to create a small cluster and clone its
+ * standbys.
+ */
 const WAIT_SECONDS = 300;
 
 /** Polling interval for a watched file. */
@@ -178,8 +181,9 @@ async function waitIfRequested(
 }
 
 /**
- * Computes the estimates for a spec. An existing cluster's state is loaded only if it could affect
- * a quorum warning.
+ * Estimates the write downtime, data loss and disk usage for a spec. An existing cluster's state is
+ * loaded only if the Swarm is small, because the state is needed only to warn that losing one node
+ * would stop writes.
  */
 async function estimate(
   ports: CliPorts,
