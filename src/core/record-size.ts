@@ -45,8 +45,8 @@ function truncateStrings(value: unknown, path: string): unknown {
 }
 
 /**
- * Removes the embedded spec from the backup instruction. This is safe because that spec is purely
- * informational.
+ * Removes `backup.begun.order.spec`, the copy of the cluster file that would be stored with the
+ * running backup. This is safe because the copy is purely informational.
  */
 function withoutSpecCopy(state: ClusterState): ClusterState {
   const { backup } = state;

@@ -27,7 +27,7 @@ import { type NodeSelector, type ServerSpec, type Spec, type SpecRecord } from '
 import { type ClusterState } from './state';
 import { withActiveStorage } from './storage/active';
 
-/** All inputs of `decide`, including the time, ids and key fingerprints. */
+/** All inputs of `decide`, including the time, IDs and key fingerprints. */
 export interface ClusterSnapshot {
   readonly record: SpecRecord;
   /** The cluster's state record, or null if it has not been created yet. */

@@ -1,7 +1,8 @@
 /**
- * A cluster's identity outlives its spec and state records. The identity is stored when a cluster
- * is deleted with its data retained, and when a recovery file is installed. The next cluster with
- * that name reuses the UID, and therefore derives the same passwords and CA.
+ * A cluster's identity consists of its UID, system identifier and password rotations, and outlives
+ * its spec and state records. The identity is stored when a cluster is deleted with its data
+ * retained, and when a recovery file is installed. The next cluster with that name reuses the UID,
+ * and therefore derives the same passwords and CA.
  */
 import { type LoginRotations } from '../postgres/logins';
 import { describeBootstrapRestore } from '../restore/bootstrap';

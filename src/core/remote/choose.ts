@@ -36,7 +36,7 @@ export interface DownloadPlanFailure {
 }
 
 export interface DownloadPlan {
-  /** Backup ids, including the parents of incremental backups. */
+  /** Backup IDs, including the parents of incremental backups. */
   readonly backups: readonly string[];
   /** The names under which the complete WAL segments are stored, in replay order. */
   readonly segments: readonly string[];

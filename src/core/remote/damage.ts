@@ -17,8 +17,8 @@ const MAX_REPORTED_PARTS = 50;
 const MAX_NAMES_IN_MESSAGE = 3;
 
 /**
- * Returns a compact ID for a part. IDs need not be unique, because a collision only causes an extra
- * download.
+ * Returns a compact ID for one part of an upload. IDs need not be unique, because a collision only
+ * causes an extra download.
  */
 export const uploadPartId = ({ run, index }: UploadPart): string => `${run}/${index}`;
 

@@ -1,6 +1,7 @@
 /**
- * Groups a paginated store listing by item. A store can hold a million segments. To limit memory
- * use, individual part numbers are kept only for incomplete uploads.
+ * Groups the objects in a paginated listing of the off-site store by the file or backup that they
+ * belong to. A store can hold a million segments. To limit memory use, individual part numbers are
+ * kept only for incomplete uploads.
  */
 import { type RemoteFileMap, type RemoteFile, type UploadPart } from './parts';
 

@@ -90,7 +90,8 @@ export function findAbandonedBackupUploads(
 }
 
 /**
- * Finds replacement markers that are no longer needed because the damaged upload has been deleted.
+ * Finds the `replaced/…` marker objects that are no longer needed. Each marker refers to a damaged
+ * upload, and becomes obsolete when that upload is deleted.
  */
 export function findUnusedReplacementMarkers(index: OffSiteStoreIndex): ObsoleteUploads {
   const unused = [...index.metadata].filter((entry) => {

@@ -29,7 +29,9 @@ export function addWalPositionSample(
   return all.filter((each, index) => index % 2 === 0 || index > MAX_SAMPLES / 2 || each === keep);
 }
 
-/** Returns the newest sample that belongs to `lineage` and lies at or before `lsn`. */
+/**
+ * Returns the newest sample that is on the timeline history `lineage` and is at or before `lsn`.
+ */
 export const newestRecoverablePosition = (
   samples: readonly WalPositionAtTimestamp[],
   { lineage, lsn }: { readonly lineage: TimelineLineage; readonly lsn: Lsn },

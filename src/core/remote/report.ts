@@ -8,7 +8,7 @@ export interface WalPositionAtTimestamp {
   readonly at: string;
 }
 
-/** The IDs of the parts that the last off-site drill found damaged. */
+/** The IDs of the uploaded objects that the last off-site drill found to be damaged. */
 export interface DrillCorruptionReport {
   readonly id: string;
   readonly parts: readonly string[];

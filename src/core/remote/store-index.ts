@@ -65,13 +65,13 @@ export const getUploadPart = ({ item, id, last }: FileUpload, index: number): Up
 export const listUploadParts = (run: FileUpload): readonly UploadPart[] =>
   [...Array(run.parts).keys(), ...(run.scattered ?? [])].map((index) => getUploadPart(run, index));
 
-/** Returns the content hash of an uploaded WAL file, or null for any other item. */
+/** Returns the content hash of an uploaded WAL file, or null for any other upload. */
 export const getUploadContentHash = ({ item }: FileUpload): string | null =>
   parseRemoteWalName(item)?.hash ?? null;
 
 /**
- * An index of the uploads in the store. WAL uploads are grouped by WAL file name, and all others by
- * item name.
+ * An index of the uploads in the off-site store. Each entry holds all uploads of one file or
+ * backup. WAL entries are keyed by WAL file name, and all others by `FileUpload.item`.
  */
 export class OffSiteStoreIndex {
   readonly #segmentBytes: number;
@@ -165,7 +165,10 @@ export class OffSiteStoreIndex {
     else this.#entries.delete(entry);
   }
 
-  /** Updates the summaries after a change to one entry. */
+  /**
+   * Updates `inventory` and the entry sets, such as `open` and `oldKey`, after an entry has
+   * changed.
+   */
   summarize(entry: string): void {
     this.revision += 1;
     const runs = this.runs(entry);

@@ -36,7 +36,9 @@ export interface RemoteDatabaseArchive {
   /** All backups with a readable `backup.json`, even if their data is incomplete. */
   readonly backups: readonly Backup[];
   readonly histories: TimelineHistories;
-  /** The number of readable bytes in each downloaded open segment, keyed by item name. */
+  /**
+   * The number of readable bytes in each downloaded open segment, keyed by its name in the store.
+   */
   readonly openBytes: ReadonlyMap<string, number>;
   /** The error message for each unreadable file or backup. */
   readonly unreadable: ReadonlyMap<string, string>;
@@ -140,7 +142,10 @@ export interface SkippedRemoteFile {
   readonly problem: string;
 }
 
-/** Lists the items that a restore skips because they are unreadable or only partially uploaded. */
+/**
+ * Lists the files and backups that a restore skips because they are unreadable or only partially
+ * uploaded.
+ */
 export function listSkippedRemoteFiles({
   items,
   unreadable,

@@ -45,7 +45,8 @@ export function buildUploadContext({
   nowMs,
 }: ClusterView): UploadContext {
   // A recreated cluster reuses its predecessor's UID, but may have a different WAL history. Send
-  // its incarnation ID instead, so that it does not inherit ownership of the off-site location.
+  // `incarnation` instead, which is unique to this state record, so that the new cluster does not
+  // inherit ownership of the off-site location.
   const { incarnation: clusterUid = state.uid, offSiteFinding: finding } = state;
   const drill =
     finding === undefined ? {} : { drill: { id: finding.id, parts: finding.damage?.parts ?? [] } };

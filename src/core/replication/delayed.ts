@@ -40,7 +40,7 @@ export function delayedStandbyPromotionHint({ name, late }: ServerSpec): string 
 
 /**
  * Whether the server replays archived WAL instead of streaming. A synchronous standby keeps
- * streaming until it has been removed from the synchronous sets.
+ * streaming until it has been removed from both `sync.wanted` and `sync.guaranteed`.
  */
 export const usesLogShipping = ({ name, late }: ServerSpec, state: ClusterState): boolean =>
   late?.replication === 'archive' && !listSyncSetMembers(state).includes(name);

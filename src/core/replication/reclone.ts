@@ -21,7 +21,7 @@ export function nextPendingReclone({ state, servers }: ClusterView): PendingRecl
   return { name, id, server: servers.find((each) => each.name === name) ?? null };
 }
 
-/** The id of the reclone request that this standby should carry out now, or null. */
+/** The ID of the reclone request that this standby should carry out now, or null. */
 export function activeRecloneId(view: ClusterView, { name }: ServerView): string | null {
   const pending = nextPendingReclone(view);
   return pending?.name === name && findRecloneBlocker(pending, view) === null ? pending.id : null;
@@ -64,7 +64,8 @@ export function describeRecloneOutcome(
     return `${name} has become the primary, so the reclone was cancelled`;
   }
   const { report, volume } = server;
-  // During a move, the report does not describe the volume that must be replaced.
+  // While the server is moving to new storage, its report does not describe the volume that must be
+  // replaced.
   if (report === null || view.state.storageMove?.server === name) return null;
   if (volume?.kind === 'empty') {
     return `${name} has an empty data volume and will be cloned from the primary`;

@@ -109,7 +109,8 @@ function standbysAwaited(view: ClusterView, primary: ServerView): readonly Serve
   const isPrimary = primary.name === state.primary;
   const wanted = isPrimary ? state.sync.wanted : syncStateForNewPrimary(view, primary.name).wanted;
   const rows = isPrimary ? primary.asPrimary?.standbys : undefined;
-  // Standbys need time to connect to a new primary.
+  // Standbys need time to connect to a new primary, so at first include all running standbys, even
+  // if they are not streaming yet.
   const isSettling = rows === undefined || isInReconnectGracePeriod(view);
   // Do not wait for cascading standbys. They are promoted only if they have all WAL or the user
   // accepts the loss.

@@ -20,7 +20,8 @@ export const isSwitchoverRequiredForRestart = (state: ClusterState): boolean =>
 
 /**
  * Returns the reason for the switchover that precedes the primary's restart. The wording must not
- * change, because earlier operators compare it with the stored reason after a rollback.
+ * change, because after a pgswarm downgrade, the older operator compares the stored reason with
+ * this exact text.
  */
 export const describeSwitchoverForRestart = ({ primary, restart }: ClusterState): string =>
   `${primary ?? ''} has its turn: ${restart?.rollout?.because ?? ''}`;

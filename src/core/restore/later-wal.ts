@@ -182,10 +182,10 @@ export function incompleteRestoreReason(
 }
 
 /**
- * Whether the WAL included in the backup might fill the gap. If the archive lacks only the backup's
- * last segment, the backup may contain a complete copy of that segment. This can be determined only
- * by running recovery, which is safe because the restore fails if replay does not reach the next
- * complete segment.
+ * Whether the WAL included in the backup might fill a gap in the archive. If the archive lacks only
+ * the backup's last segment, the backup may contain a complete copy of that segment. The only way
+ * to find out is to run recovery. Doing so is safe, because the restore fails if replay does not
+ * reach the next complete segment.
  */
 function mayBridgeGap(
   request: RestoreRequest,

@@ -40,7 +40,8 @@ export function computeWalReplayRange(
   const segments = subtractSegmentInventory(all, createSegmentInventory(shorter));
   const openEndLsn = open.some(({ lsn }) => lsn === untilLsn) ? untilLsn : null;
   if (hole === null || point.kind !== 'lsn') return { segments, walEndsAtLsn, openEndLsn };
-  // The target LSN precedes the gap, so recovery is not expected to replay any WAL after the gap.
+  // The archive has a gap, but the target LSN precedes it, so recovery is not expected to replay
+  // any WAL after the gap.
   const lastStart = segmentStartLsn(segmentNumberAtLsn(untilLsn, segmentBytes), segmentBytes);
   return {
     segments: subtractSegmentInventory(segments, filterSegmentsFrom(segments, hole.to + 1)),

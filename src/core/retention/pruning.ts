@@ -154,9 +154,10 @@ function dumpRetentionReason(
 }
 
 /**
- * A damaged backup may hold the last copy of some data, so it is kept until it is older than every
- * retained backup. An unverified backup is deleted once a newer backup can replace it, so that the
- * volume does not fill up when verification is impossible.
+ * Decides whether to keep a damaged or unverified backup. A damaged backup may hold the last copy
+ * of some data, so it is kept until it is older than every retained backup. An unverified backup is
+ * deleted once a newer backup can replace it, so that the volume does not fill up when verification
+ * is impossible.
  */
 function judgeUncounted(
   backup: BackupSummary,

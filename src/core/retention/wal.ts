@@ -86,7 +86,7 @@ function neededBy(backup: BaseBackup, archive: WalRetentionInput): readonly WalR
   const ranges = lineages.flatMap((way) =>
     filterSegmentsFrom(filterSegmentsByTimelineHistory(way, segmentBytes), first),
   );
-  // If no lineage is known, assume that the backup could need any timeline.
+  // If no timeline history is known for the backup, assume that it could need any timeline.
   const anywhere = inventory.map(({ timeline }) => ({
     timeline,
     from: first,

@@ -53,13 +53,17 @@ export function listDataLossRisks(view: ClusterView, kept: ServerView): readonly
   });
 }
 
-/** A server that is moving to new storage still has data on its old volume. */
+/**
+ * Whether the server has no data. An empty volume does not prove this while the server is moving to
+ * new storage, because its data is still on the old volume.
+ */
 const hasNoData = ({ name, volume }: ServerView, { state }: ClusterView): boolean =>
   volume?.kind === 'empty' && state.storageMove?.server !== name;
 
 /**
- * Records a move whose completion the record missed. Otherwise, the server would return to its old
- * volume if it became the primary.
+ * Marks `storageMove` as complete if the server already has data on its new volume, which a
+ * rolled-back state record may not reflect. Otherwise, the server would return to its old volume if
+ * it became the primary.
  */
 function withCompletedMove(view: ClusterView): ClusterState {
   const { state, servers } = view;
@@ -72,7 +76,10 @@ function withCompletedMove(view: ClusterView): ClusterState {
   return isOldVolume ? state : commitStorageMove(state, storageMove);
 }
 
-/** Whether both servers are known to be on the same side of the rollback. */
+/**
+ * Whether the two servers are known to have the same history: either both hold data from before the
+ * rollback, or both continued from the rolled-back state.
+ */
 function sharesHistory(server: ServerView, kept: ServerView, view: ClusterView): boolean {
   const [own, other] = [storedLineage(server), storedLineage(kept)];
   if (own === undefined || other === undefined) return false;

@@ -135,8 +135,8 @@ export const describeBackupBlocker = (
 };
 
 /**
- * A server can take a backup only if PostgreSQL accepts connections. With shared storage, this is
- * true only of the primary.
+ * Whether the server can take a backup. It must be the primary, or a standby that accepts
+ * connections and is replicating as configured. With shared storage, only the primary qualifies.
  */
 const canTakeBackup = (server: ServerView, view: ClusterView): boolean =>
   server.asPrimary !== null ||

@@ -115,7 +115,8 @@ export const deletionRules: readonly Rule[] = [
     steps: ({ id, name }, { swarm, spec }) => [
       ...(swarm?.networks ?? [])
         .filter((network) => network.name === applicationNetworkName(spec.cluster))
-        // Applications may still be attached to this network.
+        // Remove the application network only if it is unused, because applications may still be
+        // attached to it.
         .map((apps) => ({
           kind: 'remove-network' as const,
           id: apps.id,

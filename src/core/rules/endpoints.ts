@@ -65,8 +65,9 @@ export const hasEndpointWithOldKey = (view: ClusterView): boolean =>
   );
 
 /**
- * Updates one endpoint at a time, so that the others keep serving clients. An endpoint on a node
- * that is down does not block the rest.
+ * Returns the next endpoint to update, or null if none can be updated now. Endpoints are updated
+ * one at a time, so that the others keep serving clients. An endpoint on a node that is down does
+ * not block the rest.
  */
 function nextUpdate(view: ClusterView): Drift | null {
   // An endpoint that cannot discover the cluster serves no clients, so it can be updated

@@ -32,7 +32,7 @@ export type RuleSection =
   | 'request';
 
 export interface Rule {
-  /** A stable, unique id that appears in logs, events, the status and the documentation. */
+  /** A stable, unique ID that appears in logs, events, the status and the documentation. */
   readonly id: string;
   readonly section: RuleSection;
   /** A one-sentence description, from which the rule reference is generated. */

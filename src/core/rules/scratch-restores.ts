@@ -163,8 +163,9 @@ function outcomeOf(view: ClusterView, begun: StartedRestore): ScratchRestoreOutc
 }
 
 /**
- * A preview expires `PREVIEW_LIFETIME_MS` after it becomes ready. If the server does not report the
- * preview as ready, the lifetime is measured from the server's last report instead.
+ * Whether the preview has expired, which happens `PREVIEW_LIFETIME_MS` after it becomes ready. If
+ * the server does not report the preview as ready, the lifetime is measured from the server's last
+ * report instead.
  */
 function isPreviewExpired(
   view: ClusterView,
@@ -194,8 +195,8 @@ function describeProgress(view: ClusterView): string {
 }
 
 /**
- * Builds the instruction for a drill or preview. Each attempt gets a new ID, so that reports from
- * earlier attempts are ignored.
+ * Builds the `ScratchRestoreInstruction` that tells a server to run a drill or preview. Each
+ * attempt gets a new ID, so that reports from earlier attempts are ignored.
  */
 function orderFor(view: ClusterView, { request }: ScratchRestoreTask): ScratchRestoreInstruction {
   const { kind, target, backup, isRemote } = request;

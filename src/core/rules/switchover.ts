@@ -48,7 +48,8 @@ function hasReplayedTo(server: ServerView | null, lsn: Lsn, view: ClusterView): 
     return server !== null && findSharedStorageTakeoverBlocker(server, view) === null;
   }
   const standby = server?.asStandby;
-  // Receiving the WAL is not enough, because blocked replay would stall the promotion indefinitely.
+  // The target must have replayed the WAL, not just received it, because blocked replay would stall
+  // the promotion indefinitely.
   return standby !== null && standby !== undefined && compareLsn(standby.replayedLsn, lsn) >= 0;
 }
 

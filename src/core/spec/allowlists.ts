@@ -44,7 +44,8 @@ export function parseAllowlists(
   return {
     images: listIn(images),
     sources: listIn(sources) ?? [ARCHIVES],
-    // Lists written for earlier releases have no such patterns, and must accept the same files.
+    // Restrict shared storage only if the allowlist has a `path:` or `driver:` pattern. Allowlists
+    // written for earlier releases have neither, and must keep accepting the same cluster files.
     sharedStorage: /(^|[\s,])(path|driver):/.test(sources ?? '') ? listIn(sources) : null,
     secrets: listIn(secrets) ?? [],
     ports,
