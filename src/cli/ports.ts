@@ -103,7 +103,7 @@ export interface OperatorClient {
    * request.
    */
   version(): Promise<string | null>;
-  /** Returns the web UI's port and access token. Throws if the page is disabled. */
+  /** Returns the web UI's port and access token. Throws if the web UI is disabled. */
   page(): Promise<WebUiAccess>;
 }
 

@@ -141,7 +141,8 @@ export function addOperationInProgressHint(error: unknown, cluster: string): unk
 
 function printReady({ output }: CliPorts, { cluster, primary, servers }: ClusterStatus): ExitCode {
   const count = servers.length - 1;
-  // On shared storage, standbys do not run PostgreSQL.
+  // On shared storage, standbys do not run PostgreSQL, so describe them as "ready to take over"
+  // instead of "streaming".
   const idle = servers.find(({ state }) => state === 'ready to take over');
   const standbys = `${count} ${count === 1 ? 'standby' : 'standbys'} ${idle?.state ?? 'streaming'}`;
   const others = count === 0 ? '' : `, ${standbys}`;

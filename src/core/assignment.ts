@@ -119,9 +119,9 @@ function checkpointForBackup({ state, servers }: ClusterView): string | null {
 }
 
 /**
- * Returns the server's backup instruction, which is withheld until PostgreSQL is running and any
- * required checkpoint has completed. Once the backup has started, the instruction stays in the
- * assignment.
+ * Returns the backup that this server should take, or null if there is none. A new backup is
+ * assigned only when PostgreSQL is running and the primary has completed any checkpoint that the
+ * backup needs. Once the server has started the backup, these checks no longer apply.
  */
 function backupOrder(
   view: ClusterView,
@@ -137,9 +137,9 @@ function backupOrder(
 }
 
 /**
- * Returns the instruction for a restore drill or preview, which can start only on a running server.
- * The instruction is withdrawn if the server is fenced or changing role, or during an in-place
- * restore.
+ * Returns the restore drill or preview that this server should run, or null if there is none. It
+ * can start only while PostgreSQL is running. The result is also null while the server is fenced or
+ * changing role, and during an in-place restore.
  */
 function scratchRestoreOrder(
   { state }: ClusterView,
@@ -158,8 +158,8 @@ const hasHigherPriorityWork = (
 ): boolean => restore !== null || [change?.from, change?.to, ...fenced].includes(server);
 
 /**
- * Returns the instruction to load a dump. It is withdrawn if the instance manager restarts, so that
- * the same dump is never loaded twice.
+ * Returns the dump that the primary should load, or null if there is none. The result becomes null
+ * if the instance manager restarts, so that the same dump is never loaded twice.
  */
 function loadOrder(
   { state: { load, primary } }: ClusterView,
@@ -260,8 +260,8 @@ const activeRollCall = ({ change }: ClusterState): string | null =>
   change?.phase === 'electing' || change?.phase === 'stopping' ? change.id : null;
 
 /**
- * Whether standbys must now disconnect from the old primary. They keep streaming for as long as it
- * can accept writes, so that its final writes are not lost.
+ * Whether the standbys must now disconnect from the old primary. They keep streaming for as long as
+ * the old primary can accept writes, so that its final writes are not lost.
  */
 const isFinalRollCall = ({ change }: ClusterState): boolean =>
   change?.phase === 'electing' && change.harmless !== null;
@@ -410,8 +410,8 @@ function standbyTask(view: ClusterView, server: ServerView): AssignedTask {
 }
 
 /**
- * Whether to notify standbys of a role change. They are notified only after the new primary has
- * been chosen.
+ * Whether to tell the standbys that a switchover or failover is in progress. This is true from the
+ * time the new primary is chosen until commits resume.
  */
 const isRoleChanging = ({ change, lastChange }: ClusterState): boolean =>
   change === null ? lastChange?.areCommitsWaiting === true : change.phase !== 'electing';
@@ -432,9 +432,9 @@ function endOfOldPrimary(
 }
 
 /**
- * Whether the old primary should start as a standby before the promotion has finished. This is the
- * case if too few other synchronous standbys are running and its instance manager supports waiting
- * for the new primary.
+ * Whether the old primary should start as a standby before the promotion has finished. It should if
+ * too few other synchronous standbys are running, provided that its instance manager is recent
+ * enough to support an early start.
  */
 function isNeededAsSyncStandby(
   { state, servers }: ClusterView,

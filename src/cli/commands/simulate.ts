@@ -50,8 +50,8 @@ function unknownStateError({ silence }: LoadedCluster, cluster: string): Error {
 }
 
 /**
- * Returns the node on which the operator leader runs. The `holder` field has the form
- * `<node>-<36-character ID>`.
+ * Returns the node on which the operator leader runs, or null if there is no leader. The node is
+ * taken from `LeaderRecord.holder`, which has the form `<node>-<36-character ID>`.
  */
 async function findLeadingOperatorNode(store: Store): Promise<string | null> {
   const record = await store.read<LeaderRecord>(LEADER_RECORD_NAME);

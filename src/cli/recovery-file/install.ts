@@ -1,7 +1,7 @@
 /**
- * Implements `pgswarm install --recovery-file`. Every step is idempotent. The cluster identities
- * are stored before the operators start, so that an operator never mistakes a cluster that is being
- * recovered for a new one.
+ * Implements `pgswarm install --recovery-file`. Every step is idempotent. Each cluster's UID and
+ * system identifier (`ClusterIdentity`) are stored before the operators start. Otherwise, an
+ * operator could treat a recovered cluster as a new one.
  */
 import { randomUUID } from 'node:crypto';
 import { fingerprint } from '../../adapters/keys';
@@ -77,7 +77,7 @@ async function withSavedOptions(
   options: InstallOptions,
 ): Promise<InstallOptions> {
   // Use the image for the CLI's version. The version in the recovery file may be too old to read
-  // the data or to support cluster identities.
+  // the data or to support `ClusterIdentity` records.
   const image = imageForVersion(installation.image, version());
   if (options.image === undefined) await assertImageAvailable(ports, image);
   const saved = Object.entries(installation).filter(
@@ -101,8 +101,8 @@ async function importIdentity(
     return;
   }
   const stored = await store.read<ClusterIdentity>(identityRecordName(name));
-  // If `pgswarm delete` has stored a cluster identity under this root key, prefer it, because it is
-  // newer than the one in the recovery file.
+  // If the Swarm already had this root key and `pgswarm delete` left a `ClusterIdentity` record,
+  // prefer that record, because it is newer than the one in the recovery file.
   const newest =
     hasKey && stored !== null && stored.value.recovery === undefined ? stored.value : identity;
   const value = { ...newest, recovery: identity.recovery ?? { formerBootstrap: null } };

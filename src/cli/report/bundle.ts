@@ -60,8 +60,8 @@ export async function collectSupportBundle(
 
 function serializeEntry(path: string, value: unknown): string {
   if (typeof value === 'string') return `${value.trimEnd()}\n`;
-  // Recordings can be several megabytes in size, so write each on a single line without
-  // indentation.
+  // The recordings of the operator's decisions can be several megabytes in size, so write each one
+  // on a single line without indentation.
   const isLines = path === RECORDINGS && Array.isArray(value);
   return isLines
     ? value.map((each) => `${JSON.stringify(each)}\n`).join('')
@@ -69,7 +69,7 @@ function serializeEntry(path: string, value: unknown): string {
 }
 
 /**
- * Fetches the cluster's secret values so that they can be redacted wherever they appear in the
+ * Fetches the database owner's password so that it can be redacted wherever it appears in the
  * support bundle.
  */
 async function knownSecrets(ports: CliPorts, cluster: string): Promise<readonly string[]> {

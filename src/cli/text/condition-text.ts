@@ -14,7 +14,8 @@ export function formatConditions(
   now: Date,
   paint: TextStyler,
 ): readonly string[] {
-  // An unavailable server affects many conditions, so group them by their shared cause.
+  // Collect the conditions that could not be checked. They are shown grouped by cause, because one
+  // unavailable server affects many conditions.
   const unknown = conditions.filter(({ reason }) =>
     [SERVER_UNAVAILABLE_REASON, AWAITING_EVIDENCE_REASON].includes(reason),
   );

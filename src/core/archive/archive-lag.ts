@@ -57,9 +57,10 @@ export const archiveLagMs = ([oldest]: readonly WalPositionSample[], nowMs: numb
   oldest === undefined ? 0 : Math.max(0, nowMs - oldest.atMs);
 
 /**
- * Whether the archived copy of an open segment can be deleted now that a segment on `timeline` has
- * been archived. A copy from an older timeline must be kept until the new timeline's history file
- * is archived, because recovery cannot find the new timeline without that file.
+ * Whether the archived copy of an open segment (a segment that PostgreSQL was still writing) can be
+ * deleted now that a segment on `timeline` has been archived. A copy from an older timeline must be
+ * kept until the new timeline's history file is archived, because recovery cannot find the new
+ * timeline without that file.
  */
 export const isOpenSegmentObsolete = (
   openSegment: WalFile,

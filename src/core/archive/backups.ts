@@ -131,7 +131,9 @@ export function resolveBackupChain(
   return { chain, isWhole: true };
 }
 
-/** Sorts backups by ascending stop LSN, which is chronological order within one lineage. */
+/**
+ * Sorts backups by ascending stop LSN, which is chronological order within one timeline history.
+ */
 export const sortByStopLsn = (backups: readonly BaseBackup[]): readonly BaseBackup[] =>
   backups.toSorted(
     (a, b) =>
@@ -195,7 +197,9 @@ function computeWalRange(
   if (truncated !== null) return truncated;
   if (hole === null) return usableBackup(backup, replayEndLsn(backup, furthest, contents), null);
   if (hole.from <= stop) {
-    // The last WAL segment included in a backup contains records only up to the backup's stop LSN.
+    // The archive lacks WAL that the backup needs to become consistent. A backup that includes its
+    // own WAL is still usable, but only up to its stop LSN, because its last segment has no later
+    // records.
     const isEnd = highest === undefined;
     if (backup.hasOwnWal) return usableBackup(backup, backup.stopLsn, isEnd ? null : hole);
     const own = describeSegmentRange({ ...hole, to: Math.min(hole.to, stop) }, segmentBytes);

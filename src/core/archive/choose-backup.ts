@@ -107,8 +107,8 @@ export function chooseBackup(request: RestoreRequest, archive: RestorableArchive
 }
 
 /**
- * Returns a lower bound for the end of the WAL. The contents of an open segment are ignored,
- * because even its first record may be incomplete.
+ * Returns a lower bound for the end of the WAL. The contents of a partially archived segment are
+ * ignored, because even its first record may be incomplete.
  */
 function walEndLowerBound(
   segments: SegmentInventory,

@@ -29,14 +29,14 @@ export function filterSegmentsByTimelineHistory(
 }
 
 /**
- * Whether replay along a lineage may read this segment.
+ * Whether replay along a timeline history may read this segment.
  *
- * Segments outside the lineage must be withheld, because PostgreSQL would accept them. It looks for
- * a segment on every timeline that starts at or before that segment, newest first, without checking
- * where each timeline ended (xlogrecovery.c, `XLogFileReadAnyTLI`). If the new timeline's first
- * segment is not archived yet, PostgreSQL therefore requests the same segment on the old timeline.
- * A former primary that kept writing may have archived that file, in which case replay would
- * continue past the switch point into diverged WAL.
+ * Segments outside the history must not be given to PostgreSQL, because it would accept them. It
+ * looks for a segment on every timeline that starts at or before that segment, newest first,
+ * without checking where each timeline ended (xlogrecovery.c, `XLogFileReadAnyTLI`). If the new
+ * timeline's first segment is not archived yet, PostgreSQL therefore requests the same segment on
+ * the old timeline. A former primary that kept writing may have archived that file, in which case
+ * replay would continue past the switch point into diverged WAL.
  */
 export const isSegmentInTimelineHistory = (
   segment: WalSegment,

@@ -30,9 +30,9 @@ export interface MissingWalCheckInput {
 
 /**
  * Lists the files to fetch from peers. History files come first, because they determine which
- * segments belong to the current lineage.
+ * segments belong to the current timeline history.
  *
- * Segments outside that lineage are not fetched. The last segment of an abandoned timeline has
+ * Segments outside that history are not fetched. The last segment of an abandoned timeline has
  * different contents on each server, so fetching a peer's copy would prevent this server from
  * archiving its own copy.
  */

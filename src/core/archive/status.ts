@@ -13,7 +13,10 @@ export interface ArchiveStatus {
   readonly waiting: number;
   /** The age of the oldest unarchived WAL: 0 if there is none, null if unknown. */
   readonly behindMs: number | null;
-  /** The remaining duration of a user-requested pause. */
+  /**
+   * The time until archiving resumes after `pgswarm archive pause`, or null if archiving is not
+   * paused.
+   */
   readonly pausedLeftMs: number | null;
   readonly freeBytes: number | null;
   /** Disk space on the archive volume, or null if unknown. */

@@ -77,10 +77,10 @@ export interface ArchivedSegmentLookup {
 }
 
 /**
- * Extends the recovery window to include the archived part of the open segment. The report may
- * predate that segment, so the window is extended only if all intervening segments are in the
- * archive. If the window already includes the `copied` position, only the window's end time is
- * updated.
+ * Extends the recovery window into the segment that PostgreSQL is still writing. `copied` is the
+ * position up to which that segment has been archived. `report` may predate the segment, so the
+ * window is extended only if all intervening segments are in the archive. If the window already
+ * includes `copied`, only the window's end time is updated.
  */
 export function extendWindowWithPartialWal(
   report: RecoveryWindowReport | null,

@@ -10,7 +10,7 @@ export interface DumpPlan {
   readonly majorVersion: number;
 }
 
-/** Before version 16, pg_dump supports only gzip. */
+/** The first version in which pg_dump supports compression methods other than gzip. */
 const MIN_VERSION_WITH_COMPRESSION_METHODS = 16;
 const METHODS: Readonly<Record<Compression, string>> = {
   zstd: 'zstd:1',
@@ -42,8 +42,8 @@ export const chooseDumpCompression = (wanted: Compression, majorVersion: number)
   majorVersion >= MIN_VERSION_WITH_COMPRESSION_METHODS || wanted === 'none' ? wanted : 'gzip';
 
 /**
- * How long pg_dump may wait for a lock. While waiting, it holds the locks it has already acquired
- * and blocks all other backups.
+ * How long pg_dump may wait for a lock. The wait is limited because pg_dump keeps the locks that it
+ * has already acquired, and no other backup can run in the meantime.
  */
 const LOCK_WAIT_TIMEOUT_MS = 5 * 60_000;
 
@@ -118,16 +118,16 @@ export function partitionSuperuserTocEntries(
 }
 
 /**
- * Rewrites `globals.sql` for a second server on the same machine. Its tablespaces are created
- * inside its data directory (`allow_in_place_tablespaces`), never at the original server's
- * locations.
+ * Rewrites `globals.sql` for a second server on the same machine. The second server creates the
+ * tablespaces inside its own data directory (`allow_in_place_tablespaces`), never at the original
+ * server's locations.
  */
 export const withInPlaceTablespaces = (globals: string): string =>
   globals.replaceAll(/^(CREATE TABLESPACE .*) LOCATION .*$/gm, "$1 LOCATION '';");
 
 /**
- * Renders `postgresql.conf` for the temporary server that verifies a dump. It has no TCP listener
- * and needs no durability.
+ * Renders `postgresql.conf` for the temporary server that verifies a dump. The server does not
+ * listen on TCP, and its data does not have to survive a crash.
  */
 export const renderDumpVerificationSettings = (
   socketDirectory: string,

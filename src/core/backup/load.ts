@@ -25,8 +25,8 @@ export interface DumpLoadRequest {
 export interface DumpLoadTask {
   readonly request: DumpLoadRequest;
   /**
-   * The primary that is loading the dump, and the boot ID of its instance manager. Null until
-   * loading starts.
+   * The primary that is loading the dump, or null until loading starts. `bootId` changes whenever
+   * the instance manager restarts, and is stored so that a restart can be detected.
    */
   readonly begun: { readonly server: string; readonly bootId: string } | null;
 }

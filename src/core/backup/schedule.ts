@@ -16,8 +16,8 @@ export interface DueCronRuns {
 }
 
 /**
- * The fixed date from which validation searches for a schedule's first occurrence. A schedule for
- * February 29 may not match for up to eight years.
+ * The date from which validation searches for a schedule's first occurrence. It is the start of a
+ * leap year, because a schedule for February 29 might otherwise not match for up to eight years.
  */
 const VALIDATION_START_DATE = '2000-01-01T00:00:00.000Z';
 const FIELDS = 5;

@@ -59,8 +59,9 @@ export function parseBackupLabel(text: string): BackupStartPosition | null {
 }
 
 /**
- * The WAL needed for consistency, as one range per timeline, oldest first. A standby can switch
- * timelines during the copy. Returns null if the lineage does not contain the start timeline.
+ * Returns the WAL needed to make a snapshot consistent, oldest first. There is one range per
+ * timeline, because a standby can switch timelines while the files are being copied. Returns null
+ * if the timeline history does not contain the timeline on which the snapshot started.
  */
 export function computeSnapshotWalRanges(
   { timeline, startLsn }: BackupStartPosition,

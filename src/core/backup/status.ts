@@ -54,8 +54,8 @@ export function buildBackupStatuses({ servers }: ClusterView): readonly BackupSt
     const [first] = backupCopies;
     if (first === undefined) return [];
     const { verification: _, ...summary } = first.backup;
-    // Check for a newer dump. A server that has not processed the newer dump yet still reports this
-    // one as the newest.
+    // Omit the retention reason NEWEST_DUMP if any server has a newer dump. Servers that have not
+    // processed the newer dump yet still report the older dump as the newest.
     const hasLaterDump = copies.some(
       ({ backup }) => backup.retention === NEWEST_DUMP && backup.stoppedAt > summary.stoppedAt,
     );

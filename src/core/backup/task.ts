@@ -29,7 +29,10 @@ export interface BackupRequest {
 /** A pending or running backup, as stored in the state record. */
 export interface BackupTask {
   readonly request: BackupRequest;
-  /** The chosen server and the instruction sent to it, or null until the backup starts. */
+  /**
+   * The server that takes the backup and the backup's parameters (`order`), or null until the
+   * backup starts.
+   */
   readonly begun: { readonly server: string; readonly order: BackupInstruction } | null;
 }
 

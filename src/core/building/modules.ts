@@ -31,7 +31,8 @@ export function planNodeModulesLayout(
       const needed = find(name, user.folder);
       const visibleDirectory = findVisiblePackage(at, name, places);
       if (visibleDirectory === needed.folder) continue;
-      // Hoist the package to the top level, or nest it if a different version is already visible.
+      // Hoist the package to the top level. If the import would already resolve to a different
+      // copy, nest the package under the package that requires it instead.
       const path = `${visibleDirectory === undefined ? '' : at}${MODULES}${name}`;
       places.set(path, needed.folder);
       users.push({ at: `${path}/`, user: needed });

@@ -1,6 +1,7 @@
 /**
- * Checks whether a server's measurements are recent. A recent report does not prove this: if a
- * worker fails or hangs, the instance manager keeps reporting that worker's last measurement.
+ * Checks whether the measurements in a server's report, such as free disk space, are up to date.
+ * Even a recent report can contain old values: if a worker fails or hangs, the instance manager
+ * keeps reporting that worker's last measurement.
  */
 import { type Report } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
@@ -35,8 +36,8 @@ export const ARCHIVE_LAG_MEASUREMENT: MeasurementDefinition = {
   maxAgeMs: 15_000,
 };
 /**
- * The measurement of collation versions. It has a long maximum age because the worker runs less
- * often as the number of databases grows.
+ * The freshness requirement for a server's reported collation versions. `maxAgeMs` is high because
+ * the worker runs less often as the number of databases grows.
  */
 export const COLLATION_VERSION_MEASUREMENT: MeasurementDefinition = {
   what: 'its collation versions',
