@@ -73,9 +73,9 @@ export interface ClusterState {
   /** The timeline of this term's primary; null until it has been reported. */
   readonly timeline: number | null;
   /**
-   * The lease settings that the current primary has acknowledged. Its own peer list includes at
-   * least the peers listed here. If null, the primary may be running without a lease, so missing
-   * heartbeats do not prove that it has stopped.
+   * The lease settings that the current primary has acknowledged. The primary may know of more
+   * peers than are listed here, but never fewer. If null, the primary may be running without a
+   * lease, so missing heartbeats do not prove that it has stopped.
    */
   readonly contract: LeaseContract | null;
   readonly sync: SyncReplicationState;
@@ -112,13 +112,14 @@ export interface ClusterState {
    */
   readonly logins?: LoginRotations;
   /**
-   * Present if the cluster keeps the passwords in its existing data. The value is `pending` until
-   * the rotations in that data have been merged into `logins`.
+   * Present if the cluster took over an existing database and keeps the passwords stored in it. The
+   * value is `pending` until the password rotations recorded in that database have been merged into
+   * `logins`.
    */
   readonly inheritedPasswords?: 'pending' | 'recorded';
   /**
    * The fingerprint of the new control key during a root key rotation. Absent if no rotation is in
-   * progress or the next keys are not in use yet.
+   * progress or the servers have not switched to the new keys yet.
    */
   readonly key?: string;
   /** While set, the operator takes no action but continues to grant leases. */
@@ -272,8 +273,8 @@ export interface Rollout {
   readonly because: string;
   /**
    * How the primary is restarted:
-   *
-   * - `first`: in place before the standbys, whose limits must not be lower than the primary's.
+   * - `first`: in place before the standbys, because settings such as `max_connections` must not be
+   *   lower on a standby than on the primary.
    * - `relieved`: as a standby, after a switchover.
    * - `last`: in place after the standbys, because none of them can take over.
    */
@@ -350,8 +351,8 @@ export interface RoleChange {
   readonly cause?: RoleChangeCause;
   /**
    * In a failover, the reason why the old primary can no longer write, or null if it may still be
-   * writing. The standbys are asked for their LSNs after this is established, so the reported LSNs
-   * are final.
+   * writing. The standbys are asked for their LSNs once the old primary is known to have stopped
+   * writing, so the LSNs that they report are final.
    */
   readonly harmless: string | null;
   /** The old primary's last known LSN. */
@@ -415,9 +416,10 @@ export interface LastRoleChange {
   /** The amount of WAL lost. This is only a lower bound while `loss` is `unknown`. */
   readonly lostBytes: number;
   /**
-   * The data loss verdict, recorded for failovers and restores since 0.3.0. For a restore it is
-   * always `unknown`, because a positive `lostBytes` would trigger the data loss alert.
-   * Measurements are stored in `ClusterState.losses`.
+   * The result of the data loss assessment, recorded for failovers and restores since 0.3.0. For a
+   * restore, the discarded amount is not recorded here and the value is always `unknown`, because a
+   * positive `lostBytes` would trigger the data loss alert. Measured amounts are stored in
+   * `ClusterState.losses`.
    */
   readonly loss?: DataLossStatus;
   /**

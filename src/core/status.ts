@@ -119,7 +119,7 @@ export interface ClusterStatus {
   readonly unsafeSlots?: readonly UnsynchronizedSlot[];
   /** The backup schedules, in spec order. */
   readonly schedules: readonly ScheduleStatus[];
-  /** The rule ID and explanation of the current decision. */
+  /** The operator's current decision: the ID of the rule that made it, and an explanation. */
   readonly decision: { readonly rule: string; readonly because: string };
 }
 
@@ -223,9 +223,9 @@ export interface ServerStatus {
 }
 
 /**
- * Builds the cluster status. The operator leader passes in the conditions that it tracks over
- * time, which reflect the grace period and include `since`. Otherwise, the conditions are evaluated
- * from the current view.
+ * Builds the cluster status. The operator leader passes in the conditions that it tracks over time,
+ * which take the grace period into account and include `since`. If no conditions are passed in,
+ * they are evaluated from the cluster's current state.
  */
 export function buildClusterStatus(
   view: ClusterView,

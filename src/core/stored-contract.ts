@@ -1,11 +1,13 @@
 /**
- * Stores lease contracts in a backward-compatible format.
+ * Stores the primary's lease settings (`LeaseContract`) in a backward-compatible format.
  *
  * Older operators ignore `maySkip`, so they could promote a standby after one roll call response
- * when two are required. A contract with `maySkip` is therefore stored in a separate field, and
- * `contract` is set to null. An older operator then assumes that the primary may have no lease, and
- * waits for the primary to confirm a new contract. The same applies to `selfRenewal`, which needs
- * a field of its own because 0.2.0 reads `contractSkipping`.
+ * when two are required. Settings that include `maySkip` are therefore stored in
+ * `contractSkipping`, and `contract` is set to null. An older operator then assumes that the
+ * primary may have no lease, and waits for the primary to confirm new settings.
+ *
+ * Settings that include `selfRenewal` are hidden from older operators in the same way. They need a
+ * third field, because version 0.2.0 reads `contractSkipping`.
  */
 import { maxUnreachablePeers } from './failover/contract';
 import { type LeaseContract } from './protocol';
@@ -13,9 +15,9 @@ import { type ClusterState } from './state';
 
 interface StoredClusterState extends ClusterState {
   /**
-   * A lease contract that uses `maySkip`. It is valid only in the leader epoch in which it was
-   * written. A different epoch means that an older operator, which ignores this field, has since
-   * been the leader.
+   * The lease settings, if they include `maySkip`. They are valid only in the leader epoch in which
+   * they were written. A different epoch means that an older operator, which ignores this field,
+   * has since been the leader.
    */
   readonly contractSkipping?: LeaseContract & { readonly leaderEpoch: number };
   readonly contractSelfRenewing?: LeaseContract & { readonly leaderEpoch: number };

@@ -176,8 +176,8 @@ export class Pooler {
     void pausing.query('PAUSE').then(
       () => this.#markDrained(pausing),
       (error: unknown) => {
-        // Ignore the error if the pause was cancelled, because that closes and replaces this
-        // connection.
+        // Ignore the error if the pause was cancelled, because cancelling closes the PAUSE
+        // connection and opens a new one.
         if (pausing !== this.#pauseConnection) return;
         this.#options.log.warn('Could not pause PgBouncer', { error: errorMessage(error) });
       },

@@ -1,4 +1,7 @@
-/** Long-polls one server for its route report, so that changes are seen immediately. */
+/**
+ * Long-polls one server for its role and term (`ServerRoutingReport`), so that changes are seen
+ * immediately.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { queryDns } from '../adapters/control/dns';
 import {
@@ -88,9 +91,10 @@ export class RouteWatcher {
   }
 
   /**
-   * Delays the next request until this endpoint's transactions on the server have finished. The
-   * server waits for this confirmation before it stops PostgreSQL. A request sent any earlier would
-   * have to be aborted and resent, which requires a new connection.
+   * Delays the next request until this endpoint's transactions on the server have finished. That
+   * request confirms that the server is drained, and the server waits for the confirmation before
+   * it stops PostgreSQL. A request sent any earlier would have to be aborted and resent, which
+   * requires a new connection.
    */
   async #waitUntilDrained(): Promise<void> {
     if (this.#options.hasLeft()) return;

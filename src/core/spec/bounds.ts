@@ -57,7 +57,8 @@ const FAILBACK_AFTER: Range = {
 };
 
 /**
- * PostgreSQL accepts an `archive_timeout` of up to 2^30 - 1 s, but more than a day is not useful.
+ * The valid range of the archive timeout. PostgreSQL accepts an `archive_timeout` of up to 2^30 - 1
+ * s, but more than a day is not useful.
  */
 const ARCHIVE_TIMEOUT: Range = {
   minMs: 1000,
@@ -92,8 +93,8 @@ const APPLY_DELAY: Range = {
 };
 
 /**
- * The window must be long enough for an image update, which takes seconds per server, or minutes if
- * a standby has to catch up.
+ * The valid range of the maintenance window's duration. The window must be long enough for an image
+ * update, which takes seconds per server, or minutes if a standby has to catch up.
  */
 const WINDOW: Range = {
   minMs: 10 * 60_000,

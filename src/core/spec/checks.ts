@@ -1,7 +1,7 @@
 /**
  * Validation that the schema cannot express: consistency between fields and with other clusters.
- * Each check skips missing fields, so that all findings for an invalid document are reported
- * together.
+ * Each check skips missing fields, so that all errors and warnings for an invalid document can be
+ * reported together.
  */
 import { checkAllowlists } from './allowlists';
 import { checkHighAvailabilitySpec } from './availability';
@@ -254,7 +254,10 @@ function resolvePortBinding(
   return { key: JSON.stringify([nodeId, port]), node: `node ${hostname}` };
 }
 
-/** Returns null if the selector is incomplete. */
+/**
+ * Converts the `node` field of a cluster file to a `NodeSelector`. Returns null if the field is
+ * incomplete.
+ */
 function selectorOf({
   hostname,
   id,

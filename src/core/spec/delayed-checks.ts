@@ -59,7 +59,10 @@ function checkHotStandby(
   ];
 }
 
-/** A delayed standby cannot be the declared primary or have a positive failover priority. */
+/**
+ * Checks that a delayed standby is not the declared primary and does not have a positive failover
+ * priority.
+ */
 function checkPromotionSettings(
   server: ServerDraft,
   { primary, failover }: SpecDraft,

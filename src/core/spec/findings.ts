@@ -1,4 +1,4 @@
-/** Validation errors and warnings, each with a location, a message and a hint. */
+/** A validation error or warning, with a location, a message and a hint. */
 export interface ValidationFinding {
   /** A field path such as `spec.servers[1].port`, or a file name with line and column. */
   readonly path: string;

@@ -71,8 +71,8 @@ export function parseDockerSubnet(text: string): readonly Subnet[] {
 }
 
 /**
- * The search starts at 10.0.200.0, because Swarm allocates its own networks upward from
- * 10.0.0.0/24.
+ * The address at which the search for a free subnet starts, 10.0.200.0. Lower addresses are skipped
+ * because Swarm allocates its own networks upward from 10.0.0.0/24.
  */
 const FIRST = 0x0a00_c800;
 const LAST = 0x0aff_ff00;

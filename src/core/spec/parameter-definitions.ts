@@ -60,8 +60,9 @@ const SPELLINGS: Readonly<Record<string, readonly string[]>> = {
 };
 const NUMBER = /^\s*([-+]?(?:0x[\da-f]+|(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?))\s*([a-z]*)\s*$/i;
 /**
- * Enum values that PostgreSQL accepts but `pg_settings` does not list (guc_tables.c). Each key is a
- * listed value that identifies the enum.
+ * Enum values that PostgreSQL accepts but `pg_settings` does not list (guc_tables.c). If
+ * `pg_settings` lists one of these keys for a parameter, the values under that key are also
+ * accepted.
  */
 const HIDDEN_ENUM_VALUES: Readonly<Record<string, readonly string[]>> = {
   on: ['true', 'yes', '1', 'false', 'no', '0'],

@@ -70,13 +70,13 @@ export interface Spec {
   /** The logical replication publications, if any. */
   readonly publications?: readonly PublicationSpec[];
   readonly subscriptions?: readonly SubscriptionSpec[];
-  /** If absent, TLS is offered but not required. */
+  /** The TLS settings. If absent, TLS is offered but not required. */
   readonly tls?: {
     readonly mode: 'offered' | 'required';
     /** Docker secret with the user's own certificate. */
     readonly secret?: string;
   };
-  /** If absent, clients connect directly to the servers. */
+  /** The endpoint settings. If absent, clients connect directly to the servers. */
   readonly endpoint?: EndpointSpec;
   readonly archive: ArchiveSpec;
   readonly backup: BackupSpec;
@@ -91,7 +91,10 @@ export interface Spec {
    */
   readonly ulimits?: Readonly<Record<string, number>>;
   readonly logging?: LoggingSpec;
-  /** If absent, the cluster keeps running when its file is removed from the Git repository. */
+  /**
+   * If set, the cluster is deleted when its file is removed from the Git repository. Otherwise, it
+   * keeps running.
+   */
   readonly deletionPolicy?: 'delete';
 }
 
@@ -103,7 +106,10 @@ export type SharedStorageSpec =
 
 export interface NetworkSpec {
   readonly subnet: string;
-  /** If absent, the existing network's MTU or Docker's default applies. */
+  /**
+   * The MTU of the overlay network. If absent, the existing network's MTU or Docker's default
+   * applies.
+   */
   readonly mtu?: number;
   readonly encrypted?: true;
 }
@@ -230,7 +236,10 @@ export interface BackupSpec {
   readonly retention: RetentionSpec;
   /** The backup schedules, in the order in which they were declared. */
   readonly schedules: readonly ScheduleSpec[];
-  /** If absent, restore drills run only on request and without a validation query. */
+  /**
+   * The restore drill settings. If absent, drills run only on request and without a validation
+   * query.
+   */
   readonly drill?: RestoreDrillSpec;
 }
 
@@ -350,8 +359,9 @@ export interface SpecRecord {
   /** When the spec was applied, in ISO 8601. */
   readonly appliedAt: string;
   /**
-   * Digests of previously applied versions of the watched file, newest last. They prevent a new
-   * operator leader with a stale file from switching back to an earlier primary.
+   * Digests of previously applied versions of the watched cluster file, newest last. They prevent a
+   * new operator leader from reapplying an outdated copy of the file, which could switch the
+   * cluster back to an earlier primary.
    */
   readonly appliedDigests: readonly string[];
   /** The last Git revision that was applied, if any. */

@@ -1,7 +1,8 @@
 /**
  * Compares a desired service with the one that Docker reports. Every field that pgswarm sets is
- * compared, except `DEFERRED`. Docker's defaults (`Isolation`, `Runtime`, `FailureAction`) and user
- * additions are ignored. Both specs are first flattened into `path → value` facts.
+ * compared, except those in `DEFERRED`. Docker's defaults (`Isolation`, `Runtime`, `FailureAction`)
+ * and user additions are ignored. Both specs are first flattened into `path → value` pairs, called
+ * facts.
  */
 import { isManagedByPgswarm } from './user-settings';
 import { type DesiredServiceSpec } from '../steps';

@@ -13,8 +13,9 @@ export interface ServiceDrift {
 }
 
 /**
- * The difference reported for a leftover bootstrap mount. It is ignored to avoid a restart, and the
- * mount is removed by the next service update.
+ * The difference that `diffServiceSpec` reports if a service still mounts the archive from which
+ * the cluster was bootstrapped. It is ignored to avoid a restart, and the next service update
+ * removes the mount.
  */
 const LEFTOVER_SOURCE_MOUNT = describeUnexpectedMount(RESTORE_SOURCE_MOUNT_PATH);
 

@@ -37,13 +37,17 @@ const RESTART_DELAY_MS = 500;
 /** The shutdown grace period, which gives open transactions time to finish. */
 const STOP_GRACE_MS = 10_000;
 /**
- * TCP keepalives detect a dead peer only on an idle connection. When data is in flight, this
- * setting closes the connection after about 13 seconds instead of 15 minutes. A live peer that has
- * merely stopped reading still acknowledges window probes, so it stays connected.
+ * Closes a connection to a dead peer after about 13 seconds instead of 15 minutes if data is in
+ * flight. TCP keepalives do not cover this case, because they apply only to idle connections. A
+ * live peer that has merely stopped reading still acknowledges window probes, so it stays
+ * connected.
  */
 const SYSCTLS = { 'net.ipv4.tcp_retries2': '5' };
 
-/** Returns null if the spec has no endpoint. */
+/**
+ * Builds the desired network and services for a cluster's endpoints. Returns null if the spec has
+ * no endpoint.
+ */
 export function buildDesiredEndpoints(
   spec: Spec,
   around: DesiredSwarmObjectInputs,

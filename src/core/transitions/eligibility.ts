@@ -7,7 +7,10 @@ export const recordPrimaryPosition = (state: ClusterState, lsn: Lsn, at: string)
   primaryPosition: { term: state.term, lsn, at },
 });
 
-/** Records the slots that subscribers wait for. Null means that there are no failover slots. */
+/**
+ * Records which standby replication slots must receive WAL before logical subscribers do. Null
+ * means that there are no failover slots.
+ */
 export function recordSynchronizedSlots(
   state: ClusterState,
   slots: readonly string[] | null,

@@ -112,9 +112,9 @@ export function recordMeasuredDataLoss(
 }
 
 /**
- * Whether all commits lost from this term were unacknowledged. A synchronous failover at the end of
- * the term does not prove this, because a later failover or restore can still discard the term's
- * commits.
+ * Whether all commits lost from this term were unacknowledged. It is not enough that synchronous
+ * replication protected the failover that ended the term, because a later failover or restore can
+ * still discard the term's commits.
  */
 export function isLossLimitedToUnacknowledgedCommits(
   { synchronousTerms = [], restoredTerms = [], losses }: ClusterState,

@@ -1,7 +1,9 @@
 /**
+ * State transitions for terms, primary and standby roles, events, volumes and the synchronous
+ * standby set.
+ *
  * This directory contains all transitions of the state record. Rules decide when a transition
- * happens, and these functions compute the new record. This file covers terms, primary and standby
- * roles, events, volumes and the synchronous set.
+ * happens, and the functions here compute the new record.
  */
 import { type LeaseContract, type VolumeTag } from '../protocol';
 import {

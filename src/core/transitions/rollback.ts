@@ -54,8 +54,8 @@ export function finishRollbackResolution(
 
 /**
  * Repairs a state record that has the current term but is missing the changes up to `revision`. The
- * lease contract and the synchronous replication guarantee are cleared until the primary confirms
- * them again. The promotion that started the term remains valid.
+ * lease settings (`contract`) and the synchronous replication guarantee are cleared until the
+ * primary confirms them again. The promotion that started the term remains valid.
  */
 export function fastForwardStateRecord(state: ClusterState, revision: number): ClusterState {
   const { change, restore, sync } = state;

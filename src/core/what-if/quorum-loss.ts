@@ -47,8 +47,8 @@ export function predictWritesWithoutQuorum(
 }
 
 /**
- * Returns the failed peers if the primary needs them to extend its lease while no operator is
- * available.
+ * Returns the failed peers that prevent the primary from getting a lease extension while no
+ * operator is available.
  */
 export function findMissingPeers(
   contract: LeaseContract | null,

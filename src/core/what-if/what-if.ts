@@ -249,7 +249,7 @@ function predictSurvivingPrimary(
 
 /**
  * Predicts the outcome when the Swarm loses quorum. In that case, the operator cannot change the
- * lease contract or the synchronous standbys.
+ * primary's lease settings or the synchronous standbys.
  */
 function withoutOperator(
   { primary, contract, sync: { wanted: sync } }: ClusterState,

@@ -48,8 +48,9 @@ export interface ArchiveStoreOptions {
   /** Set when opening another server's archive. Files are then never created, deleted or moved. */
   readonly isReadOnly?: boolean;
   /**
-   * Whether this file may validly have different contents on different servers. This is true of the
-   * last segment of an abandoned timeline, and `pg_rewind` can copy in another server's version.
+   * Whether this file may legitimately have different contents on different servers. This applies
+   * to the last segment of an abandoned timeline. One server can end up with both versions, because
+   * `pg_rewind` can copy the segment from another server.
    */
   readonly mayDiffer: (file: WalFile) => boolean;
   /** Called after a corrupt file has been quarantined. */

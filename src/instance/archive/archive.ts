@@ -119,8 +119,8 @@ interface ArchiveComponents {
 /** Interval between checks of the volume and of the peers' archives. */
 const MAINTENANCE_INTERVAL_MS = 10_000;
 /**
- * How often the open WAL segment is copied to the archive. The server's LSN is polled once a
- * second.
+ * How often the open WAL segment, which PostgreSQL is still writing, is copied to the archive. For
+ * comparison, the server's LSN is polled once a second.
  */
 const OPEN_SEGMENT_INTERVAL_MS = 500;
 const OPEN_SEGMENT_STALL_MS = 30_000;
@@ -273,7 +273,7 @@ export class Archive implements WalRetentionPort {
 
   /**
    * Pauses archiving at the user's request, or resumes it if `forMs` is null. Called for every
-   * assignment, because the operator resends the pause each time.
+   * assignment, because each one states how much longer archiving should stay paused.
    */
   pause(forMs: number | null): void {
     if (forMs === null) this.#components?.archiver.resume();
@@ -404,8 +404,9 @@ export class Archive implements WalRetentionPort {
   }
 
   /**
-   * Tells PostgreSQL's archiver to exit, so that it does not delay a shutdown. The marker file is
-   * updated synchronously, because later calls of archive_command check only that file.
+   * Sets whether PostgreSQL is shutting down. If it is, its archiver is told to exit so that it
+   * does not delay the shutdown. This state is also stored in a marker file, which is updated
+   * synchronously because later calls of `archive_command` check only that file.
    */
   stopping(isStopping: boolean): void {
     if (isStopping === this.#isStopping) return;
@@ -669,8 +670,9 @@ export class Archive implements WalRetentionPort {
   // ── upkeep ───────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Measures the backlog, the free space and the recovery window. The backlog is counted first,
-   * because it matters most when the archive volume is failing.
+   * Measures the archiving backlog, the free space and the recovery window. The backlog is counted
+   * first, so that it is still reported if the archive volume is failing, which is when it matters
+   * most.
    */
   async #inspect(): Promise<void> {
     const parts = this.#components;

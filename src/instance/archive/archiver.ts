@@ -1,10 +1,10 @@
 /**
- * Handles PostgreSQL's archive_command. PostgreSQL submits one file at a time, so subsequent
- * `.ready` files are archived in advance. If PostgreSQL stops before requesting them, it submits
- * them after the next start.
+ * Handles PostgreSQL's `archive_command`. PostgreSQL submits only one file at a time, so the next
+ * `.ready` files are archived in advance to increase throughput. If PostgreSQL stops before it has
+ * submitted those files, it submits them after its next start.
  *
- * During a shutdown, requests are answered immediately so that a slow volume cannot delay it.
- * Writes that are already in progress continue.
+ * During a shutdown, requests are answered immediately so that a slow volume cannot delay the
+ * shutdown. Writes that are already in progress continue.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -88,8 +88,8 @@ async function copy({ from, to, filter }: FileCopyOptions, onRead: ChunkHandler)
 }
 
 /**
- * Attempts a write and throws if it fails. This provides the errno, since a filter's exit status
- * does not show whether the volume is full.
+ * Attempts a write and throws if it fails. Used to get an errno after a filter has failed, because
+ * the filter's exit status does not show whether the volume is full.
  */
 async function assertWritable(to: FileHandle): Promise<void> {
   const chunk = acquireBuffer();

@@ -13,8 +13,9 @@ import { OperatingError } from '../../core/errors';
 export type FilterCommand = readonly [program: string, ...programArguments: string[]];
 
 /**
- * Use the fastest compression levels, so that the next segment is not delayed. Multithreaded zstd
- * would use 25% more CPU on files that compress quickly anyway.
+ * The command for each compression method. The fastest levels are used, so that the next segment is
+ * not delayed. zstd runs single-threaded, because multithreading would use 25% more CPU on files
+ * that compress quickly anyway.
  */
 const COMPRESS_COMMANDS: Readonly<Record<Compression, FilterCommand | null>> = {
   none: null,

@@ -1,4 +1,7 @@
-/** Tracks local and peer timeline histories, and decides which segments are on the replay path. */
+/**
+ * Tracks the timeline histories of this server and its peers, and uses them to decide which
+ * segments PostgreSQL may replay.
+ */
 import { randomUUID } from 'node:crypto';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -5,8 +5,9 @@ import { formatSegmentName, segmentEndLsn } from '../../core/archive/wal-files';
 import { type ArchiveStore } from './archive-store';
 
 /**
- * Reads the timestamps of the first and last segment of each range. These are sufficient, because
- * times increase within a range and a recovery target time is compared only with range boundaries.
+ * Reads the timestamps of the first and last segment in each range of consecutive segments. The
+ * other segments can be skipped, because times increase within a range and a recovery target time
+ * is compared only with range boundaries.
  */
 export async function readSegmentTimestamps(
   store: Pick<ArchiveStore, 'storedAtMs'>,

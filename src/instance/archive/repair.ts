@@ -30,7 +30,10 @@ interface RepairTarget {
  */
 const FETCH_MAX_MS = 60_000;
 const REPAIR_MAX_MS = 8000;
-/** Disk space reserved for this server's own archiving. */
+/**
+ * Repair stops when free disk space drops below this amount, so that this server can still archive
+ * its own WAL.
+ */
 const FREE_BYTES_MIN = 256 * 1024 ** 2;
 
 export class ArchiveRepairer {

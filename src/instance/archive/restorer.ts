@@ -1,9 +1,8 @@
 /**
- * Serves PostgreSQL's restore_command from the local archive, then from the peers. While a segment
- * is replayed, the following ones are prefetched into a spool directory.
- *
- * Missing files are reported immediately, because a promotion requests several files that do not
- * exist and each request adds to the write downtime.
+ * Serves PostgreSQL's `restore_command` from the local archive, falling back to the peers'
+ * archives. While a segment is replayed, the following ones are prefetched into a spool directory.
+ * Missing files are reported immediately, because PostgreSQL requests several nonexistent files
+ * during a promotion, and each request adds to the write downtime.
  */
 import { access } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -64,8 +63,8 @@ const SHORT_TIMEOUT_MS = 300;
  */
 const SPOOL_KEPT_MS = 30_000;
 /**
- * How long a repeated error is kept out of PostgreSQL's log. A standby retries several times a
- * second.
+ * How long repeats of the same error are suppressed. A standby retries several times a second and
+ * would otherwise flood PostgreSQL's log.
  */
 const REPEAT_SUPPRESSION_MS = 60_000;
 
@@ -179,9 +178,10 @@ export class WalRestorer {
   }
 
   /**
-   * Whether PostgreSQL can use the copy in pg_wal instead. It runs restore_command before checking
-   * pg_wal, so an unreachable peer could delay startup even if all WAL is available locally. If the
-   * local file turns out to be a recycled segment, PostgreSQL repeats the request.
+   * Whether PostgreSQL can read the segment from `pg_wal` if it is not restored from an archive.
+   * PostgreSQL runs `restore_command` before it checks `pg_wal`, so an unreachable peer could delay
+   * startup even if all WAL is available locally. If the local file turns out to be a recycled
+   * segment, PostgreSQL repeats the request.
    */
   async #canFallBackToPgWal(name: string, path: string): Promise<boolean> {
     if (name === this.#lastPgWalFallback || !(await hasFile(join(dirname(path), name)))) {

@@ -39,9 +39,10 @@ export const SHUTDOWN_RESPONSE: WalResponse = { kind: 'leave' };
 export const createRetryResponse = (because: string): WalResponse => ({ kind: 'later', because });
 
 /**
- * PostgreSQL treats a status above 125 as termination by a signal: the archiver exits instead of
- * making three attempts a second apart, and recovery is aborted (pgarch.c, xlogarchive.c). A
- * standby must never receive this status, because it would shut down instead of retrying.
+ * The exit status that stops PostgreSQL from retrying. PostgreSQL treats a status above 125 as
+ * termination by a signal: the archiver exits instead of making three attempts a second apart, and
+ * recovery is aborted (pgarch.c, xlogarchive.c). A standby must never receive this status from
+ * `restore_command`, because it would shut down.
  */
 const ABORT_EXIT_STATUS = 130;
 

@@ -84,8 +84,9 @@ export class BackupSession {
   }
 
   /**
-   * Returns whether the server is a standby. Throws if the session was lost: the connection reopens
-   * automatically, but no longer holds the slot.
+   * Returns whether the server is a standby. Throws if the backup session was lost. The connection
+   * reopens automatically in that case, but the new session does not hold the backup's replication
+   * slot.
    */
   async #checkSession(): Promise<boolean> {
     const query = this.#queryRow<Record<'isHeld' | 'isStandby', boolean>>(BACKUP_SESSION_STATE_SQL);

@@ -72,8 +72,8 @@ interface ActiveBackup {
 const REPORTED_BACKUPS_MAX = 50;
 const INTERVAL_MS = 15_000;
 /**
- * The stall timeout is long because no progress is reported while a large backup is deleted or a
- * large file is synced.
+ * How long a worker may go without progress before it counts as stalled. The timeout is long
+ * because no progress is reported while a large backup is deleted or a large file is synced.
  */
 const STALL_AFTER_MS = 5 * 60_000;
 

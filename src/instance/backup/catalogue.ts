@@ -75,7 +75,10 @@ export interface StoredBackup {
   readonly directory: string;
 }
 
-/** A lease that prevents backups from being removed while they are in use. */
+/**
+ * A lease that prevents backups from being removed while they are in use. It is unrelated to the
+ * primary's lease.
+ */
 export interface BackupLease {
   /** The leased backups, oldest first, starting with the full backup. */
   readonly chain: readonly StoredBackup[];

@@ -35,8 +35,8 @@ import { requireDiskSpace } from './disk-space';
 /** The requests that can be sent to a peer. Both methods throw if the peer does not respond. */
 export interface BackupPeers {
   /**
-   * Requests a backup's file list from the peer. Only the entries for the metadata files are
-   * required.
+   * Requests a backup's file list from the peer. The response only needs to list the backup's
+   * metadata files.
    */
   listFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown>;
   /** Opens a download stream for one file of the peer's backup. */

@@ -1,6 +1,7 @@
 /**
- * Copies the files of a running server. Uses reflinks if source and destination share a file system
- * that supports them (XFS, Btrfs; ioctl_ficlone(2)), and a rate-limited copy otherwise.
+ * Copies the files of a running server. Uses reflinks (see ioctl_ficlone(2)) if the source and
+ * destination are on the same file system and it supports them, as XFS and Btrfs do. Otherwise,
+ * makes a rate-limited copy.
  */
 import { constants } from 'node:fs';
 import { copyFile, mkdir, open, readdir, rm, stat } from 'node:fs/promises';

@@ -37,8 +37,8 @@ export class BackupIntegrityChecker {
   readonly #unsavedChecks = new Map<string, number>();
   readonly #damagedAtMs = new Map<string, number>();
   /**
-   * When each backup was first seen as expired. An expired backup is deleted only if its successor
-   * was verified after this time.
+   * When each backup was first seen as expired. An expired backup is deleted only if the newer
+   * backup that supersedes it was verified after this time.
    */
   #expiredAtMs = new Map<string, number>();
 

@@ -11,8 +11,8 @@ import { type BackupFileEntry, type BackupFileList } from '../../core/backup/fil
 export const HASH_BATCH_SIZE = 500;
 
 /**
- * Lists all files in a directory. For paths in `known`, the SHA-256 computed from the source file
- * is reused, because that hash describes the expected content.
+ * Lists all files in a directory. Files in `known` are not hashed again: their SHA-256 was computed
+ * from the source file, so it describes what the copy should contain.
  */
 export async function listFiles(
   folder: string,

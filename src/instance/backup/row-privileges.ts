@@ -1,8 +1,8 @@
 /**
- * The privileges that the loading role needs in addition to those of the table owners. They are
- * granted directly to that role, so that `DROP OWNED` removes them without changing the dumped
- * privileges. `pg_write_all_data` cannot be used, because it also covers tables owned by
- * superusers.
+ * Extra privileges for the temporary role that loads a dump's rows, beyond those it inherits from
+ * the table owners. They are granted directly to that role, so that `DROP OWNED` removes them
+ * without changing the privileges restored from the dump. `pg_write_all_data` cannot be used,
+ * because it also covers tables owned by superusers.
  */
 import { DUMP_LOADER_ROLE } from '../../core/names';
 

@@ -1,7 +1,8 @@
 /**
- * Verifies a dump by restoring it into a temporary server, the same way as `load`. No other check
- * is conclusive, because pg_dump can produce output that PostgreSQL rejects, e.g. if an index calls
- * a function that depends on search_path. If disk space is short, only the schema is restored.
+ * Verifies a dump by restoring it into a temporary server, in the same way that it would be loaded
+ * into the primary. No other check is conclusive, because pg_dump can produce output that
+ * PostgreSQL rejects, e.g. if an index calls a function that depends on `search_path`. If disk
+ * space is low, only the schema is restored.
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -185,8 +186,8 @@ async function restoreAll(scratchRestore: ScratchRestore): Promise<string | null
 }
 
 /**
- * Runs psql without ON_ERROR_STOP, as in a manual restore, because the `postgres` role already
- * exists.
+ * Restores the roles and other global objects. As in a manual restore, psql runs without
+ * ON_ERROR_STOP, because the `postgres` role already exists.
  */
 async function restoreGlobals(scratchRestore: ScratchRestore): Promise<string | null> {
   const { data, binDirectory, signal, address } = scratchRestore;
