@@ -12,7 +12,10 @@ export interface RouteReportInput {
   readonly port: number;
 }
 
-/** Returns null if no endpoint is configured or this server's address is unknown. */
+/**
+ * Builds this server's routing report. Returns null if no endpoint is configured or the server's
+ * address is unknown.
+ */
 export function buildRouteReport(input: RouteReportInput): ServerRoutingReport | null {
   const { assignment, address, port } = input;
   const endpoint = assignment?.settings.endpoint;

@@ -279,9 +279,9 @@ export class Instance {
 
   /**
    * Responds to the operator's request for this server's LSN during a failover (the roll call).
-   * Waits until all lease extensions granted to the old primary have expired, then refreshes
-   * PostgreSQL's state. No new extensions are granted in the meantime, so the old primary cannot
-   * hold one when this server responds. A standby that must detach from its upstream responds only
+   * Waits until all lease extensions that this server granted to the old primary have expired, then
+   * refreshes PostgreSQL's state. No new extensions are granted in the meantime, so none is in
+   * effect when this server responds. A standby that must detach from its upstream responds only
    * after detaching.
    */
   async #answerRollCall(rollCall: string | null): Promise<void> {
@@ -400,8 +400,9 @@ export class Instance {
     const task = this.#state.values.assignment?.task;
     const isHandedOver = task?.kind === 'primary' && task.isHandedOver === true;
     const isPromised = this.#promisedUntilMs !== null && this.#promiseLeftMs !== null;
-    // Lease extensions granted to the primary are not persisted, so after a restart, promotion is
-    // delayed until they must have expired. No delay is needed if the cluster does not use leases.
+    // This server does not persist the lease extensions that it grants to the primary. After a
+    // restart, it therefore delays promotion until any such extension is certain to have expired.
+    // No delay is needed if the cluster does not use leases.
     const needsLease = this.#lease.leftMs !== null;
     const isFree = needsLease ? this.#promiseLeftMs === null : !isPromised;
     const mayPromote = mayBegin && (isHandedOver || isFree);

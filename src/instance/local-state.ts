@@ -77,8 +77,8 @@ interface LocalStateValues {
   /** Whether a user changed the owner's password. Null until this primary has checked. */
   readonly isPasswordChanged: boolean | null;
   /**
-   * The password rotation state found in the existing database. Null unless the operator is waiting
-   * for it.
+   * The password rotation state found in the existing database. Null unless the operator has
+   * requested it by setting `inheritedPasswords` to `pending`.
    */
   readonly loginsInData: NonNullable<Report['loginsInData']> | null;
   /** Networks from which a superuser may log in. Empty until a user requests access. */
@@ -170,7 +170,7 @@ function withPendingRestart(
   return isWarmAsConfigured ? postgres : { ...postgres, pendingRestart: ['hot_standby'] };
 }
 
-/** The lease contract that this instance acknowledges in its report. */
+/** The lease settings that this instance acknowledges in its report. */
 const contractOf = ({ task }: Assignment): LeaseContract | null =>
   task.kind === 'primary' ? task.contract : null;
 
@@ -263,8 +263,9 @@ export class LocalState {
   }
 
   /**
-   * The initial database and owner to create. Null if there is no assignment or they were created
-   * earlier, so they are not recreated after a user drops them.
+   * The initial database and its owner role, if they still have to be created. Null if there is no
+   * assignment yet. Also null once they have been created, so that they are not recreated after a
+   * user drops them.
    */
   get provision(): InitialDatabaseInfo | null {
     const { assignment, rolesEnsured } = this.#values;

@@ -70,8 +70,8 @@ export interface InstanceOptions {
   readonly volume: VolumeReport;
   readonly remembered?: PersistedVolumeState;
   /**
-   * Persistent storage for the rollback detection ledger. If absent, the ledger is kept only in
-   * memory.
+   * Persistent storage for the ledger, which this server uses to detect a rollback of the state
+   * record or of the primary's volume. If absent, the ledger is kept only in memory.
    */
   readonly ledger?: LedgerStorage;
   readonly stopGraceMs: number;

@@ -92,10 +92,10 @@ export class LeaderElection {
   }
 
   /**
-   * Records the last epoch that a server accepted. After the store is rolled back, this epoch may
-   * be higher than the leader's, which would make the server ignore all assignments. In that case,
-   * this operator steps down and reacquires leadership with a higher epoch, unless another operator
-   * has become the leader.
+   * Records the last leader epoch that a server accepted. After the store is rolled back, that
+   * epoch may be higher than this operator's, and the server would then ignore all assignments. In
+   * that case, this operator steps down and reacquires leadership with a higher epoch, unless
+   * another operator has become the leader.
    */
   noteEpoch(epoch: number): void {
     if (this.#leadership === null || epoch <= this.#leadership.epoch) return;
@@ -232,8 +232,8 @@ export class LeaderElection {
       this.#ports.store.read<LeaderRecord>(LEADER_RECORD_NAME),
     );
     this.#lastEpoch = Math.max(this.#lastEpoch, record?.value.epoch ?? 0);
-    // Read the clock after the response arrives, so that the timestamp is never earlier than the
-    // start of the observed renewal.
+    // Read the clock after the response arrives. The timestamp is then never earlier than the
+    // moment at which the leader started to write this version of the record.
     if (this.#observed === null || this.#observed.record?.version !== record?.version) {
       this.#observed = { record, firstSeenMs: this.#nowMs() };
     }
@@ -257,9 +257,9 @@ export class LeaderElection {
   ): Promise<void> {
     const { store, self, onLead, log } = this.#ports;
     const startedMs = this.#nowMs();
-    // Before writing, record the time by which the previous leader's leases will have expired. If
-    // the write succeeds but its response is lost, this operator will later discover that it is the
-    // leader, and must still wait for those leases.
+    // Before writing, record the time by which all leases granted by the previous leader will have
+    // expired. If the write succeeds but its response is lost, this operator will later discover
+    // that it is the leader, and must still wait for those leases to expire.
     if (!areLeasesOver) {
       this.#leasesEndMs = Math.max(this.#leasesEndMs, startedMs + this.#timing.leaseMs);
     }

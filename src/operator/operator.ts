@@ -242,10 +242,10 @@ export class Operator {
   }
 
   /**
-   * Transfers leadership to an operator on a more suitable node. This waits until the clusters have
-   * been stable for a while, because no operator makes decisions during a transfer. The gap can
-   * last several seconds if it coincides with a Raft election, which may happen just after a node
-   * or the network recovers.
+   * Transfers leadership to an operator on a more suitable node. The transfer is postponed until
+   * the clusters have been stable for a while, because no operator makes decisions while it is in
+   * progress. A transfer can take several seconds if it coincides with a Raft election, which may
+   * happen just after a node or the network recovers.
    */
   #considerHandover(): void {
     const { clock, node, leadership } = this.#ports;

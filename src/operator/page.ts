@@ -15,7 +15,7 @@ export interface WebUiSettings {
   readonly salt: string;
 }
 
-/** Parses the `PGSWARM_PAGE_*` variables. Returns null if the page is disabled. */
+/** Parses the `PGSWARM_PAGE_*` variables. Returns null if the web UI is disabled. */
 export function parseWebUiSettings(variables: NodeJS.ProcessEnv): WebUiSettings | null {
   const port = variables['PGSWARM_PAGE_PORT'] ?? '';
   const salt = variables['PGSWARM_PAGE_SALT'] ?? '';

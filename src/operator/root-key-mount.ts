@@ -1,7 +1,7 @@
 /**
- * If the operator leader has no root key, it adds the secret to the operator service and waits to
- * be restarted by Swarm. A concurrent stack deployment can remove the secret again, in which case
- * no restart happens. The operator therefore keeps checking the service until it is stopped.
+ * If the operator leader has no root key, it adds the root key secret to the operator service and
+ * waits to be restarted by Swarm. A concurrent stack deployment can remove the secret again, in
+ * which case no restart happens. The operator therefore keeps checking the service while it waits.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Log } from '../adapters/log';

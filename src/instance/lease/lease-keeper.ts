@@ -42,7 +42,8 @@ const ASK_BEFORE_MS = 1500;
  */
 const ASK_AGAIN_MS = 300;
 /**
- * The watchdog's deadline is slightly later, so that it acts only if the instance manager hangs.
+ * How much later the watchdog's deadline is than the instance manager's own. The delay ensures that
+ * the watchdog acts only if the instance manager hangs.
  */
 const WATCHDOG_DELAY_MS = 50;
 /**
@@ -264,7 +265,7 @@ export class LeaseKeeper {
         onChange();
       },
       (error: unknown) => {
-        // The watchdog is the only remaining fallback.
+        // If fencing fails here, the watchdog still kills PostgreSQL at its own deadline.
         log.error('Could not fence PostgreSQL', { error: String(error) });
         this.#isFencing = false;
       },

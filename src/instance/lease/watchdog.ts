@@ -54,7 +54,10 @@ const NODE_OPTIONS = ['--max-semi-space-size=1', '--always-sparkplug', '--v8-poo
 const PROGRAM = join(__dirname, `watchdog-process${extname(__filename)}`);
 /** When running from TypeScript sources, the watchdog needs a loader too. */
 const LOADER = PROGRAM.endsWith('.ts') ? loaderOfSources(process.execArgv) : [];
-/** Reuses this process's Node options, if it has any. */
+/**
+ * Returns the Node.js options that let the watchdog run from TypeScript sources. Reuses this
+ * process's options, if it has any.
+ */
 function loaderOfSources(own: readonly string[]): readonly string[] {
   return own.length > 0 ? own : ['--require', 'ts-node/register/transpile-only'];
 }
@@ -169,8 +172,9 @@ class SupervisedWatchdog implements Watchdog {
 }
 
 /**
- * Converts a deadline to CLOCK_MONOTONIC, assuming no suspension until then. That clock is read
- * first, so that a delay between the two readings makes the deadline earlier, never later.
+ * Converts a deadline from the `elapsedMs` clock to CLOCK_MONOTONIC, assuming that the host is not
+ * suspended before the deadline. CLOCK_MONOTONIC is read first, so that a delay between reading the
+ * two clocks makes the deadline earlier, never later.
  */
 function monotonicNs(deadlineMs: number): bigint {
   const nowNs = process.hrtime.bigint();

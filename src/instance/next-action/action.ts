@@ -66,7 +66,10 @@ export type InstanceAction =
   | { readonly kind: 'reconfigure' }
   | { readonly kind: 'ensure-roles' }
   | { readonly kind: 'ensure-slots'; readonly slots: readonly string[] }
-  /** Advance mirrored slots, releasing WAL that their standbys already have. */
+  /**
+   * Advance the slots that this server keeps for standbys that stream from a different server. This
+   * releases the WAL that those standbys already have.
+   */
   | { readonly kind: 'advance-slots'; readonly to: Readonly<Record<string, Lsn>> }
   /** Release the xmin of inactive slots, so that VACUUM can remove old rows. */
   | { readonly kind: 'release-rows'; readonly slots: readonly string[] }

@@ -1,4 +1,7 @@
-/** Maintenance actions for a running primary or standby, such as slots, settings and restarts. */
+/**
+ * Maintenance actions for a running primary or standby, such as managing slots, applying settings
+ * and restarting.
+ */
 import { type PhysicalSlotInfo } from '../../adapters/postgres/observe';
 import { planSlotChanges, findSlotsToAdvance } from '../../adapters/postgres/slots';
 import { type SyncStandbySet, type AssignedTask } from '../../core/protocol';
@@ -109,8 +112,8 @@ export function planSynchronizedSlotsUpdate(
     subscribersAwait: wanted,
   }: Pick<Extract<AssignedTask, { kind: 'primary' }>, 'subscribersAwait'>,
 ): readonly InstanceAction[] {
-  // Keep the setting while failover slots exist. The operator may not know about them yet, and
-  // PostgreSQL must drop synchronized copies first.
+  // Do not clear `synchronized_standby_slots` while failover slots exist. The operator may not know
+  // about those slots yet. If they are synchronized copies, PostgreSQL must drop them first.
   const isEarly = wanted === undefined && logicalSlots.some(({ failover }) => failover);
   if (observedSlots === null || isEarly) return [];
   const existingSlots = wanted?.filter((name) =>

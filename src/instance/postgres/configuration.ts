@@ -92,10 +92,12 @@ interface Start {
 
 /**
  * Retries a failed start with the previous settings. If the new settings failed validation, they
- * were never installed. Otherwise, the settings of the last successful start are restored. In both
- * cases, limits such as `max_connections` are raised to the primary's current values. If the retry
- * succeeds, the new settings are not used again until they change or a restart is requested. If it
- * fails too, the new settings are reinstated.
+ * were never installed, so the previous ones are still in place. Otherwise, the settings from the
+ * last successful start are restored. In both cases, limits such as `max_connections` are raised to
+ * the primary's current values.
+ *
+ * If the retry succeeds, the new settings are not used again until they change or a restart is
+ * requested. If it fails too, the new settings are reinstated.
  */
 export async function startWithPreviousSettings(
   { environment, state, log }: ActionDependencies<'environment' | 'log' | 'state'>,
@@ -120,8 +122,8 @@ export async function startWithPreviousSettings(
   log.warn('Could not start PostgreSQL; retrying with the last working settings', {
     error: error.message,
   });
-  // Record the rollback before the server runs, so that it is not mistaken for a successful
-  // restart.
+  // Record that the new settings were rejected before starting the server. Otherwise, the running
+  // server could be mistaken for one that restarted successfully with the new settings.
   const message = `${error.message}; the server is running with its previous settings`;
   state.set({ refused: { text, problem: { reason: 'SettingsRolledBack', message } } });
   try {

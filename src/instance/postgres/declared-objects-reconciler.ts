@@ -73,8 +73,9 @@ export class DeclaredObjectsReconciler implements Worker {
 
   async run(): Promise<void> {
     const settings = this.#options.state.values.assignment?.settings;
-    // Wait until the inherited password rotations have been recorded. Until then, the state record
-    // may be outdated, and applying it could restore revoked passwords.
+    // Wait until the password rotations found in the existing database have been merged into the
+    // state record. Until then, the record may be outdated, and applying it could restore revoked
+    // passwords.
     if (settings?.inheritedPasswords === 'pending') return;
     if (settings !== undefined) await this.#reconcile(settings);
     this.#dueAtMs = performance.now() + RECONCILE_INTERVAL_MS;

@@ -66,7 +66,10 @@ export interface LocalPostgresOptions {
   readonly shippedLsn: () => Lsn | null;
   /** The WAL segment size, or null if unknown. */
   readonly segmentBytes?: () => number | null;
-  /** Returns the initial database and owner to look for, or null to skip the check. */
+  /**
+   * Returns the initial database and owner role whose existence should be checked, or null to skip
+   * the check.
+   */
   readonly provision?: () => InitialDatabaseInfo | null;
   /** The recorder for PostgreSQL lifecycle metrics. If absent, no metrics are recorded. */
   readonly meter?: PostgresMetricsRecorder;

@@ -27,7 +27,10 @@ const DETAILS_INTERVAL_MS = 3000;
 /** The duration of fast polling after a standby starts, so that streaming is detected promptly. */
 const SETTLING_MS = 5000;
 const SETTLING_POLL_MS = 10;
-/** The poll interval grows with the elapsed time, because a long wait needs less precision. */
+/**
+ * The interval during fast polling, as a fraction of the time since fast polling began. The
+ * interval grows because a long wait needs less precision.
+ */
 const SETTLING_POLL_SHARE = 0.05;
 /**
  * The minimum polling interval while streaming. Disconnections are detected sooner through
@@ -46,7 +49,8 @@ export interface PostgresObserverOptions {
   /** The data directory. */
   readonly directory: string;
   /**
-   * Returns the initial database and owner to look for. If null or absent, the check is skipped.
+   * Returns the initial database and owner role whose existence should be checked. If null or
+   * absent, the check is skipped.
    */
   readonly provision?: () => InitialDatabaseInfo | null;
   readonly log: Log;
@@ -215,7 +219,8 @@ export class PostgresObserver {
 
   async #observeDetails(): Promise<ServerDetails> {
     const beganAtMs = performance.now();
-    // Set before the query, so that a concurrent reload can schedule an earlier refresh.
+    // Set the next refresh time before running the query, so that a concurrent reload can still
+    // schedule an earlier refresh.
     this.#detailsDueAtMs = beganAtMs + DETAILS_INTERVAL_MS;
     const rare = await observeServerDetails(this.connection, this.#directory, this.#provision());
     this.#details = rare;

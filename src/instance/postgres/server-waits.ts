@@ -60,9 +60,9 @@ export async function waitForSetting(
 }
 
 /**
- * Terminates the walreceiver and waits for it to exit. After a reload, the startup process would
- * send the same signal, but only after replaying all received WAL. The walreceiver flushes its WAL
- * on exit (walreceiver.c, `WalRcvDie`).
+ * Terminates the WAL receiver and waits for it to exit. A configuration reload would also make the
+ * startup process terminate it, but only after replaying all received WAL. No WAL is lost, because
+ * the receiver flushes it on exit (walreceiver.c, `WalRcvDie`).
  */
 export async function terminateWalReceiver(directory: string, abort: AbortSignal): Promise<void> {
   const deadlineMs = performance.now() + WAL_RECEIVER_EXIT_TIMEOUT_MS;

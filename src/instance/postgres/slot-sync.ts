@@ -1,12 +1,12 @@
 /**
- * Speeds up the synchronization of logical slots to standbys.
+ * Speeds up the synchronization of logical slots to standbys. A synchronized slot becomes usable
+ * only after the primary logs its running transactions (every 15 s) and the standby polls again (up
+ * to 30 s later). A failover could occur in that window, so both steps are triggered every few
+ * seconds after a slot is created or the primary changes.
  *
- * A synchronized slot becomes usable only after the primary logs its running transactions (every 15
- * s) and the standby polls again (up to 30 s later). A failover could occur in that window, so both
- * steps are triggered every few seconds after a slot is created or the primary changes.
- *
- * The slot sync worker exits if it finds a conflicting slot, such as one left on a former primary.
- * The worker can be restarted after 10 s, but an idle postmaster takes up to a minute to do so.
+ * This module also wakes the postmaster so that it restarts PostgreSQL's slot sync worker. That
+ * worker exits if it finds a conflicting slot, such as one left on a former primary. It can be
+ * restarted after 10 s, but an idle postmaster takes up to a minute to restart it.
  */
 import {
   LocalConnection,

@@ -40,9 +40,10 @@ const OVER_AFTER_MS = 6000;
 const STREAMS_AFTER_MS = 1500;
 
 /**
- * After this error, PostgreSQL replays all archived WAL before it tries the upstream again. A
- * reclone is needed only if PostgreSQL then requests the same segment, which shows that the segment
- * is missing from the archives too.
+ * Matches the error that the upstream no longer has a WAL segment. After this error, PostgreSQL
+ * replays all archived WAL before it tries the upstream again. A reclone is needed only if
+ * PostgreSQL then requests the same segment, which shows that the segment is missing from the
+ * archives too.
  */
 const REMOVED = /requested WAL segment \w+ has already been removed/;
 /**

@@ -1,9 +1,8 @@
 /**
- * Pure functions that choose the cheapest safe method for a server to rejoin as a standby.
- *
- * The first method that applies and has not already failed is chosen. The reasons for rejecting
- * cheaper methods are logged and shown to the user. A reclone always applies, because the old copy
- * is deleted only after the new one is streaming.
+ * Pure functions that choose the cheapest safe method for a server to rejoin as a standby. The
+ * first method that applies and has not already failed is chosen. The reasons for rejecting cheaper
+ * methods are logged and shown to the user. A reclone is always safe as a last resort, because the
+ * old data directory is deleted only after the recloned standby is streaming.
  */
 import { type Lsn } from '../../core/postgres/lsn';
 import { type Upstream } from '../../core/protocol';

@@ -46,8 +46,9 @@ const SEES_PROMOTION_SINCE = 16;
 const PERMANENT_FAILURE_CODES: readonly string[] = ['RewindFailed', 'RecoveryFailed'];
 
 /**
- * Rewinds the data directory if it has diverged. Cancellation is ignored once the marker file is
- * written, because an interrupted rewind leaves the data directory unusable.
+ * Rewinds the data directory if it has diverged. Cancellation is ignored once the rewind has been
+ * marked as in progress on the volume, because an interrupted rewind leaves the data directory
+ * unusable.
  */
 export async function rewindToUpstream(
   context: ActionDependencies<

@@ -1,6 +1,7 @@
 /**
  * Detects WAL on a standby that its upstream never wrote. Servers on the same timeline must have
- * identical bytes at each LSN, which cannot be verified by comparing LSNs alone.
+ * identical bytes at each LSN. Comparing LSNs cannot verify this, so the contents of WAL pages are
+ * compared.
  */
 import {
   zeroRestOfWalPage,

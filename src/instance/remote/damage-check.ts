@@ -22,8 +22,9 @@ export class CorruptObjectDetector {
   readonly #known: UploadPart[] = [];
 
   /**
-   * After each restore drill, objects already marked as damaged are rechecked, because a user may
-   * have repaired them.
+   * `newDrill` is the damage report from a restore drill that has not been processed yet. If it is
+   * given, objects already marked as damaged are also rechecked, because a user may have repaired
+   * them.
    */
   constructor(newDrill: DrillCorruptionReport | undefined) {
     this.#reported = newDrill === undefined ? null : new Set(newDrill.parts);

@@ -1,6 +1,6 @@
 /**
  * Verifies off-site dumps, which restore drills never read. Providers charge for downloads, so the
- * rate is fixed regardless of the size and number of dumps.
+ * download rate is fixed regardless of the size and number of dumps.
  */
 import { randomInt } from 'node:crypto';
 import { getUploadPart, isUploadReadable, type FileUpload } from '../../core/remote/store-index';

@@ -99,7 +99,10 @@ export class OffSiteLocation {
     );
   }
 
-  /** The item names of the dumps that have readable metadata. */
+  /**
+   * The names under which dumps are stored off site. Only dumps with readable metadata are
+   * included.
+   */
   get dumpItems(): readonly string[] {
     return this.described
       .filter(({ method }) => method === 'dump')

@@ -23,9 +23,12 @@ export interface OffSiteUploaderOptions extends OffSiteSessionOptions {
 }
 
 export interface UploadAssignment {
-  /** Null if this server is not the uploader. */
+  /** The off-site destination, or null if this server is not the uploader. */
   readonly spec: RemoteArchiveSpec | null;
-  /** Undefined if the operator is older than 0.3.0. */
+  /**
+   * Cluster details from the operator, such as the primary's WAL position. Undefined if the
+   * operator is older than 0.3.0.
+   */
   readonly context: UploadContext | undefined;
   readonly guidance: RetentionContext;
   readonly postgres: PostgresReport;

@@ -1,4 +1,8 @@
-/** Marks damaged uploads of the open segment as replaced. See core/remote/replacements.ts. */
+/**
+ * Marks a damaged upload of the open WAL segment as replaced once an intact upload contains at
+ * least as much WAL. Without this marker, the damaged upload would prevent a restore to "latest"
+ * (see core/remote/replacements.ts).
+ */
 import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { parseWalSegmentName } from '../../core/archive/wal-files';
 import { lsnToBytes } from '../../core/postgres/lsn';

@@ -1,8 +1,9 @@
 /**
  * Prevents two different WAL histories from being uploaded to one location. Clusters restored from
- * the same source under the same name share the system identifier, the timeline numbers and
- * possibly identical history files. A cluster therefore writes only after it has found its own
- * marker, or has established that the newest WAL in the store is part of its own history.
+ * the same source under the same name have the same system identifier and timeline numbers, and may
+ * even have identical history files. A cluster therefore writes only after it has found its
+ * ownership marker in the store, or has verified that the newest WAL there is part of its own
+ * history.
  */
 import { createHash } from 'node:crypto';
 import { type WalEndPosition } from '../../core/archive/archive-lag';

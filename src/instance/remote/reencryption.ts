@@ -1,6 +1,6 @@
 /**
- * Re-encrypts off-site items that still use an old key. This is crash-safe, because nothing is
- * overwritten and the old upload is deleted only after the new upload is complete.
+ * Re-encrypts off-site files and backups that still use an old key. This is crash-safe, because
+ * nothing is overwritten and the old upload is deleted only after the new upload is complete.
  */
 import { hasErrorCode, isUnreadableObjectError } from './failures';
 import { type MultipartUploader } from './item-writer';
@@ -22,8 +22,8 @@ export async function reencryptWithCurrentKey(
     try {
       await writer.write(run.item, location.read(run, work), work);
     } catch (error) {
-      // Continue if the item is missing or unreadable. The index records either problem, so the
-      // item will be uploaded again or reported.
+      // Continue if the old upload is missing or unreadable. The index records either problem, so
+      // the data will be uploaded again or the problem will be reported.
       if (hasErrorCode(error, 'RemoteGone')) await location.confirm(run, work);
       else if (!isUnreadableObjectError(error)) throw error;
     }

@@ -75,7 +75,10 @@ export interface OffSiteClusterContext {
   readonly receivedAtMs: number;
 }
 
-/** Providers charge for list requests, so the listing interval grows with the number of objects. */
+/**
+ * If the store has more objects than this, the listing interval grows in proportion to their
+ * number, because providers charge for list requests.
+ */
 const OBJECTS_PER_INTERVAL = 50_000;
 const INTERVALS_MAX = 12;
 const LISTING_GRACE_MS = 60_000;

@@ -64,7 +64,7 @@ export async function removeDownload(directory: string): Promise<void> {
 }
 
 /**
- * Downloads the backups and WAL segments in the plan. Unreadable items are added to
+ * Downloads the backups and WAL segments in the plan. Those that cannot be read are added to
  * `reader.unreadable`.
  */
 export async function downloadPlannedFiles(

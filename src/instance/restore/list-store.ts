@@ -26,7 +26,10 @@ export async function listOffSiteStoreContents(
   return buildStoreListing(location.cluster, readers, shouldVerify);
 }
 
-/** Dumps are checked separately, because no restore plan includes them. */
+/**
+ * Verifies the dumps in the store. They need a separate check, because no restore plan includes
+ * them.
+ */
 async function verifyDumps(reader: OffSiteStoreReader): Promise<void> {
   for (const { id, method } of reader.backups) {
     const item = `backups/${id}`;

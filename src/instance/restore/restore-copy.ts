@@ -64,8 +64,9 @@ export async function restoreDataDirectory(
     onProgress('verifying the backup');
     const plan = await restoring.plan(order, signal);
     const backup = plan.backups[0] ?? '';
-    // Promote the copy for inspection. A paused recovery would hold the locks of transactions in
-    // progress at the target, notably on a table that is about to be dropped.
+    // Promote the copy so that the user can inspect it. If recovery were only paused, transactions
+    // in progress at the recovery target would keep their locks. For example, a table that was
+    // about to be dropped could not be read.
     const target = { ...plan.target, action: 'promote' } as const;
     const catalogue = await backups.catalogue();
     const { chain, release } = await catalogue.leaseChain(backup);

@@ -142,8 +142,9 @@ export class ScratchServer {
   }
 
   /**
-   * Replays up to the target, and returns when recovery has succeeded or failed. `end` shows
-   * whether the server is still running. Throws if recovery could not be attempted or was aborted.
+   * Replays up to the target, and returns when recovery has succeeded or failed. The result's `end`
+   * field shows whether the server is still running. Throws if recovery could not be attempted or
+   * was aborted.
    */
   async recover(request: RecoveryRequest, signal: AbortSignal): Promise<RecoveryResult> {
     let order = request;

@@ -1,7 +1,7 @@
 /**
- * Searches the WAL for the point at which recovery will stop. Doing this before the restore makes
- * it possible to detect a target that does not exist, follows the last commit, or falls in the
- * middle of a destructive operation.
+ * Searches the WAL for the point at which recovery will stop. Searching before the restore detects
+ * a target that does not exist, comes after the last commit, or falls in the middle of a
+ * destructive operation (`DROP DATABASE` or `DROP TABLESPACE`).
  */
 import { segmentNumberAtLsn, segmentStartLsn } from '../../core/archive/wal-files';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';

@@ -1,7 +1,10 @@
 /**
  * Downloads the backups and WAL for one system identifier from an off-site store, using the same
- * directory layout as an archive volume. Items that are damaged or encrypted with an unknown key
- * are marked unreadable, and the planner decides whether the restore needs them.
+ * directory layout as an archive volume.
+ *
+ * An item is one stored file or backup, which may have been uploaded more than once. Items that are
+ * damaged or encrypted with an unknown key are marked unreadable, and the planner decides whether
+ * the restore needs them.
  */
 import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';

@@ -81,8 +81,8 @@ export class WalRecordReader {
   }
 
   /**
-   * Returns the relevant WAL records in a segment range, in order. If the range has gaps, reading
-   * starts after the last gap.
+   * Returns the WAL events that the given resource managers logged in a segment range, in order. If
+   * the range has gaps, reading starts after the last gap.
    */
   async marks(
     recoveryPath: WalRecoveryPath,

@@ -22,7 +22,10 @@ import { newestTimelineLineage, type TimelineHistories } from '../../core/replic
 import { type BackupCatalogue, type BackupListing } from '../backup/catalogue';
 import { type WorkerRunContext } from '../workers/worker';
 
-/** The latest policy from the operator leader, with PostgreSQL's state. */
+/**
+ * The latest retention policy from the operator leader, together with the state of the local
+ * PostgreSQL server.
+ */
 export interface RetentionContext {
   readonly rules: RetentionSpec;
   /**

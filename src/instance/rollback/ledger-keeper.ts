@@ -1,6 +1,10 @@
 /**
- * Maintains the data volume's ledger, which is used to detect rollbacks. Rejects assignments and
- * blocks actions that conflict with the ledger.
+ * Maintains the ledger, the metadata that a server stores on its data volume to detect rollbacks.
+ * Rejects assignments and blocks actions that conflict with the ledger.
+ *
+ * The ledger includes progress marks, which are values of a counter that the primary increments
+ * while it writes WAL. If a standby has a mark that the primary has no record of, the primary's
+ * volume was rolled back.
  */
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
@@ -56,7 +60,11 @@ const PRIMARY_START: ActionKinds = ['start-primary'];
 const OVERWRITING: ActionKinds = ['start-standby', 'follow', 'rewind', 'reclone', 'settle'];
 const TASKS_WITH_DATA: readonly string[] = ['primary', 'standby', 'restored'];
 
-/** Discarded data keeps its lineage, so that it is never mistaken for the history that was kept. */
+/**
+ * Whether the server has data and will keep using it. The ledger is updated only in that case. Data
+ * that the user has discarded keeps its old term history (`lineage`), so that it is never mistaken
+ * for the data that the user chose to keep.
+ */
 const continuesWithData = ({ task, isDataDiscarded }: Assignment, hasData: boolean): boolean =>
   hasData && TASKS_WITH_DATA.includes(task.kind) && isDataDiscarded !== true;
 
@@ -145,7 +153,11 @@ export class LedgerKeeper {
     this.#stored = null;
   }
 
-  /** A primary that has already run must be able to restart even if no further response arrives. */
+  /**
+   * Returns the actions to block until the operator has collected the standbys' progress marks. A
+   * server that has already run as primary in this term, under this instance manager, is not
+   * blocked, because it must be able to restart even if the operator stops responding.
+   */
   #actionsAwaitingMarks({ assignment, marks }: HeartbeatResponse): ActionKinds {
     return marks?.isIncomplete === true && this.#marked?.term !== assignment.term
       ? PRIMARY_START

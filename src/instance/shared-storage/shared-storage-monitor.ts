@@ -101,7 +101,8 @@ export class SharedStorageMonitor implements InstanceComponent {
     try {
       return { ...known, bytes: await measureDataDirectorySize(dataDirectory(volume)) };
     } catch (error) {
-      // Other errors are expected, because the running server creates and deletes files.
+      // Report a problem only if the directory is unsuitable for copying. Other errors are
+      // expected, because the running server creates and deletes files during the measurement.
       const isRefused = error instanceof OperatingError && error.kind === 'refused';
       return { ...known, bytes: 0, ...(isRefused ? { problem: error.message } : {}) };
     }

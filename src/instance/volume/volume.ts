@@ -69,15 +69,15 @@ const DIVERGED = 'diverged';
 const SPOOL = 'spool';
 const RESERVE = 'reserve';
 /**
- * Records the reclone request that created the data directory. The file is stored inside that
- * directory, so that the two always move together.
+ * The file that stores the ID of the reclone request that created the data directory. It is kept
+ * inside that directory, so that the two always move together.
  */
 const RECLONE_REQUEST_FILE = 'pgswarm-reclone';
 /** Entries that are meaningless without a data directory. */
 const NOTES: readonly string[] = [REWINDING, STRAY, TERM, DIVERGED];
 /**
- * The volume lock, lost+found, the WAL spool, the reserve, and temporary files of interrupted
- * writes.
+ * Entries to ignore when classifying a volume: the volume lock, `lost+found`, the WAL spool, the
+ * reserve file, and temporary files left by interrupted writes.
  */
 const IGNORED: readonly string[] = [
   '.lock',

@@ -1,4 +1,4 @@
-/** The contract between a periodic background task and its supervisor. */
+/** A periodic background task, which is run by `WorkerSupervisor`. */
 
 export interface Worker {
   /** Stable name in kebab case. It appears in logs, conditions and metric labels. */

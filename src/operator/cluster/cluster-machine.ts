@@ -20,8 +20,8 @@ export interface ClusterReconcileLoop {
 }
 
 /**
- * Promise actors return an explicit value, so that an accidental `undefined` is not mistaken for a
- * result.
+ * The result of `observe` and `apply`. It is an explicit value, so that an accidental `undefined`
+ * is not mistaken for a result.
  */
 export type ReconcileStepResult = 'done';
 
@@ -46,8 +46,8 @@ interface Context {
 type Events = { readonly type: 'LOOK' };
 
 /**
- * Runs `decide` and catches exceptions. An uncaught one would crash this operator and then each
- * successor, leaving all clusters unmanaged.
+ * Runs `decide` and catches exceptions. An uncaught exception would crash this operator and then
+ * every operator that takes over from it, leaving all clusters unmanaged.
  */
 function tryDecide(loop: ClusterReconcileLoop, failures: number): Partial<Context> {
   try {

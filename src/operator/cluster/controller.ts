@@ -1,6 +1,6 @@
 /**
- * Runs the control loop for one cluster on the operator leader. All state that a successor needs
- * is kept in the store.
+ * Runs the control loop for one cluster on the operator leader. All state that the next leader
+ * needs is kept in the store.
  */
 import { type LoginRotation } from '../../core/postgres/logins';
 import { isPasswordUnverified } from '../../core/recovery/passwords';
@@ -250,7 +250,7 @@ export class ClusterController implements ClusterReconcileLoop {
 
   /**
    * Processes a report and returns the response with the server's assignment. Returns null if the
-   * server is unknown or the takeover is incomplete.
+   * server is unknown or this operator has not finished taking over from the previous leader.
    */
   report(report: Report): HeartbeatResponse | null {
     return this.#hasTakenOver ? this.#instances.report(report) : null;

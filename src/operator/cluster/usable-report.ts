@@ -12,8 +12,8 @@ import { buildClusterStatus } from '../../core/status';
  * Validates a server's report by using it to compute the decision, status and assignments. Returns
  * the error message if any of these throws, and null otherwise.
  *
- * The status is skipped for the primary. Rejecting its report would prevent lease renewal and stop
- * writes, which is too drastic for a status error.
+ * The status is not computed for a report from the primary. Rejecting that report would prevent
+ * lease renewal and stop writes, which is too drastic for an error that affects only the status.
  */
 export function validateInstanceReport(view: ClusterView | null, server: string): string | null {
   if (view === null) return null;

@@ -112,7 +112,8 @@ export class SpecDirectoryWatcher {
       .update(await readFile(path))
       .digest('hex');
     const { spec, document, findings } = await this.#ports.validate(path);
-    // The file was read twice. If it changed in between, the digest may not match the spec.
+    // The file was read once for the digest and once for the spec. If it changed in between, the
+    // two may not match.
     if ((await readFileFingerprint(path)) !== stamp) return 'moving';
     if (before?.digest !== digest) await this.#submit({ path, digest, spec, document }, findings);
     this.#processedFiles.set(path, { stamp, digest });
