@@ -15,7 +15,7 @@ import {
   type RegistryCredentials,
   type DockerConfig,
 } from './registry-credentials';
-import { defaultOnMissingFile } from './files/missing';
+import { fallbackIfNotFound } from './files/missing';
 
 /**
  * Returns the X-Registry-Auth value for an image, or null if the operator has no credentials for
@@ -88,7 +88,7 @@ function listSecretFiles(directory: string): readonly string[] {
       .map((name) => join(directory, name));
   } catch (error) {
     // The directory does not exist if no secret is mounted.
-    return defaultOnMissingFile([])(error);
+    return fallbackIfNotFound([])(error);
   }
 }
 

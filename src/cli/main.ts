@@ -5,7 +5,7 @@ import { errorMessage } from '../core/errors';
 import { createClock } from './clock';
 import { EXIT_SUCCESS, EXIT_FAILURE, EXIT_USAGE, type ExitCode } from './exit';
 import { connectToSwarm } from './lazy';
-import { createStandardOutput } from './text/output';
+import { createCliOutput } from './text/output';
 import { type CliPorts, type SwarmConnection } from './ports';
 import { buildProgram } from './program';
 
@@ -55,7 +55,7 @@ function createDefaultPorts(): CliPorts {
   let access: SwarmConnection | null = null;
   const signal = createInterruptSignal();
   return {
-    output: createStandardOutput(),
+    output: createCliOutput(),
     connect: () => (access ??= connectToSwarm()),
     signal,
     now: () => new Date(),

@@ -3,7 +3,7 @@
  * the reported volumes, so they do not change when a different operator becomes the leader. A
  * cascading standby's upstream is chosen based on the server reports (`replication/cascade.ts`).
  */
-import { nodeHostNames } from './swarm/nodes';
+import { nodeAddresses } from './swarm/nodes';
 import { buildEndpointSettings } from './endpoint/settings';
 import { assignedLeaseContract } from './failover/contract';
 import { type BackupInstruction } from './backup/backup';
@@ -174,7 +174,7 @@ function loadOrder(
 /** Returns the host names and addresses of the node that publishes the server's port. */
 function nodeNamesField({ swarm }: ClusterView, { nodeId }: ServerView): Pick<Assignment, 'names'> {
   const node = swarm?.nodes.find(({ id }) => id === nodeId);
-  return node === undefined ? {} : { names: nodeHostNames(node) };
+  return node === undefined ? {} : { names: nodeAddresses(node) };
 }
 
 /**

@@ -5,7 +5,7 @@
  */
 import { buildDesiredSwarmObjects, resolveNode, type DesiredSwarmObjects } from './swarm/desired';
 import { buildDesiredEndpoints, type DesiredEndpoints } from './swarm/endpoints';
-import { nodeHostNames } from './swarm/nodes';
+import { nodeAddresses } from './swarm/nodes';
 import { getRecordedImage } from './swarm/image';
 import {
   type ObservedNode,
@@ -151,7 +151,7 @@ function desiredFor(
     nodeNames: Object.fromEntries(
       servers.flatMap(({ name, nodeId }) => {
         const node = situation.observation.swarm?.nodes.find(({ id }) => id === nodeId);
-        return node === undefined ? [] : [[name, nodeHostNames(node)]];
+        return node === undefined ? [] : [[name, nodeAddresses(node)]];
       }),
     ),
     ...(spec.endpoint?.nodes === undefined

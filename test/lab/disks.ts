@@ -1,7 +1,7 @@
 /** Puts Docker volumes of lab nodes on loop disks, and injects faults into them. */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defaultOnMissingFile } from '../../src/adapters/files/missing';
+import { fallbackIfNotFound } from '../../src/adapters/files/missing';
 import { docker, type Docker } from './docker';
 import { stateDir } from './host-docker';
 import { LoopDisk, MOUNT_OPTIONS } from './loop-disk';
@@ -35,7 +35,7 @@ export class LabDisks {
 
   /** Lists the disks of one node, or of all nodes. */
   async list(onNode?: string): Promise<LabDisk[]> {
-    const names = await readdir(this.#directory).catch(defaultOnMissingFile([]));
+    const names = await readdir(this.#directory).catch(fallbackIfNotFound([]));
     return names.flatMap((name) => {
       const [, node, volume] = IMAGE_NAME.exec(name) ?? [];
       if (node === undefined || volume === undefined) return [];

@@ -6,7 +6,7 @@ import {
   setTerminalWidth,
   wrapText,
   escapeControlCharacters,
-  createStandardOutput,
+  createCliOutput,
   formatTable,
 } from '../../src/cli/text/output';
 import { portsOf, recordingOutput, running, world } from '../support/cli-ports';
@@ -93,10 +93,10 @@ describe('CLI output', () => {
     const before = stdout.isTTY;
     try {
       stdout.isTTY = true;
-      expect(createStandardOutput({}).paint('good', 'x')).to.equal('\u001b[32mx\u001b[39m');
-      expect(createStandardOutput({ NO_COLOR: '1' }).paint('good', 'x')).to.equal('x');
+      expect(createCliOutput({}).paint('good', 'x')).to.equal('\u001b[32mx\u001b[39m');
+      expect(createCliOutput({ NO_COLOR: '1' }).paint('good', 'x')).to.equal('x');
       stdout.isTTY = false;
-      expect(createStandardOutput({}).paint('good', 'x')).to.equal('x');
+      expect(createCliOutput({}).paint('good', 'x')).to.equal('x');
     } finally {
       stdout.isTTY = before;
     }

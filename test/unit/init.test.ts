@@ -78,7 +78,7 @@ describe('pgswarm init', () => {
         isSynchronous: false,
         warnings: [
           'Only two nodes are usable, so replication is asynchronous and a failover can lose recent commits.',
-          'The Swarm loses quorum if either of its two managers fails. If n1 fails, writes stop because no standby can be promoted to replace pg1. Add a third manager, which can be a small witness node without a server.',
+          'The Swarm loses quorum if either of its two managers fails. If n1 fails, writes stop because no standby can be promoted to replace pg1. Add a third manager, which can be a small witness node that does not run PostgreSQL.',
         ],
       });
     });

@@ -128,7 +128,7 @@ describe('a root key rotation', () => {
     {
       name: 'a server that runs an earlier version',
       situation: withReport(waiting, 'pg2', { protocol: 5 }),
-      because: /pg2 runs an earlier version; run: pgswarm upgrade orders$/,
+      because: /pg2 runs an earlier version of pgswarm; run: pgswarm upgrade orders$/,
     },
   ]) {
     it(`waits for ${name}`, () => {

@@ -1,7 +1,7 @@
 /** Crash-safe file writes that never leave a partial file under the final name. */
 import { mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { defaultOnMissingFile } from '../files/missing';
+import { fallbackIfNotFound } from '../files/missing';
 
 /**
  * Files that may already have been renamed into place, but whose parent directory has not been
@@ -35,7 +35,7 @@ export async function writeFileDurably(path: string, text: string, mode = 0o600)
  * power loss.
  */
 export async function removeFileDurably(path: string): Promise<void> {
-  const wasRemoved = await unlink(path).then(() => true, defaultOnMissingFile(false));
+  const wasRemoved = await unlink(path).then(() => true, fallbackIfNotFound(false));
   if (wasRemoved) await syncDirectory(dirname(path));
 }
 

@@ -14,7 +14,7 @@ import { readdirSync, readlinkSync } from 'node:fs';
 import { readFile, realpath } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { defaultOnMissingFile } from '../files/missing';
+import { fallbackIfNotFound } from '../files/missing';
 import { getResolvedPath, recordResolvedPath } from './resolved-paths';
 
 const ROUND_MS = 2;
@@ -96,7 +96,7 @@ export async function killServerProcesses(dataDirectory: string): Promise<void> 
  * function for fencing, because it accesses the volume to resolve the path.
  */
 export async function killLeftoverProcesses(dataDirectory: string): Promise<void> {
-  const path = await realpath(dataDirectory).catch(defaultOnMissingFile(null));
+  const path = await realpath(dataDirectory).catch(fallbackIfNotFound(null));
   if (path !== null) recordResolvedPath(dataDirectory, path);
   await killServerProcesses(dataDirectory);
 }

@@ -22,7 +22,7 @@ const TEMPLATE = 'template1';
 
 const VERSION_MAX = 17;
 /** A placeholder version number for any server older than PostgreSQL 17. */
-const VERSION_BEFORE = 14;
+const PRE_17_VERSION = 14;
 const UNKNOWN_PARAMETER = /unrecognized configuration parameter/;
 /**
  * SQLSTATEs that mean a database is unavailable: invalid_catalog_name,
@@ -77,8 +77,8 @@ async function negotiate<T>(kind: SessionKind, open: (options: string) => Promis
     return await open(buildSessionOptions(kind, version));
   } catch (error) {
     const isOlder = error instanceof Error && UNKNOWN_PARAMETER.test(error.message);
-    if (version === VERSION_BEFORE || !isOlder) throw error;
-    version = VERSION_BEFORE;
+    if (version === PRE_17_VERSION || !isOlder) throw error;
+    version = PRE_17_VERSION;
     return await open(buildSessionOptions(kind, version));
   }
 }

@@ -10,7 +10,7 @@
  */
 import { lstat, readdir, readlink, rename, rm, rmdir, symlink } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
-import { defaultOnMissingFile } from '../files/missing';
+import { fallbackIfNotFound } from '../files/missing';
 import {
   createDirectoryDurably,
   readTextFileIfExists,
@@ -47,7 +47,7 @@ export const isTablespaceVersionDirectory = (name: string): boolean => FILES.tes
 /** Lists the tablespaces stored outside the data directory. */
 export async function listLinkedTablespaces(dataDirectory: string): Promise<readonly Tablespace[]> {
   const folder = join(dataDirectory, LINKS);
-  const entries = await readdir(folder, { withFileTypes: true }).catch(defaultOnMissingFile([]));
+  const entries = await readdir(folder, { withFileTypes: true }).catch(fallbackIfNotFound([]));
   const links = entries.filter((entry) => entry.isSymbolicLink() && /^\d+$/.test(entry.name));
   return await Promise.all(
     links.map(async ({ name }) => ({ oid: name, location: await readlink(join(folder, name)) })),
@@ -252,7 +252,7 @@ async function moveOut(dataDirectory: string, { oid, location }: Tablespace): Pr
  * a precaution, it is renamed rather than deleted.
  */
 async function moveFiles(from: string, to: string): Promise<void> {
-  const names = (await readdir(from).catch(defaultOnMissingFile([]))).filter(
+  const names = (await readdir(from).catch(fallbackIfNotFound([]))).filter(
     isTablespaceVersionDirectory,
   );
   for (const name of names) {
@@ -272,7 +272,7 @@ async function moveFiles(from: string, to: string): Promise<void> {
 }
 
 async function entryKind(path: string): Promise<'link' | 'directory' | null> {
-  const found = await lstat(path).catch(defaultOnMissingFile(null));
+  const found = await lstat(path).catch(fallbackIfNotFound(null));
   if (found === null) return null;
   return found.isSymbolicLink() ? 'link' : 'directory';
 }

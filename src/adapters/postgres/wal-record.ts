@@ -8,7 +8,7 @@ import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { segmentNameAtLsn } from '../../core/archive/wal-files';
 import { formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
-import { defaultOnMissingFile } from '../files/missing';
+import { fallbackIfNotFound } from '../files/missing';
 
 const PAGE_BYTES = 8192n;
 const PAGE_HEADER_BYTES = 24n;
@@ -32,7 +32,7 @@ export async function readRecordEndLsn(
 ): Promise<Lsn | null> {
   const segment = join(walDirectory, segmentNameAtLsn(place.timeline, start, place.segmentBytes));
   const offset = Number(lsnToBytes(start) % BigInt(place.segmentBytes));
-  const file = await open(segment, 'r').catch(defaultOnMissingFile(null));
+  const file = await open(segment, 'r').catch(fallbackIfNotFound(null));
   if (file === null) return null;
   try {
     const { bytesRead, buffer } = await file.read(

@@ -13,7 +13,7 @@ import {
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { defaultOnMissingFile } from '../files/missing';
+import { fallbackIfNotFound } from '../files/missing';
 import { syncDirectory } from '../postgres/durable-files';
 import { fetchAllPages, type ObjectListingEntry, type ObjectStore } from './object-store';
 
@@ -60,7 +60,7 @@ export class FileSystemStore implements ObjectStore {
 
   async get(name: string, signal?: AbortSignal): Promise<Buffer> {
     const content = await this.#run(`read "${name}"`, signal, async () => {
-      const bytes = await readFile(this.#path(name)).catch(defaultOnMissingFile(null));
+      const bytes = await readFile(this.#path(name)).catch(fallbackIfNotFound(null));
       if (bytes === null) await this.#requireRoot();
       return bytes;
     });
@@ -109,7 +109,7 @@ export class FileSystemStore implements ObjectStore {
       if (children === null) {
         if (TEMPORARY.test(name)) this.#temporaryFiles.add(name);
         else if (name.startsWith(prefix)) {
-          const file = await stat(this.#path(name)).catch(defaultOnMissingFile(null));
+          const file = await stat(this.#path(name)).catch(fallbackIfNotFound(null));
           if (file !== null) page.push({ name, bytes: file.size });
         }
         return;
@@ -131,13 +131,13 @@ export class FileSystemStore implements ObjectStore {
    * listings.
    */
   async #delete(name: string): Promise<void> {
-    await unlink(this.#path(name)).catch(defaultOnMissingFile(undefined));
+    await unlink(this.#path(name)).catch(fallbackIfNotFound(undefined));
     // Make each deletion durable before returning, because callers rely on the order of deletions
     // even after a crash.
-    await syncDirectory(dirname(this.#path(name))).catch(defaultOnMissingFile(undefined));
+    await syncDirectory(dirname(this.#path(name))).catch(fallbackIfNotFound(undefined));
     for (const parent of parentDirectories(name)) {
       try {
-        await rmdir(this.#path(parent)).catch(defaultOnMissingFile(undefined));
+        await rmdir(this.#path(parent)).catch(fallbackIfNotFound(undefined));
       } catch (error) {
         if (NOT_PRUNABLE.includes(errorCode(error))) return;
         throw error;
@@ -148,7 +148,7 @@ export class FileSystemStore implements ObjectStore {
   async #deleteAbandonedFiles(): Promise<void> {
     for (const name of this.#temporaryFiles) {
       this.#temporaryFiles.delete(name);
-      const file = await stat(this.#path(name)).catch(defaultOnMissingFile(null));
+      const file = await stat(this.#path(name)).catch(fallbackIfNotFound(null));
       if (file !== null && Date.now() - file.mtimeMs > ABANDONED_AFTER_MS) await this.#delete(name);
     }
   }
@@ -212,7 +212,7 @@ function parentDirectories(name: string): readonly string[] {
  */
 async function listDirectory(path: string): Promise<readonly string[] | null> {
   try {
-    return await readdir(path).catch(defaultOnMissingFile([]));
+    return await readdir(path).catch(fallbackIfNotFound([]));
   } catch (error) {
     if (errorCode(error) === 'ENOTDIR') return null;
     throw error;
@@ -250,7 +250,7 @@ async function publish(temporary: string, path: string): Promise<void> {
   } catch (error) {
     if (errorCode(error) === 'EEXIST') return;
     if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes(errorCode(error))) throw error;
-    if ((await stat(path).catch(defaultOnMissingFile(null))) === null) {
+    if ((await stat(path).catch(fallbackIfNotFound(null))) === null) {
       await rename(temporary, path);
     }
   }

@@ -43,7 +43,7 @@ const colourTextStyler: TextStyler = (tone, text) =>
 const CLEAR_SCREEN = '\u001b[H\u001b[2J';
 
 /** Creates a `CliOutput` that uses the standard streams of this process. */
-export function createStandardOutput(environment = process.env): CliOutput {
+export function createCliOutput(environment = process.env): CliOutput {
   const { stdin, stdout, stderr } = process;
   const isTerminal = stdout.isTTY;
   if (isTerminal) setTerminalWidth(stdout.columns);

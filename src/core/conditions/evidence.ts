@@ -72,7 +72,7 @@ export const createMissingDataResult = (
   workers === undefined
     ? createInactiveResult(
         'NotReported',
-        `${server} runs an earlier version and does not report ${what}`,
+        `${server} runs an earlier version of pgswarm and does not report ${what}`,
       )
     : createUnknownResult('EvidenceMissing', `${server} has not reported ${what}`);
 

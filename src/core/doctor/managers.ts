@@ -31,7 +31,7 @@ export function checkManagerCount(inputs: Nodes): DoctorFinding[] {
         code: 'TwoManagers',
         what: `The Swarm has two managers, ${joinWithAnd(managers)}, and will lose quorum if either fails.`,
         why: 'Quorum requires more than half of the managers, so two managers are less reliable than one. Failover is not possible without quorum.',
-        remedy: `Add a third manager${promotionHint(inputs, 1)}. It can be a small witness node without a server.`,
+        remedy: `Add a third manager${promotionHint(inputs, 1)}. It can be a small witness node that does not run PostgreSQL.`,
       },
     ];
   }

@@ -126,7 +126,7 @@ function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
   }
   const { name, report } = uploader;
   if ((report.protocol ?? 1) < MIN_PROTOCOL_FOR_OFF_SITE) {
-    const because = `${name} runs an earlier version that does not support off-site copies`;
+    const because = `${name} runs an earlier version of pgswarm that does not support off-site copies`;
     return { reason: 'ServersTooOld', because };
   }
   const { remote, workers } = report;
@@ -139,7 +139,7 @@ function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
   return workers === undefined
     ? unknown(
         'ServersTooOld',
-        `${name} runs an earlier version that does not verify the off-site copy`,
+        `${name} runs an earlier version of pgswarm that does not verify the off-site copy`,
       )
     : unknown('NotVerified', `${name} has not verified the contents of the off-site store yet`);
 }

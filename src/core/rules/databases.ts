@@ -23,7 +23,7 @@ function findDifference({ spec, primary }: ClusterView): Difference | null {
   if (spec.roles === undefined && spec.databases === undefined) return null;
   const name = primary?.name ?? '';
   if ((report.protocol ?? 1) < MIN_PROTOCOL_FOR_DATABASES) {
-    const sentence = `${name} runs an earlier version that does not support \`spec.roles\` and \`spec.databases\`; run: pgswarm upgrade ${spec.cluster}`;
+    const sentence = `${name} runs an earlier version of pgswarm that does not support \`spec.roles\` and \`spec.databases\`; run: pgswarm upgrade ${spec.cluster}`;
     return { reason: 'ServersTooOld', sentence };
   }
   const { isDone = false, problem = null } = report.declared ?? {};
@@ -54,7 +54,7 @@ function findLogicalDifference({ spec, state, primary }: ClusterView): LogicalDi
   const isKnown = (report.protocol ?? 1) >= MIN_PROTOCOL_FOR_LOGICAL_REPLICATION;
   const name = primary?.name ?? '';
   if (!isKnown && (isWanted || roles.some(({ replication }) => replication === true))) {
-    const sentence = `${name} runs an earlier version that does not support \`spec.publications\` and \`spec.subscriptions\`; run: pgswarm upgrade ${spec.cluster}`;
+    const sentence = `${name} runs an earlier version of pgswarm that does not support \`spec.publications\` and \`spec.subscriptions\`; run: pgswarm upgrade ${spec.cluster}`;
     return { reason: 'ServersTooOld', sentence };
   }
   if (isWanted && report.logical?.isDone !== true) {

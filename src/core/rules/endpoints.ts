@@ -151,7 +151,7 @@ export const endpointRules: readonly Rule[] = [
     about: 'A server runs an earlier version of pgswarm that does not support endpoints.',
     when: findOutdatedServer,
     because: ({ name }, { spec }) =>
-      `${name} runs an earlier version that does not support endpoints; run: pgswarm upgrade ${spec.cluster}`,
+      `${name} runs an earlier version of pgswarm that does not support endpoints; run: pgswarm upgrade ${spec.cluster}`,
     condition: notReady('ServersTooOld'),
   }),
   rule<true>({

@@ -41,7 +41,7 @@ export function findKeyRotationBlocker(view: ClusterView): string | null {
       (report?.protocol ?? MIN_PROTOCOL_FOR_KEY_ROTATION) < MIN_PROTOCOL_FOR_KEY_ROTATION,
   );
   if (old !== undefined) {
-    return `${old.name} runs an earlier version; run: pgswarm upgrade ${spec.cluster}`;
+    return `${old.name} runs an earlier version of pgswarm; run: pgswarm upgrade ${spec.cluster}`;
   }
   const [role] = Object.entries(state.logins ?? {}).find(([, each]) => each.isOverlapping) ?? [];
   if (role !== undefined) {

@@ -14,7 +14,7 @@ import {
 import { type EndpointKind } from '../endpoint/route';
 import { type EndpointSpec, type Spec } from '../spec/spec';
 import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '../steps';
-import { nodeHostNames } from './nodes';
+import { nodeAddresses } from './nodes';
 import {
   buildNetworkOptions,
   userCertificateMounts,
@@ -93,7 +93,7 @@ function endpointPlacements(
     return endpointNodes.map((node) => ({
       nodeId: node.id,
       server: node.id.slice(0, NODE_ID_PREFIX_LENGTH),
-      names: nodeHostNames(node),
+      names: nodeAddresses(node),
     }));
   }
   const places = new Map<string, EndpointPlacement>();

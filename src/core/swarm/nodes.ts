@@ -82,5 +82,5 @@ export const parseNodeSelector = (name: string): NodeSelector =>
  * Returns the host name and IP address at which clients can reach a node. Skips 0.0.0.0, which
  * Docker reports if it has no address for the node.
  */
-export const nodeHostNames = ({ hostname, address }: ObservedNode): readonly string[] =>
+export const nodeAddresses = ({ hostname, address }: ObservedNode): readonly string[] =>
   [hostname, address].filter((name) => /^[\w.:-]+$/.test(name) && name !== '0.0.0.0');

@@ -29,8 +29,8 @@ export function buildQuorumWarning(layout: ClusterLayout): QuorumWarning | null 
   ].join(' ');
   const remedies = [
     isSingle
-      ? 'Use three managers; the third can be a small witness node without a server.'
-      : 'Add a third manager, which can be a small witness node without a server.',
+      ? 'Use three managers; the third can be a small witness node that does not run PostgreSQL.'
+      : 'Add a third manager, which can be a small witness node that does not run PostgreSQL.',
     ...critical.flatMap((node) => describeAlternatives(node, layout)),
   ].join(' ');
   const nodes = critical.map(({ hostname }) => hostname);

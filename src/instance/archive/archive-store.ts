@@ -12,7 +12,7 @@
  */
 import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { syncDirectory, syncFile } from '../../adapters/postgres/durable-files';
 import {
   walSubdirectory,
@@ -188,7 +188,7 @@ export class ArchiveStore {
   async storedAtMs(file: WalFile): Promise<number | null> {
     const path = this.locate(file)?.path;
     if (path === undefined) return null;
-    return await stat(path).then(({ mtimeMs }) => mtimeMs, defaultOnMissingFile(null));
+    return await stat(path).then(({ mtimeMs }) => mtimeMs, fallbackIfNotFound(null));
   }
 
   /** A token that changes whenever the set of archived files changes. */

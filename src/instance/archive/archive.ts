@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type ArchivedFile } from '../../adapters/control/peer-server';
 import { type PeerClient } from '../../adapters/control/peer-client';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { createTimeoutSignal } from '../../adapters/timeout';
 import { type BaseBackup } from '../../core/archive/backups';
@@ -679,7 +679,7 @@ export class Archive implements WalRetentionPort {
     if (parts === null) return;
     try {
       // There is no data directory during a clone or a restore.
-      await parts.archiver.countWaiting().catch(defaultOnMissingFile(0));
+      await parts.archiver.countWaiting().catch(fallbackIfNotFound(0));
     } finally {
       await this.#inspectVolume(parts);
     }

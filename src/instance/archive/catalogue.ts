@@ -4,7 +4,7 @@
  */
 import { readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import {
   walSubdirectory,
   parseStoredWalFileName,
@@ -61,16 +61,14 @@ export class WalCatalogue {
 
   /** Lists the subdirectories that are in the index or on disk, in name order. */
   async folders(directory: string): Promise<string[]> {
-    const entries = await readdir(directory, { withFileTypes: true }).catch(
-      defaultOnMissingFile([]),
-    );
+    const entries = await readdir(directory, { withFileTypes: true }).catch(fallbackIfNotFound([]));
     const found = entries.filter((each) => each.isDirectory()).map(({ name }) => name);
     return [...new Set([...this.#folders.keys(), ...found])].toSorted();
   }
 
   /** Lists a subdirectory's files in name order, whether they are in the index or on disk. */
   async filesIn(directory: string, folder: string): Promise<StoredWalFile[]> {
-    const found = await readdir(join(directory, folder)).catch(defaultOnMissingFile([]));
+    const found = await readdir(join(directory, folder)).catch(fallbackIfNotFound([]));
     return [...new Set([...(this.#folders.get(folder) ?? []), ...found])]
       .toSorted()
       .flatMap((name) => parseStoredWalFileName(name) ?? [])

@@ -1,6 +1,6 @@
 /** Tracks archived files that were found damaged or deleted and have not been replaced yet. */
 import { readdir } from 'node:fs/promises';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { createSegmentInventory, type SegmentInventory } from '../../core/archive/inventory';
 import { parseStoredWalFileName } from '../../core/archive/stored-files';
 import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
@@ -17,7 +17,7 @@ export class LostWalFileTracker {
 
   /** Loads the files that were quarantined earlier. */
   async read(quarantine: string, isReplaced: (file: WalFile) => boolean): Promise<void> {
-    for (const name of await readdir(quarantine).catch(defaultOnMissingFile([]))) {
+    for (const name of await readdir(quarantine).catch(fallbackIfNotFound([]))) {
       const file = parseStoredWalFileName(name)?.file;
       if (file !== undefined && !isReplaced(file)) this.add(file, 'damaged');
     }

@@ -20,7 +20,7 @@ import {
 } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { isOpenSegmentObsolete, type WalEndPosition } from '../../core/archive/archive-lag';
 import {
@@ -161,7 +161,7 @@ export class OpenSegmentCopier {
    */
   async #isIntact({ name, bytes, checksum, mtimeMs }: Copy): Promise<boolean> {
     const path = join(getOpenSegmentDirectory(this.#options.store.directory), name);
-    const found = await stat(path).catch(defaultOnMissingFile(null));
+    const found = await stat(path).catch(fallbackIfNotFound(null));
     if (found?.size !== bytes || found.mtimeMs !== mtimeMs) return false;
     if (performance.now() - this.#verifiedAtMs < VERIFY_EVERY_MS) return true;
     this.#verifiedAtMs = performance.now();
@@ -178,7 +178,7 @@ export class OpenSegmentCopier {
     const ready = await listWalFilesReadyToArchive(walDirectory);
     if (ready.some((file) => file.kind === 'segment' && !store.has(file))) return true;
     const known = await stat(join(getOpenSegmentDirectory(store.directory), name)).catch(
-      defaultOnMissingFile(null),
+      fallbackIfNotFound(null),
     );
     return known !== null && known.size > bytes;
   }
@@ -292,7 +292,7 @@ export async function listPartialSegments(
   store: Pick<ArchiveStore, 'directory' | 'has'>,
 ): Promise<readonly PartialSegment[]> {
   const folder = getOpenSegmentDirectory(store.directory);
-  const names = await readdir(folder).catch(defaultOnMissingFile([]));
+  const names = await readdir(folder).catch(fallbackIfNotFound([]));
   const found: PartialSegment[] = [];
   for (const name of names.toSorted()) {
     const file = parseWalFileName(name);

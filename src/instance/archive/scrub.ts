@@ -6,7 +6,7 @@
 import { randomInt } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type ArchiveStore, type WalFileLocation } from './archive-store';
 
@@ -113,7 +113,7 @@ export class ArchiveScrubber {
 
   /** Returns the file's fingerprint, or 0 to make the next pass treat the file as modified. */
   async #statFile(file: WalFileLocation, previous: number | undefined): Promise<number> {
-    const stats = await stat(file.path).catch(defaultOnMissingFile(null));
+    const stats = await stat(file.path).catch(fallbackIfNotFound(null));
     if (stats === null || stats.size === 0) {
       await this.#verify(file);
       return 0;

@@ -7,7 +7,7 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline, Transform, type Readable } from 'node:stream';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 import { getErrno } from '../archive/volume-errors';
 import { type WorkerRunContext } from '../workers/worker';
@@ -24,7 +24,7 @@ export async function findChecksumMismatch(
   run: WorkerRunContext,
 ): Promise<string | null> {
   for (const path of directories) {
-    const found = await stat(join(directory, path)).catch(defaultOnMissingFile(null));
+    const found = await stat(join(directory, path)).catch(fallbackIfNotFound(null));
     if (found === null) return `${path} is missing`;
   }
   for (const file of files) {

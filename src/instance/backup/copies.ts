@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { dirname, join, sep } from 'node:path';
 import { type Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { type Backup, type CataloguedBackup } from '../../core/backup/backup';
 import { parseBackupMetadata } from '../../core/backup/backup-json';
@@ -356,7 +356,7 @@ export class BackupCopier {
 
 /** Opens a file below `directory`. Returns null if it is missing or its path contains a symlink. */
 async function openInside(directory: string, path: string): Promise<BackupFileHandle | null> {
-  const real = await realpath(join(directory, path)).catch(defaultOnMissingFile(null));
+  const real = await realpath(join(directory, path)).catch(fallbackIfNotFound(null));
   if (real !== join(await realpath(directory), path) || real.endsWith(sep)) return null;
   const file = await open(real, constants.O_RDONLY | constants.O_NOFOLLOW);
   const { size: bytes } = await file.stat();

@@ -4,7 +4,7 @@
  */
 import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import {
@@ -58,7 +58,7 @@ export class BackupIntegrityChecker {
   /** Returns the wall-clock time at which the copy was created or last matched its checksums. */
   async lastVerifiedAtMs(id: string): Promise<number> {
     const folder = this.#catalogue.folderOf(id);
-    const checked = await stat(join(folder, CHECKED)).catch(defaultOnMissingFile(null));
+    const checked = await stat(join(folder, CHECKED)).catch(fallbackIfNotFound(null));
     const { mtimeMs } = checked ?? (await stat(join(folder, BACKUP_METADATA_FILE)));
     return this.#unsavedChecks.get(id) ?? mtimeMs;
   }

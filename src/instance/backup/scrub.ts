@@ -4,7 +4,7 @@
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { isBackupCorrupt } from '../../core/backup/damage';
 import { type WorkerRunContext } from '../workers/worker';
 import { type BackupCatalogue } from './catalogue';
@@ -62,7 +62,7 @@ async function needsVerification(
   const attributes = async (path: string) => {
     signal.throwIfAborted();
     progress();
-    return await stat(join(catalogue.folderOf(id), path)).catch(defaultOnMissingFile(null));
+    return await stat(join(catalogue.folderOf(id), path)).catch(fallbackIfNotFound(null));
   };
   for (const path of directories) if ((await attributes(path)) === null) return true;
   for (const { path, bytes } of files) {

@@ -1,7 +1,7 @@
 /** Reads and writes the files that pgswarm manages in the data directory. */
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import {
   readTextFileIfExists,
   removeFileDurably,
@@ -227,5 +227,5 @@ export async function removeStalePidFile(directory: string): Promise<void> {
 }
 
 async function exists(path: string): Promise<boolean> {
-  return await access(path).then(() => true, defaultOnMissingFile(false));
+  return await access(path).then(() => true, fallbackIfNotFound(false));
 }

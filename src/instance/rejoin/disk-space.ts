@@ -1,7 +1,7 @@
 /** Checks the free space on the data volume before an operation that could fill it. */
 import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { OperatingError } from '../../core/errors';
 
 export interface DataVolumeSpaceRequirement {
@@ -41,11 +41,11 @@ export async function requireDataVolumeSpace(
  * files that are deleted concurrently.
  */
 export async function measureDirectorySize(path: string): Promise<number> {
-  const entries = await readdir(path, { withFileTypes: true }).catch(defaultOnMissingFile([]));
+  const entries = await readdir(path, { withFileTypes: true }).catch(fallbackIfNotFound([]));
   let bytes = 0;
   for (const entry of entries) {
     const inner = join(path, entry.name);
-    const found = entry.isDirectory() ? entry : await stat(inner).catch(defaultOnMissingFile(null));
+    const found = entry.isDirectory() ? entry : await stat(inner).catch(fallbackIfNotFound(null));
     if (found?.isDirectory() === true) bytes += await measureDirectorySize(inner);
     else if (found !== null && 'size' in found) bytes += found.size;
   }

@@ -11,7 +11,7 @@ import { createReadStream, createWriteStream } from 'node:fs';
 import { copyFile, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import {
   summarizeDivergedWal,
   type DivergedWalSummary,
@@ -86,7 +86,7 @@ export async function saveDivergedWal(
 /** Reads the most recent `loss.json`, or returns null if there is none. */
 export async function readLatestDivergence(volume: string): Promise<WalDivergence | null> {
   const folder = divergedWalDirectory(volume);
-  const names = await readdir(folder).catch(defaultOnMissingFile([]));
+  const names = await readdir(folder).catch(fallbackIfNotFound([]));
   const newest = names
     .filter((name) => name !== UNFINISHED)
     .toSorted()

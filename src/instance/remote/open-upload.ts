@@ -11,7 +11,7 @@ import { stat } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import {
   formatSegmentName,
   parseWalSegmentName,
@@ -83,7 +83,7 @@ export class OpenSegmentUploader {
     await this.#flush(work);
     if (segment === null || !this.#isNext(segment.name, archive)) return false;
     // The local copy is deleted once the complete segment has been archived.
-    const hasGrown = await this.#prepare(segment).catch(defaultOnMissingFile(false));
+    const hasGrown = await this.#prepare(segment).catch(fallbackIfNotFound(false));
     await this.#flush(work);
     return hasGrown;
   }

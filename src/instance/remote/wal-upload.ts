@@ -1,7 +1,7 @@
 /** Uploads archived WAL files. Segments are sent in order, so an interruption leaves no gap. */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { type StoredWalFile } from '../../core/archive/stored-files';
 import {
   formatSegmentName,
@@ -89,7 +89,7 @@ export class WalUploader {
   async #upload({ stored, path }: LocalFile, work: WorkerRunContext): Promise<void> {
     if (this.#isStored(stored)) return;
     // Retention may have deleted the file. If it was needed, the status reports the gap.
-    const stats = await stat(path).catch(defaultOnMissingFile(null));
+    const stats = await stat(path).catch(fallbackIfNotFound(null));
     if (stats === null) return;
     this.#waitingSinceMs = stats.mtimeMs;
     const { verify } = await this.#options.archive();

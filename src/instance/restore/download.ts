@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import { readdir, readFile, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import {
   createDirectoryDurably,
   syncDirectory,
@@ -29,7 +29,7 @@ export interface RestoreDownloadOptions {
 }
 
 const listDirectory = async (folder: string): Promise<readonly string[]> =>
-  await readdir(folder).catch(defaultOnMissingFile([]));
+  await readdir(folder).catch(fallbackIfNotFound([]));
 
 export const listPartialBackupDownloads = async ({
   folder,

@@ -4,7 +4,7 @@
  */
 import { lstat, mkdir, readdir, realpath, rm } from 'node:fs/promises';
 import { join, sep } from 'node:path';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { killLeftoverProcesses } from '../../adapters/postgres/processes';
 import { OperatingError } from '../../core/errors';
@@ -39,7 +39,7 @@ export async function removeScratchDirectory({
 
 /** Deletes all copies. Called when the instance manager starts. */
 export async function clearScratchDirectories(parent: string): Promise<void> {
-  for (const name of await readdir(parent).catch(defaultOnMissingFile([]))) {
+  for (const name of await readdir(parent).catch(fallbackIfNotFound([]))) {
     const folder = join(parent, name);
     await removeScratchDirectory({ folder, dataDirectory: join(folder, DATA) });
   }
@@ -53,11 +53,11 @@ export async function clearScratchDirectories(parent: string): Promise<void> {
 export async function assertNoExternalPaths(dataDirectory: string): Promise<void> {
   const own = await realpath(dataDirectory);
   const tablespaces = join(own, 'pg_tblspc');
-  const names = await readdir(tablespaces).catch(defaultOnMissingFile([]));
+  const names = await readdir(tablespaces).catch(fallbackIfNotFound([]));
   const foreign: string[] = [];
   for (const path of [join(own, 'pg_wal'), ...names.map((name) => join(tablespaces, name))]) {
     if (!(await lstat(path)).isSymbolicLink()) continue;
-    const target = await realpath(path).catch(defaultOnMissingFile('nowhere'));
+    const target = await realpath(path).catch(fallbackIfNotFound('nowhere'));
     if (!target.startsWith(own + sep)) foreign.push(`${path.slice(own.length + 1)} → ${target}`);
   }
   const map = ((await readTextFileIfExists(join(own, 'tablespace_map'))) ?? '').trim();

@@ -4,7 +4,7 @@
  */
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { selectBaseBackups } from '../../core/archive/backups';
 import {
@@ -160,7 +160,7 @@ export class SourceArchive {
 
   async #evidence(): Promise<readonly KnownWalPosition[]> {
     const corrupt = await readdir(join(this.#store.directory, 'corrupt')).catch(
-      defaultOnMissingFile([]),
+      fallbackIfNotFound([]),
     );
     return [
       ...corrupt

@@ -6,7 +6,7 @@
  */
 import { mkdir, readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { type ActionDependencies } from '../action-context';
 
@@ -23,7 +23,7 @@ export async function moveArchiveAside(
   await mkdir(target, { recursive: true, mode: 0o700 });
   if ((await readdir(target)).includes(systemIdentifier)) return;
   await rename(join(volume, systemIdentifier), join(target, systemIdentifier)).catch(
-    defaultOnMissingFile(undefined),
+    fallbackIfNotFound(undefined),
   );
   await syncDirectory(target);
   await syncDirectory(volume);

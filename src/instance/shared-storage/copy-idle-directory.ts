@@ -6,7 +6,7 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { runProgram } from '../../adapters/postgres/programs';
 import { OperatingError } from '../../core/errors';
 
@@ -35,7 +35,7 @@ export async function copyQuiescedDataDirectory({
   signal,
   onProgress,
 }: QuiescedCopyOptions): Promise<void> {
-  if ((await stat(from).catch(defaultOnMissingFile(null))) === null) {
+  if ((await stat(from).catch(fallbackIfNotFound(null))) === null) {
     const text = `could not copy the data directory: ${from} does not exist. Check that the shared storage is mounted on this node.`;
     throw new OperatingError('transient', 'SharedDataMissing', text);
   }

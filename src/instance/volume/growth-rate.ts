@@ -27,12 +27,12 @@ export class GrowthRateEstimator {
   #last: Sample | null = null;
 
   /** The minimum observation period. */
-  readonly #knownAfterMs: number;
+  readonly #minObservationMs: number;
   readonly #windowMs: number;
 
-  constructor(knownAfterMs = KNOWN_AFTER_MS) {
-    this.#knownAfterMs = knownAfterMs;
-    this.#windowMs = Math.max(WINDOW_MS, WINDOWS_KNOWN * knownAfterMs);
+  constructor(minObservationMs = KNOWN_AFTER_MS) {
+    this.#minObservationMs = minObservationMs;
+    this.#windowMs = Math.max(WINDOW_MS, WINDOWS_KNOWN * minObservationMs);
   }
 
   /** Records a sample of the total size. */
@@ -52,7 +52,7 @@ export class GrowthRateEstimator {
     const [first] = this.#samples;
     if (first === undefined || this.#last === null) return null;
     const passedMs = nowMs - first.atMs;
-    if (passedMs < this.#knownAfterMs) return null;
+    if (passedMs < this.#minObservationMs) return null;
     return Math.max(0, ((this.#last.bytes - first.bytes) * 1000) / passedMs);
   }
 }

@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { open, rename, rm, stat, truncate } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 
 const PIECE_BYTES = 1024 * 1024;
@@ -18,7 +18,7 @@ const BLOCK_BYTES = 512;
 export async function hasReserveFile(path: string, bytes: number): Promise<boolean> {
   return await stat(path).then(
     ({ size, blocks }) => size === bytes && blocks * BLOCK_BYTES >= bytes,
-    defaultOnMissingFile(false),
+    fallbackIfNotFound(false),
   );
 }
 
@@ -53,7 +53,7 @@ export async function shrinkReserveFile(path: string, bytes: number): Promise<bo
 /** Deletes the reserve and returns whether it existed. */
 export async function removeReserveFile(path: string): Promise<boolean> {
   await rm(unfinishedReserve(path), { force: true });
-  return await rm(path).then(() => true, defaultOnMissingFile(false));
+  return await rm(path).then(() => true, fallbackIfNotFound(false));
 }
 
 const unfinishedReserve = (path: string): string => `${path}.new`;

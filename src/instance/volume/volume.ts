@@ -32,7 +32,7 @@
  */
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defaultOnMissingFile } from '../../adapters/files/missing';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import {
   createDirectoryDurably,
   readTextFileIfExists,
@@ -342,7 +342,7 @@ export async function removeOldDataDirectory(volume: string, signal: AbortSignal
 
 /** Installs `pgdata.next`. Safe to repeat after a crash at any step. */
 async function swapIn(volume: string): Promise<void> {
-  const old = await readdir(join(volume, OLD)).catch(defaultOnMissingFile(null));
+  const old = await readdir(join(volume, OLD)).catch(fallbackIfNotFound(null));
   if (old?.includes(DELETING) === true) await removeTree(join(volume, OLD));
   const names = await readdir(volume);
   if (names.includes(DATA)) {
