@@ -12,7 +12,10 @@ export interface ClusterObservation {
   readonly reports: Readonly<Record<string, ReceivedReport>>;
   /** The observed Swarm state, or null until Swarm first responds. */
   readonly swarm: ObservedSwarm | null;
-  /** When this leader first saw the current phase of the role change. */
+  /**
+   * When this operator first saw the current phase of the role change, such as a switchover or
+   * failover.
+   */
   readonly phaseSinceMs: number | null;
   /**
    * The write downtime, or null if it was not observed. It runs from the old primary's stop until
@@ -29,10 +32,7 @@ export interface ClusterObservation {
    * received none in this term.
    */
   readonly acceptedAtMs: number | null;
-  /**
-   * When the server acknowledged its assignment as primary. Reset to null if it reports a different
-   * assignment.
-   */
+  /** When the primary acknowledged its assignment. Null if it reports a different assignment. */
   readonly obeyingSinceMs: number | null;
   /**
    * The start of each standby's current period of uninterrupted streaming, as observed by this
@@ -42,8 +42,8 @@ export interface ClusterObservation {
   /** Each standby's upstream; absent in recordings from earlier versions. */
   readonly feeds?: UpstreamConnections;
   /**
-   * When the operator set the archived LSN that each standby is expected to replay up to. An old
-   * timestamp indicates a stuck standby (see `memory/archive-goals.ts`).
+   * When the operator last chose an archived LSN as each standby's replay target. An old timestamp
+   * indicates a stuck standby (see `memory/archive-goals.ts`).
    */
   readonly lateSinceMs: Readonly<Record<string, number>>;
   /**
@@ -89,8 +89,8 @@ export interface LeaseGrant {
    */
   readonly isConnected?: true;
   /**
-   * Set if the container had been unreachable for longer than a lease when Swarm reported its exit.
-   * Its peers may have extended the lease during that time.
+   * Set if the container had been unreachable for longer than the lease duration when Swarm
+   * reported its exit. Its peers may have extended the lease during that time.
    */
   readonly isExitLate?: true;
 }

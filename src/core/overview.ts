@@ -21,7 +21,7 @@ export interface ClusterSummary {
   readonly phase: ClusterPhase;
   readonly primary: string | null;
   readonly servers: readonly ServerSummary[];
-  /** The messages of failed conditions and warnings. */
+  /** The messages of all conditions with status `False` and of all warnings. */
   readonly troubles: readonly string[];
 }
 
@@ -31,7 +31,10 @@ export type ServerSummary = Pick<
 >;
 
 export interface ClusterDetail extends ClusterStatus {
-  /** The headline of each false condition, keyed by type. Operators before 0.3.0 omit this. */
+  /**
+   * A short summary of each condition with status `False`, keyed by condition type. Operators
+   * before 0.3.0 omit this field.
+   */
   readonly headlines?: Readonly<Record<string, string>>;
   /** The cluster's recent events, oldest first. */
   readonly events: readonly ClusterEvent[];

@@ -51,9 +51,9 @@ import { type RecordLineage } from './rollback/lineage';
  * - 13: `idle` and `take-over`
  */
 export const PROTOCOL_VERSION = 13;
-/** First version that can reclone a standby that still has data. */
+/** First protocol version that supports recloning a standby that still has data. */
 export const MIN_PROTOCOL_FOR_RECLONE = 3;
-/** First version that uploads to off-site storage. */
+/** First protocol version that supports off-site uploads. */
 export const MIN_PROTOCOL_FOR_OFF_SITE = 7;
 /**
  * First protocol version that rolls back an unfinished in-place restore after the cluster has been
@@ -61,31 +61,37 @@ export const MIN_PROTOCOL_FOR_OFF_SITE = 7;
  */
 export const MIN_PROTOCOL_FOR_RESTORE_ROLLBACK = 3;
 
-/** First version that announces the primary to endpoints and lets them look up passwords. */
+/**
+ * First protocol version in which servers announce the primary to endpoints and let the endpoints
+ * look up passwords.
+ */
 export const MIN_PROTOCOL_FOR_ENDPOINTS = 4;
 /**
  * First protocol version in which a switchover target can be promoted as soon as the old primary
  * has shut down, without waiting for lease extensions to expire.
  */
 export const MIN_PROTOCOL_FOR_HANDOVER = 5;
-/** First version that holds two sets of keys during a rotation. */
+/**
+ * First protocol version in which a server holds both the old and the new keys during a key
+ * rotation.
+ */
 export const MIN_PROTOCOL_FOR_KEY_ROTATION = 6;
 /**
  * First protocol version in which the old primary can start rejoining as a standby while the new
  * primary is being promoted.
  */
 export const MIN_PROTOCOL_FOR_EARLY_REJOIN = 6;
-/** First version that creates the roles and databases declared in the spec. */
+/** First protocol version that supports declaring roles and databases in the spec. */
 export const MIN_PROTOCOL_FOR_DATABASES = 4;
-/** First version in which a primary can extend its lease without reaching every peer. */
+/** First protocol version in which a primary can extend its lease without reaching every peer. */
 export const MIN_PROTOCOL_FOR_PEER_QUORUM = 8;
-/** First version that can stream from another standby. */
+/** First protocol version that supports cascading replication. */
 export const MIN_PROTOCOL_FOR_CASCADING = 9;
-/** First version that manages logical replication slots. */
+/** First protocol version in which servers manage logical replication slots. */
 export const MIN_PROTOCOL_FOR_LOGICAL_SLOTS = 10;
-/** First version that creates publications and subscriptions. */
+/** First protocol version that supports declaring publications and subscriptions in the spec. */
 export const MIN_PROTOCOL_FOR_LOGICAL_REPLICATION = 11;
-/** First version that can run a restore drill from the off-site copy. */
+/** First protocol version that supports restore drills from the off-site copy. */
 export const MIN_PROTOCOL_FOR_OFF_SITE_DRILLS = 12;
 
 /** The heartbeat interval when nothing changes. */
@@ -142,13 +148,16 @@ export interface Report {
   readonly promiseLeftMs: number | null;
   /** Set once the primary has been told to stop and its last self-renewed lease has expired. */
   readonly isSelfRenewalOver?: true;
-  /** Swarm is stopping the container. A primary requests a switchover before it stops. */
+  /** Whether Swarm is stopping the container. A primary requests a switchover before it stops. */
   readonly isLeaving: boolean;
   /** The ID of the last completed restart request. */
   readonly restartedFor: string | null;
   /** The ID of the last completed reclone request; absent if none is known. */
   readonly reclonedFor?: string;
-  /** Primary only: whether a user has changed the owner's password; absent until checked. */
+  /**
+   * Whether a user has changed the database owner's password. Reported only by the primary, and
+   * absent until checked.
+   */
   readonly isPasswordChanged?: boolean;
   /**
    * The password rotations found in the database. Reported only by the primary, and only while
@@ -194,8 +203,8 @@ export interface Report {
   /** The term in which this primary found that its volume had been rolled back. */
   readonly rolledBackInTerm?: number;
   /**
-   * The end of a stopped server's WAL. It is measured only after a rollback has been detected, or
-   * before a new cluster adopts existing data volumes.
+   * The end of a stopped server's WAL. It is measured only after a rollback of the state record or
+   * a volume has been detected, or before a new cluster adopts existing data volumes.
    */
   readonly walEndLsn?: Lsn;
   readonly postgres: PostgresReport;
@@ -247,8 +256,8 @@ export interface Report {
    */
   readonly prospect: RestoreFeasibility | null;
   /**
-   * The progress of an in-place restore. Set while the server uses a restored copy and still keeps
-   * its original data directory.
+   * The progress of an in-place restore. Set while the server uses the restored data directory and
+   * still keeps the original one.
    */
   readonly restored: RestoreProgress | null;
   /**
@@ -268,8 +277,8 @@ export interface Report {
   readonly logicalSlots?: readonly LogicalSlotReport[];
   /**
    * The slots in `synchronized_standby_slots`, if any. Changes are sent to logical subscribers only
-   * after these standbys have received them. On a standby, the setting takes effect after
-   * promotion.
+   * after the standbys that use these slots have received them. On a standby, the setting takes
+   * effect after promotion.
    */
   readonly subscribersAwait?: readonly string[];
   /**
@@ -479,8 +488,8 @@ export type PostgresReport =
       readonly standbySignal: boolean;
     }
   /**
-   * `unknown` means that PostgreSQL is running but not responding. With `hasExited`, it means that
-   * all processes have exited but the control data could not be read.
+   * `unknown` means that PostgreSQL is running but not responding. If `hasExited` is set, it means
+   * instead that all processes have exited but the control data could not be read.
    */
   | { readonly state: 'stopping' | 'unknown'; readonly hasExited?: true }
   | {
@@ -536,7 +545,7 @@ export interface StreamingStandby {
   readonly sentLsn: Lsn | null;
   readonly flushedLsn: Lsn | null;
   readonly replayedLsn: Lsn | null;
-  /** The standby's write LSN. Older versions omit this field and the ones below. */
+  /** The standby's write LSN. Older pgswarm versions omit this field and the ones below. */
   readonly writtenLsn?: Lsn | null;
   /** The standby's write, flush and replay lag; null if not measured recently. */
   readonly writeDelayMs?: number | null;
@@ -553,7 +562,7 @@ export interface StandbyReport {
   readonly timeline: number;
   /**
    * The highest LSN that the standby has received. After startup, it is null until the standby has
-   * read all of its local WAL. Earlier versions report the replay LSN during that time.
+   * read all of its local WAL. Earlier pgswarm versions report the replay LSN during that time.
    */
   readonly receivedLsn: Lsn | null;
   readonly replayedLsn: Lsn;
@@ -654,8 +663,8 @@ export interface Assignment {
   /** A backup to take. It is taken only once, even if several assignments include it. */
   readonly backup: BackupInstruction | null;
   /**
-   * A restore drill or preview to run once. A preview is kept for as long as the assignment
-   * includes it.
+   * A restore drill or restore preview to run once. A preview's restored data is kept for as long
+   * as the assignment includes the preview.
    */
   readonly rehearsal: ScratchRestoreInstruction | null;
   /**
@@ -773,13 +782,13 @@ export type AssignedTask =
       readonly isRoleChanging?: true;
     }
   /**
-   * Restore a copy to the recovery target and run PostgreSQL on it, isolated from clients. Keep the
-   * original data directory.
+   * Restore a backup into a separate directory, replay WAL up to the recovery target, and run
+   * PostgreSQL on the result, isolated from clients. Keep the original data directory.
    */
   | { readonly kind: 'restored'; readonly order: InPlaceRestoreRequest }
   /**
    * Keep PostgreSQL stopped because another server owns the data on shared storage. Remove this
-   * server's copy if it is outdated.
+   * server's copy of the data directory if it is outdated.
    */
   | { readonly kind: 'idle'; readonly holder: string; readonly isOutdated?: true }
   /**
@@ -902,7 +911,10 @@ export interface InstanceSettings {
   readonly late?: DelayedStandbySpec;
   /** Only the superuser may connect, and only from inside the container. */
   readonly isIsolated?: true;
-  /** The declared roles and databases other than the owner and its database; absent if none. */
+  /**
+   * The declared roles and databases, excluding the initial database and its owner; absent if there
+   * are none.
+   */
   readonly roles?: readonly RoleSpec[];
   readonly databases?: readonly DatabaseSpec[];
   /**
@@ -910,7 +922,10 @@ export interface InstanceSettings {
    * none are dropped.
    */
   readonly logical?: LogicalReplicationSettings;
-  /** Roles whose password was changed by `pgswarm password`; absent if none. */
+  /**
+   * The password rotation state of each role whose password was changed by `pgswarm password`;
+   * absent if there are no such roles.
+   */
   readonly logins?: LoginRotations;
   /**
    * If set, the server keeps the passwords that are already in the database. It must not apply

@@ -197,7 +197,10 @@ export function buildDatabaseStatements(
   ];
 }
 
-/** These locales use the libc provider. All others use ICU. */
+/**
+ * Databases with one of these locales are created with the libc locale provider. All other locales
+ * use ICU.
+ */
 const PLAIN_LOCALES: readonly string[] = ['C', 'POSIX', 'C.UTF-8', 'C.utf8'];
 
 function localeClause(locale: string | undefined): string {

@@ -51,8 +51,8 @@ const endpointHba = ({ subnet, database }: InstanceSettings): readonly string[] 
 ];
 
 /**
- * Renders the rules for a restored copy that a user is inspecting. Remote logins are allowed only
- * from the operators' networks.
+ * Renders `pg_hba.conf` for a restored data directory that a user is inspecting. Remote logins are
+ * allowed only from the operators' networks.
  */
 export function renderIsolatedHba(networks: readonly string[]): string {
   return joinConfigLines([

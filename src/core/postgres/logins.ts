@@ -211,7 +211,8 @@ export interface RoleWithVerifier extends ObservedRole {
 
 /**
  * Pairs each role whose password has been rotated with its second login. The login must be a member
- * of the role. Its settings alone cannot be trusted, because any role can change its own settings.
+ * of the role. The login's settings alone do not prove the relationship, because any role can
+ * change its own settings.
  */
 function findLoginPairs(
   roles: readonly RoleWithVerifier[],

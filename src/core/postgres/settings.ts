@@ -59,7 +59,8 @@ export const HBA_FILE = 'pg_hba.conf';
 const MEGABYTE = 1024 * 1024;
 /**
  * The fraction of the data volume that may be used for WAL retained by replication slots. The
- * resulting size is subject to the limits below.
+ * resulting size is raised to `SLOT_WAL_MEGABYTES_MIN` if necessary, but never exceeds
+ * `SLOT_WAL_SHARE_MAX` of the volume.
  */
 export const MAX_SLOT_WAL_DISK_FRACTION = 0.25;
 const SLOT_WAL_MEGABYTES_MIN = 1024;
@@ -102,8 +103,9 @@ export const LOG_LINE_PREFIX = '[%n|%p|%e|%b] %q<%u@%d> ';
 /** The marker file that exists while PostgreSQL is being stopped. */
 export const shutdownMarkerPath = (socket: string): string => `${socket}.leave`;
 /**
- * The marker file that exists while PostgreSQL is being promoted or a former primary is being
- * replaced.
+ * The marker file that stops `restore_command` from fetching WAL segments. It exists while
+ * PostgreSQL is being promoted, or while a standby waits for a new primary during a switchover or
+ * failover.
  */
 export const promotionMarkerPath = (socket: string): string => `${socket}.promote`;
 /** The directory with all known timeline history files, in PostgreSQL's format. */
@@ -327,7 +329,10 @@ export const userParameters = <Value>({
 const mapValues = (values: HotStandbyLimits, text: (value: number) => string): Parameters =>
   Object.fromEntries(Object.entries(values).map(([name, value]) => [name, text(value)]));
 
-/** A separate password file for streaming. Removing it makes new streaming connections fail. */
+/**
+ * The path of the password file that is used only for streaming replication. Removing the file
+ * makes new streaming connections fail.
+ */
 export const streamingPassfilePath = ({ passfile }: Pick<ServerEnvironment, 'passfile'>): string =>
   `${passfile}.stream`;
 

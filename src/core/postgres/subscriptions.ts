@@ -75,7 +75,10 @@ export interface SubscriberTableState {
   readonly followed: readonly (TableName & { readonly isCopied: boolean })[];
   /** Bytes transferred by the initial copies in progress. */
   readonly copiedBytes: number;
-  /** When this server was started. */
+  /**
+   * The start time of the local PostgreSQL server. It is compared with the publisher's to detect a
+   * cluster that subscribes to itself.
+   */
   readonly startedAt: string;
 }
 
@@ -103,8 +106,8 @@ export function planSubscriptionChange(
   },
 ): SubscriptionChange {
   if (publisher.startedAt === tables.startedAt) {
-    // CREATE SUBSCRIPTION would hang waiting for its own transaction (manual: "CREATE
-    // SUBSCRIPTION", "Notes").
+    // The publisher is this server, so CREATE SUBSCRIPTION would hang waiting for its own
+    // transaction (manual: "CREATE SUBSCRIPTION", "Notes").
     return blockedChange(
       'a cluster cannot subscribe to itself: the publisher must be a different cluster',
     );
@@ -277,13 +280,13 @@ const NO_WORKER =
 
 export interface SubscriptionStall {
   readonly problem: string;
-  /** The problem may be transient and matters only if it persists. */
+  /** Whether the problem may be transient, in which case it matters only if it persists. */
   readonly mayPass: boolean;
 }
 
 const permanentStall = (problem: string): SubscriptionStall => ({ problem, mayPass: false });
 
-/** Drops a subscription that was removed from the spec. */
+/** Returns the statements that drop a subscription that was removed from the spec. */
 export function buildDropSubscriptionStatements(
   { name, slot }: ObservedSubscription,
   publisher: Pick<ObservedPublisher, 'slot'>,

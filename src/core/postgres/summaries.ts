@@ -13,8 +13,8 @@ export interface WalSummarizerState {
   readonly isOn: boolean;
   readonly pid: number | null;
   /**
-   * Whether the summarizer is sleeping after an error. It sleeps for 10 s and ignores signals
-   * during that time.
+   * Whether the summarizer is sleeping after an error. This sleep lasts 10 s, and the summarizer
+   * cannot be woken from it by a signal.
    */
   readonly hasFailed: boolean;
   readonly readLsn: Lsn | null;
