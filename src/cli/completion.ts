@@ -4,7 +4,7 @@
  */
 import { type Argument, type Command, type Option } from 'commander';
 
-/** Fetches names from the Swarm for use as completion candidates. */
+/** Fetches cluster, server and node names from the Swarm for use as completion candidates. */
 export interface CompletionNameProvider {
   readonly clusters: () => Promise<readonly string[]>;
   readonly servers: (cluster: string) => Promise<readonly string[]>;

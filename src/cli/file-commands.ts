@@ -71,7 +71,10 @@ const createFileCommand = (name: 'validate' | 'plan' | 'apply'): Command =>
       collectOptionValues,
     );
 
-/** Combines the `--file` options and positional files. At least one file is required. */
+/**
+ * Combines the paths given with `--file` and as positional arguments. At least one path is
+ * required.
+ */
 function requireFiles(
   files: readonly string[],
   { file = [] }: { readonly file?: readonly string[] },

@@ -122,7 +122,10 @@ const addKeyAccessOptions = (command: Command): Command =>
       'transfer the root key even if the Docker connection is not encrypted',
     );
 
-/** Adds the installation options. An omitted option keeps its current value. */
+/**
+ * Adds the installation options to a command. If the user omits an option, the existing
+ * installation keeps its current setting.
+ */
 const addInstallOptions = (install: Command): Command =>
   install
     .option(

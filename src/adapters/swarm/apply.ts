@@ -78,8 +78,8 @@ async function createSecret(
   { name, cluster, purpose }: DesiredSecret,
   value: string | null,
 ): Promise<void> {
-  // Check that the value matches the fingerprint in the name. Docker never returns a secret's
-  // value, so a mismatch could not be detected later.
+  // Check that the value matches the fingerprint in the secret's name. Docker never returns a
+  // secret's value, so a mismatch could not be detected later.
   if (value === null || name !== secretName(cluster, purpose, secretFingerprint(purpose, value))) {
     const text = `Could not create the secret ${name}: the cluster's key changed after this step was planned.`;
     throw new OperatingError('stale', 'StaleSecret', text);
@@ -110,8 +110,8 @@ async function updateService(
   const path = `/services/${id}`;
   const { Spec: current } = (await docker.get(path)) as { readonly Spec: DesiredServiceSpec };
   const wanted = await withIds(docker, spec);
-  // Merge in the user's settings. An update replaces the whole service spec, so any omitted field
-  // would be lost.
+  // Preserve the settings that the user added to the service. An update replaces the whole service
+  // spec, so any omitted field would be lost.
   const next = mergeUserSettings(wanted, current);
   const isReplaced = diffServiceSpec(wanted, current).some(replacesContainer);
   const body = isReplaced ? await withRotation(docker, next) : next;

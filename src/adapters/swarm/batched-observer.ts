@@ -17,8 +17,8 @@ export interface BatchedObserverPorts {
 export class BatchedSwarmObserver {
   readonly #ports: BatchedObserverPorts;
   /**
-   * The clusters requested during the current event loop iteration, and a promise for their
-   * combined result.
+   * The clusters to observe in the current event loop iteration, and a promise for the result of
+   * their shared query.
    */
   #pendingBatch: {
     readonly clusters: Set<string>;

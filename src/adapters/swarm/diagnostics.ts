@@ -42,7 +42,10 @@ export type DockerReader = Pick<Docker, 'get'>;
  */
 const INFO_TIMEOUT_MS = 25_000;
 
-/** Returns the result, or the error message if the query fails or its response is malformed. */
+/**
+ * Runs a query and returns its result. If the query fails or the response is malformed, returns the
+ * error message instead.
+ */
 export async function captureQueryResult<T>(ask: () => Promise<T>): Promise<DiagnosticResult<T>> {
   try {
     return { value: await ask() };

@@ -173,7 +173,8 @@ export function dockerConnectionOptions({ address, certificates }: DockerEndpoin
     case 'unix:':
       return { ...common, socketPath: url.pathname };
     case 'ssh:':
-      // The host is a placeholder for HTTP. The agent determines the actual destination.
+      // The host name is only a placeholder for the HTTP request. `SshHttpAgent` determines the
+      // actual destination.
       return {
         ...common,
         protocol: 'http',

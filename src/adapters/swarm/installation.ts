@@ -34,7 +34,9 @@ export class InstallationClient {
   readonly #docker: Docker;
   readonly #isPrivate: boolean;
 
-  /** `isPrivate` is true if the connection to Docker is protected against eavesdropping. */
+  /**
+   * `isPrivate` must be true only if the connection to Docker is protected against eavesdropping.
+   */
   constructor(docker: Docker, isPrivate: boolean) {
     this.#docker = docker;
     this.#isPrivate = isPrivate;
@@ -284,8 +286,8 @@ function parseService({
 }
 
 /**
- * Normalizes platforms as the Docker client does. Attestation entries are dropped, and the `arm`
- * architecture is omitted because nodes report it as `armv7l`.
+ * Normalizes an image's platform list as the Docker CLI does. Attestation entries are dropped. For
+ * `arm` entries, only the OS is kept, because nodes report that architecture as `armv7l`.
  */
 function normalizePlatforms(all: DistributionResponse['Platforms']): readonly Platform[] {
   const found = (all ?? [])

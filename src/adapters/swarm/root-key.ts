@@ -35,8 +35,8 @@ const FINGERPRINT_LABEL = 'dev.pgswarm.fingerprint';
 export type RootKeyMountResult = 'mounted' | 'was mounted already';
 
 /**
- * Adds the root key to the operator service. Only the leader may call this, and only if the key
- * file is missing.
+ * Adds the root key secret to the operator service. Only the operator leader may call this, and
+ * only if the key file is missing from its container.
  */
 export async function mountRootKey(
   docker: Docker,
@@ -59,9 +59,9 @@ export async function mountRootKey(
 }
 
 /**
- * Finishes a rotation by storing the new root key under the standard name and removing leftover
- * secrets. Returns true when finished. Does nothing during an update of the operator service,
- * because a rollback would need the previous secrets.
+ * Finishes a rotation by storing the new root key as ROOT_KEY_SECRET and removing leftover secrets.
+ * Returns true when finished. Does nothing during an update of the operator service, because a
+ * rollback would need the previous secrets.
  */
 export async function finishRootKeyRotation(
   docker: Docker,

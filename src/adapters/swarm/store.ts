@@ -97,7 +97,8 @@ export function createSwarmStore(docker: Docker): Store {
 
   /**
    * Reads a record back to obtain its new version, which Docker omits from write responses. Throws
-   * if the payload differs, because the version then belongs to a later write.
+   * if the payload differs from the one just written, because the version then belongs to a later
+   * write.
    */
   async function readBack<T>(id: string, written: Labels): Promise<StoredRecord<T>> {
     const config = (await docker.get(`/configs/${id}`)) as ConfigResponse;

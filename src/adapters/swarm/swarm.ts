@@ -1,4 +1,4 @@
-/** Assembles the operator's `Swarm` port from the Docker adapters. */
+/** Implements the operator's `Swarm` interface using the Docker adapters. */
 import { type Clock, type Swarm } from '../../core/ports';
 import { type RegistryAuthLookup } from '../registry-secrets';
 import { applySwarmStep, type SecretValueProvider } from './apply';

@@ -25,7 +25,10 @@ export interface CertificateOptions {
    * keys.
    */
   readonly directory: string;
-  /** Host names and addresses that clients connect to. The first becomes the subject. */
+  /**
+   * The host names and addresses that clients connect to. The first is used as the certificate's
+   * subject.
+   */
   readonly names: readonly string[];
 }
 

@@ -182,8 +182,8 @@ async function waitIfRequested(
 
 /**
  * Estimates the write downtime, data loss and disk usage for a spec. An existing cluster's state is
- * loaded only if the Swarm is small, because the state is needed only to warn that losing one node
- * would stop writes.
+ * loaded only in a multi-node Swarm with fewer than three managers, where it is needed to warn that
+ * losing one node would stop writes.
  */
 async function estimate(
   ports: CliPorts,

@@ -119,8 +119,9 @@ async function storeUriInSecret(
 }
 
 /**
- * Returns one endpoint address per node. The order follows `endpoint.nodes` if it is set, and the
- * server list otherwise. Returns an empty list if the spec has no endpoint port for `role`.
+ * Returns one endpoint address per node, in the order of `endpoint.nodes` or, if that is unset, of
+ * the server list. Returns an empty list if the spec has no endpoint port for the requested access
+ * mode (read-write or read-only).
  */
 function listEndpointAddresses(
   { spec: { endpoint, servers }, swarm }: ClusterView,

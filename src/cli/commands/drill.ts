@@ -1,4 +1,7 @@
-/** `pgswarm drill`: runs a restore drill on a separate copy and reports its duration. */
+/**
+ * `pgswarm drill`: tests recovery by restoring a temporary copy of the cluster, and reports how
+ * long the restore took.
+ */
 import {
   DRILL_RECOVERY_TARGET,
   formatRestoreOutcome,

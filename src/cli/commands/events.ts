@@ -7,7 +7,7 @@ import { loadEventHistory } from '../history';
 import { wrapText, serializeOutput, type OutputFormat, type TextStyler } from '../text/output';
 import { type CliPorts } from '../ports';
 
-/** A relative or absolute start time. */
+/** The start of the period to show events for, as a duration before now or a timestamp. */
 export type EventTimeFilter = { readonly agoMs: number } | { readonly at: string };
 
 export interface EventsOptions {

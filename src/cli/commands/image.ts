@@ -1,4 +1,7 @@
-/** `pgswarm image build | push | load`: builds and distributes the operator and server image. */
+/**
+ * `pgswarm image build | push | load`: builds and distributes the image used by both the operators
+ * and the servers.
+ */
 import {
   listBuildContext,
   packBuildContext,

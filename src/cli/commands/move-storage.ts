@@ -1,7 +1,4 @@
-/**
- * Implements storage moves for `pgswarm reclone`, which relocate a standby to the storage declared
- * in the spec.
- */
+/** Moves a standby to the storage declared in the spec. Used by `pgswarm reclone`. */
 import { type ServerSpec, type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { getStorageMoveTarget, recordedStorage } from '../../core/storage/active';

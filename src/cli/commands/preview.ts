@@ -1,6 +1,6 @@
 /**
- * `pgswarm restore --preview`: restores a point-in-time copy for inspection while the cluster keeps
- * running.
+ * `pgswarm restore --preview`: performs point-in-time recovery into a separate PostgreSQL instance,
+ * so that the user can inspect the data while the cluster keeps running.
  */
 import {
   describeScratchRestore,

@@ -18,7 +18,7 @@ import { TARGET_SESSION_ATTRS_BY_MODE, type SessionAccessMode } from '../text/ur
 
 export interface PsqlOptions {
   readonly role: SessionAccessMode;
-  /** Connect to the copy created by `pgswarm restore --preview`. */
+  /** Connect to the temporary PostgreSQL instance created by `pgswarm restore --preview`. */
   readonly preview?: boolean;
   /** Connect with a temporary superuser login created for this session. */
   readonly superuser?: boolean;
@@ -131,7 +131,7 @@ export function buildLibpqEnvironment(
   ];
 }
 
-/** Returns the libpq variables for the server that hosts the preview. */
+/** Returns the libpq environment variables for connecting to a restore preview. */
 export function buildPreviewLibpqEnvironment(
   { cluster, postgres }: Spec,
   rehearsal: ScratchRestoreTask | null,

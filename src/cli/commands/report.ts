@@ -30,7 +30,7 @@ export async function run(
   return EXIT_SUCCESS;
 }
 
-/** Formats a time as `20260101T001200Z`. */
+/** Formats a timestamp for use in a file name, for example `20260101T001200Z`. */
 const formatFileTimestamp = (at: Date): string => at.toISOString().replaceAll(/[-:]|\.\d+/g, '');
 
 /** Creates a file that only its owner can read. Never overwrites an existing file. */

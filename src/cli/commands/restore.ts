@@ -1,4 +1,7 @@
-/** `pgswarm restore`: in-place point-in-time recovery, which can be undone until accepted. */
+/**
+ * `pgswarm restore`: performs in-place point-in-time recovery. The restore can be undone until the
+ * user accepts the result.
+ */
 import { describeRecoveryTarget, type RestoreTarget } from '../../core/restore/target';
 import { type RestoreProgress, type RestoreTask } from '../../core/restore/task';
 import { type ClusterState } from '../../core/state';

@@ -54,8 +54,8 @@ export class DockerExec {
   }
 
   /**
-   * Returns a stream connected to a program's standard input and output. If the program writes to
-   * standard error, the stream fails with an error that contains the output.
+   * Returns a stream connected to a program's standard input and output. If the program writes a
+   * message to standard error, the stream fails with an error that includes the message.
    */
   async tunnel(command: readonly string[]): Promise<Duplex> {
     const { stream } = await this.#start({ Cmd: [...command] });
