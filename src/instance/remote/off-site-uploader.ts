@@ -40,7 +40,10 @@ const POLL_MS = 1000;
  * charge per request.
  */
 const OPEN_EVERY_MS = 5000;
-/** The stall timeout exceeds the longest possible request to the store. */
+/**
+ * How long a worker may go without progress before it is considered stalled. This is longer than
+ * any single request to the store can take.
+ */
 const STALL_AFTER_MS = 5 * 60_000;
 
 export class OffSiteUploader {

@@ -193,8 +193,8 @@ export class OpenSegmentUploader {
     if (own?.item !== item || this.#current?.inode !== inode) return null;
     const offsets = this.#ends.get(own.id)?.offsets;
     if (offsets?.length !== own.parts || own.key === 'unreadable') return null;
-    // Skip compaction if earlier uploads could not be deleted. Another copy would only increase the
-    // download size for a restore.
+    // Do not upload the segment again as a single part if earlier uploads could not be deleted.
+    // Another copy would only increase the download size for a restore.
     const shouldCompact = own.parts >= MAX_PARTS && this.#location.index.runs(item).length <= 2;
     return shouldCompact ? null : { id: own.id, offsets };
   }

@@ -76,8 +76,8 @@ export interface OffSiteClusterContext {
 }
 
 /**
- * If the store has more objects than this, the listing interval grows in proportion to their
- * number, because providers charge for list requests.
+ * If the store has more objects than this, the listing interval grows in proportion to the object
+ * count, because providers charge for list requests.
  */
 const OBJECTS_PER_INTERVAL = 50_000;
 const INTERVALS_MAX = 12;

@@ -1,4 +1,4 @@
-/** Validates a restored copy by reading every table and running the user's queries. */
+/** Validates a restored backup by reading every table and running the user's queries. */
 import {
   type LocalPostgresAddress,
   LocalConnection,
@@ -69,8 +69,9 @@ export async function checkTableIntegrity(
 }
 
 /**
- * Runs the query in psql as the given role, with read access to all data. A space is prepended,
- * because psql treats a leading backslash as a meta-command, which could run arbitrary programs.
+ * Runs the query in psql as the given role, with read access to all data. A space is prepended to
+ * the query, because psql treats a leading backslash as the start of a meta-command, which could
+ * run arbitrary programs.
  */
 export async function runValidationQuery(
   server: ServerUnderTest,

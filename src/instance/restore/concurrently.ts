@@ -1,4 +1,7 @@
-/** Concurrency is limited because each download holds one part in memory. */
+/**
+ * The maximum number of concurrent downloads. It is limited because each download buffers one part
+ * of a file in memory.
+ */
 const CONCURRENCY = 8;
 
 /**

@@ -110,7 +110,7 @@ export async function prepareRecovery(dataDirectory: string, settings: string): 
 
 /**
  * Removes the restore settings so that PostgreSQL next starts normally. If there are prepared
- * transactions, the parameter limits needed to recover them are kept.
+ * transactions, the settings needed to recover them, such as `max_prepared_transactions`, are kept.
  */
 export async function clearRecoveryTarget(dataDirectory: string): Promise<void> {
   const path = join(dataDirectory, RESTORE_CONFIG_FILE);

@@ -31,7 +31,10 @@ export interface OffSiteSourceOptions extends Omit<OffSiteRepositoryOptions, 'sp
 interface DownloadContext {
   /** The off-site destination, or undefined if it has been removed from the spec. */
   readonly spec: RemoteArchiveSpec | undefined;
-  /** The position that the download must reach; null if there is no such requirement. */
+  /**
+   * The primary's WAL position, which the downloaded WAL must reach. Null if there is no such
+   * requirement.
+   */
   readonly primary: WalEndPosition | null;
   /** An output map that collects damaged objects by name. */
   readonly damaged: Map<string, UploadPart>;

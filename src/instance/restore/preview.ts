@@ -1,4 +1,7 @@
-/** Runs a preview: a copy that is recovered to a target and kept running for users to query. */
+/**
+ * Runs a preview: a temporary server that is restored from a backup to a recovery target and kept
+ * running for users to query.
+ */
 import { type ScratchRestoreOutcome } from '../../core/restore/scratch-restore';
 import { type ScratchCopy } from './scratch-copy';
 import { ScratchServer, type RecoveryRequest, type ScratchServerAccess } from './scratch-server';

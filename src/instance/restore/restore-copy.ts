@@ -77,7 +77,7 @@ export async function restoreDataDirectory(
       });
       await configure(directory);
       await writeSyncStandbyConfig(directory, null);
-      // Clear any upstream that the backup was configured with.
+      // Clear any replication connection settings that were restored from the backup.
       await writeFileDurably(join(directory, UPSTREAM_CONFIG_FILE), '');
       const settings = await settingsOfCopy(context, directory, target);
       await prepareRecovery(directory, settings);

@@ -152,7 +152,8 @@ export class RestoreMonitor implements Worker {
       const request = { target: found.target, backup: found.backups[0] ?? backup };
       return { ...(await planRestore(request, { archive, catalogue })), caveat: found.caveat };
     }
-    // Any remaining WAL is archived before the data directory is set aside.
+    // Treat all commits so far as restorable, because any remaining WAL will be archived before the
+    // data directory is set aside.
     const completeUntilMs = Date.now();
     const plan = await withWalReader(
       { archive, scratch, binDirectory },

@@ -1,6 +1,7 @@
 /**
- * Runs the assigned restore drill or preview on a temporary copy, at a lower priority than the
- * server. A drill or preview that is interrupted by a restart starts over.
+ * Runs the assigned restore drill or preview on a temporary copy of the database, at a lower
+ * priority than the main PostgreSQL server. A drill or preview that is interrupted by a restart
+ * starts over.
  */
 import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -184,7 +185,7 @@ export class ScratchRestoreRunner {
     }
   }
 
-  /** The position that a drill must reach; null for a preview. */
+  /** Returns the primary's WAL position, which a drill must reach. Returns null for a preview. */
   async #primaryPosition({ order, abort }: ActiveRestore): Promise<WalEndPosition | null> {
     if (order.kind !== 'drill') return null;
     const walSwitcher = this.#walSwitcher;

@@ -1,7 +1,7 @@
 /**
- * A temporary PostgreSQL server that recovers a copy to a target. It does not archive, has no
- * upstream, and listens on the network only if `access` is set. The watchdog kills it when the
- * instance manager exits for any reason.
+ * A temporary PostgreSQL server that starts from an unpacked backup and replays WAL up to a
+ * recovery target. It does not archive WAL, has no upstream, and listens on the network only if
+ * `access` is set. The watchdog kills it when the instance manager exits for any reason.
  */
 import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -87,7 +87,7 @@ export interface RecoveryProgress {
   readonly lsn: Lsn;
   /** The completion time of the last replayed transaction, in ISO 8601 format. */
   readonly at: string | null;
-  /** Average rate since replay began. */
+  /** The average WAL replay rate since replay began. */
   readonly bytesPerSecond: number;
 }
 

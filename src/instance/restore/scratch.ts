@@ -1,6 +1,6 @@
 /**
- * Manages temporary copies. Each copy has its own directory under a dedicated parent, so everything
- * under that parent can be deleted after a crash.
+ * Manages temporary copies of the database. Each copy has its own directory under a dedicated
+ * parent, so everything under that parent can be deleted after a crash.
  */
 import { lstat, mkdir, readdir, realpath, rm } from 'node:fs/promises';
 import { join, sep } from 'node:path';

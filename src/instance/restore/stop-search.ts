@@ -29,7 +29,10 @@ export interface WalSearchRange extends WalRecoveryPath {
 export interface UncommittedDestructiveOperation {
   readonly what: string;
   readonly beforeLsn: Lsn;
-  /** The number of commits that are lost by stopping at `beforeLsn` instead. */
+  /**
+   * The number of commits that are lost by stopping at `beforeLsn` instead of at the requested
+   * recovery target.
+   */
   readonly commits: number;
 }
 

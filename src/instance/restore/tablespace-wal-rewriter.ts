@@ -1,6 +1,6 @@
 /**
- * Removes tablespace locations from the WAL that a copy replays, so that the copy does not use the
- * original server's directories.
+ * Removes tablespace locations from the WAL that is replayed during a restore, so that the restored
+ * server does not use the original server's directories.
  */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';

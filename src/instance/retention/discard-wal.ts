@@ -11,9 +11,9 @@ export interface DiscardWalOptions {
 }
 
 /**
- * Deletes the oldest files first, including backup labels and partial segments, so that an
- * interruption leaves no gap. Never deletes timeline history files. Returns the number of deleted
- * files.
+ * Deletes the WAL below each timeline's cutoff, including backup history files and partial
+ * segments, but never timeline history files. The oldest files are deleted first, so that an
+ * interruption leaves no gap. Returns the number of deleted files.
  */
 export async function discardWal(
   store: Pick<ArchiveStore, 'files' | 'remove'>,

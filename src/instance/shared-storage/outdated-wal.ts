@@ -19,8 +19,9 @@ import { preserveDivergedWal } from '../rejoin/preserve-wal';
 import { dataDirectory, divergedWalDirectory } from '../volume/volume';
 
 /**
- * Saves any local WAL that is missing from `holder`'s data directory. The local directory must not
- * be deleted unless this function succeeds. It is safe to retry after a crash.
+ * Saves any local WAL that is missing from the data directory of `holder`, the server that took
+ * over. The local directory must not be deleted unless this function succeeds. It is safe to retry
+ * after a crash.
  */
 export async function preserveOutdatedWal(
   context: ActionDependencies<'environment' | 'log' | 'postgres' | 'state'>,
