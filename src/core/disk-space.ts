@@ -89,7 +89,7 @@ export function describeVolumeSpace({ freeBytes, sizeBytes, fullInMs }: VolumeSp
     : `${free}, full in about ${formatRoughDuration(fullInMs)} at the current rate`;
 }
 
-/** Whether disk space is low enough to drop unused slots that retain WAL. */
+/** Whether disk space is so low that unused replication slots should be dropped to free WAL. */
 export const isLowOnSpace = (space: VolumeSpace | null | undefined): boolean =>
   space?.stage === 'short' || space?.stage === 'full';
 

@@ -1,7 +1,7 @@
 /**
- * Converts records to and from the forms that earlier versions use. Those versions stored some
- * facts only as message text, which is translated here into the codes that decisions use. No other
- * module may parse message text.
+ * Converts records to and from the formats of earlier pgswarm versions. Those versions stored some
+ * facts only as message text, which this module translates into the codes that the rules use. No
+ * other module may parse message text.
  */
 /* eslint-disable no-restricted-syntax */
 import { type BackupResult } from './backup/task';

@@ -30,7 +30,7 @@ export function markDependentBackupsCorrupt(
   });
 }
 
-/** Describes the newest corrupt copy, or returns null if there is none. */
+/** Describes the newest corrupt backup on this server, or returns null if there is none. */
 export function describeCorruptBackup(backups: readonly CataloguedBackup[]): string | null {
   const newest = backups.findLast(isBackupCorrupt);
   if (newest === undefined) return null;
@@ -38,9 +38,9 @@ export function describeCorruptBackup(backups: readonly CataloguedBackup[]): str
 }
 
 /**
- * Returns the IDs of the backups to verify before deleting `expired`: the oldest and newest
- * remaining backups of the same kind (physical or dump), plus their ancestors. `remaining` must be
- * sorted oldest first.
+ * Returns the IDs of the backups to verify before deleting `expired`: the oldest and newest usable
+ * backups in `remaining` that are of the same kind as `expired` (physical or dump), plus the
+ * backups that they depend on. `remaining` must be sorted oldest first.
  */
 export function selectBackupsToVerify(
   expired: BackupSummary,

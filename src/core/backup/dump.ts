@@ -10,7 +10,9 @@ export interface DumpPlan {
   readonly majorVersion: number;
 }
 
-/** The first version in which pg_dump supports compression methods other than gzip. */
+/**
+ * The first PostgreSQL major version whose pg_dump supports compression methods other than gzip.
+ */
 const MIN_VERSION_WITH_COMPRESSION_METHODS = 16;
 const METHODS: Readonly<Record<Compression, string>> = {
   zstd: 'zstd:1',
@@ -37,7 +39,7 @@ const SESSION = [
 const connectionArgument = (database: string): string =>
   `--dbname=dbname=${quote(database)} options=${quote(SESSION.map((each) => `-c ${each}`).join(' '))}`;
 
-/** The effective compression method, given what this version of pg_dump supports. */
+/** Returns the requested compression method, or gzip if pg_dump is too old to support it. */
 export const chooseDumpCompression = (wanted: Compression, majorVersion: number): Compression =>
   majorVersion >= MIN_VERSION_WITH_COMPRESSION_METHODS || wanted === 'none' ? wanted : 'gzip';
 
@@ -70,7 +72,7 @@ export interface PgRestoreOptions {
    */
   readonly create: boolean;
   readonly database: string;
-  /** A file that lists the entries to restore. */
+  /** The file that lists the table-of-contents entries to restore (`--use-list`). */
   readonly list?: string;
 }
 
@@ -118,9 +120,9 @@ export function partitionSuperuserTocEntries(
 }
 
 /**
- * Rewrites `globals.sql` for a second server on the same machine. The second server creates the
- * tablespaces inside its own data directory (`allow_in_place_tablespaces`), never at the original
- * server's locations.
+ * Rewrites `globals.sql` for the temporary server that verifies a dump. That server shares a
+ * machine with the live server, so it must create tablespaces inside its own data directory
+ * (`allow_in_place_tablespaces`), never at their original locations.
  */
 export const withInPlaceTablespaces = (globals: string): string =>
   globals.replaceAll(/^(CREATE TABLESPACE .*) LOCATION .*$/gm, "$1 LOCATION '';");

@@ -9,7 +9,7 @@ export interface BackupFileEntry {
   /** The file's path, relative to the backup directory. */
   readonly path: string;
   readonly bytes: number;
-  /** The checksum of the file, in hexadecimal. */
+  /** The hex-encoded SHA-256 checksum of the file. */
   readonly sha256: string;
 }
 

@@ -41,7 +41,7 @@ export type DumpLoadProgress = BackupTaskProgress;
 
 /** The outcome of the last attempt to load a dump. */
 export interface DumpLoadResult {
-  /** The request's timestamp, which serves as its ID. */
+  /** The ID of the load, which is the timestamp of its request. */
   readonly id: string;
   readonly server: string;
   /** The error message, or null on success. */

@@ -21,10 +21,10 @@ export interface DueCronRuns {
  */
 const VALIDATION_START_DATE = '2000-01-01T00:00:00.000Z';
 const FIELDS = 5;
-/** The maximum number of occurrences that `countDueCronRuns` counts. */
+/** The maximum count that `countDueCronRuns` returns. */
 export const MAX_CRON_RUNS = 1000;
 
-/** Returns why an expression is invalid, or null if it is valid. */
+/** Returns an error message if the cron expression is invalid, or null if it is valid. */
 export function validateCronExpression(schedule: string): string | null {
   const fields = schedule.trim().split(/\s+/).length;
   if (!schedule.startsWith('@') && fields !== FIELDS) {

@@ -2,7 +2,7 @@
 
 import { type PostgresVersion } from '../spec/spec';
 
-/** The major versions that a cluster file may specify. */
+/** The PostgreSQL major versions that a cluster file may specify. */
 export const POSTGRES_VERSIONS: readonly PostgresVersion[] = [15, 16, 17, 18];
 
 /** Describes how an image gets PostgreSQL: either from Debian packages or from a base image. */

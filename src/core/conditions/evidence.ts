@@ -61,9 +61,9 @@ export const NO_PRIMARY_RESULT = createUnknownResult(
 );
 
 /**
- * Returns the condition result to use when a server did not report a measurement. Servers older
- * than version 0.3.0 do not report every measurement, so their missing values must not make the
- * condition false.
+ * Returns the condition result to use when a server did not report a measurement. pgswarm versions
+ * before 0.3.0 do not report every measurement, so their missing values must not make the condition
+ * False.
  */
 export const createMissingDataResult = (
   { server, workers }: Report,
@@ -88,7 +88,7 @@ export function checkWorkerFailure(
 
 /**
  * Checks whether a measurement is stale, and returns a condition result if it is. Returns null if
- * the measurement is recent, or if the server's version is too old to report worker status.
+ * the measurement is recent, or if the server's pgswarm version is too old to report worker status.
  */
 export function checkMeasurementStaleness(
   report: Report,

@@ -20,7 +20,7 @@ export interface ConditionCheckResult {
 export interface OperatorProblems {
   /** Why a new spec was rejected; the last valid one remains in effect. */
   readonly specRefusal: string | null;
-  /** Why the last step failed. */
+  /** Why the last reconciliation step failed. */
   readonly failure: string | null;
   /**
    * The error from the last Git poll. Null if the poll succeeded, and absent if the repository has

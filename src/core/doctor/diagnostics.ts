@@ -46,8 +46,8 @@ export interface EngineDiagnostics {
   readonly securityOptions: readonly string[];
   readonly loggingDriver: string;
   /**
-   * A conservative estimate of how far the daemon's clock is ahead of the local clock. Null if
-   * unknown.
+   * How far the daemon's clock is ahead of the local clock (negative if it is behind), excluding
+   * any difference that request latency could explain. Null if unknown.
    */
   readonly clockAheadMs: number | null;
 }
@@ -108,7 +108,7 @@ export interface TaskDiagnostics {
 
 export interface ContainerDiagnostics {
   readonly name: string;
-  /** The Swarm service that owns the container. */
+  /** The Swarm service that owns the container, or null for a standalone container. */
   readonly service: string | null;
   /** The TCP ports published on the node. */
   readonly ports: readonly number[];

@@ -2,7 +2,7 @@
 import { type EngineDiagnostics, type OperatorDiagnostics } from './diagnostics';
 import { joinWithAnd, type DoctorFinding } from './finding';
 
-/** The first release that supports Docker API 1.41. */
+/** The first Docker Engine release that supports API version 1.41. */
 export const MIN_DOCKER_VERSION = '20.10';
 
 /** Reports that the initial request to Docker failed. In that case, nothing else is reported. */
@@ -17,7 +17,7 @@ export const createDockerUnreachableFinding = (because: string): DoctorFinding =
     : null,
 });
 
-/** Returns why the Swarm cannot be queried, or null if it can. */
+/** Returns a finding if the Swarm cannot be queried through this daemon, and null otherwise. */
 export function checkSwarmMembership(engine: EngineDiagnostics): DoctorFinding | null {
   const { hostname, swarmState, isManager, swarmError, managers } = engine;
   const errorFinding = (

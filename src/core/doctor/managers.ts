@@ -54,7 +54,10 @@ const singleManagerFinding = (inputs: Nodes, managers: readonly string[]): Docto
   remedy: `To tolerate a manager failure, add two more managers${promotionHint(inputs, 2)}.`,
 });
 
-/** Suggests a command that promotes workers or, if there are too few workers, adds new managers. */
+/**
+ * Suggests a command for adding managers: `docker node promote` if enough workers are ready, and
+ * `docker swarm join-token` otherwise.
+ */
 function promotionHint({ nodes }: Nodes, wanted: number): string {
   const readyWorkers = nodes.filter(({ isManager, state }) => !isManager && state === 'ready');
   return readyWorkers.length < wanted

@@ -108,7 +108,10 @@ const inactiveNodeFinding = (
 
 // ── version and platform differences ─────────────────────────────────────────────────────────
 
-/** Returns text such as `24.0.7 on n1, 29.1.3 on n2 and n3`, or null if all values are equal. */
+/**
+ * Describes how a property differs between nodes, for example `24.0.7 on n1, 29.1.3 on n2 and n3`.
+ * Returns null if all known values are equal.
+ */
 function describeDifferences(
   nodes: readonly NodeDiagnostics[],
   valueOf: (node: NodeDiagnostics) => string | null,

@@ -32,7 +32,9 @@ const PASSWORD_QUERY =
 /** A closed port, used as a placeholder until a server is known. */
 const PLACEHOLDER_DESTINATION = 'host=127.0.0.1 port=1';
 
-/** The first 1.x release that supports prepared statements with transaction pooling. */
+/**
+ * PgBouncer 1.21 is the first release that supports prepared statements with transaction pooling.
+ */
 const PREPARED_SINCE = 21;
 const PREPARED_MAX = 200;
 

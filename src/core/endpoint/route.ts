@@ -11,7 +11,7 @@ export interface EndpointSettings {
   readonly pooling: 'session' | 'transaction';
   /** The maximum number of clients per endpoint. */
   readonly clientsMax: number;
-  /** The maximum number of server connections per endpoint and database. */
+  /** The maximum number of server connections that each endpoint may open to each database. */
   readonly connectionsMax: number;
   /** Set if clients must use TLS. */
   readonly isTlsRequired?: true;

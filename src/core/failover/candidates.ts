@@ -84,8 +84,8 @@ export function evaluateFailoverCandidates(view: ClusterView): CandidateEvaluati
 function evaluateOnSharedStorage(view: ClusterView, knownLsn: Lsn | null): CandidateEvaluation {
   const fit: FailoverCandidate[] = [];
   const rejected: CandidateRejection[] = [];
-  // A primary that has not copied the data yet has never held a lease. There is no risk of
-  // split-brain in that case, so candidates do not have to be peers of that primary.
+  // A new primary that has not yet copied the shared data has never held a lease. There is no risk
+  // of split-brain in that case, so candidates do not have to be peers of that primary.
   const hasData = sharedDataOwner(view.state) === view.state.primary;
   const placed = hasData ? view : { ...view, state: { ...view.state, contract: null } };
   for (const server of view.servers) {
@@ -120,8 +120,8 @@ const byRank =
 export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
   const { state, primary } = view;
   const last = primary?.lastReport;
-  // Ignore a report about a restored copy, because its LSN is unrelated to the original data
-  // directory.
+  // Ignore reports sent during an in-place restore, because the LSN of the restored data directory
+  // is unrelated to that of the original.
   const isOwn = last?.obeys?.term === state.term && last.restored === null;
   const reportedLsn = isOwn ? reportedEndLsn(last.postgres) : null;
   const upstreamLsns = view.servers.map(({ asStandby }) => asStandby?.upstreamLsn ?? null);

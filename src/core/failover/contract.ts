@@ -105,8 +105,8 @@ function buildContract(
 }
 
 /**
- * Returns how many unreachable peers the primary may skip. A peer can be skipped only if another
- * one remains to extend the lease.
+ * Returns how many peers may be unreachable when the primary requests a lease extension. At least
+ * one peer must remain to grant the extension.
  */
 export const countOptionalPeers = (peers: readonly string[]): number => (peers.length > 1 ? 1 : 0);
 

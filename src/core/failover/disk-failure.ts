@@ -32,7 +32,7 @@ export function findDiskFailoverBlocker(view: ClusterView, fault: DiskHealth): s
     return `a failover starts if the fault lasts for ${formatDuration(waitMs)}`;
   }
   // If the disks of all servers stall, they may not recover at the same time. To avoid an
-  // unnecessary failover, restart the primary's timeout when a standby's disk recovers.
+  // unnecessary failover, require that a candidate's disk has been working for the entire timeout.
   return fault.state === 'stalled' && !fit.some(({ server }) => hasDiskWorkedFor(server, timeoutMs))
     ? `a failover requires a standby whose disk has worked for ${formatDuration(timeoutMs)}`
     : null;
