@@ -12,7 +12,7 @@ import { openSync, readSync } from 'node:fs';
  */
 const SUSPENDED_MIN_MS = 50;
 /**
- * The number of samples for the first measurement of the time spent suspended. The highest sample
+ * The number of samples taken when the time spent suspended is first measured. The highest sample
  * is used, because a delay between reading the two clocks makes a sample too low.
  */
 const INITIAL_SAMPLES = 5;

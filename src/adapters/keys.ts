@@ -64,8 +64,8 @@ export interface EndpointLogin {
 }
 
 /**
- * Derives the login that an endpoint uses to look up role passwords. Each key has its own role, so
- * both logins work during key rotation.
+ * Derives the login that an endpoint uses to look up role passwords. Each key has its own database
+ * role, so the old and new logins both work during key rotation.
  */
 export const deriveEndpointLogin = (endpointKey: Buffer): EndpointLogin => {
   const derive = (what: string, digits: number): string =>

@@ -16,7 +16,7 @@ export interface ConnectionLimits {
 const HEADERS_MS = 10_000;
 const REQUEST_MS = 30_000;
 
-/** Applies the limits to `server` and returns it. */
+/** Applies the limits to `server` and returns the server. */
 export function limitConnections(server: Server, { all, fromOne }: ConnectionLimits): Server {
   const open = new Map<string, number>();
   server.maxConnections = all;

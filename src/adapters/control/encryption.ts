@@ -1,7 +1,7 @@
 /**
- * TLS between operators, servers and endpoints, using their existing keys as pre-shared keys (RFC
- * 8446, section 2.2) instead of certificates. Older versions use plaintext on the same port; their
- * messages are still signed.
+ * TLS between operators, servers and endpoints. Instead of certificates, it uses pre-shared keys
+ * (RFC 8446, section 2.2) derived from the signing keys. Older pgswarm versions use plaintext on
+ * the same port; their messages are still signed.
  */
 import { createHmac } from 'node:crypto';
 import { type Server } from 'node:http';

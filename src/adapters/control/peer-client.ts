@@ -80,7 +80,7 @@ const BACKUP_FILE_TIMEOUT_MS = 24 * 60 * 60_000;
 const LIST_BYTES_MAX = 32 * 1024 ** 2;
 
 export interface ArchivedFile {
-  /** The file name on the peer, which encodes the hash and the compression method. */
+  /** The file's name on the peer. The name encodes the file's hash and compression method. */
   readonly stored: string;
   readonly stream: Readable;
 }
@@ -219,8 +219,8 @@ export class PeerClient {
   }
 
   /**
-   * Lists the metadata files in a backup on a peer. Peers running older versions list every file in
-   * the backup. The caller must validate the result.
+   * Lists the metadata files in a backup on a peer. Peers running older pgswarm versions list every
+   * file in the backup. The caller must validate the result.
    */
   async listBackupFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown> {
     const answer = await this.#askOne(

@@ -98,8 +98,8 @@ export const endpointIdentity = (cluster: string): string => `${cluster}/endpoin
 /** Gives peers read access to local backups. Accessing an unknown backup throws an error. */
 export interface BackupReaderPort {
   /**
-   * Returns the backup IDs, oldest first. The list is empty if the backups have a different system
-   * identifier.
+   * Returns the backup IDs, oldest first. The list is empty if the backups' system identifier does
+   * not match `systemIdentifier`.
    */
   ids(systemIdentifier: string): readonly string[];
   files(id: string, scope: FileListScope): Promise<BackupFileList>;

@@ -52,8 +52,8 @@ export interface ControlServerPorts {
   /** Returns a redirect to the leader, or null if this operator is the leader. */
   readonly notLeader: () => NotLeaderResponse | null;
   /**
-   * Resolves when the digest of the server's assignment (hex SHA-256 of its JSON) changes. The
-   * result is the new assignment, or null if the instance manager must request it.
+   * Resolves when the digest of the server's assignment (the hex-encoded SHA-256 hash of its JSON)
+   * changes. The result is the new assignment, or null if the instance manager must request it.
    */
   readonly waitForChange: (
     cluster: string,

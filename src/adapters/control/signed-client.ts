@@ -177,10 +177,10 @@ export class SignedHttpClient {
   }
 
   /**
-   * Returns the keys and transports in the order in which to try them. TLS is preferred, with
-   * plaintext as a fallback for older versions. The transport that last succeeded is used
-   * exclusively, but only for a short time, because the server may be upgraded or its address
-   * reassigned.
+   * Returns the combinations of key and transport in the order they should be tried. TLS is
+   * preferred, with plaintext as a fallback for older pgswarm versions. The transport that last
+   * succeeded is used exclusively, but only for a short time, because the server may be upgraded or
+   * its address reassigned.
    */
   #orderTransports(name: string): readonly Transport[] {
     const last = this.#lastTransports.get(name);

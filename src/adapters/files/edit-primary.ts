@@ -1,7 +1,7 @@
 /**
- * Changes the declared primary in a file while preserving comments, order and formatting. The name
- * is replaced in the source text, and the result is parsed to verify the edit. If the edit is
- * ambiguous, it is refused.
+ * Changes the declared primary in a cluster file while preserving comments, field order and
+ * formatting. The server name is replaced in the source text, and the result is parsed to verify
+ * the edit. An ambiguous edit is refused.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { parseDocument } from './documents';

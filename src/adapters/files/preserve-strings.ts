@@ -1,7 +1,7 @@
 /**
  * Preserves strings that look like numbers. YAML parses `1.10` as 1.1 and `00123` as 123, so string
- * fields are restored from the source text. Numeric PostgreSQL parameters remain numbers, because
- * PostgreSQL would interpret `0100` as octal.
+ * fields are restored from the source text. Numeric PostgreSQL parameters are not restored, because
+ * PostgreSQL would interpret source text such as `0100` as octal.
  */
 import { FAILSAFE_SCHEMA, loadAll, mergeTag, Schema, type LoadOptions } from 'js-yaml';
 import { isNumericParameter, isTextParameter } from '../../core/spec/parameter-definitions';

@@ -35,7 +35,7 @@ const AUTHOR = { name: 'pgswarm', email: 'pgswarm@localhost' };
 export interface GitDirectories {
   /** Directory for the clone. */
   readonly cache: string;
-  /** The in-memory directory that holds a private copy of the SSH key. */
+  /** A directory on an in-memory file system that holds a private copy of the SSH key. */
   readonly run: string;
 }
 

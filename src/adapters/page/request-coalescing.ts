@@ -6,9 +6,9 @@ export type ApiRequestHandler = (request: ApiRequest) => Promise<JsonResponse>;
 
 const CACHE_MIN_MS = 400;
 /**
- * The cache lifetime as a multiple of the time the request took, capped at CACHE_MAX_MS. This
- * limits web UI requests for any one cluster to roughly 10% of the operator leader's time, even
- * when requests are slow.
+ * The cache lifetime as a multiple of the time the request took. This limits web UI requests for
+ * any one cluster to roughly 10% of the operator leader's time, unless requests are so slow that
+ * the lifetime is capped at CACHE_MAX_MS.
  */
 const CACHE_FACTOR = 9;
 const CACHE_MAX_MS = 2_000;

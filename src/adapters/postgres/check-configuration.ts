@@ -17,8 +17,8 @@ const MEGABYTE = 1024 * 1024;
 /** A runtime-computed parameter. Querying it makes PostgreSQL load the preload libraries. */
 const COMPUTED_PARAMETER = 'shared_memory_size';
 /**
- * The directories in which PostgreSQL looks for session preload libraries that are specified
- * without a path (see `load_libraries` in miscinit.c).
+ * Maps each per-session preload parameter to the prefix that PostgreSQL adds to library names that
+ * have no path (see `load_libraries` in miscinit.c).
  */
 const SESSION_LIBRARIES = {
   session_preload_libraries: '',

@@ -30,8 +30,8 @@ select slot_name as name, active,
  order by slot_name`;
 
 /**
- * Finds changed collation versions and unlogged tables. Only collations used by an index are
- * checked, because a version change does not matter for the others and checking all of them is
+ * Finds unlogged tables, and collations whose version has changed. Only collations used by an index
+ * are checked, because a version change does not matter for the others and checking all of them is
  * slow. The version of the default collation (OID 100) is stored in pg_database.
  */
 const DATABASE_CONTENTS = `

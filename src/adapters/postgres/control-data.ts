@@ -94,8 +94,8 @@ export async function isControlFileValid(
   const stderrLines: string[] = [];
   const onLine = (line: string): void => void stderrLines.push(line);
   const text = await runProgram('pg_controldata', ['-D', dataDirectory], { binDirectory, onLine });
-  // pg_controldata reports a checksum mismatch only as a warning. Older versions print the warning
-  // to standard output, and newer ones to standard error.
+  // pg_controldata reports a checksum mismatch only as a warning. Older PostgreSQL versions print
+  // the warning to standard output, and newer ones to standard error.
   return !/CRC checksum/.test(`${text}\n${stderrLines.join('\n')}`);
 }
 

@@ -26,8 +26,8 @@ export interface DeclaredDatabaseObjects {
   /** Returns the password that pgswarm assigns to a role. */
   readonly passwordOf: (role: string) => string;
   /**
-   * If true, a password that came with the cluster's existing data is kept, even if it was not
-   * derived from this cluster's keys.
+   * If true, passwords inherited from a database that this cluster took over are kept, even if they
+   * were not derived from this cluster's keys.
    */
   readonly keepsPasswords?: boolean;
 }
@@ -49,7 +49,7 @@ const VERIFIER_SETTING = 'pgswarm.verifier';
 const SOURCE_SETTING = 'pgswarm.password_source';
 /**
  * A role setting that marks the password as having been set from `passwordSecret`. It distinguishes
- * such a password from one that came with the cluster's existing data.
+ * such a password from one inherited from a database that this cluster took over.
  */
 const SECRET_MARKER = `${SOURCE_SETTING}=secret`;
 const DIGEST_DIGITS = 32;
