@@ -7,8 +7,8 @@ import { type ClusterEvent, type ClusterState } from './state';
 import { truncate } from './truncate';
 
 /**
- * Half of the store's size limit. This leaves headroom for earlier versions, which do not truncate
- * the record.
+ * The target size of the state record, which is half of the store's size limit. This leaves
+ * headroom for earlier pgswarm versions, which do not truncate the record.
  */
 const TARGET_BYTES = 400_000;
 /**

@@ -11,7 +11,7 @@ export interface RecoveryFileContents {
   /** The time of the export, in ISO 8601. */
   readonly exportedAt: string;
   readonly exportedBy: string;
-  /** The root key, as 64 hexadecimal digits. */
+  /** The hex-encoded 32-byte root key. */
   readonly rootKey: string;
   /** The options for `pgswarm install`. */
   readonly installation: Omit<InstallationOptions, 'image'> & {

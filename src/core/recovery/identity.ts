@@ -20,7 +20,10 @@ export interface ClusterIdentity {
    * initialized with an empty database.
    */
   readonly recovery?: {
-    /** The `bootstrap` from which the lost cluster was originally created, or null. */
+    /**
+     * The `bootstrap` section with which the lost cluster was originally created, or null if it had
+     * none.
+     */
     readonly formerBootstrap: NonNullable<Spec['bootstrap']> | null;
   };
 }

@@ -13,8 +13,9 @@ const restoresOwnData = (spec: Spec, { predecessor }: ClusterState): boolean =>
   isRestoringFromOwnBackup(spec) || predecessor?.recovery !== undefined;
 
 /**
- * Decides whether to keep the existing passwords. `first` is the cluster state just after the
- * initial primary has been chosen.
+ * Updates the state to keep the existing passwords if the cluster adopted existing volumes or
+ * restored its own data. `first` is the cluster state just after the initial primary has been
+ * chosen.
  */
 export function withInheritedPasswords(first: ClusterState, spec: Spec): ClusterState {
   const { predecessor, ...state } = first;

@@ -1,4 +1,7 @@
-/** Chooses the database, the backups and the WAL that a restore downloads from a store. */
+/**
+ * Chooses the database system, the backups and the WAL that a restore downloads from the off-site
+ * store.
+ */
 import { resolveBackupChain, sortByStopLsn } from '../archive/backups';
 import { type WalEndPosition } from '../archive/archive-lag';
 import { chooseBackup, resolveTargetTimeline, type RestoreRequest } from '../archive/choose-backup';
@@ -45,14 +48,14 @@ export interface DownloadPlan {
 }
 
 /**
- * Maximum number of entries listed in an error message. Messages must be short because they are
- * stored in the state record.
+ * The maximum number of backups that an error message lists for each database system. Messages must
+ * be short because they are stored in the state record.
  */
 const MAX_LISTED_BACKUPS = 3;
 
 /**
- * Chooses the database to restore. The store holds several databases under one cluster name if the
- * cluster was deleted and recreated.
+ * Chooses the database system to restore. If the cluster was deleted and recreated, the store holds
+ * several database systems under one cluster name, each with its own system identifier.
  */
 export function chooseDatabaseToRestore<Database extends RemoteDatabaseArchive>(
   backup: string | null,
@@ -68,8 +71,9 @@ export function chooseDatabaseToRestore<Database extends RemoteDatabaseArchive>(
     const code = databases.some(hasUnreadableBackup) ? 'SourceUnreadable' : 'SourceEmpty';
     return { code, because: `could not find ${what} for the source cluster: ${hint}` };
   }
-  // Reject the choice if another database has a newer backup. Otherwise, a key file that decrypts
-  // only old backups would silently restore an earlier, deleted cluster with the same name.
+  // Reject the choice if another database system has a newer backup. Otherwise, a key file that
+  // decrypts only old backups would silently restore an earlier, deleted cluster with the same
+  // name.
   const newest = ({ items }: RemoteDatabaseArchive): string =>
     listStoredBackupIds(items).at(-1) ?? '';
   const isOutdated = backup === null && databases.some((each) => newest(each) > newest(chosen));

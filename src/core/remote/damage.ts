@@ -22,7 +22,10 @@ const MAX_NAMES_IN_MESSAGE = 3;
  */
 export const uploadPartId = ({ run, index }: UploadPart): string => `${run}/${index}`;
 
-/** Builds a damage report from a map of object names to parts. */
+/**
+ * Builds a corruption report. `objects` maps the name of each damaged object to the upload part
+ * that it stores.
+ */
 export const buildCorruptionReport = (
   objects: ReadonlyMap<string, UploadPart>,
 ): CorruptionReport => ({

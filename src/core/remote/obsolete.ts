@@ -21,8 +21,8 @@ export interface ObsoleteUploads {
 const NONE: ObsoleteUploads = { runs: [] };
 
 /**
- * Finds uploads that are incomplete, damaged or encrypted with an old key, provided that the same
- * content is stored under the current key.
+ * Finds uploads that are incomplete, damaged or encrypted with an old key, provided that an intact
+ * upload of the same content is encrypted with the current key.
  */
 export function findSupersededUploads(index: OffSiteStoreIndex, entry: string): ObsoleteUploads {
   const replacement = index.readable(entry);

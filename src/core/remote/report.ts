@@ -8,7 +8,10 @@ export interface WalPositionAtTimestamp {
   readonly at: string;
 }
 
-/** The IDs of the uploaded objects that the last off-site drill found to be damaged. */
+/**
+ * The ID of the last off-site restore drill, and the IDs of the upload parts that it found to be
+ * damaged.
+ */
 export interface DrillCorruptionReport {
   readonly id: string;
   readonly parts: readonly string[];

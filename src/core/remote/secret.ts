@@ -1,7 +1,7 @@
 /**
  * Parses the secret named by `spec.archive.remote.secret`, which has one `name = value` pair per
- * line. The AWS key names are also accepted, so lines can be copied directly from an AWS
- * credentials file.
+ * line. AWS setting names such as `aws_access_key_id` are also accepted, so lines can be copied
+ * directly from an AWS credentials file.
  */
 import { OperatingError } from '../errors';
 

@@ -177,8 +177,8 @@ function findStoreProblem(
 }
 
 /**
- * Returns the uploading server. During a handover, this is the previous uploader until the new
- * uploader starts reporting uploads.
+ * Returns the server that performs the off-site uploads. After a different server has been chosen,
+ * the previous uploader is returned until the new one reports an upload status.
  */
 function findUploader(view: ClusterView): ServerView | undefined {
   const assigned = view.servers.find(({ name }) => name === chooseOffSiteUploader(view));

@@ -1,6 +1,6 @@
 /**
- * Describes the backups and WAL that the off-site store holds for one database, as input for a
- * restore.
+ * Describes the backups and WAL that the off-site store holds for one PostgreSQL system identifier,
+ * as input for a restore.
  */
 import { selectBaseBackups } from '../archive/backups';
 import { createSegmentInventory } from '../archive/inventory';

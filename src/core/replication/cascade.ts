@@ -55,7 +55,9 @@ export function chooseUpstream(view: ClusterView, server: ServerView): UpstreamC
   return { server: primary, because: 'the server is still a synchronous standby' };
 }
 
-/** The upstream that a standby should use once it is no longer a synchronous standby. */
+/**
+ * The upstream that a standby should use, ignoring whether it is currently a synchronous standby.
+ */
 export function preferredUpstream(view: ClusterView, server: ServerView): UpstreamChoice {
   const tree = replicationTree(view);
   if (getUpstreamChain(server.name, tree).length === 0) {
@@ -287,8 +289,8 @@ function checkCurrentUpstream(view: ClusterView, name: string, brokenForMs: numb
 }
 
 /**
- * Whether this standby is blocking commits. This is the case if it is not streaming and too few
- * other synchronous standbys are.
+ * Whether this standby is blocking commits, which is the case if it is not streaming and too few
+ * other synchronous standbys are streaming.
  */
 function isBlockingCommits(name: string, { state, primary }: ClusterView): boolean {
   const { wanted } = state.sync;

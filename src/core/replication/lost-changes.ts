@@ -1,7 +1,8 @@
 /**
  * Tracks the subscriptions affected when a cluster loses commits. A publisher never resends changes
- * that the subscriber has confirmed (see "Logical Replication" in the manual). They can be
- * recovered only by copying the tables again, which gives the subscription a new OID.
+ * that the subscriber has confirmed (see "Logical Replication" in the PostgreSQL manual). Lost
+ * changes can be recovered only by recreating the subscription, which copies the tables again and
+ * gives the subscription a new OID.
  */
 import { type LogicalReplicationReport } from '../protocol';
 import { type DataLoss } from '../state';

@@ -6,7 +6,8 @@ import { isReceivingWal } from './cascade';
 /**
  * Returns the standby's replay lag in bytes. Returns null if the standby may have diverged from the
  * primary, because LSNs from different timeline histories are not comparable. A streaming standby
- * can appear to be ahead of the primary if its report is more recent.
+ * is never treated as diverged, although it can appear to be ahead if its report is more recent
+ * than the primary's.
  */
 export function replayLagBytes(server: ServerView, view: ClusterView): number | null {
   const { asStandby: standby } = server;

@@ -7,7 +7,7 @@ export interface ReplicationStatus {
   /** The upstream server. */
   readonly from: string;
   readonly state: StreamingStandby['state'];
-  /** The standby's `sync_state`; absent in earlier versions. */
+  /** The standby's `sync_state`. Earlier pgswarm versions omit this field. */
   readonly synchronous?: SyncState;
   readonly positions: Readonly<Partial<Record<ReplicationStage, ReplicationStageStatus>>>;
 }

@@ -78,8 +78,8 @@ const storedAwaitedSlots = ({
   subscribersAwait?.term === term ? subscribersAwait.slots : null;
 
 /**
- * Returns the standby slots that subscribers wait for, or null if the list in the state record
- * needs no update.
+ * Returns the updated list of `synchronized_standby_slots` to store in the state record, or null if
+ * the stored list needs no update.
  */
 export function findSynchronizedSlotsToStore(
   view: ClusterView,
@@ -181,7 +181,10 @@ export function findOutdatedLogicalSlots(
   return names.length === 0 ? {} : { outdatedSlots: names };
 }
 
-/** Whether this failover slot was created on the current primary rather than synchronized to it. */
+/**
+ * Whether this failover slot was created on the current primary, rather than synchronized from a
+ * previous primary.
+ */
 export const isSlotCreatedOnPrimary = ({ primary }: ClusterView, slot: string): boolean =>
   slotsOf(primary).some((each) => each.name === slot && isUsableFailoverSlot(each) && !each.synced);
 

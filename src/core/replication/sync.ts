@@ -77,9 +77,9 @@ export interface FailoverQuorum {
 }
 
 /**
- * Whether the most advanced of the responding standbys is certain to have every acknowledged
- * commit. A commit may exist on only `number` members of the set, so all but `number − 1` members
- * must respond.
+ * Checks whether the most advanced of the responding standbys is certain to have every acknowledged
+ * commit. A commit may exist on as few as `guaranteed.number` members of the set, so fewer than
+ * that many members may be unresponsive.
  */
 export function checkFailoverQuorum(
   guaranteed: SyncStandbySet | null,

@@ -27,7 +27,7 @@ export interface TimelineRange {
 /** The contents of the known history files, keyed by timeline. Timeline 1 has no history file. */
 export type TimelineHistories = Readonly<Record<number, readonly TimelineHistoryEntry[]>>;
 
-/** The last position that two servers have in common. */
+/** The last WAL position that two servers have in common. */
 export type ForkPoint = TimelineHistoryEntry;
 
 const BEGINNING: Lsn = '0/0';

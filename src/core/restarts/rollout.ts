@@ -26,8 +26,8 @@ export function activeRestartId(view: ClusterView, server: ServerView): string |
 }
 
 /**
- * Returns the unfenced standbys that are allowed to become primary, even if they are not ready at
- * the moment.
+ * Returns the standbys that are not fenced and are allowed to become primary, even if they are not
+ * ready at the moment.
  */
 export const promotableStandbys = (view: ClusterView): readonly ServerView[] =>
   candidatesOf(view).filter(({ name }) => !view.state.fenced.includes(name));
