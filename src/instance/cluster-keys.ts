@@ -48,8 +48,8 @@ export class ClusterKeys implements ServerSecrets {
   }
 
   /**
-   * The key from which certificates are derived. The current key is used until a rotation ends,
-   * because clients still verify against certificates derived from it.
+   * The key from which certificates are derived. The old key stays in use until a rotation ends,
+   * because clients still verify servers against certificates derived from it.
    */
   get certificateKey(): Buffer {
     return this.#current.control;

@@ -5,7 +5,10 @@ import { type Assignment, type PostgresReport } from '../core/protocol';
 export interface RouteReportInput {
   readonly assignment: Assignment | null;
   readonly postgres: PostgresReport;
-  /** The server is isolated from clients, and writes to it may be discarded. */
+  /**
+   * Whether the server is isolated from clients. Anything written to it in this state may later be
+   * discarded.
+   */
   readonly isSecluded: boolean;
   /** Address on the cluster network, or null if unknown. */
   readonly address: string | null;

@@ -33,7 +33,10 @@ export class InstanceMetrics implements PostgresMetricsRecorder, ArchiveMetricsR
     this.#events = this.exposition.events(instanceEventMetricFamilies);
   }
 
-  /** Adds the state and process metrics. Until this is called, only event metrics are exposed. */
+  /**
+   * Registers the metrics for the server's state and for this process. Until this is called, only
+   * event metrics are exposed.
+   */
   show(health: () => InstanceHealth): void {
     this.exposition.add({
       families: instanceMetricFamilies,

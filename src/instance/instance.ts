@@ -45,7 +45,7 @@ const FAST_MIN_MS = 1000;
 const URGENT_REPORT_MS = 200;
 const URGENT_POLL_MS = 5;
 
-/** How long a terminating primary waits for a switchover. */
+/** How long a primary that has been asked to shut down waits for a switchover. */
 const SHUTDOWN_SWITCHOVER_TIMEOUT_MS = 15_000;
 const VOLATILE_SPACE_FIELDS: readonly string[] = ['freeBytes', 'fullInMs'];
 /** Report fields that change with every WAL file. */

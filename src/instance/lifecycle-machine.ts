@@ -61,7 +61,8 @@ const RETRY_MAX_MS_BY_ACTION: Readonly<Partial<Record<InstanceAction['kind'], nu
   compare: 2000,
 };
 /**
- * Fallback poll for changes that raised no event. Slightly longer than the observation interval.
+ * The polling interval for detecting changes that raised no event. It is slightly longer than the
+ * interval at which PostgreSQL's state is polled.
  */
 const POLL_INTERVAL_MS = 1200;
 

@@ -114,9 +114,12 @@ interface LocalStateValues {
   readonly divergence: WalDivergence | null;
   readonly busy: string | null;
   readonly problem: ServerProblem | null;
-  /** Null until the databases have been inspected. */
+  /**
+   * Database contents that warrant a warning, such as indexes built with a different collation
+   * version. Null until the databases have been inspected.
+   */
   readonly contents: DatabaseContentsReport | null;
-  /** The most recent interruptions, oldest first. */
+  /** The most recent unexpected terminations of PostgreSQL or of all its sessions, oldest first. */
   readonly interruptions: readonly PostgresInterruption[];
 }
 
@@ -132,7 +135,7 @@ export interface LocalStateOptions {
   /** State that earlier runs persisted on the volume. */
   readonly remembered?: PersistedVolumeState;
   readonly onChange: () => void;
-  /** Optional hook for counting interruptions. */
+  /** Optional hook for counting unexpected terminations of PostgreSQL or of all its sessions. */
   readonly onInterruption?: (reason: InterruptionReason) => void;
   readonly parts: () => readonly Pick<InstanceComponent, 'report'>[];
   /**
@@ -158,7 +161,10 @@ const IDLE: ComponentReportFields = {
   restored: null,
 };
 
-/** Infers a pending restart for a warm standby, which cannot be queried. */
+/**
+ * Reports `hot_standby` as pending a restart if a warm standby should now be a hot standby. This
+ * must be inferred, because a warm standby cannot be queried.
+ */
 function withPendingRestart(
   postgres: PostgresReport,
   assignment: Assignment | null,
@@ -240,7 +246,10 @@ export class LocalState {
     this.set({ interruptions: all.slice(-MAX_RETAINED_INTERRUPTIONS) });
   }
 
-  /** Marks any pending restart request as completed, regardless of why PostgreSQL was started. */
+  /**
+   * Records a start of PostgreSQL. Any start satisfies a pending restart request, regardless of why
+   * PostgreSQL was started.
+   */
   noteRestart(): void {
     const { task } = this.#values.assignment ?? {};
     const restartFor = task !== undefined && 'restartFor' in task ? task.restartFor : null;

@@ -298,8 +298,8 @@ function assemble(
   const summaries = new WalSummarizerController({ directory, majorVersion, postgres, log });
   const strays = new WalConsistencyMonitor({ environment, secrets, postgres, state, log });
   const restored = (): string | null => state.values.marks.restored;
-  // Do not copy the current WAL segment until the restore is accepted, because its WAL may still be
-  // discarded.
+  // After a restore, do not copy the current WAL segment until the restored data is accepted,
+  // because the new WAL may still be discarded.
   archive.startWorkers(supervisor, () =>
     restored() === null ? getReportedWalEndPosition(postgres.report) : null,
   );

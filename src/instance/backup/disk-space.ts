@@ -2,7 +2,7 @@
 import { statfs } from 'node:fs/promises';
 import { OperatingError } from '../../core/errors';
 
-/** Disk space reserved for WAL archiving, equal to four segments. */
+/** Disk space reserved for WAL archiving: enough for four 16 MB WAL segments. */
 const RESERVE_BYTES = 64 * 1024 ** 2;
 const MEGABYTE = 1024 ** 2;
 
@@ -15,7 +15,10 @@ export interface DiskSpaceRequirement {
   readonly advice: string;
 }
 
-/** Throws `NoRoom`, with the sizes and a hint, if there is not enough free space. */
+/**
+ * Throws `NoRoom` if there is not enough free space. The message includes the required and
+ * available space, and a hint.
+ */
 export async function requireDiskSpace(
   path: string,
   requirement: DiskSpaceRequirement,

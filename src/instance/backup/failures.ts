@@ -139,8 +139,8 @@ export function explainBackupFailure(error: unknown, attempted: string): unknown
   const isAbort = error instanceof Error && error.name === 'AbortError';
   if (isExplained || isAbort) return error;
   const summary = summarizeProgramErrors(errorMessage(error));
-  // Match the patterns against all output except SQL statements, where a table name could cause a
-  // false match.
+  // Match the patterns against all error lines except SQL statements, where a table name could
+  // cause a false match.
   const causes = errorLines(errorMessage(error)).filter((line) => !STATEMENT.test(line));
   const known = KNOWN_FAILURES.find(({ pattern }) => causes.some((line) => pattern.test(line)));
   if (known === undefined) {

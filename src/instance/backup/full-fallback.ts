@@ -1,6 +1,6 @@
 /**
  * Falls back to a full backup if an incremental one is impossible, e.g. because WAL summaries are
- * missing or a standby has replayed too little since the parent backup.
+ * missing or a standby has replayed too little WAL since the parent backup.
  */
 import { type Log } from '../../adapters/log';
 import { type CataloguedBackup } from '../../core/backup/backup';

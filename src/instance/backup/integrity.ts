@@ -23,8 +23,8 @@ const SUSPECT = 'suspect';
 /** An empty marker file. Its modification time records the last successful check. */
 const CHECKED = 'checked';
 /**
- * Damaged copies are rechecked periodically, because an I/O error may have been temporary or the
- * file may have been restored.
+ * The interval between checks of a damaged backup. It is rechecked because an I/O error may have
+ * been temporary or the damaged file may have been restored.
  */
 const RECHECK_AFTER_MS = 24 * 3_600_000;
 
@@ -48,14 +48,17 @@ export class BackupIntegrityChecker {
     this.#onChange = onChange;
   }
 
-  /** Schedules a check of the backup for the next `run`. The copy remains usable until then. */
+  /** Schedules a check of the backup for the next `run`. The backup remains usable until then. */
   async suspect(id: string): Promise<void> {
     if (this.#suspects.has(id)) return;
     this.#suspects.add(id);
     await writeFileDurably(this.#marker(id), '').catch((error: unknown) => this.#warn(id, error));
   }
 
-  /** Returns the wall-clock time at which the copy was created or last matched its checksums. */
+  /**
+   * Returns the wall-clock time at which the local copy of a backup was created or last matched its
+   * checksums.
+   */
   async lastVerifiedAtMs(id: string): Promise<number> {
     const folder = this.#catalogue.folderOf(id);
     const checked = await stat(join(folder, CHECKED)).catch(fallbackIfNotFound(null));
@@ -124,7 +127,8 @@ export class BackupIntegrityChecker {
   }
 
   /**
-   * Reads the whole copy and returns whether it is intact. An interrupted check records no result.
+   * Reads every file in the local copy of a backup and returns whether the copy is intact. An
+   * interrupted check records no result.
    */
   async check(id: string, run: WorkerRunContext): Promise<boolean> {
     const catalogue = this.#catalogue;

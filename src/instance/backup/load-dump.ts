@@ -173,8 +173,8 @@ async function loadNewDatabase(
 }
 
 /**
- * Replaces an existing database. Clients cannot connect to the old database during or after its
- * rename.
+ * Replaces an existing database. Connections to the old database are disabled before it is renamed,
+ * and enabled again only if the replacement is rolled back.
  */
 async function replace(
   connection: LocalConnection,

@@ -104,7 +104,10 @@ export class PeerBackups {
     throwFirst([...failures.values()].flat());
   }
 
-  /** Repairs each corrupt local copy from the first peer that can supply the damaged files. */
+  /**
+   * Repairs each corrupt local backup from the first peer that has intact copies of the damaged
+   * files.
+   */
   async repair(peers: readonly string[], run: WorkerRunContext): Promise<void> {
     const failures: OperatingError[] = [];
     for (const { id } of (await this.#catalogue.list()).backups.filter(isBackupCorrupt)) {

@@ -11,8 +11,9 @@ import { type BackupCatalogue } from './catalogue';
 import { type BackupIntegrityChecker } from './integrity';
 
 /**
- * The delay between scrub passes, per file checked. The detection times in the manual are derived
- * from the intervals defined here.
+ * Each file checked adds this much to the delay before the next scrub pass. The times that
+ * pgswarm's manual gives for detecting a damaged backup are derived from the intervals defined
+ * here.
  */
 const PAUSE_PER_FILE_MS = 10;
 const VERIFY_EVERY_MS = 30 * 24 * 3_600_000;

@@ -36,7 +36,7 @@ const LABEL = 'backup_label';
 
 /**
  * Writes a snapshot backup. It includes the WAL needed to reach consistency, so it can be restored
- * without an archive.
+ * without a WAL archive.
  */
 export async function writeSnapshot(
   directory: string,

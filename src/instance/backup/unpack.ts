@@ -17,7 +17,10 @@ export interface UnpackBackupOptions {
   /** An empty temporary directory for extracting the tar backups of an incremental chain. */
   readonly scratch: string;
   readonly onProgress?: (what: string) => void;
-  /** Set for a temporary copy. Unpacking then skips fsync and runs at low priority. */
+  /**
+   * Whether the unpacked data directory is temporary. If so, unpacking skips fsync and runs at low
+   * priority.
+   */
   readonly isThrowaway?: boolean;
 }
 

@@ -29,7 +29,7 @@ import { estimateUnpackedBytes, unpackFiles } from './unpack';
 
 /**
  * pg_verifybackup must ignore these files, because unpacking replaces the tablespace map with
- * pgswarm's own list of locations.
+ * pgswarm's own list of tablespace locations.
  */
 const IGNORE_ARGUMENTS = [TABLESPACE_MAP_FILE, TABLESPACE_LOCATIONS_FILE].map(
   (name) => `--ignore=${name}`,

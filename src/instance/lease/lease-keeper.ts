@@ -23,9 +23,9 @@ export interface LeaseKeeperPorts {
   readonly watchdog: Watchdog;
   readonly peers: PeersPort;
   readonly log: Log;
-  /** Called when `mayBegin` may have changed. */
+  /** Called whenever the value of `mayBegin` might have changed. */
   readonly onChange: () => void;
-  /** Called when fencing begins. `message` completes a sentence whose subject is PostgreSQL. */
+  /** Called when fencing begins. `message` is worded to follow the word "PostgreSQL". */
   readonly onFence: (reason: 'LeaseEnded' | 'GuardGone', message: string) => void;
 }
 

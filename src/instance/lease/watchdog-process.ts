@@ -23,7 +23,8 @@ import { killServerProcesses, findServerProcesses } from '../../adapters/postgre
 const NS_PER_MS = 1_000_000;
 /**
  * The instance manager is considered hung after this many polls without a response. Polls are
- * counted instead of elapsed time, so that a freeze of both processes counts only once.
+ * counted instead of elapsed time, so that a freeze of both the watchdog and the manager counts as
+ * only one missed poll.
  */
 const MAX_UNANSWERED_POLLS = 10;
 const HUNG_TURN_MS = 100;
@@ -107,8 +108,8 @@ class WatchdogProcess {
   }
 
   /**
-   * Kills the manager, which restarts the container. This also closes the pipe, so `orphaned` kills
-   * any process that the manager started at the last moment.
+   * Kills the instance manager, which causes the container to restart. This also closes the pipe,
+   * so `orphaned` kills any PostgreSQL process that the manager started at the last moment.
    */
   #killManager(): void {
     // As long as the manager is still the parent, its PID cannot have been reused.

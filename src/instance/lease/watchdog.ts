@@ -28,14 +28,15 @@ export interface WatchdogOptions {
   readonly directory: string;
   readonly log: Log;
   /**
-   * Called when the watchdog exits. It is restarted automatically, and `isAlive` is false until
-   * then.
+   * Called when the watchdog exits. `isAlive` is false until the watchdog has been restarted, which
+   * happens automatically.
    */
   readonly onEnd: () => void;
   /** Called when `isAlive` becomes true. */
   readonly onReady?: () => void;
   /**
-   * Called when the watchdog killed PostgreSQL because it was not stopped before the lease expired.
+   * Called after the watchdog kills a PostgreSQL server that was still running when the lease
+   * expired.
    */
   readonly onKill?: () => void;
 }
@@ -52,7 +53,7 @@ type Child = ChildProcessByStdio<Writable, Readable, null>;
  */
 const NODE_OPTIONS = ['--max-semi-space-size=1', '--always-sparkplug', '--v8-pool-size=0'];
 const PROGRAM = join(__dirname, `watchdog-process${extname(__filename)}`);
-/** When running from TypeScript sources, the watchdog needs a loader too. */
+/** Options that enable a TypeScript loader in the watchdog. Empty when running compiled code. */
 const LOADER = PROGRAM.endsWith('.ts') ? loaderOfSources(process.execArgv) : [];
 /**
  * Returns the Node.js options that let the watchdog run from TypeScript sources. Reuses this
@@ -62,7 +63,7 @@ function loaderOfSources(own: readonly string[]): readonly string[] {
   return own.length > 0 ? own : ['--require', 'ts-node/register/transpile-only'];
 }
 
-/** Backoff for restarting a watchdog that exits during startup. */
+/** Initial delay before restarting a watchdog that exits during startup. */
 const RETRY_MS = 50;
 const RETRY_MAX_MS = 5000;
 const NS_PER_MS = 1_000_000;

@@ -44,7 +44,7 @@ export type InstanceAction =
     }
   /** Clean up after a rejoin, once the standby is streaming. */
   | { readonly kind: 'settle' }
-  /** Prepare for a switchover, or undo the preparation if it was cancelled. */
+  /** Prepare for a switchover, or undo the preparation if the switchover was cancelled. */
   | { readonly kind: 'get-ready'; readonly isAboutToChange: boolean }
   | { readonly kind: 'promote' }
   /** Reread the control data and the end of WAL. */
@@ -71,7 +71,7 @@ export type InstanceAction =
    * releases the WAL that those standbys already have.
    */
   | { readonly kind: 'advance-slots'; readonly to: Readonly<Record<string, Lsn>> }
-  /** Release the xmin of inactive slots, so that VACUUM can remove old rows. */
+  /** Release the xmin of inactive slots, so that VACUUM can remove dead rows. */
   | { readonly kind: 'release-rows'; readonly slots: readonly string[] }
   | { readonly kind: 'set-sync'; readonly sync: SyncStandbySet | null }
   /**
@@ -83,13 +83,13 @@ export type InstanceAction =
   | { readonly kind: 'drop-outdated-slots'; readonly slots: readonly string[] }
   | { readonly kind: 'restart'; readonly requestId: string }
   | { readonly kind: 'checkpoint'; readonly changeId: string; readonly isAboutToStop?: true }
-  /** Recover or restart the restored copy, isolated from clients. */
+  /** Recover or restart PostgreSQL on the restored data directory, with client access disabled. */
   | { readonly kind: 'start-restored'; readonly id: string }
-  /** Replace the data directory with a restored copy, keeping the original. */
+  /** Replace the data directory with one restored from a backup, keeping the original. */
   | { readonly kind: 'restore'; readonly order: InPlaceRestoreRequest }
-  /** Discard the restored copy and reinstate the original data directory. */
+  /** Discard the restored data directory and reinstate the original. */
   | { readonly kind: 'leave-restored' }
-  /** Accept the restored copy and delete the original data directory. */
+  /** Accept the restored data directory and delete the original. */
   | { readonly kind: 'keep-restored' };
 
 /** Whether a new task makes a running action obsolete, so that it may be aborted. */
