@@ -25,7 +25,7 @@ export interface BootstrapRestoreConfig {
   /** The name of the source cluster, if restoring from its off-site copy instead of a volume. */
   readonly remoteOf?: string;
   readonly target: RestoreTarget;
-  /** The backup ID, or null for the newest backup that ends before the target. */
+  /** The backup ID, or null to use the newest backup that ends before the recovery target. */
   readonly backup: string | null;
 }
 

@@ -1,6 +1,6 @@
 /**
- * PostgreSQL settings for a copy that has been restored in place. They apply until the user accepts
- * the restore.
+ * PostgreSQL settings for the data directory that an in-place restore creates from a backup (the
+ * restored copy). They apply until the user accepts the restore.
  */
 import { effectiveHotStandbyLimit, type HotStandbyLimits } from '../postgres/limits';
 import {
@@ -60,8 +60,9 @@ export function renderRestoreConfig(settings: RestoreSettings): string {
     recovery_end_command: '',
     recovery_min_apply_delay: '0',
     restore_command: buildRestoreCommand(machine, 'recover'),
-    // Disable the WAL summarizer until the restore is accepted, because it needs the corrected
-    // history file that is written at that point. It then catches up from the retained WAL.
+    // Disable the WAL summarizer, because it needs the corrected timeline history file, which is
+    // not written until the restore is accepted. The summarizer then catches up from the retained
+    // WAL.
     ...(machine.majorVersion >= 17 ? { summarize_wal: 'off' } : {}),
     // Retain the WAL written while archiving is off, so that it can be archived once the user
     // accepts the restore.

@@ -42,7 +42,10 @@ export interface RestoreJournal {
   /** When the restore started, in ISO 8601. */
   readonly startedAt: string;
   readonly phase: RestorePhase;
-  /** A note that explains how the restore differs from what was requested, if at all. */
+  /**
+   * A warning that explains how the effective recovery target differs from the requested one. Null
+   * or absent if they are the same.
+   */
   readonly caveat?: string | null;
   /** Whether the recovery target appears to lie after the last WAL record. See `RestorePlan`. */
   readonly isBehindAll?: boolean;

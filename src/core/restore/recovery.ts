@@ -61,8 +61,8 @@ export interface RecoveryObservation {
   /** The end of the archived WAL, which may have gaps. Null if unknown. */
   readonly walEndsAtLsn: Lsn | null;
   /**
-   * The end of the WAL in the final open segment, or null if replay does not end in an open
-   * segment.
+   * The end of the WAL in the final open (partially written) segment, or null if replay does not
+   * end in an open segment.
    */
   readonly openEndLsn?: Lsn | null;
   readonly segmentBytes: number;

@@ -20,8 +20,8 @@ export interface ReplayRange {
    */
   readonly walEndsAtLsn: Lsn | null;
   /**
-   * The end of the WAL in the final open segment, or null if replay does not end in an open
-   * segment.
+   * The end of the WAL in the final open (partially written) segment, or null if replay does not
+   * end in an open segment.
    */
   readonly openEndLsn: Lsn | null;
 }

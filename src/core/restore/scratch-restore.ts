@@ -1,8 +1,10 @@
 /**
- * A scratch restore creates a temporary copy without affecting the cluster. There are two kinds. A
- * restore drill verifies that the data is recoverable and discards the copy immediately. A preview
- * recovers to a target and keeps the copy for inspection. A cluster runs one scratch restore at a
- * time, and the task survives a change of operator leader.
+ * A scratch restore creates a temporary copy of the cluster's data from a backup, without affecting
+ * the cluster. There are two kinds. A restore drill verifies that the data is recoverable and
+ * discards the copy immediately. A preview replays WAL up to a recovery target and keeps the copy
+ * for inspection.
+ *
+ * A cluster runs one scratch restore at a time, and the task survives a change of operator leader.
  */
 import { type CorruptionReport } from '../remote/damage';
 import { formatDuration } from '../spec/quantities';

@@ -1,7 +1,7 @@
 /**
- * Configures an isolated PostgreSQL server on a temporary copy. By default, only the instance
- * manager can reach it. The copy's own configuration is ignored, because it refers to the cluster's
- * port, archive and upstream.
+ * Configures an isolated PostgreSQL server that runs on a temporary copy of the data directory. By
+ * default, only the instance manager can connect to this server. The copy's own configuration is
+ * ignored, because it refers to the cluster's port, archive and upstream.
  */
 import { renderParameterLines, LOG_LINE_PREFIX } from '../postgres/settings';
 import { buildRecoveryTargetParameters, type RestoreTarget } from './target';
@@ -33,7 +33,7 @@ export function parseRecoveryParameterLimits(text: string): RecoveryParameterLim
   );
 }
 
-/** Takes the maximum of each setting. */
+/** Merges the limits, keeping the highest value of each parameter. */
 export const mergeRecoveryParameterLimits = (
   minimums: RecoveryParameterLimits,
   observed: RecoveryParameterLimits,
@@ -120,8 +120,8 @@ const ISOLATION_SETTINGS: Readonly<Record<string, string>> = {
   log_destination: 'stderr',
   log_line_prefix: LOG_LINE_PREFIX,
   log_min_messages: 'warning',
-  // Log progress every second. It cannot be queried, because the server accepts no connections
-  // until it reaches a consistent state.
+  // Log recovery progress every second. Progress cannot be queried, because the server accepts no
+  // connections until it reaches a consistent state.
   log_startup_progress_interval: '1s',
   log_timezone: 'UTC',
   logging_collector: 'off',

@@ -70,7 +70,10 @@ const WITH_EXCLUSIVE: readonly string[] = ['time', 'lsn', 'xid'];
 const CHOICE = `specify one of ${POINTS.join(', ')}`;
 const EXAMPLE_TIME = '2026-11-21T17:14:59Z';
 
-/** Returns the target or all validation errors. `at` is the target's path in the document. */
+/**
+ * Returns the parsed recovery target, or all validation errors. `at` is the target's field path in
+ * the document.
+ */
 export function parseRecoveryTarget(
   document: RecoveryTargetDocument,
   at = 'spec.target',

@@ -1,7 +1,9 @@
 /**
- * The lifecycle of an in-place restore. The target is checked before anything changes. PostgreSQL
- * is then stopped on all servers, and the primary starts on a copy recovered to the target. Only
- * administrators can reach the copy, it is read-only by default, and its timeline is not archived.
+ * The lifecycle of an in-place restore.
+ *
+ * The recovery target is checked before anything changes. PostgreSQL is then stopped on all
+ * servers, and the primary restores a backup and replays WAL up to the target. Only administrators
+ * can connect to this restored copy, it is read-only by default, and its timeline is not archived.
  * Every server keeps its previous data. The user can try other targets before accepting or undoing
  * the restore.
  */
@@ -29,7 +31,7 @@ export type RestoreDecision = 'accept' | 'accepted' | 'undo';
 /** An in-place restore in progress, as stored in the state record. */
 export interface RestoreTask {
   /**
-   * The server that was the primary when the restore started. The copy is created on its data
+   * The server that was the primary when the restore started. The backup is restored to its data
    * volume.
    */
   readonly server: string;

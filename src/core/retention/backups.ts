@@ -19,9 +19,7 @@ import {
 import { decideWalRetention, type WalRetentionInput, type WalRetentionDecision } from './wal';
 
 export interface RetentionRules {
-  /**
-   * The number of most recent usable backups to keep, or null if retention is not based on count.
-   */
+  /** How many of the newest usable backups to keep, or null if retention is not based on count. */
   readonly keep: number | null;
   /** The length of the recovery window, or null if retention is not based on age. */
   readonly maxAgeMs: number | null;

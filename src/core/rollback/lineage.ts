@@ -10,7 +10,7 @@ export interface TermEntry {
   readonly term: number;
   /**
    * An ID that distinguishes terms whose number was reused after a rollback. It defaults to the
-   * state record's ID, for example if an earlier version started the term.
+   * state record's ID, for example if an earlier pgswarm version started the term.
    */
   readonly id: string;
   /** The last revision of the previous term, if that term ended with a role change. */
@@ -59,7 +59,7 @@ export function getRecordLineage(state: ClusterState): RecordLineage {
 
 /**
  * Whether two lineages share a record ID or a term. If not, their term numbers are not comparable,
- * because earlier versions restart the numbering when a cluster is recreated.
+ * because earlier pgswarm versions restart the numbering when a cluster is recreated.
  */
 export const haveCommonAncestor = (a: RecordLineage, b: RecordLineage): boolean =>
   a.recordId === b.recordId || a.terms.some((entry) => containsTerm(b, entry));

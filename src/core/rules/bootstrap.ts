@@ -56,9 +56,9 @@ function whyUnknown(server: ServerView, view: ClusterView): string | null {
 }
 
 /**
- * Whether the server is rolling back a restore that was never accepted. During the rollback, its
- * report describes the restored copy rather than the original data. Earlier pgswarm versions keep
- * the restored copy until there is a primary.
+ * Whether the server is undoing an in-place restore that was never accepted. Until it has finished,
+ * its report describes the restored copy rather than the original data. Returns false for earlier
+ * pgswarm versions, which keep the restored copy until the cluster has a primary.
  */
 const isRevertingRestore = ({ restored, protocol = 1 }: Report): boolean =>
   restored !== null && protocol >= MIN_PROTOCOL_FOR_RESTORE_ROLLBACK;

@@ -60,8 +60,8 @@ interface Election extends ActiveRoleChange {
 
 /**
  * Describes the standbys that have not responded to the failover roll call, or returns an empty
- * string. If the old primary is not known to have stopped, failover needs their responses to rule
- * out that they extended its lease.
+ * string. If the old primary is not known to have stopped, failover needs their responses to
+ * confirm that they have not extended its lease.
  */
 function describeMissingPeers(found: Election, view: ClusterView): string {
   const { contract, request } = view.state;
@@ -95,8 +95,8 @@ function electCandidate(found: Election, view: ClusterView): FailoverCandidate |
 }
 
 /**
- * The old primary's final LSN, provided that the server is reachable again, has stopped PostgreSQL
- * and could resume as primary; otherwise null.
+ * Returns the old primary's final LSN if that server is reachable again, has stopped PostgreSQL and
+ * could resume as primary. Otherwise, returns null.
  */
 function returnedPrimaryLsn({ from, change }: Election): Lsn | null {
   if (from?.report?.dataDisk?.state === 'stalled') return null;

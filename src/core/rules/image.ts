@@ -18,7 +18,7 @@ function unrecordedImage({ state, swarm }: ClusterView): string | null {
     : null;
 }
 
-/** The operator's image, if the servers should be upgraded to it now. */
+/** Returns the operator's image if the servers should be upgraded to it now, and null otherwise. */
 function dueImage({ state, spec, situation, primary }: ClusterView): string | null {
   const { window } = spec.update;
   const { image, now } = situation;

@@ -1,6 +1,6 @@
 /**
- * Rules that record timelines, data loss and interruptions, so that these facts survive a change of
- * operator leader.
+ * Rules that record the primary's timeline, data loss and PostgreSQL interruptions (such as
+ * crashes), so that this information survives a change of operator leader.
  */
 import { type WalDivergence, type PostgresInterruption } from '../protocol';
 import { describeSpecSource } from '../history';

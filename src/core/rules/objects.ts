@@ -60,7 +60,10 @@ function nextUpdate(view: ClusterView): ServiceDrift | null {
   return others.some((server) => blocksUpdate(server, view)) ? null : drift;
 }
 
-/** Whether the service exists but PostgreSQL is not up yet or its container is being replaced. */
+/**
+ * Whether the server's service exists, but either PostgreSQL is not up yet or the container is
+ * being replaced.
+ */
 function isStartingOrReplaced(server: ServerView, view: ClusterView): boolean {
   if (view.state.systemIdentifier === null || server.service === null) return false;
   const isOperational =

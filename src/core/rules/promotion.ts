@@ -81,8 +81,9 @@ export function withNewPrimary(
 }
 
 /**
- * Builds the override that keeps the new primary in place. Returns null if the new primary is the
- * declared primary, or takes over only for a rolling restart.
+ * Builds the override that prevents the operator from switching back to the declared primary.
+ * Returns null if the new primary is the declared primary, or takes over only for a rolling
+ * restart.
  */
 function overrideFor(
   view: ClusterView,

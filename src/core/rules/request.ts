@@ -60,8 +60,9 @@ function manualRequest({ state }: ClusterView): DesiredPrimary | null {
 }
 
 /**
- * Requests a switchover to the declared primary, unless a failover or manual promotion has
- * overridden the declaration.
+ * Requests a switchover to the declared primary if it is not the current primary. While an override
+ * from a failover or manual promotion is active, the switchover is requested only once automatic
+ * failback is due.
  */
 function declared(view: ClusterView): DesiredPrimary | null {
   const { spec, state, generation } = view;
@@ -159,7 +160,10 @@ function obstacleOf(view: ClusterView, target: ServerView): SwitchoverBlocker | 
   return findSwitchoverBlocker(view, target);
 }
 
-/** A message suffix that explains how the declared and the actual primary will be reconciled. */
+/**
+ * Returns a message suffix that explains how the mismatch between the declared and the actual
+ * primary will be resolved.
+ */
 function failbackHint({ declared, to }: PrimaryOverride, { spec, situation }: ClusterView): string {
   const { failback, failbackAfterMs } = spec.failover;
   if (failback === 'auto') {
