@@ -60,13 +60,13 @@ export interface ClusterStatus {
   /** The servers' image. Older operators omit this field. */
   readonly image?: string;
   /**
-   * The operator's image, to which the servers can be upgraded. Absent if they already use it or
-   * the spec sets an image.
+   * The operator's image, to which the servers can be upgraded. Absent if the servers already run
+   * this image, or if the spec sets an image.
    */
   readonly upgrade?: string;
   /**
-   * The primary's node. Set only if that node is the Swarm leader and leadership could be
-   * transferred to another manager.
+   * The host name of the primary's node. Set only if that node is the Swarm leader and leadership
+   * could be transferred to another manager.
    */
   readonly swarmLead?: string;
   /** The origin of the current spec, and when it was applied. */
@@ -92,7 +92,7 @@ export interface ClusterStatus {
   readonly lease: PrimaryLeaseStatus | null;
   /** Data lost in failovers, newest last. */
   readonly losses: readonly DataLoss[];
-  /** Data discarded by accepted restores, newest last. */
+  /** Data that was discarded when the user accepted an in-place restore, newest last. */
   readonly givenUp: readonly DataLoss[];
   readonly servers: readonly ServerStatus[];
   readonly conditions: readonly Condition[];
@@ -197,7 +197,8 @@ export interface ServerStatus {
    */
   readonly lagBytes: number | null;
   /**
-   * The replication status reported by the upstream; absent if the server is not connected to one.
+   * The replication status reported by this server's upstream; absent if the server is not
+   * connected to an upstream.
    */
   readonly replication?: ReplicationStatus;
   /** Why replay is blocked and how to resume it; absent if it is not blocked. */
@@ -211,8 +212,8 @@ export interface ServerStatus {
   /** The status of the WAL archive; null if unknown. */
   readonly archive: ArchiveStatus | null;
   /**
-   * The status of the background workers. Absent if the server is not reporting or runs a version
-   * older than 0.3.0.
+   * The status of the instance manager's background workers. Absent if the server is not reporting
+   * or runs a pgswarm version older than 0.3.0.
    */
   readonly workers?: readonly WorkerReport[];
   /** When the user-supplied certificate expires (ISO 8601); absent if none is reported. */
@@ -224,8 +225,8 @@ export interface ServerStatus {
 
 /**
  * Builds the cluster status. The operator leader passes in the conditions that it tracks over time,
- * which take the grace period into account and include `since`. If no conditions are passed in,
- * they are evaluated from the cluster's current state.
+ * which include `since` and allow a grace period for unknown check results. If no conditions are
+ * passed in, they are evaluated from the cluster's current state.
  */
 export function buildClusterStatus(
   view: ClusterView,

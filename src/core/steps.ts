@@ -42,7 +42,7 @@ export type SwarmStep =
       readonly volumes: readonly string[];
     };
 
-/** Writes the state record, from which the assignments are derived. */
+/** Writes the state record, from which the servers' assignments are derived. */
 export interface WriteStateRecordStep {
   readonly kind: 'record';
   readonly next: ClusterState;
@@ -76,8 +76,8 @@ export interface DesiredService {
   readonly name: string;
   readonly server: string;
   /**
-   * Set if this is an endpoint service. In that case, `server` only identifies the node that it
-   * runs on.
+   * Set if this is an endpoint service. In that case, `server` only identifies the node that the
+   * endpoint runs on.
    */
   readonly isEndpoint?: true;
   /**

@@ -16,7 +16,10 @@ export interface WorkerReport {
 }
 
 export interface WorkerFailure {
-  /** `WorkerStalled`, the code of an `OperatingError`, or `WorkerFailed`. */
+  /**
+   * The failure code: `WorkerStalled` if the worker is stalled, the error's code if it threw an
+   * `OperatingError`, and `WorkerFailed` for any other error.
+   */
   readonly reason: string;
   readonly message: string;
   /**

@@ -36,7 +36,7 @@ export interface PoolerOptions {
   readonly onLeft: () => void;
 }
 
-/** The installation path on Debian and Ubuntu. */
+/** The path of the PgBouncer executable on Debian and Ubuntu. */
 const PROGRAM = '/usr/sbin/pgbouncer';
 const START_POLL_MS = 5;
 const START_MAX_MS = 10_000;
@@ -189,8 +189,8 @@ export class Pooler {
   }
 
   /**
-   * Waits for the pause to complete, and keeps waking PgBouncer to speed this up. An idle PgBouncer
-   * checks for completion only three times per second.
+   * Waits for the pause to complete. Sends queries in the meantime to wake PgBouncer, because an
+   * idle PgBouncer checks for completion only three times per second.
    */
   async #waitUntilDrained(): Promise<void> {
     while (this.#isPaused && !this.#isDrained && !this.#hasExited) {

@@ -53,8 +53,8 @@ export function withRecordedStorage(
 }
 
 /**
- * Returns a volume ID suffix derived from the storage location. The suffix distinguishes a moved
- * data volume from the old volume, which may have been created in the same term.
+ * Returns a volume ID suffix derived from the storage location. After a storage move, the suffix
+ * distinguishes the new data volume from the old one, even if both were created in the same term.
  */
 export function volumeIdSuffix(state: ClusterState, server: string): string {
   const location = recordedStorage(state, server)?.data;

@@ -220,7 +220,8 @@ function checkRestorePath({ bootstrap }: SpecDraft): ValidationFinding[] {
 
 /**
  * Rejects a restore from the default archive volume if the source archive is stored elsewhere. The
- * default volume may still exist after a move, but it lacks the recent WAL.
+ * default volume may still exist after the archive has been moved, but that volume lacks the recent
+ * WAL.
  */
 function checkRestoreSource(
   { bootstrap }: SpecDraft,

@@ -43,12 +43,12 @@ export const SHARED_STORAGE_MOUNT_PATH = '/var/lib/pgswarm/shared';
 export const ARCHIVE_MOUNT_PATH = '/var/lib/pgswarm/archive';
 /** The read-only mount point of the archive from which the cluster is bootstrapped. */
 export const RESTORE_SOURCE_MOUNT_PATH = '/var/lib/pgswarm/source';
-/** The mount point of an off-site volume. */
+/** The mount point of the volume that holds the off-site copy (`archive.remote.volume`). */
 export const OFF_SITE_MOUNT_PATH = '/var/lib/pgswarm/remote';
 
 /** Time between SIGTERM and SIGKILL: enough for the shutdown checkpoint of a busy primary. */
 export const STOP_GRACE_PERIOD_MS = 60_000;
-/** The delay before Swarm restarts an exited container. Attempts are unlimited. */
+/** The delay before Swarm restarts an exited container. The number of restarts is unlimited. */
 const RESTART_DELAY_MS = 2_000;
 /**
  * The size of `/dev/shm`, which parallel queries use (PostgreSQL manual:
@@ -65,7 +65,7 @@ const SECRET_MODE = 0o400;
 
 /** Docker counts durations in nanoseconds. */
 const NANOSECONDS = 1_000_000;
-/** Docker measures CPUs in billionths. */
+/** Docker expresses CPU limits and reservations in billionths of a CPU. */
 const NANO = 1_000_000_000;
 
 const PURPOSES: readonly KeyPurpose[] = ['control', 'owner', 'replication'];
@@ -366,8 +366,9 @@ function sharedStorageEnv(
 }
 
 /**
- * Mounts the source archive only while the first server is being initialized. The mount then
- * remains until the next service update, because removing it is not worth a restart.
+ * Returns the mount for the archive from which the cluster is bootstrapped. Only the first server
+ * needs this mount, and only during initialization. Afterwards, the mount remains until the next
+ * service update, because removing it is not worth a restart.
  */
 function bootstrapSourceMounts(
   { bootstrap }: Spec,

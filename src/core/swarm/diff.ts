@@ -224,7 +224,8 @@ const ZEROS: ReadonlySet<string> = new Set(['', '0', 'false']);
 function isSame(wanted: Fact, found: Fact | undefined): boolean {
   if (found === undefined) return !wanted.isItem && ZEROS.has(wanted.value);
   if (wanted.value === found.value) return true;
-  // A tag that was pinned to a registry digest still matches the requested image.
+  // An image that was pinned to a digest (`name:tag@sha256:…`) still matches the desired
+  // `name:tag`.
   return (
     wanted.path === DISPLAY_NAMES['Image'] && found.value.startsWith(`${wanted.value}@sha256:`)
   );

@@ -94,9 +94,9 @@ export function findPrimaryServiceDrift(view: ClusterView): ServiceDrift | null 
 }
 
 /**
- * Whether the server is a healthy primary, which must be updated last. A failed primary need not
- * wait, because the update may fix it. A primary that is not reporting counts as healthy while its
- * Swarm task is running.
+ * Whether the server is a healthy primary, whose service must be updated last. The update of a
+ * failed primary is not postponed, because it may fix the failure. A primary that is not reporting
+ * counts as healthy while its Swarm task is running.
  */
 export const isHealthyPrimary = (server: ServerView, { primary }: ClusterView): boolean =>
   server === primary &&

@@ -37,10 +37,10 @@ const RESTART_DELAY_MS = 500;
 /** The shutdown grace period, which gives open transactions time to finish. */
 const STOP_GRACE_MS = 10_000;
 /**
- * Closes a connection to a dead peer after about 13 seconds instead of 15 minutes if data is in
- * flight. TCP keepalives do not cover this case, because they apply only to idle connections. A
- * live peer that has merely stopped reading still acknowledges window probes, so it stays
- * connected.
+ * Makes the kernel close a connection to a dead peer after about 13 seconds instead of 15 minutes
+ * if data is in flight. TCP keepalives do not cover this case, because they apply only to idle
+ * connections. A live peer that has merely stopped reading still acknowledges window probes, so it
+ * stays connected.
  */
 const SYSCTLS = { 'net.ipv4.tcp_retries2': '5' };
 

@@ -5,7 +5,8 @@ export const DEFAULT_POSTGRES_VERSION = 17;
 
 /**
  * Returns the image name used by `pgswarm image build`. The tag includes the pgswarm version, the
- * PostgreSQL version and any extras, so that different builds do not share a name.
+ * PostgreSQL version and an optional suffix that identifies the base image (`more`), so that
+ * different builds do not share a name.
  */
 export const formatLocalImageName = (
   version: string,

@@ -19,8 +19,8 @@ export function getRecordedImage(
 }
 
 /**
- * Returns the image that is currently deployed, checking the primary first. This is the fallback
- * for older state records, which have no `image` field.
+ * Returns the image of the primary's service, or of the first service if the primary has no
+ * service. This is the fallback for older state records, which have no `image` field.
  */
 export function getRunningImage(
   { cluster, primary }: ClusterState,

@@ -5,8 +5,8 @@
 import { type DesiredServiceSpec } from '../steps';
 
 /**
- * Lists the service settings that came from the spec, so that they can be removed when the spec
- * drops them.
+ * The label that lists which service settings came from the spec, so that they can be removed from
+ * the service once the spec no longer defines them.
  */
 export const MANAGED_SETTINGS_LABEL = 'dev.pgswarm.from-spec';
 

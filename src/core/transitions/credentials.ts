@@ -20,7 +20,10 @@ export function revokePreviousPassword(state: ClusterState, role: string): Clust
 export const revokeAllPreviousPasswords = (state: ClusterState): ClusterState =>
   Object.keys(state.logins ?? {}).reduce(revokePreviousPassword, state);
 
-/** Switches to the key with this fingerprint and rotates the passwords derived from the root key. */
+/**
+ * Switches to the root key whose fingerprint is `key`, and rotates the passwords of `roles`, which
+ * are derived from the root key.
+ */
 export function recordKeyRotation(
   state: ClusterState,
   key: string,

@@ -67,7 +67,10 @@ function addAffectedSubscriptions(
   return { ...state, losses };
 }
 
-/** Removes a possible data loss after the old primary has verified that no commits were lost. */
+/**
+ * Removes the record of a suspected data loss after the old primary has verified that no commits
+ * were lost.
+ */
 export function clearSuspectedDataLoss(state: ClusterState, loss: DataLoss): ClusterState {
   return setDataLossRecords(
     state,

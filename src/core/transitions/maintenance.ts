@@ -105,7 +105,10 @@ export function setArchivePause(
   return { ...state, archivePauses: { ...state.archivePauses, ...added } };
 }
 
-/** Resumes archiving on these servers. Returns the same object if none was paused. */
+/**
+ * Resumes archiving on these servers. Returns `state` unchanged if archiving was not paused on any
+ * of them.
+ */
 export function clearArchivePause(state: ClusterState, servers: readonly string[]): ClusterState {
   const pauses = Object.entries(state.archivePauses);
   const left = pauses.filter(([server]) => !servers.includes(server));

@@ -10,8 +10,8 @@ import {
 import { createRoleChange, recordNewPrimary } from './roles';
 
 /**
- * Requests a restore to a recovery target. An existing restored copy is kept until the new target
- * has been checked.
+ * Requests an in-place restore to a recovery target. Any data restored by an earlier attempt is
+ * kept until the new recovery target has been checked.
  */
 export function recordRestoreRequest(
   state: ClusterState,

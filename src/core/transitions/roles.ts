@@ -31,10 +31,10 @@ export function appendClusterEvent(
 }
 
 /**
- * Records a new leader's epoch, after which all writes by the previous leader fail. Some older
- * operators ignore `image` and roll out their own image to all servers. If such an operator has
- * been the leader since `image` was recorded, the field is dropped so that the servers keep their
- * current image.
+ * Records the epoch of a new operator leader, after which all writes by the previous leader fail.
+ * Some older operators ignore `image` and roll out their own image to all servers. If such an
+ * operator has been the leader since `image` was recorded, the field is dropped so that the servers
+ * keep their current image.
  */
 export function recordLeaderTakeover(state: ClusterState, leaderEpoch: number): ClusterState {
   const { image, imageEpoch, ...rest } = state;
@@ -324,8 +324,8 @@ export function recordLeaseContract(
 }
 
 /**
- * Clears the override. Called when the spec declares the current primary, or when the declared
- * primary changes.
+ * Clears the primary override, so that `spec.primary` is enforced again. Called when `spec.primary`
+ * changes or matches the current primary.
  */
 export function clearPrimaryOverride(state: ClusterState): ClusterState {
   return { ...state, override: null };

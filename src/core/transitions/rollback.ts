@@ -11,7 +11,8 @@ const SKIPPED_CHANGE_IDS = 1000;
 
 /**
  * Cancels pending requests after a rollback, because they may already have been completed or
- * withdrawn. Required reclones are kept.
+ * withdrawn. Reclone requests are kept for servers whose data the user discarded with `pgswarm
+ * resolve`.
  */
 export function cancelPendingWork(state: ClusterState): ClusterState {
   const required = Object.entries(state.reclones ?? {}).filter(([, each]) => each.isRequired);

@@ -22,7 +22,8 @@ export function recordStorage(
  */
 export function beginStorageMove(state: ClusterState, move: StorageMove): ClusterState {
   const { server, to } = move;
-  // Data that was discarded after a rollback must still be replaced if the move is cancelled.
+  // If the user discarded this server's data after a rollback, keep the reclone request. The data
+  // must be replaced even if the move is cancelled.
   const isRequired = state.reclones?.[server]?.isRequired === true;
   return changedVolumeKinds(recordedStorage(state, server), to).includes('data')
     ? { ...(isRequired ? state : clearRecloneRequest(state, server)), storageMove: move }

@@ -17,8 +17,8 @@ import { type Spec } from '../spec/spec';
 const { leaseMs, driftMs, renewEveryMs, lookEveryMs } = LEADERSHIP_TIMING;
 
 /**
- * The downtime after losing the operator leader or the Swarm leader. Without a Swarm leader, no
- * other operator can take over.
+ * Estimates the write downtime after the operator leader or the Swarm leader fails. While the Swarm
+ * has no leader, no other operator can take over.
  */
 export function estimateLeaderLossDowntime(
   leader: 'operatorLeader' | 'swarmLeader',

@@ -136,8 +136,8 @@ export function plannedLayout(
 }
 
 /**
- * Like `plannedLayout`, but takes into account any earlier failover and the version that the
- * servers run.
+ * Like `plannedLayout`, but takes into account any earlier failover, and whether the primary's
+ * pgswarm version supports lease self-renewal.
  */
 export function layoutAfterApply({ spec, state, swarm, servers }: ClusterView): ClusterLayout {
   const isOverridden = state.override?.declared === spec.primary;

@@ -23,7 +23,9 @@ import { findMissingPeers, predictWritesWithoutQuorum } from './quorum-loss';
 
 /** Where the operator leader runs. This information is not part of `ClusterSnapshot`. */
 export interface OperatorPlacement {
-  /** The host name of the operator leader's node. Null if there is no leader or it is unknown. */
+  /**
+   * The host name of the operator leader's node. Null if there is no leader or its node is unknown.
+   */
   readonly leadingNode: string | null;
 }
 
@@ -44,7 +46,7 @@ export interface FailurePrediction {
   readonly lost: FailureTargets;
   readonly primary: string | null;
   readonly outcome: FailureOutcome;
-  /** The new primary. */
+  /** The server that would be promoted, or null if the primary would not change. */
   readonly successor: string | null;
   readonly because: string;
   /** The decisions that the operator would make, in chronological order. */
