@@ -99,8 +99,8 @@ export interface OperatorClient {
    */
   nextRootKey(): Promise<string>;
   /**
-   * Returns the operator leader's version, or null if the operator is too old to support this
-   * request.
+   * Returns the operator leader's pgswarm version, or null if the operator is too old to support
+   * this request.
    */
   version(): Promise<string | null>;
   /** Returns the web UI's port and access token. Throws if the web UI is disabled. */

@@ -15,7 +15,7 @@ import { type ObservedNode } from '../core/observation';
 
 export interface SpecProposal {
   readonly outcome: 'created' | 'changed' | 'unchanged';
-  /** The current generation, or null for a new cluster. */
+  /** The generation of the stored spec, or null for a new cluster. */
   readonly before: number | null;
   readonly changes: readonly SpecChange[];
   readonly consequences: readonly SpecChangeImpact[];
@@ -56,7 +56,10 @@ export async function buildSpecProposal(
 /** Tolerated clock skew between machines. */
 const CLOCK_SKEW_TOLERANCE_MS = 2000;
 
-/** Warns if the current spec was applied after this file was last saved. */
+/**
+ * Warns if the stored spec was applied after the local cluster file was last saved, because the
+ * file may be out of date.
+ */
 function staleFileWarnings(
   file: string,
   { appliedAt, source }: SpecRecord,

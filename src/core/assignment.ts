@@ -57,7 +57,7 @@ const STOPPING_REPORT_INTERVAL_MS = 100;
 const CHECKPOINTING_REPORT_INTERVAL_MS = 250;
 const ELECTING_REPORT_INTERVAL_MS = 250;
 
-/** Tells the servers which key to use during a key rotation. */
+/** Builds the settings that tell the servers which key to use during a key rotation. */
 function buildKeySettings({
   state: { key },
   situation: { fingerprints },
@@ -88,8 +88,8 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
       ...(runsRestoredCopy(state, server.name) ? { isIsolated: true } : {}),
     },
     generation: view.generation,
-    // After a restart, an instance manager no longer knows which lease extensions it granted. It
-    // must therefore wait out the longest lease that could be in effect before it can be promoted.
+    // After a restart, an instance manager no longer knows which lease extensions it granted.
+    // Before promoting its server, it must therefore wait for the longest possible lease to expire.
     ttlMs: Math.max(spec.failover.ttlMs, state.contract?.ttlMs ?? 0),
     rollCall: activeRollCall(state),
     ...(isFinalRollCall(state) ? { leaveUpstream: true } : {}),

@@ -76,8 +76,8 @@ async function withSavedOptions(
   { installation }: RecoveryFileContents,
   options: InstallOptions,
 ): Promise<InstallOptions> {
-  // Use the image for the CLI's version. The version in the recovery file may be too old to read
-  // the data or to support `ClusterIdentity` records.
+  // Use the image that matches the CLI's version. The pgswarm version recorded in the recovery file
+  // may be too old to read the data or to support `ClusterIdentity` records.
   const image = imageForVersion(installation.image, version());
   if (options.image === undefined) await assertImageAvailable(ports, image);
   const saved = Object.entries(installation).filter(

@@ -144,7 +144,7 @@ function once<T>(query: () => Promise<T>): () => Promise<T> {
   return () => (cached ??= query());
 }
 
-/** Runs a command and captures its output. */
+/** Runs a pgswarm command and captures its output. */
 async function captureOutput(
   ports: CliPorts,
   command: (ports: CliPorts) => Promise<unknown>,

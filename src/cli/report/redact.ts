@@ -39,8 +39,8 @@ const SECRET_TEXT: readonly (readonly [RegExp, string])[] = [
     /(\bparameters: )\$1 = (?:'(?:[^']|'')*'|NULL)(?:, \$\d+ = (?:'(?:[^']|'')*'|NULL))*/gi,
     `$1${REDACTION_PLACEHOLDER}`,
   ],
-  // URLs: postgres://user:x@host, http://user:x@proxy. In an HTTP URL, a user name without a
-  // password is treated as a token.
+  // Matches credentials in URLs, such as postgres://user:x@host and http://user:x@proxy. In an HTTP
+  // URL, a user name without a password is treated as a token.
   [/(\b[a-z][a-z+.-]*:\/\/[^\s:/@]*:)(?!\d{1,5}\/)[^\s"']+(?=@)/gi, `$1${REDACTION_PLACEHOLDER}`],
   [/(\bhttps?:\/\/)[^\s:/@"']+(?=@)/gi, `$1${REDACTION_PLACEHOLDER}`],
   [/(\bauthorization\\?["']?\s*[=:]\s*\\?["']?\w+\s+)[^\s"'\\]+/gi, `$1${REDACTION_PLACEHOLDER}`],

@@ -46,7 +46,7 @@ export const formatQuorumWarning = (
 
 const indented = (text: string): string => text.replaceAll(/^/gm, '  ');
 
-/** Formats a duration as `0.4 s` or `17 s`. */
+/** Formats a duration in seconds, for example `0.4 s` or `17 s`. */
 export function formatRoundedSeconds(ms: number): string {
   return `${ms < 10_000 ? (ms / 1000).toFixed(1) : Math.round(ms / 1000)} s`;
 }

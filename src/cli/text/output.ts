@@ -78,8 +78,8 @@ export const escapeControlCharacters = (text: string): string =>
 
 /** Prompts the user on the terminal. Returns an empty string on Ctrl-C or Ctrl-D. */
 async function askTerminal(question: string, isSecret: boolean): Promise<string> {
-  // To hide secret input, discard readline's output. In terminal mode, it is readline that echoes
-  // the typed characters.
+  // Discard readline's output to hide secret input. This works because readline echoes the typed
+  // characters itself in terminal mode.
   const echo = isSecret
     ? { output: new Writable({ write: (_chunk, _encoding, done) => done() }), terminal: true }
     : { output: process.stderr };

@@ -45,8 +45,8 @@ const standbyTable = (standbys: readonly ServerStatus[]): string =>
 const STATE_COLUMN = 2;
 
 /**
- * Returns one row per WAL position. The standby's name, upstream and state appear only in the first
- * row.
+ * Returns one row for each of a standby's known LSNs (sent, written, flushed and replayed). The
+ * standby's name, upstream and state appear only in the first row.
  */
 function standbyRows(name: string, replication: ReplicationStatus): readonly (readonly string[])[] {
   const { from, state, synchronous, positions } = replication;

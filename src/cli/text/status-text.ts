@@ -56,7 +56,10 @@ export function formatClusterStatus(
 const paragraph = (lines: readonly string[]): readonly string[] =>
   lines.length === 0 ? [] : ['', ...lines.map((line) => wrapText(line, 2).trimStart())];
 
-/** Returns notes on user actions, replication, the recovery window and similar details. */
+/**
+ * Returns the informational lines of the status output, which cover topics such as pending
+ * requests, replication, archiving and backups.
+ */
 function remarks(status: ClusterStatus, now: Date): readonly string[] {
   const { cluster, pause, request, synchronous, rehearsalUnderWay, lastDrill } = status;
   return [
@@ -153,7 +156,10 @@ const swarmLeadText = ({ swarmLead: node }: ClusterStatus): readonly string[] =>
         `failover: takes up to 20s longer if ${node} fails, because that node is also the Swarm leader. To avoid this, run: pgswarm install --move-swarm-lead`,
       ];
 
-/** Shows the best recovery window among the servers' archives. */
+/**
+ * Formats the point-in-time recovery window. Each server's archive has its own window, and
+ * `selectBestRecoveryWindow` chooses which one to show.
+ */
 function recoveryText({ cluster, servers }: ClusterStatus, now: Date): readonly string[] {
   const best = selectBestRecoveryWindow(
     servers.flatMap(({ archive }) => archive?.recoveryWindow ?? []),

@@ -58,9 +58,9 @@ export const archiveLagMs = ([oldest]: readonly WalPositionSample[], nowMs: numb
 
 /**
  * Whether the archived copy of an open segment (a segment that PostgreSQL was still writing) can be
- * deleted now that a segment on `timeline` has been archived. A copy from an older timeline must be
- * kept until the new timeline's history file is archived, because recovery cannot find the new
- * timeline without that file.
+ * deleted. This is true once the complete segment is archived, or if `timeline` is newer than the
+ * segment's timeline and its history file is archived. Recovery cannot find the new timeline
+ * without that file.
  */
 export const isOpenSegmentObsolete = (
   openSegment: WalFile,

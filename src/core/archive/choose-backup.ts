@@ -249,8 +249,9 @@ const hadPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boolean 
   collectMilestones(context).some((each) => each.atMs <= atMs && compareLsn(each.lsn, lsn) > 0);
 
 /**
- * Estimates whether the WAL was still at or before `lsn` at time `atMs`. The result can be wrong,
- * because positions recorded late or on a lagging standby are too low.
+ * Estimates whether the end of WAL was still at or before `lsn` at time `atMs`. The result can be
+ * wrong, because an LSN recorded late or on a lagging standby understates how far the WAL had
+ * advanced.
  */
 const hadNotPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boolean =>
   collectMilestones(context).some((each) => each.atMs >= atMs && compareLsn(each.lsn, lsn) <= 0);

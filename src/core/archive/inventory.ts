@@ -106,7 +106,10 @@ export function containsSegment(
 export const countSegments = (inventory: SegmentInventory): number =>
   inventory.reduce((sum, { from, to }) => sum + to - from + 1, 0);
 
-/** Formats a range as `segment 00000001000000000000000A` or `7 segments from … to …`. */
+/**
+ * Describes a segment range, for example `segment 00000001000000000000000A` or `7 segments from …
+ * to …`.
+ */
 export function describeSegmentRange(range: SegmentRange, segmentBytes: number): string {
   const name = (number: number): string =>
     formatSegmentName({ timeline: range.timeline, number }, segmentBytes);

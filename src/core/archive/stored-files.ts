@@ -10,7 +10,9 @@ export type { Compression };
 
 export interface StoredWalFile {
   readonly file: WalFile;
-  /** The first 32 digits of the SHA-256, in lower case. */
+  /**
+   * The first 32 characters of the uncompressed content's hex-encoded SHA-256 hash, in lowercase.
+   */
   readonly hash: string;
   readonly compression: Compression;
 }
@@ -26,7 +28,7 @@ const COMPRESSIONS = Object.keys(EXTENSIONS) as Compression[];
 const HASH_DIGITS = 32;
 const FORM = /^([0-9A-Za-z.]+)-([0-9a-f]{32})(|\.[a-z0-9]+)$/;
 
-/** Truncates a hexadecimal SHA-256 for use in a file name. */
+/** Truncates a hex-encoded SHA-256 hash for use in a file name. */
 export const truncateFileHash = (sha256: string): string =>
   sha256.slice(0, HASH_DIGITS).toLowerCase();
 

@@ -40,7 +40,7 @@ export interface WalSegment {
 export const DEFAULT_WAL_SEGMENT_BYTES = 16 * 1024 ** 2;
 
 const FORM = /^([0-9A-F]{8})(?:([0-9A-F]{16})(\.partial|\.([0-9A-F]{8})\.backup)?|\.history)$/;
-/** The number of bytes addressed by the low half of an LSN. */
+/** The number of bytes addressed by the low 32 bits of an LSN. */
 const HIGH_BYTES = 2 ** 32;
 
 /**

@@ -105,8 +105,8 @@ export function extendWindowWithPartialWal(
 }
 
 /**
- * Whether the only missing segment is the one in which the backup ended. That segment will be
- * archived once it is full.
+ * Whether the gap consists only of the segment in which a backup ended, with no later WAL in the
+ * archive. That segment will be archived once it is full.
  */
 const isOpenSegmentGap = (
   { isAtEnd, hole, toLsn }: RecoveryWindowGap,

@@ -43,8 +43,8 @@ export interface RecoveryWindowGap {
   /** The missing segments. */
   readonly hole: SegmentRange;
   /**
-   * True if the archive has no WAL after the gap, meaning that the backup's own WAL is newer than
-   * anything archived.
+   * True if the archive has no WAL after the gap. In that case, the first backup after the gap
+   * includes WAL that is newer than anything archived.
    */
   readonly isAtEnd: boolean;
 }

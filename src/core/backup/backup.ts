@@ -95,7 +95,10 @@ export interface BackupVerification {
   readonly problem: string | null;
   /** Which checks were skipped during verification, and why. Absent if all checks ran. */
   readonly partly?: string;
-  /** Set if this copy no longer matches its checksums. It can be repaired from a peer's copy. */
+  /**
+   * Set if this copy of the backup no longer matches its checksums. It can be repaired from a
+   * peer's copy.
+   */
   readonly isCorrupt?: true;
 }
 
@@ -106,7 +109,8 @@ export interface CataloguedBackup extends Backup {
   /**
    * Set if the backup was taken on this server but could not be verified, for example for lack of
    * disk space. Such a backup can be restored, but does not count toward the retention limit.
-   * Copies never have this flag, because only verified backups are copied.
+   * Backups copied from other servers never have this flag, because only verified backups are
+   * copied.
    */
   readonly isUnverified?: true;
 }

@@ -58,7 +58,10 @@ export function buildPgBasebackupArguments(plan: BaseBackupPlan): readonly strin
 
 const PROGRESS = /^\s*(\d+)\/\d+ kB \((\d+)%\)/;
 
-/** Parses `123456/307200 kB (40%), 0/1 tablespace …`. Returns null for other lines. */
+/**
+ * Parses a pg_basebackup progress line, such as `123456/307200 kB (40%), 0/1 tablespace …`. Returns
+ * null for any other line.
+ */
 export function parseBaseBackupProgress(line: string): BackupProgress | null {
   const [, kilobytesDone, percent] = PROGRESS.exec(line) ?? [];
   if (kilobytesDone === undefined || percent === undefined) return null;
@@ -77,8 +80,9 @@ const COMPRESSED_SHARE = 0.5;
 const INCREMENT_SHARE = 0.2;
 
 /**
- * Estimates the disk space that a backup needs, based on the last comparable backup or, if there is
- * none, on the database size.
+ * Estimates the disk space that a backup needs from the last backup with the same method, format,
+ * compression and type (full or incremental). If there is none, the estimate is based on the
+ * database size.
  */
 export function estimateBackupBytes(
   order: Pick<BackupInstruction, 'method' | 'parent' | 'format' | 'compression'>,
