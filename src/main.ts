@@ -1,5 +1,8 @@
 #!/usr/bin/env node
-/** Dispatches to the four entry points, loaded on demand to save memory and startup time. */
+/**
+ * Starts the operator, instance manager, endpoint or CLI. Each is loaded on demand to save memory
+ * and startup time.
+ */
 import type * as Cli from './cli/main';
 import { errorMessage } from './core/errors';
 import type * as Endpoint from './endpoint/main';

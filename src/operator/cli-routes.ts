@@ -84,8 +84,8 @@ function refusePage(): never {
 }
 
 /**
- * Creates the route that returns the secret ID for the next root key. The operator generates the
- * key, so it never travels over the CLI's Docker connection.
+ * Creates the route that returns the ID of the Docker secret containing the next root key. The
+ * operator generates the key, so the key is never sent over the CLI's Docker connection.
  */
 export const createNextRootKeyRoute = (ensureKey: () => Promise<string>): ApiRoute => ({
   method: 'GET',

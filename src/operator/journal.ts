@@ -15,8 +15,8 @@ export interface EventJournal {
   /** Appends entries in the background, skipping duplicates. */
   readonly add: (cluster: string, entries: readonly HistoryEntry[]) => void;
   /**
-   * Returns the most recent entries from `since` (ISO 8601, or empty for all), oldest first.
-   * Rejects after a timeout if the disk does not respond.
+   * Returns the most recent entries, oldest first. Entries older than `since` (ISO 8601) are
+   * excluded, unless `since` is empty. Rejects after a timeout if the disk does not respond.
    */
   readonly read: (cluster: string, since: string) => Promise<readonly HistoryEntry[]>;
   /** Removes expired journal files for clusters that are not in `clusters`. */

@@ -83,8 +83,8 @@ export class LeaderElection {
   }
 
   /**
-   * Returns how long this operator will remain the leader if all further renewals fail. No lease
-   * may last longer than that.
+   * Returns how long this operator will remain the leader if all further renewals fail. A lease
+   * granted to a primary must not last longer than that.
    */
   leftMs(): number {
     if (this.#leadership === null) return 0;

@@ -146,7 +146,10 @@ export class Operator {
     return this.#isLeading() ? (controller?.changedAssignment(request) ?? null) : null;
   }
 
-  /** Returns the uid for key derivation, or null if this operator does not manage the cluster. */
+  /**
+   * Returns the UID from which the cluster's keys are derived, or null if this operator does not
+   * manage the cluster.
+   */
   uidOf(cluster: string): string | null {
     return this.#controllers.get(cluster)?.uid ?? null;
   }

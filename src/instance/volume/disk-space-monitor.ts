@@ -28,7 +28,10 @@ export interface DiskSpaceMonitorOptions {
 }
 
 const CHECK_INTERVAL_MS = 1000;
-/** Minimum observation period, so that a checkpoint spike is not mistaken for sustained growth. */
+/**
+ * How long disk usage must be observed before its growth rate is estimated, so that a checkpoint
+ * spike is not mistaken for sustained growth.
+ */
 const GROWTH_KNOWN_AFTER_MS = 60_000;
 const RESERVE_BYTES = 64 * 1024 * 1024;
 /** The maximum fraction of the volume that the reserve file may occupy. */
@@ -122,7 +125,10 @@ export class DiskSpaceMonitor implements Worker {
     onChange();
   }
 
-  /** Releases half the reserve if the running server is out of space. Returns whether it did. */
+  /**
+   * Shrinks the reserve file by half if the volume fills up while PostgreSQL is running. Returns
+   * whether any space was released.
+   */
   async #releaseSpaceIfFull({ blocks, bavail, bsize }: StatsFs): Promise<boolean> {
     const { volume, postgres, log } = this.#options;
     if (postgres.report.state === 'stopped' || bavail * bsize >= NEEDED_TO_END_BYTES) return false;
@@ -134,7 +140,10 @@ export class DiskSpaceMonitor implements Worker {
     return true;
   }
 
-  /** Sets `default_transaction_read_only` on a full volume. Returns whether the file changed. */
+  /**
+   * Enables `default_transaction_read_only` while the volume is full. Returns whether the settings
+   * file changed.
+   */
   async #updateReadOnlyMode(): Promise<boolean> {
     const isFull = this.#space?.stage === 'full';
     if (isFull === this.#isReadOnly) return false;
@@ -157,8 +166,8 @@ export class DiskSpaceMonitor implements Worker {
     if (this.#hasReserve || !hasAmpleSpace) this.#ampleSinceMs = null;
     else if (this.#ampleSinceMs === null) this.#ampleSinceMs = performance.now();
     else if (performance.now() - this.#ampleSinceMs >= RESERVE_DELAY_MS) {
-      // Do not recreate the reserve file. If the file system did not allocate its blocks, another
-      // attempt would not help.
+      // Set the flag so that creating the reserve file is not retried. If the file system does not
+      // allocate the file's blocks, another attempt would not help.
       this.#hasReserve = true;
       await createReserveFile(path, bytes);
       this.#options.log.info('Reserved emergency disk space on the data volume', { bytes });

@@ -26,7 +26,7 @@ export class GrowthRateEstimator {
   #samples: readonly Sample[] = [];
   #last: Sample | null = null;
 
-  /** The minimum observation period. */
+  /** How long samples must be collected before a growth rate is reported. */
   readonly #minObservationMs: number;
   readonly #windowMs: number;
 

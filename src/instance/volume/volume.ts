@@ -73,7 +73,7 @@ const RESERVE = 'reserve';
  * inside that directory, so that the two always move together.
  */
 const RECLONE_REQUEST_FILE = 'pgswarm-reclone';
-/** Entries that are meaningless without a data directory. */
+/** Files and directories on the volume that are meaningless without a data directory. */
 const NOTES: readonly string[] = [REWINDING, STRAY, TERM, DIVERGED];
 /**
  * Entries to ignore when classifying a volume: the volume lock, `lost+found`, the WAL spool, the
@@ -114,8 +114,8 @@ export interface VolumeMarkers {
    */
   readonly strayLsn?: Lsn;
   /**
-   * The last term in which this server was primary. Null if it never was, if it has been recloned,
-   * or once data loss in that term has been ruled out.
+   * The last term in which this server was primary. Null if the server has never been primary, if
+   * it has been recloned, or if data loss in that term has been ruled out.
    */
   readonly primaryTerm: number | null;
   /**
@@ -293,8 +293,8 @@ export async function clearRewindMarker(volume: string): Promise<void> {
 }
 
 /**
- * Replaces the data directory with the staging directory, whose content must be durable. The
- * request ID is committed with it, so that a crash cannot cause a second reclone.
+ * Replaces the data directory with the staging directory, which must already be flushed to disk.
+ * The request ID is stored inside the new directory, so that a crash cannot cause a second reclone.
  */
 export async function commitReclone(volume: string, requestId: string | null): Promise<void> {
   const note = join(volume, UNFINISHED, RECLONE_REQUEST_FILE);
@@ -340,7 +340,7 @@ export async function removeOldDataDirectory(volume: string, signal: AbortSignal
   await syncDirectory(volume);
 }
 
-/** Installs `pgdata.next`. Safe to repeat after a crash at any step. */
+/** Makes `pgdata.next` the data directory. Safe to repeat after a crash at any step. */
 async function swapIn(volume: string): Promise<void> {
   const old = await readdir(join(volume, OLD)).catch(fallbackIfNotFound(null));
   if (old?.includes(DELETING) === true) await removeTree(join(volume, OLD));

@@ -69,8 +69,8 @@ export interface ControllerPorts {
   /** Checked before every write, so that a leader that was frozen cannot act on stale state. */
   readonly isLeading: () => boolean;
   /**
-   * Returns how long this operator is guaranteed to remain the leader. No lease may last longer
-   * than that.
+   * Returns how long this operator is guaranteed to remain the leader. A lease granted to the
+   * primary must not last longer than that.
    */
   readonly leadingLeftMs: () => number;
   /** Long-term event history. If absent, only the events in the state record are kept. */

@@ -26,8 +26,8 @@ export interface HeartbeatHandlerPorts {
    */
   readonly isCertain: () => boolean;
   /**
-   * Returns how long this operator is guaranteed to remain the leader. No lease may last longer
-   * than that.
+   * Returns how long this operator is guaranteed to remain the leader. A lease granted to the
+   * primary must not last longer than that.
    */
   readonly leadingLeftMs: () => number;
   /** Called when a report requires a new decision. */

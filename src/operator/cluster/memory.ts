@@ -23,8 +23,8 @@ export interface ClusterObservationTrackerPorts {
   readonly fingerprints: (uid: string) => ClusterSnapshot['fingerprints'];
   readonly leaderEpoch: number;
   /**
-   * Called when the last lease expires, so that a decision is made promptly even if no other event
-   * arrives.
+   * Called when the last lease granted to a primary expires, so that a decision is made promptly
+   * even if no other event arrives.
    */
   readonly onLeasesOver: () => void;
   readonly recorder: DecisionRecorder;

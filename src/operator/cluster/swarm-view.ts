@@ -6,8 +6,8 @@ import { type Clock, type Swarm } from '../../core/ports';
 /** Refresh interval when Docker reports no changes. */
 const REFRESH_MS = 15_000;
 /**
- * The maximum age at which a Swarm query result from another cluster can be reused for a periodic
- * refresh.
+ * A periodic refresh may reuse the result of a Swarm query made for another cluster, provided that
+ * the result is no older than this.
  */
 const SHARED_MS = 2_000;
 

@@ -1,4 +1,4 @@
-/** Stores the cluster files at the head of the Git branch as specs. */
+/** Reads the cluster files from the head of the Git branch and stores them as specs. */
 import { isDeepStrictEqual } from 'node:util';
 import { validateDocument } from '../../adapters/files/documents';
 import { postCommitStatus, type CommitStatus } from '../../adapters/git/commit-status';
@@ -120,8 +120,8 @@ async function specRecords(store: Store): Promise<readonly SpecRecord[]> {
 }
 
 /**
- * Marks a cluster for deletion. Its volumes are always kept, so that reverting the commit restores
- * the cluster.
+ * Marks a cluster for deletion. Its volumes are always kept, so that the cluster can be restored by
+ * reverting the commit that removed it.
  */
 async function markDeleted(
   store: Store,
