@@ -1,6 +1,7 @@
 /**
- * Predicts the operator's actions by running `decide` against the model until nothing changes. A
- * plan therefore contains only decisions that the operator itself would make.
+ * Predicts the operator's actions by running `decide` against a simulated cluster (`model.ts`)
+ * until nothing changes. A plan therefore contains only decisions that the operator itself would
+ * make.
  */
 import { decide, type Decision } from './decide';
 import { simulateInstances, simulateStep } from './model';

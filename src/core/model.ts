@@ -323,7 +323,7 @@ function simulateLogicalReplication(
   return { logical: { problem: null, subscriptions: [], ...logical, isDone: true } };
 }
 
-/** Marks the task's one-time restart and reclone requests as done. */
+/** Marks the assignment's one-time restart and reclone requests as done. */
 function requestsDone(
   task: AssignedTask,
   { restartedFor, reclonedFor }: Report,

@@ -17,7 +17,7 @@ export const RECORD_PAYLOAD_LABEL = 'dev.pgswarm.payload';
 
 /** Overlay network between the operators and all instances; created by `pgswarm install`. */
 export const CONTROL_NETWORK = 'pgswarm_control';
-/** The operator's stack name in `docker stack`. */
+/** The name of the Docker stack that contains the operator service. */
 export const OPERATOR_STACK = 'pgswarm';
 /**
  * The name of the operator service. Swarm DNS resolves `tasks.<name>` to the addresses of its
@@ -61,7 +61,10 @@ export const endpointServiceName = (cluster: string, server: string, kind: 'rw' 
   `${serviceName(cluster, server)}_${kind}`;
 /** Whether a cluster's service is an endpoint rather than a server. */
 export const isEndpointService = (service: string): boolean => service.includes('_');
-/** The endpoint's DNS alias on the application network, where it uses PostgreSQL's default port. */
+/**
+ * The endpoint's DNS alias on the application network. Clients on that network connect to
+ * PostgreSQL's default port.
+ */
 export const endpointAlias = (cluster: string, kind: 'rw' | 'ro'): string =>
   kind === 'rw' ? cluster : `${cluster}-ro`;
 /** The network on which applications in the Swarm reach the endpoints. */
@@ -73,10 +76,16 @@ export const sharedVolumeName = (cluster: string): string => `pgswarm.${cluster}
 export const archiveVolumeName = (cluster: string, server: string): string =>
   `pgswarm.${cluster}.${server}.archive`;
 
-/** The key from which all of an installation's keys and passwords are derived. */
+/**
+ * The name of the secret that holds the root key, from which all of an installation's keys and
+ * passwords are derived.
+ */
 export const ROOT_KEY_SECRET = 'pgswarm.root-key';
 export const ROOT_KEY_FILE = '/run/secrets/pgswarm.root-key';
-/** The replacement root key. Both keys are valid during a rotation. */
+/**
+ * The name of the secret that holds the new root key during a rotation. The old and new keys are
+ * both valid until the rotation completes.
+ */
 export const NEXT_ROOT_KEY_SECRET = `${ROOT_KEY_SECRET}.next`;
 export const NEXT_ROOT_KEY_FILE = `${ROOT_KEY_FILE}.next`;
 

@@ -95,7 +95,9 @@ export type LeadershipAction =
   | { readonly kind: 'renew' }
   /** Another operator is the leader, or was until recently. */
   | { readonly kind: 'follow' }
-  /** Record this operator as the holder and increment the epoch. */
+  /**
+   * This operator should take over by recording itself as the holder and incrementing the epoch.
+   */
   | {
       readonly kind: 'takeOver';
       readonly because: string;
@@ -180,8 +182,8 @@ export const highestLeaderEpoch = (records: readonly unknown[]): number =>
   );
 
 /**
- * Builds the record that an operator writes to become leader. `lastEpoch` matters only if the record
- * was removed or rolled back.
+ * Builds the record that an operator writes to become leader. The new epoch exceeds both the stored
+ * epoch and `lastEpoch`, in case the leader record was removed or rolled back.
  */
 export function claimLeaderRecord(
   record: LeaderRecord | null,

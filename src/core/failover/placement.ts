@@ -1,6 +1,6 @@
 /**
- * Keeps the operator leader off nodes that host a primary. If both failed together, the failover
- * could not begin until another operator had taken over as leader.
+ * Keeps the operator leader off nodes that host a primary. If the leader and a primary failed
+ * together, the failover could not begin until another operator had taken over as leader.
  */
 import { type ObservedNode } from '../observation';
 import { isReplicatingAsConfigured } from '../servers/following';

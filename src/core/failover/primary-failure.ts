@@ -115,7 +115,7 @@ export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
   return reason === null ? detectBrokenPrimary(view, primary) : { reason };
 }
 
-/** Detects a primary that still reports but cannot commit. */
+/** Detects a primary that is still sending reports but cannot commit transactions. */
 function detectBrokenPrimary(view: ClusterView, primary: ServerView): PrimaryFailure | null {
   const fault = findDiskFault(primary);
   if (fault !== null && findDiskFailoverBlocker(view, fault) === null) {
@@ -156,7 +156,7 @@ function detectFailedTakeover(view: ClusterView, { report }: ServerView): Primar
 
 /**
  * Whether the user has declared the primary dead. During an in-place restore, this is the only way
- * to start a failover, and it abandons the restored copy.
+ * to start a failover. Such a failover abandons the restored data directory.
  */
 const isDeclaredDead = ({ request, change }: ClusterState): boolean =>
   request?.primaryIsDead === true && request.acceptsLoss && change?.kind !== 'failover';

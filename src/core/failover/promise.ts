@@ -15,7 +15,7 @@ import {
   type AssignedTask,
 } from '../protocol';
 
-/** The state of the instance manager that receives the request. */
+/** The state of the instance manager that receives a lease extension request. */
 export interface LeaseExtensionContext {
   readonly cluster: string;
   readonly server: string;

@@ -70,7 +70,10 @@ export function findSwitchoverBlocker(
   );
 }
 
-/** Explains why `target` does not replace an unavailable primary, and which option would allow it. */
+/**
+ * Explains why `target` cannot be promoted while the primary is unavailable, and suggests a
+ * `pgswarm promote` option if one would help.
+ */
 function describeUnavailablePrimary(
   view: ClusterView,
   primary: ServerView,

@@ -21,8 +21,8 @@ export function planGitWriteBack(
   const { spec, source, deletion } = record;
   const { override, primary, change, paused } = state ?? {};
   const isWanted = spec.failover.failback === 'adopt' && source.kind === 'git' && deletion === null;
-  // Do not commit if the declared primary has changed since the override was recorded, or already
-  // matches the current primary.
+  // Do not commit if `spec.primary` already names the current primary, or has been edited since a
+  // role change overrode it.
   const isOver = override?.declared !== spec.primary || primary === spec.primary;
   if (!isWanted || isOver || primary == null || change !== null || paused !== null) return null;
   const { cluster } = spec;

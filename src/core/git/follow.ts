@@ -124,8 +124,8 @@ function handleMissingFile(head: BranchHead, known: ClusterGitState | null): Git
     const because = `no cluster files were found in ${where}; check the configured Git path`;
     return { kind: 'hold', reason: 'PathEmpty', because };
   }
-  // The file may not really have been removed: it could have been renamed and become unreadable, or
-  // its path may no longer be tracked.
+  // The file may not have been removed: it could have been renamed and no longer parse, or the
+  // configured repository, branch or path could have changed.
   const isKnownGone = isDescendant && unreadable.length === 0 && isInTrackedPath(head, followed);
   if (deletionPolicy === 'delete' && isKnownGone) {
     const because = `${path} was removed from ${where} and deletionPolicy is delete, so the cluster will be deleted; its volumes will be kept`;

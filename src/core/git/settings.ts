@@ -8,7 +8,7 @@ export interface GitSettings {
   /** A directory or file in the repository. Empty for the whole repository. */
   readonly path: string;
   readonly pollMs: number;
-  /** Paths of the credential files, each null if not needed. */
+  /** The paths of the credential files. A path is null if that credential is not needed. */
   readonly tokenFile: string | null;
   readonly sshKeyFile: string | null;
   readonly knownHostsFile: string | null;
@@ -120,7 +120,7 @@ const plaintextTokenProblem = ({ repository, tokenFile }: GitSettings): string |
 
 /**
  * Validates a branch name against a subset of the git-check-ref-format(1) rules, so that Git cannot
- * interpret it as anything else.
+ * mistake it for an option or a revision expression.
  */
 function branchProblem(branch: string): string | null {
   const isName = /^[\w][\w./+#@-]*$/.test(branch) && !/\.\.|\/\/|@\{|\/$|\.$/.test(branch);

@@ -44,7 +44,8 @@ export const GIT_LOG_FORMAT_OPTION = '--format=%H%x00%an%x00%cI%x00%s';
 export function parseCommit(text: string): Commit {
   const [id = '', author = '', at = '', subject = ''] = text.trimEnd().split('\0');
   const date = new Date(at);
-  // Treat an invalid date as the epoch, so that the commit never counts as newer.
+  // Treat an invalid date as the Unix epoch, so that the commit never appears newer than the last
+  // applied commit.
   const made = Number.isNaN(date.getTime()) ? new Date(0) : date;
   return {
     id,

@@ -120,8 +120,8 @@ function findExclusionReason({ state, availability, platform }: NodeDiagnostics)
  * will host the primary.
  */
 function chooseNodes(swarm: SwarmInventory): readonly NodeDiagnostics[] {
-  // Avoid placing the primary on the Swarm leader, because failover is slower if both fail
-  // together.
+  // Avoid placing the primary on the Swarm leader's node, because losing that node would delay the
+  // failover until Swarm had elected a new leader.
   const leaderLast = (a: NodeDiagnostics, b: NodeDiagnostics): number =>
     Number(a.isSwarmLeader === true) - Number(b.isSwarmLeader === true);
   const candidates = swarm.nodes
@@ -144,8 +144,8 @@ function chooseNodes(swarm: SwarmInventory): readonly NodeDiagnostics[] {
 }
 
 /**
- * Selects a node by host name if the name is unique, and otherwise by ID. Nodes that are down count
- * as duplicates too, because they may come back.
+ * Selects a node by host name if the name is unique, and otherwise by ID. The uniqueness check
+ * includes nodes that are down, because they may come back.
  */
 function buildSelector(
   { id, hostname }: NodeDiagnostics,

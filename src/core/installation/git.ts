@@ -164,7 +164,7 @@ function withoutSecret(file: GitFile): ServiceSpecEdit {
 
 // ── validation ───────────────────────────────────────────────────────────────────────────────
 
-/** Returns why the Git configuration is invalid, or null if it is valid. */
+/** Returns an error message if the Git configuration is invalid, or null if it is valid. */
 export function validateGitOptions(spec: ServiceSpec, choices: GitOpsOptions): string | null {
   const { git: address, gitWebhook, gitBranch, gitPath, gitPoll, gitStatus } = choices;
   const values = [address, gitBranch, gitPath, gitPoll, gitWebhook, gitStatus];

@@ -109,7 +109,8 @@ function image(chosen: ResolvedImage | undefined): ServiceSpecEdit {
   const { name, pinned } = chosen;
   return (spec) => {
     const { ContainerSpec: container, Placement: placement } = spec.TaskTemplate;
-    // If no registry responds, keep the digest previously resolved for the same name.
+    // If the registry did not provide a digest and the image name is unchanged, keep the previously
+    // resolved digest.
     if (pinned === null && stripImageDigest(container.Image) === withDefaultImageTag(name)) {
       return spec;
     }

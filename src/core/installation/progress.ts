@@ -78,7 +78,10 @@ const STATES: Readonly<Record<string, string>> = {
   ready: 'waiting for the previous operator to stop',
 };
 
-/** The first error among the new tasks. `before` holds the IDs of tasks that predate the change. */
+/**
+ * Returns the first error among the new tasks. `before` holds the IDs of tasks that existed before
+ * the rollout.
+ */
 export function findTaskError(
   tasks: readonly OperatorTask[],
   before: ReadonlySet<string>,

@@ -133,8 +133,8 @@ export function withContainerSpec(spec: ServiceSpec, change: Partial<ContainerSp
 // ── secrets ──────────────────────────────────────────────────────────────────────────────────
 
 /**
- * Mounts the root key if it is missing. Otherwise the operator leader would add it, restarting all
- * operators again.
+ * Mounts the root key unless it is already mounted. If this were left to the operator leader, all
+ * operators would restart a second time.
  */
 export function withRootKey(spec: ServiceSpec, id: string | undefined): ServiceSpec {
   const { Secrets: there } = spec.TaskTemplate.ContainerSpec;

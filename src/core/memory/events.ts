@@ -18,7 +18,7 @@ export type ClusterCacheEvent =
   | { readonly kind: 'taken-over'; readonly leasesForMs: number }
   | { readonly kind: 'swarm'; readonly seen: ObservedSwarm }
   | { readonly kind: 'report'; readonly report: Report }
-  /** A report that this operator cannot interpret. The previous report is kept. */
+  /** A server sent a report that this operator cannot interpret. The previous report is kept. */
   | { readonly kind: 'report-refused'; readonly report: Report }
   /**
    * A lease was granted to a container. `isPrimary` is true if PostgreSQL is running as a primary

@@ -59,7 +59,10 @@ export interface ClusterCacheState {
   readonly phase: { readonly id: string; readonly sinceMs: number } | null;
   readonly swarm: ObservedSwarm | null;
   readonly reports: TrackedReports;
-  /** The primary's highest observed LSN. Absent in recordings made by earlier versions. */
+  /**
+   * The primary's highest observed LSN. Absent in decision recordings made by earlier pgswarm
+   * versions.
+   */
   readonly primaryPosition?: PrimaryPosition | null;
   readonly gap: WriteDowntime;
   readonly streams: StreamingStartTimes;

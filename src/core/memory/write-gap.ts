@@ -1,7 +1,8 @@
 /**
- * Measures the write downtime of a role change on the operator leader's clock. It starts when the
- * old primary is told to stop or, in a failover, when it last reported accepting writes. It ends
- * when the new primary accepts writes and its synchronous standbys stream from it.
+ * Measures the write downtime of a role change on the operator leader's clock. The downtime starts
+ * when the old primary is told to stop or, in a failover, when that server last reported accepting
+ * writes. The downtime ends when the new primary accepts writes and its synchronous standbys are
+ * streaming.
  */
 import { REPORT_MAX_AGE_MS, type Report } from '../protocol';
 import { type ClusterObservation } from '../observation';
