@@ -137,7 +137,8 @@ interface HelperOutput {
 }
 
 /**
- * Runs `docker-credential-NAME get`, which reads the server from standard input and prints JSON.
+ * Runs `docker-credential-NAME get`, which reads the registry address from standard input and
+ * prints the credentials as JSON.
  */
 async function queryCredentialHelper(
   name: string,

@@ -11,7 +11,10 @@ import { formatLsn } from '../../core/postgres/lsn';
 import { type ControlData } from '../../core/protocol';
 import { readRecordEndLsn } from './wal-record';
 
-/** The values of `pg_control_version` in PostgreSQL 13 to 16, 17 and 18, respectively. */
+/**
+ * The supported values of `pg_control_version`: 1300 for PostgreSQL 13 to 16, 1700 for PostgreSQL
+ * 17, and 1800 for PostgreSQL 18.
+ */
 const VERSIONS = [1300, 1700, 1800];
 const AT = { systemIdentifier: 0, version: 8, state: 16, checkpoint: 32, redo: 40, timeline: 48 };
 const BYTES = 52;

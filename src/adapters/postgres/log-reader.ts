@@ -1,4 +1,4 @@
-/** Joins the lines of PostgreSQL's log into messages. */
+/** Groups PostgreSQL log lines into complete messages. */
 import { createInterface } from 'node:readline';
 import { type Readable } from 'node:stream';
 import { parseLogLine, type LogEntry, type LogLine } from './log-line';

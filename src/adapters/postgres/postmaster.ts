@@ -105,8 +105,9 @@ export class Postmaster {
     for (let pollMs = READY_POLL_MS; !this.hasExited;) {
       const status = await this.#status();
       if (status === 'ready') return 'ready';
-      // The `standby` status alone is not enough. PostgreSQL also reports it before reaching a
-      // consistent state, and during a recovery that will end automatically.
+      // The `standby` status does not prove that the server is a warm standby. PostgreSQL also
+      // reports it before reaching a consistent state, and during a recovery that ends without a
+      // promotion request.
       if (isStandby && status === 'standby' && this.#isConsistent) return 'warm';
       await sleep(pollMs);
       pollMs = Math.min(pollMs * READY_POLL_GROWTH, READY_POLL_MAX_MS);

@@ -72,9 +72,9 @@ function* scanProcesses(path: string): Generator<number> {
 }
 
 /**
- * Kills all processes and resolves when none remain, without accessing the volume. The scan repeats
- * to catch processes that were just forked. The first scan completes synchronously, before the
- * promise is returned.
+ * Kills all of the server's processes without accessing the data volume, and resolves when none
+ * remain. The scan repeats to catch processes that were just forked. The first scan completes
+ * synchronously, before the promise is returned.
  */
 export async function killServerProcesses(dataDirectory: string): Promise<void> {
   const path = getResolvedPath(dataDirectory);

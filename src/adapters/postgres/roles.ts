@@ -86,8 +86,9 @@ export async function ensureRoles(
 ): Promise<EnsureRolesResult> {
   const replication = await find(connection, REPLICATION_ROLE);
   const isOurs = verifierMatchesPassword(replication?.rolpassword ?? null, passwords.replication);
-  // Older versions stored no digest, but always set both passwords together. If the replication
-  // password is current, any unexpected owner password must therefore have been set by a user.
+  // Older pgswarm versions stored no digest, but always set the owner and replication passwords
+  // together. If the replication password is current, any unexpected owner password must therefore
+  // have been set by a user.
   const given = getRoleSetting(replication, OWNER_VERIFIER_SETTING) ?? (isOurs ? NONE : null);
   const verifier =
     passwords.owner === null
@@ -134,8 +135,8 @@ interface DesiredOwner {
 }
 
 /**
- * Creates or updates the owner role. Returns the password verifier set by pgswarm, or null if a
- * user has changed the password.
+ * Creates or updates the owner role. Returns the password verifier set by pgswarm, or null if the
+ * existing password was left in place because a user changed it or `isKept` is set.
  */
 async function ensureOwner(
   connection: LocalConnection,

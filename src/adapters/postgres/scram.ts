@@ -34,8 +34,8 @@ export function buildScramVerifier(
 const ITERATIONS_MAX = 100_000;
 
 /**
- * Whether `stored` matches `password`. Returns false if it is not a SCRAM verifier or exceeds
- * ITERATIONS_MAX.
+ * Whether `stored` matches `password`. Returns false if `stored` is not a SCRAM verifier or its
+ * iteration count exceeds ITERATIONS_MAX.
  */
 export function verifierMatchesPassword(stored: string | null, password: string): boolean {
   const match = FORM.exec(stored ?? '');

@@ -31,16 +31,16 @@ const UNKNOWN_PARAMETER = /unrecognized configuration parameter/;
 const DATABASE_UNAVAILABLE_CODES: readonly unknown[] = ['3D000', '55000', '42501'];
 
 /**
- * The assumed server version, which is lowered if a server rejects a newer session parameter. It is
- * cached because each rejected attempt adds a line to the server log. One value is enough, since
- * all servers in a cluster run the same version.
+ * The assumed PostgreSQL major version, which is lowered if a server does not recognize a session
+ * parameter. It is cached because each rejected connection adds a line to the server log. One value
+ * is enough, since all servers in a cluster run the same major version.
  */
 let version = VERSION_MAX;
 
 /**
- * Connects to `postgres`, or to a fallback database if that is unavailable. All callers choose the
- * same fallback, because function privileges are per database. If `template1` is unavailable too,
- * the original error is thrown.
+ * Connects to the `postgres` database. If it is unavailable, connects to `template1` to look up a
+ * fallback database. All callers choose the same fallback, because function privileges are per
+ * database. If `template1` is unavailable too, the original error is thrown.
  */
 export async function connectWithFallback<Session extends { readonly client: Client }>(
   kind: SessionKind,

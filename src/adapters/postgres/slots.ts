@@ -78,9 +78,9 @@ export function findSlotsToAdvance(
 }
 
 /**
- * Disconnects logical subscribers before a shutdown. PostgreSQL would otherwise send them all
- * pending changes first, waiting for standbys that may be down. The next primary can send those
- * changes without delaying clients.
+ * Disconnects logical subscribers before a shutdown. Otherwise, PostgreSQL would first send every
+ * pending change to the subscribers, which can mean waiting for standbys that are down. The next
+ * primary can send those changes without delaying clients.
  */
 export async function disconnectSubscribers(connection: LocalConnection): Promise<void> {
   await connection.query(DISCONNECT_SUBSCRIBERS_SQL, { timeoutMs: END_TIMEOUT_MS });

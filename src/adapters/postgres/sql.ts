@@ -143,9 +143,9 @@ export const PROMOTE_SQL = 'select pg_promote(false)';
 export const CHECKPOINT_SQL = 'checkpoint';
 /**
  * Fills most of the current WAL segment with dummy messages before a shutdown. Otherwise PostgreSQL
- * pads the segment with zeros and sends them to every standby during write downtime. Skipped if
- * logical slots exist, because subscribers would receive the messages. Throttled to about 40 MB/s
- * so that commits and synchronous replication are not stalled.
+ * pads the segment with zeros and sends them to every standby while clients cannot write. The
+ * statement does nothing if logical slots exist, because subscribers would receive the messages. It
+ * is throttled to about 40 MB/s so that commits and synchronous replication are not stalled.
  */
 export const FILL_WAL_SEGMENT_SQL = `
 select count(pg_logical_emit_message(false, 'pgswarm', repeat(' ', 262144))), count(pg_sleep(0.006))

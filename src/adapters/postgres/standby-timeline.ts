@@ -67,7 +67,10 @@ interface TimelineSwitch {
   readonly lsn: Lsn;
 }
 
-/** Lists the timelines that descend from the position in the control file, newest first. */
+/**
+ * Lists the switches to later timelines whose history includes the WAL position in the control
+ * file, newest first.
+ */
 async function listLaterSwitches(
   walDirectory: string,
   control: ControlData,

@@ -1,11 +1,13 @@
 /**
- * Removes tablespace locations from WAL before it is replayed by a temporary copy that runs
- * alongside the original server. A CREATE TABLESPACE record contains an absolute path, and the
- * original server's files are already at that path. If the path is empty, PostgreSQL creates the
- * tablespace inside the data directory instead (tablespace.c, `create_tablespace_directories`).
+ * Removes tablespace locations from WAL before it is replayed by a temporary copy of a server that
+ * runs alongside the original. A CREATE TABLESPACE record contains an absolute path, and the
+ * original server's files are already at that path. If the path is an empty string, PostgreSQL
+ * creates the tablespace inside the data directory instead (tablespace.c,
+ * `create_tablespace_directories`).
  *
- * The format is defined in access/xlogrecord.h and access/xlog_internal.h. Each page has a header,
- * records can span pages, and a record's CRC-32C covers everything except the checksum field.
+ * The WAL format is defined in access/xlogrecord.h and access/xlog_internal.h. Each page has a
+ * header, records can span pages, and a record's CRC-32C covers everything except the checksum
+ * field.
  */
 import { type Tablespace } from './tablespaces';
 

@@ -101,8 +101,8 @@ export async function inspectUpstream(
 }
 
 /**
- * Returns the primary's timeline history file, or null on timeline 1. Waits briefly for a promotion
- * in progress.
+ * Returns the primary's timeline history file, or null on timeline 1. If the upstream is still a
+ * standby, waits briefly for its promotion to finish.
  */
 export async function fetchUpstreamHistoryFile(
   upstream: Upstream,

@@ -3,7 +3,7 @@
 export const UPSTREAM_APPLICATION_NAME = 'pgswarm rejoin';
 
 /**
- * Measures the upstream's data and WAL. The query calls only the functions in
+ * Queries the size of the upstream's data and WAL. The query calls only the functions in
  * `REPLICATION_FUNCTIONS`, so the replication role needs no additional privileges.
  */
 export const UPSTREAM_SIZE_SQL = `

@@ -1,8 +1,9 @@
 /**
- * Computes the end LSN of a WAL record as replay does. A record starts with its total length
- * (uint32, `XLogRecord.xl_tot_len` in access/xlogrecord.h) and continues after the header of each
- * page it spans. The end is rounded up to 8 bytes (access/xlog_internal.h; xlogreader.c,
- * `NextRecPtr`). This holds for all supported versions.
+ * Computes the end LSN of a WAL record in the same way as WAL replay. A record starts with its
+ * total length (uint32, `XLogRecord.xl_tot_len` in access/xlogrecord.h) and continues after the
+ * header of each page it spans. The end is rounded up to a multiple of 8 bytes
+ * (access/xlog_internal.h; xlogreader.c, `NextRecPtr`). This holds for all supported PostgreSQL
+ * versions.
  */
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';

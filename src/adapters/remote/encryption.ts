@@ -17,7 +17,7 @@ const ALGORITHM = 'aes-256-gcm';
 const keyIdBytes = (key: Buffer): Buffer =>
   createHash('sha256').update('pgswarm remote key').update(key).digest().subarray(0, KEY_ID_BYTES);
 
-/** The key's public identifier in hexadecimal. */
+/** Returns the key's hex-encoded ID, which is not secret. */
 export const computeEncryptionKeyId = (key: Buffer): string => keyIdBytes(key).toString('hex');
 
 export const readEncryptionKeyId = (bytes: Buffer): string =>

@@ -207,8 +207,8 @@ function parentDirectories(name: string): readonly string[] {
 
 /**
  * Lists a directory's entries. Returns null for a file, and an empty list if the path no longer
- * exists. The `recursive` and `withFileTypes` options are avoided because they can also cause
- * ENOENT when just one entry is deleted during the call.
+ * exists. The `recursive` and `withFileTypes` options are avoided because they can make `readdir`
+ * fail with ENOENT if an entry is deleted during the call, even though the directory still exists.
  */
 async function listDirectory(path: string): Promise<readonly string[] | null> {
   try {

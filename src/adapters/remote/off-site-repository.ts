@@ -38,7 +38,7 @@ export interface OffSiteRepositoryOptions {
 
 /**
  * The length of the key tag, a prefix of the encryption key's ID. Each upload has an ID (`run`)
- * that consists of the key tag followed by the same number of random digits.
+ * that consists of the key tag followed by KEY_TAG_DIGITS random hex digits.
  */
 const KEY_TAG_DIGITS = 8;
 

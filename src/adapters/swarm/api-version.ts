@@ -9,7 +9,10 @@ import { isNewerVersion } from '../../core/versions';
  */
 const TARGET_API_VERSION = '1.41';
 
-/** Chooses the oldest version that both sides support, to avoid depending on later changes. */
+/**
+ * Chooses the oldest API version that both pgswarm and Docker Engine support, to avoid depending on
+ * later API changes.
+ */
 export const chooseApiVersion = (minimum: unknown): string =>
   typeof minimum === 'string' &&
   /^\d+\.\d+$/.test(minimum) &&
