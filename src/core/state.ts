@@ -90,14 +90,14 @@ export interface ClusterState {
    */
   readonly subscribersAwait?: { readonly term: number; readonly slots: readonly string[] };
   /**
-   * The servers' image, unless the spec sets one. It changes on request or during the spec's update
-   * window. Absent in records from earlier versions, in which case the servers keep their current
-   * image.
+   * The image that the servers run, unless the spec sets one. It changes on request or during the
+   * spec's update window. Absent in records written by earlier pgswarm versions, in which case the
+   * servers keep their current image.
    */
   readonly image?: string;
   /**
-   * The epoch of the last operator leader that supported the `image` field. It reveals whether an
-   * operator running an older version has been the leader in the meantime.
+   * The epoch of the last operator leader that supported the `image` field. If it differs from
+   * `leaderEpoch`, an operator running an older pgswarm version has been the leader since then.
    */
   readonly imageEpoch?: number;
   /** Keeps the operator from reverting a failover or manual promotion to match the spec. */
@@ -138,7 +138,7 @@ export interface ClusterState {
   /** The requested or running backup. */
   readonly backup: BackupTask | null;
   readonly lastBackup: BackupResult | null;
-  /** The active backup schedules, keyed by name. */
+  /** The state of each active backup schedule, keyed by schedule name. */
   readonly schedules: Readonly<Record<string, ScheduleState>>;
   /**
    * Scheduled backup failures, with at most one entry per schedule. Unlike `schedules`, this list
@@ -181,7 +181,7 @@ export interface ClusterState {
   readonly interruptions?: Readonly<Record<string, string>>;
 }
 
-/** An LSN that the primary of `term` has reached. It has no meaning in any other term. */
+/** An LSN that the primary reached during `term`. It has no meaning in any other term. */
 export interface PrimaryPosition {
   readonly term: number;
   readonly lsn: Lsn;
@@ -359,7 +359,10 @@ export interface RoleChange {
   readonly knownLsn: Lsn | null;
   /** The spec generation that was in effect when the role change began. */
   readonly generation: number;
-  /** Wall-clock time, for display. Timeouts use the operator leader's monotonic clock. */
+  /**
+   * When the role change started. This wall-clock time is for display; timeouts use the operator
+   * leader's monotonic clock.
+   */
   readonly startedAt: string;
   /**
    * In a switchover, the old primary's final LSN, which is known once it has stopped. In a
@@ -437,7 +440,7 @@ export interface ClusterEvent {
   /** The ID of the rule that caused the event or, for a user's action, the name of the command. */
   readonly rule: string;
   readonly message: string;
-  /** The spec generation in effect; absent in events from earlier versions. */
+  /** The spec generation in effect; absent in events recorded by earlier pgswarm versions. */
   readonly generation?: number;
   /** The user, file or Git commit that the spec in effect came from. */
   readonly appliedBy?: string;

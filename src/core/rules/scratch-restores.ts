@@ -121,9 +121,9 @@ export const scratchRestoreRules: readonly Rule[] = [
 ];
 
 /**
- * Whether the server has a physical backup that precedes the recovery target. This may not be the
- * case if the server has lost its volumes. Dumps do not count, because a data directory cannot be
- * restored from a dump.
+ * Whether the server has a physical backup that precedes the recovery target. A server that has
+ * lost its volumes may have none. Dumps do not count, because a data directory cannot be restored
+ * from a dump.
  */
 const hasBackup = (
   { report }: ServerView,

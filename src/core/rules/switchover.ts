@@ -27,8 +27,8 @@ import { findSwitchoverBlocker } from '../failover/switchover-blocker';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 
 /**
- * The primary is stopped only when the target's lag is at most this value, so that the target
- * catches up within milliseconds.
+ * The primary is stopped only when the target standby's replication lag is at most this value, so
+ * that the standby can catch up within milliseconds.
  */
 export const MAX_LAG_BEFORE_SHUTDOWN_BYTES = 1024 * 1024;
 /**

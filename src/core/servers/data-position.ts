@@ -3,8 +3,8 @@ import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type ServerView } from '../situation';
 
 /**
- * A server's last WAL position before a primary is chosen. Positions are compared by timeline, then
- * by LSN.
+ * The end of a server's WAL, used to choose a primary. Positions are compared by timeline, then by
+ * term (if both terms are known), then by LSN.
  */
 export interface DataPosition {
   readonly timeline: number;

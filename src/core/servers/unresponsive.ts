@@ -29,8 +29,8 @@ export const isImageMissing = ({ taskError }: ServerView): boolean =>
   IMAGE_MISSING.test(taskError ?? '');
 
 /**
- * Suggests how to fix a missing image. Docker reports the same error if the registry requires a
- * login.
+ * Suggests how to fix a missing image. The hint also covers authentication, because Docker reports
+ * an image as missing if the registry requires a login.
  */
 function missingImageHint({ service, nodeName }: ServerView): string {
   const image = stripImageDigest(readServiceImage(service ?? undefined) ?? '');

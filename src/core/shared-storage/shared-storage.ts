@@ -68,7 +68,7 @@ export const isIdleOnSharedStorage = ({ name, report }: ServerView, view: Cluste
 /** The largest data directory that can be copied without noticeably increasing write downtime. */
 const MAX_COPY_BYTES = 256 * 1024 ** 2;
 
-/** Returns why copying the data would make a switchover too slow, or null if it would not. */
+/** Returns a warning if copying the data would make a switchover too slow, and null otherwise. */
 export function buildSlowCopyWarning({ name, report }: ServerView): string | null {
   const { canClone = true, bytes = 0 } = report?.shared ?? {};
   if (canClone || bytes <= MAX_COPY_BYTES) return null;

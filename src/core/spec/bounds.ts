@@ -17,8 +17,8 @@ interface Range {
 }
 
 /**
- * The valid timeout range. The minimum leaves time to stop and start PostgreSQL, and the maximum
- * limits write downtime.
+ * The valid range of the switchover timeout. The minimum leaves time to stop and start PostgreSQL,
+ * and the maximum limits write downtime.
  */
 const TIMEOUT: Range = {
   minMs: 1000,
@@ -93,7 +93,7 @@ const APPLY_DELAY: Range = {
 };
 
 /**
- * The valid range of the maintenance window's duration. The window must be long enough for an image
+ * The valid range of the update window's duration. The window must be long enough for an image
  * update, which takes seconds per server, or minutes if a standby has to catch up.
  */
 const WINDOW: Range = {

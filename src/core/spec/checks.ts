@@ -390,7 +390,7 @@ const RESERVED_OWNERS = [
   'current_user',
   'session_user',
 ];
-/** Keywords in `pg_hba.conf`. */
+/** Keywords in `pg_hba.conf` that must not be used as the name of the database or its owner. */
 const HBA_WORDS = ['sameuser', 'samerole', 'samegroup'];
 
 function checkPostgres(spec: SpecDraft): ValidationFinding[] {

@@ -6,7 +6,10 @@ import { type RetentionSpec, type ServerSpec, type Spec } from './spec';
 import { changedVolumeKinds } from '../storage/location';
 
 export interface SpecChangeImpact {
-  /** The change is irreversible: reapplying the old file does not undo it. */
+  /**
+   * Whether the change is irreversible, meaning that reapplying the old cluster file does not undo
+   * it.
+   */
   readonly isFinal: boolean;
   readonly text: string;
 }

@@ -30,7 +30,7 @@ type BackupDocument = NonNullable<PostgresCluster['spec']['backup']>;
 
 /**
  * Returns the `diskTimeoutMs` field. The field is omitted if it has the default value, so that an
- * unchanged file still matches a spec stored by an earlier version.
+ * unchanged cluster file still matches a spec stored by an earlier pgswarm version.
  */
 function diskTimeoutOf(text: string): Pick<Spec['failover'], 'diskTimeoutMs'> {
   const diskTimeoutMs = valueOf(parseDuration(text));

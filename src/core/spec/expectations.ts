@@ -1,7 +1,7 @@
 /**
- * Estimates a spec's write downtime, data loss and disk space for WAL from protocol constants and
- * lab measurements. docs/reference/expectations.md gives the formulas and compares them with the
- * results of `npm run bench:failover`.
+ * Estimates the write downtime, data loss and WAL disk usage to expect with a given spec, based on
+ * protocol constants and lab measurements. docs/reference/expectations.md gives the formulas and
+ * compares them with the results of `npm run bench:failover`.
  */
 import { DEFAULT_FAILOVER_PRIORITY } from '../failover/priority';
 import { hasDelayedReplay } from '../replication/delayed';
@@ -75,8 +75,9 @@ const EXIT_DETECTION_DURATION = { bestMs: 400, typicalMs: 700 };
 /** The measured time from querying the standbys to the first commit on the new primary. */
 export const PROMOTION_DURATION: DurationRange = { bestMs: 0, typicalMs: 300, worstMs: 500 };
 /**
- * Swarm's Raft starts an election after 10 to 20 s without a leader (swarmkit: ten one-second
- * ticks, plus up to ten at random). The worst case is the time observed with split votes.
+ * The time that Swarm takes to elect a new Raft leader. An election starts after 10 to 20 s without
+ * a leader (SwarmKit waits for ten one-second ticks, plus a random delay of up to ten more). The
+ * worst case is the time observed with split votes.
  */
 export const RAFT_ELECTION_DURATION: DurationRange = {
   bestMs: 10_000,
@@ -179,8 +180,9 @@ export const estimateDowntime = (spec: Spec, fault: FailureScenario): DowntimeEs
  * to expire, and the lease was last renewed at most one heartbeat before the failure. In the worst
  * case, the operator also times out waiting for a better candidate.
  *
- * A lease granted by the operator never outlasts the operator's leadership, so a longer `ttl`
- * applies only if a standby has just extended the lease or restarted.
+ * A lease granted by the operator never outlasts the operator's own leadership lease. If
+ * `failover.ttl` is longer than the leadership lease, it applies in full only when a standby has
+ * just restarted or extended the primary's lease.
  */
 function nodeLost({ failover, sharedStorage }: Spec): DurationRange {
   const startMs = sharedStorage === undefined ? 0 : START_OF_COPY_MS;
@@ -223,8 +225,8 @@ function operatorLeaderLost({ failover }: Spec): DurationRange {
 }
 
 /**
- * Estimates the downtime when the Swarm leader fails together with the primary. The store is
- * unwritable until Raft elects a new leader. All leases have expired by then, regardless of
+ * Estimates the downtime when the Swarm leader fails together with the primary. The state record
+ * cannot be updated until Raft elects a new leader. All leases have expired by then, regardless of
  * `failover.ttl`, because a lease never outlasts the leadership of the operator that granted it.
  */
 function swarmLeaderLost({ failover }: Spec): DurationRange {

@@ -42,7 +42,7 @@ interface ParameterProblem {
 /** Former names that are still accepted (guc.c, `map_old_guc_names`). */
 const OLD_NAMES: readonly string[] = ['sort_mem', 'vacuum_mem', 'force_parallel_mode'];
 
-/** PostgreSQL's case-sensitive units, in bytes and milliseconds. */
+/** Maps PostgreSQL's case-sensitive unit names to their values in bytes or milliseconds. */
 const UNITS = {
   size: { B: 1, kB: 1024, MB: 1024 ** 2, GB: 1024 ** 3, TB: 1024 ** 4 },
   time: { us: 0.001, ms: 1, s: 1000, min: 60_000, h: 3_600_000, d: 86_400_000 },

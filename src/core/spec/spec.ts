@@ -286,8 +286,8 @@ export type Compression = 'zstd' | 'lz4' | 'gzip' | 'none';
 
 export interface SyncReplicationSpec {
   /**
-   * `any` waits for a quorum of `number` standbys. `first` waits for those with the highest
-   * priority.
+   * `any` waits for a quorum of `number` standbys. `first` waits for the `number` standbys with the
+   * highest priority.
    */
   readonly mode: 'any' | 'first';
   readonly number: number;
@@ -366,7 +366,10 @@ export interface SpecRecord {
   readonly appliedDigests: readonly string[];
   /** The last Git revision that was applied, if any. */
   readonly followed?: AppliedGitRevision;
-  /** Set by `pgswarm delete`: the operator removes the cluster's objects, then the records. */
+  /**
+   * Set by `pgswarm delete`. The operator then removes the cluster's Swarm objects, followed by its
+   * records.
+   */
   readonly deletion: { readonly removeVolumes: boolean } | null;
 }
 

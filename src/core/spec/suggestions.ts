@@ -7,7 +7,8 @@
 const WORD_LENGTH_MAX = 80;
 
 /**
- * The number of insertions, deletions, substitutions and adjacent transpositions between two words.
+ * Returns the number of insertions, deletions, substitutions and adjacent transpositions needed to
+ * turn one word into the other.
  */
 export function editDistance(a: string, b: string): number {
   const rows: number[][] = [Array.from({ length: b.length + 1 }, (_, column) => column)];

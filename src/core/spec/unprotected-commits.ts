@@ -1,5 +1,5 @@
 /**
- * Finds sessions whose `synchronous_commit` setting in the spec exempts them from synchronous
+ * Finds the `synchronous_commit` settings in a spec that let sessions bypass synchronous
  * replication.
  */
 import { type Spec } from './spec';
