@@ -7,7 +7,10 @@ import { OperatorDirectory } from '../adapters/control/operator-directory';
 import { OPERATOR_PORT } from '../core/names';
 import { containsSubnet, formatSubnet, parseSubnet, type Subnet } from '../core/spec/subnet';
 
-/** Returns CIDR blocks, or an empty list if the operators cannot currently be resolved. */
+/**
+ * Returns the shared networks as CIDR blocks, or an empty list if the operators' addresses cannot
+ * currently be resolved.
+ */
 export async function findOperatorNetworks(operators: string): Promise<readonly string[]> {
   const found = await new OperatorDirectory(operators, OPERATOR_PORT).endpoints();
   const addresses = found.flatMap(({ host }) => subnetOf(`${host}/32`));

@@ -174,8 +174,8 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   },
   'set-sync': setSync,
   'set-awaited': async ({ environment, postgres, state }, { slots }) => {
-    // Report the removed slots first, so that the operator stops relying on them before the change
-    // takes effect.
+    // Before removing slots from `synchronized_standby_slots`, remove them from the report, so that
+    // the operator stops relying on them before the change takes effect.
     state.set({ awaited: state.values.awaited?.filter((name) => slots?.includes(name)) ?? null });
     await writeSynchronizedSlots(dataDirectory(environment.dataVolume), slots);
     await postgres.reload();
@@ -287,7 +287,7 @@ async function checkpoint(
       await connection
         .query(FILL_WAL_SEGMENT_SQL, { timeoutMs: FILL_MAX_MS })
         .catch((error: unknown) => {
-          // Not fatal: the shutdown only takes slightly longer.
+          // This error is not fatal. Without the padding, the shutdown just takes slightly longer.
           log.info('Could not pad the current WAL segment before shutdown', {
             error: errorMessage(error),
           });

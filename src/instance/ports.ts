@@ -80,7 +80,7 @@ export interface InstanceOptions {
   readonly log: Log;
   /** Returns this server's address on the cluster network, or null if unknown. */
   readonly ownAddress: (subnet: string) => string | null;
-  /** Optional hook for counting interruptions. */
+  /** Optional hook for counting unexpected terminations of PostgreSQL or of all its sessions. */
   readonly onInterruption?: (reason: InterruptionReason) => void;
   /** Creates the components, which must call `onChange` whenever their state may have changed. */
   readonly assemble: (state: LocalState, onChange: () => void) => InstanceRuntime;

@@ -112,8 +112,9 @@ export function planSynchronizedSlotsUpdate(
     subscribersAwait: wanted,
   }: Pick<Extract<AssignedTask, { kind: 'primary' }>, 'subscribersAwait'>,
 ): readonly InstanceAction[] {
-  // Do not clear `synchronized_standby_slots` while failover slots exist. The operator may not know
-  // about those slots yet. If they are synchronized copies, PostgreSQL must drop them first.
+  // Do not clear `synchronized_standby_slots` while failover slots exist, because the operator may
+  // not know about them yet. If they were synchronized from another server, wait until PostgreSQL
+  // has dropped them.
   const isEarly = wanted === undefined && logicalSlots.some(({ failover }) => failover);
   if (observedSlots === null || isEarly) return [];
   const existingSlots = wanted?.filter((name) =>

@@ -114,8 +114,8 @@ const alignedStart = (upstream: Upstream): InstanceAction => ({
 });
 
 /**
- * Whether the upstream took over at this former primary's final LSN, in which case the WAL cannot
- * have diverged.
+ * Whether the upstream was promoted at this former primary's final LSN, in which case the WAL
+ * cannot have diverged.
  */
 const isAligned = (
   { postgres, marks, rejoin }: LocalServerState,
@@ -220,7 +220,9 @@ function isSameUpstream(known: Upstream, upstream: Upstream): boolean {
   return isSource && isPrimary;
 }
 
-/** Drops the fixed address, so that the host name is resolved for each connection. */
+/**
+ * Removes the upstream's fixed IP address, so that its host name is resolved for each connection.
+ */
 function withoutAddress(upstream: Upstream): Upstream {
   if (upstream.through !== undefined) {
     const { address: _, ...source } = upstream.through;

@@ -122,7 +122,7 @@ export async function startWithPreviousSettings(
   log.warn('Could not start PostgreSQL; retrying with the last working settings', {
     error: error.message,
   });
-  // Record that the new settings were rejected before starting the server. Otherwise, the running
+  // Before starting the server, record that the new settings were rejected. Otherwise, the running
   // server could be mistaken for one that restarted successfully with the new settings.
   const message = `${error.message}; the server is running with its previous settings`;
   state.set({ refused: { text, problem: { reason: 'SettingsRolledBack', message } } });

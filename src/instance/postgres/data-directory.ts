@@ -41,7 +41,10 @@ const KEPT_SETTINGS_FILE = `${SETTINGS_FILE}.kept`;
  */
 const AUTO_FILE = 'postgresql.auto.conf';
 
-/** The generated files, except the upstream configuration. */
+/**
+ * The configuration files that pgswarm generates, except the one with the upstream connection
+ * settings.
+ */
 export const MANAGED_CONFIG_FILES: readonly string[] = [
   MAIN_CONFIG_FILE,
   SETTINGS_FILE,
@@ -208,7 +211,10 @@ export async function hasStandbySignal(directory: string): Promise<boolean> {
   return await exists(join(directory, STANDBY_SIGNAL));
 }
 
-/** Whether the directory comes from pg_rewind or a backup and has not yet replayed any WAL. */
+/**
+ * Whether `backup_label` exists, which means that the data directory comes from pg_rewind or a
+ * backup and no WAL has been replayed yet.
+ */
 export async function hasBackupLabel(directory: string): Promise<boolean> {
   return await exists(join(directory, 'backup_label'));
 }

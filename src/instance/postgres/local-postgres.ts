@@ -75,8 +75,8 @@ export interface LocalPostgresOptions {
   readonly meter?: PostgresMetricsRecorder;
   readonly log: Log;
   /**
-   * Called when the server or all its sessions terminate unexpectedly. `message` completes a
-   * sentence whose subject is PostgreSQL.
+   * Called when the server or all its sessions terminate unexpectedly. `message` is worded to
+   * follow the word "PostgreSQL".
    */
   readonly onInterruption?: (reason: 'Crashed' | 'SessionsEnded', message: string) => void;
   /** Whether the data disk has hung for so long that a clean shutdown cannot be expected. */
@@ -232,7 +232,7 @@ export class LocalPostgres {
     return this.#isSecluded;
   }
 
-  /** Sets the observation interval. */
+  /** Sets how often PostgreSQL's state is polled. */
   set pollEveryMs(value: number) {
     this.#observer.everyMs = value;
   }

@@ -71,8 +71,8 @@ export class LogicalReplicationReconciler implements Worker {
     const desired = assignment?.settings.logical;
     if (desired === undefined) return false;
     if (postgres.report.state === 'standby') return true;
-    // Until a restore is accepted, its subscriptions must not advance the publisher's slots, which
-    // are still needed if the restore is rolled back.
+    // Until a restore is accepted, the restored subscriptions must not advance the publisher's
+    // slots, which are still needed if the restore is rolled back.
     if (postgres.report.state !== 'primary' || assignment?.task.kind !== 'primary') return false;
     return state.areDeclaredMade && !(state.isLogicalMade && this.#dueAtMs === Infinity);
   }
@@ -107,7 +107,10 @@ export class LogicalReplicationReconciler implements Worker {
     return publications.length + subscriptions.length === 0 && logical?.problem === null;
   }
 
-  /** Writes the subscription passwords on a standby, because it may be promoted at any time. */
+  /**
+   * Writes the subscriptions' password files on a standby, because the standby may be promoted at
+   * any time.
+   */
   async #prepare(desired: LogicalReplicationSettings, systemIdentifier: string): Promise<void> {
     const { cluster, machine, state } = this.#options;
     // Results from an earlier term as primary would be stale after the next promotion.

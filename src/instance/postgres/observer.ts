@@ -33,8 +33,8 @@ const SETTLING_POLL_MS = 10;
  */
 const SETTLING_POLL_SHARE = 0.05;
 /**
- * The minimum polling interval while streaming. Disconnections are detected sooner through
- * PostgreSQL's log.
+ * The minimum polling interval while streaming. Faster polling is unnecessary, because
+ * disconnections are detected through PostgreSQL's log.
  */
 const STREAMING_POLL_MS = 50;
 /** Grace period, so that one or two failed polls are not reported as a problem. */

@@ -1,4 +1,7 @@
-/** Tracks the timeline of a running standby that has no WAL receiver to report it. */
+/**
+ * Tracks the timeline of a running standby when there is no WAL receiver from which to read the
+ * timeline.
+ */
 import { type Log } from '../../adapters/log';
 import { type RunningServerReport } from '../../adapters/postgres/observe';
 import { errorMessage } from '../../core/errors';

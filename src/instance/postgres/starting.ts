@@ -99,7 +99,7 @@ export async function startStandby(
   if (upstream !== null && postgres.lacksDirectory) {
     await createUpstreamTablespaceDirectories(context, upstream);
   }
-  // Earlier failures do not apply to this start.
+  // Discard streaming failures that occurred before this start.
   postgres.forgetStreamFailures();
   const stuck = new AbortController();
   const watch = setInterval(() => {

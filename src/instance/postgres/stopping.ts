@@ -34,7 +34,7 @@ export async function stopPostmaster(
 
 /**
  * Shuts down the postmaster, escalating at each fencing deadline. The first signal is sent
- * synchronously, unless its deadline has already passed.
+ * synchronously, unless the deadline for a fast shutdown has already passed.
  */
 export async function fencePostmaster(
   postmaster: Postmaster,
@@ -48,7 +48,10 @@ export async function fencePostmaster(
   await postmaster.kill();
 }
 
-/** Returns whether the postmaster exited by `atMs`. Sends no signal if that time has passed. */
+/**
+ * Sends `signal` to the postmaster and returns whether the postmaster exited by `atMs`. Sends no
+ * signal if that time has already passed.
+ */
 async function stopsBy(
   atMs: number,
   postmaster: Postmaster,

@@ -40,9 +40,9 @@ const OVER_AFTER_MS = 6000;
 const STREAMS_AFTER_MS = 1500;
 
 /**
- * Matches the error that the upstream no longer has a WAL segment. After this error, PostgreSQL
- * replays all archived WAL before it tries the upstream again. A reclone is needed only if
- * PostgreSQL then requests the same segment, which shows that the segment is missing from the
+ * Matches the error raised when the upstream no longer has a WAL segment. After this error,
+ * PostgreSQL replays all archived WAL before it tries the upstream again. A reclone is needed only
+ * if PostgreSQL then requests the same segment, which shows that the segment is missing from the
  * archives too.
  */
 const REMOVED = /requested WAL segment \w+ has already been removed/;

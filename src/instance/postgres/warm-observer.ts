@@ -1,6 +1,6 @@
 /**
  * Observes a standby that accepts no connections (`hot_standby = off`), using its control file and
- * its archive requests. Both give a lower bound on the replay position.
+ * its requests for archived WAL. Both give a lower bound on the replay position.
  */
 import { statfs } from 'node:fs/promises';
 import { readStandbyControlData } from '../../adapters/postgres/standby-timeline';

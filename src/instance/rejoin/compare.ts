@@ -165,8 +165,8 @@ export async function createWalDumpSource(
 }
 
 /**
- * Whether local WAL extends past the fork. The control data is conclusive only for a primary that
- * was shut down cleanly.
+ * Whether the local WAL extends past the timeline fork. The control data gives the exact end of WAL
+ * only for a primary that was shut down cleanly.
  */
 async function extendsPastFork(
   context: ActionDependencies<'environment'>,
@@ -187,7 +187,7 @@ async function extendsPastFork(
 
 /**
  * Throws if this server is ahead of its primary on the same timeline. This happens only if the
- * primary has lost WAL, and the user must then decide which copy to discard.
+ * primary has lost WAL, and the user must then decide which server's data to discard.
  */
 function assertNotAhead(
   { control }: LocalWalState,

@@ -30,7 +30,7 @@ export async function preserveDivergedWal(
 
 /**
  * Returns the term in which the diverged WAL was written. For a former primary, this is its last
- * term as primary. For a standby, it is the previous term.
+ * term as primary. For a standby, it is the term before the current one.
  */
 function getDivergedTerm({ postgres, state }: ActionDependencies<'postgres' | 'state'>): number {
   const { assignment, marks } = state.values;

@@ -32,7 +32,7 @@ export interface CloneRequest {
 
 const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
 
-/** Allowance for data and WAL written during the clone. */
+/** A size multiplier that allows for data and WAL written during the clone. */
 const GROWTH = 1.1;
 
 export async function recloneDataDirectory(

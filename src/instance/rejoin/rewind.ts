@@ -121,7 +121,9 @@ async function rewindMarked(
   await clearRewindMarker(dataVolume);
 }
 
-/** Reads the generated files and returns a function that restores them. */
+/**
+ * Reads the configuration files that pgswarm generated, and returns a function that restores them.
+ */
 async function saveManagedFiles(directory: string): Promise<() => Promise<void>> {
   const files = await Promise.all(
     MANAGED_CONFIG_FILES.map(async (name) => ({

@@ -95,7 +95,10 @@ export async function clearMismatchedWalTail(
   return divergenceLsn;
 }
 
-/** Queries the upstream, which must be a primary. */
+/**
+ * Queries the upstream for the information needed to compare WAL with it. The upstream must be a
+ * primary.
+ */
 export async function loadUpstreamContext(
   upstream: Upstream,
   password: string,

@@ -1,7 +1,7 @@
 /**
- * Detects damaged objects while listing the store. An object is suspect if it has the wrong size or
- * a restore drill reported it. Suspect objects are downloaded and verified, so that a listing or
- * transfer error never causes an intact upload to be deleted.
+ * Detects damaged objects while listing the off-site store. An object is suspect if it has the
+ * wrong size or a restore drill reported it as damaged. Suspect objects are downloaded and
+ * verified, so that a listing or transfer error never causes an intact upload to be deleted.
  */
 import { hasWrongPartSize, uploadPartId } from '../../core/remote/damage';
 import { BACKUPS_PREFIX } from '../../core/remote/items';

@@ -1,4 +1,6 @@
-/** Uploads backups and WAL files as multiple concurrent parts, and resumes interrupted uploads. */
+/**
+ * Uploads backups and WAL files in parts, several parts at a time, and resumes interrupted uploads.
+ */
 import { splitIntoParts } from '../../adapters/remote/split-parts';
 import { OperatingError } from '../../core/errors';
 import { BACKUPS_PREFIX } from '../../core/remote/items';

@@ -1,6 +1,6 @@
 /**
  * Determines the encryption key of uploads whose ID does not identify a configured key. Such
- * uploads were written by version 0.2.0, or with a key that has since been removed.
+ * uploads were written by pgswarm 0.2.0, or with a key that has since been removed.
  */
 import { isMarkerObject, OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
 import { type UploadPart } from '../../core/remote/parts';
@@ -17,8 +17,8 @@ import { forEachWithYield } from './pacing';
 type Probe = (part: UploadPart) => Promise<EncryptionKeyState>;
 
 /**
- * Segments are grouped by a name prefix of this length. A group covers sixteen WAL directories (64
- * GB) on one timeline.
+ * WAL segments are grouped by a name prefix of this length. A group covers 64 GB of WAL (sixteen
+ * archive directories) on one timeline.
  */
 const GROUP_NAME_LENGTH = 15;
 
@@ -68,7 +68,7 @@ async function bisect(runs: readonly FileUpload[], probe: Probe): Promise<void> 
 
 /**
  * Determines an upload's encryption key. The first and last parts may use different keys, because
- * version 0.2.0 could resume an upload after a key change.
+ * pgswarm 0.2.0 could resume an upload after a key change.
  */
 async function keyOf(run: FileUpload, probe: Probe): Promise<EncryptionKeyState> {
   const first = await probe(getUploadPart(run, 0));

@@ -44,7 +44,7 @@ export interface OffSiteLocationOptions {
 }
 
 export interface StoreListingStats {
-  /** When the listing started, on the monotonic clock. */
+  /** When the listing of the store's objects started, on the monotonic clock. */
   readonly startedAtMs: number;
   readonly durationMs: number;
   readonly objects: number;
