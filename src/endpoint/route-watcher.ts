@@ -32,12 +32,15 @@ export interface RouteWatcherOptions {
 }
 
 /**
- * The timeout can be short because the server responds after one second even if nothing has
- * changed.
+ * The timeout for one poll. It can be short because the server responds after one second even if
+ * nothing has changed.
  */
 const RESPONSE_TIMEOUT_MS = 2500;
 const DNS_TIMEOUT_MS = 1000;
-/** Maximum wait for open transactions before polling again. They normally finish much sooner. */
+/**
+ * How long to wait for open transactions to finish before polling again. They normally finish much
+ * sooner.
+ */
 const DRAIN_WAIT_MS = 300;
 const RETRY_MS = 50;
 const RETRY_MAX_MS = 1000;

@@ -326,8 +326,9 @@ export class ArchiveStore {
       return false;
     }
     if (!(await this.#verify(same))) return false;
-    // A user may have copied the file here, or the process that stored it may have been killed
-    // before it synced the directory.
+    // Sync the file and its directory, because they may not be durable yet. A user may have copied
+    // the file here, or the process that stored it may have been killed before it synced the
+    // directory.
     await syncFile(this.#pathOf(same));
     await syncDirectory(dirname(this.#pathOf(same)));
     return true;
@@ -423,7 +424,8 @@ export class ArchiveStore {
   }
 
   /**
-   * Translates volume errors. If a directory has disappeared, forces a rescan before the next use.
+   * Runs `work` and adds an explanation to known volume errors. If a directory has disappeared, the
+   * archive is rescanned before its next use.
    */
   async #withVolumeErrors<T>(attempted: string, work: () => Promise<T>): Promise<T> {
     try {

@@ -248,9 +248,9 @@ export class Archive implements WalRetentionPort {
   }
 
   /**
-   * Archives the remaining WAL after the final shutdown, so that no WAL is lost if the data volume
-   * is deleted. This is necessary because PostgreSQL closes its last segment after its archiver has
-   * been told to exit.
+   * Archives the remaining WAL after PostgreSQL has shut down for the last time in this container,
+   * so that no WAL is lost if the data volume is deleted. This is necessary because PostgreSQL
+   * closes its last segment after its archiver has been told to exit.
    */
   async finish(): Promise<void> {
     const parts = this.#components;
@@ -404,8 +404,8 @@ export class Archive implements WalRetentionPort {
   }
 
   /**
-   * Sets whether PostgreSQL is shutting down. If it is, its archiver is told to exit so that it
-   * does not delay the shutdown. This state is also stored in a marker file, which is updated
+   * Sets whether PostgreSQL is shutting down. PostgreSQL's archiver is then told to exit, so that
+   * it does not delay the shutdown. This state is also stored in a marker file, which is updated
    * synchronously because later calls of `archive_command` check only that file.
    */
   stopping(isStopping: boolean): void {

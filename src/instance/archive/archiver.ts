@@ -169,7 +169,7 @@ export class Archiver {
     }
   }
 
-  /** Pauses archiving. Returns the effective duration, which is capped. */
+  /** Pauses archiving for at most `MAX_ARCHIVE_PAUSE_MS`. Returns the effective duration. */
   pause(forMs: number): number {
     const boundedMs = Math.min(forMs, MAX_ARCHIVE_PAUSE_MS);
     if (this.state.pausedForMs === null) {

@@ -66,7 +66,10 @@ export class WalCatalogue {
     return [...new Set([...this.#folders.keys(), ...found])].toSorted();
   }
 
-  /** Lists a subdirectory's files in name order, whether they are in the index or on disk. */
+  /**
+   * Lists a subdirectory's files in name order, including those that exist only in the index or
+   * only on disk.
+   */
   async filesIn(directory: string, folder: string): Promise<StoredWalFile[]> {
     const found = await readdir(join(directory, folder)).catch(fallbackIfNotFound([]));
     return [...new Set([...(this.#folders.get(folder) ?? []), ...found])]

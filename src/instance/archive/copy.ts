@@ -1,6 +1,6 @@
 /**
- * Copies files in chunks, hashing and optionally filtering them. Memory use is independent of the
- * file size, and buffers are reused.
+ * Copies and hashes files in chunks, optionally piping them through a compression or decompression
+ * command (a filter). Memory use is independent of the file size, and buffers are reused.
  */
 import { createHash } from 'node:crypto';
 import { type FileHandle } from 'node:fs/promises';
@@ -15,7 +15,7 @@ const CHUNK_BYTES = 1024 * 1024;
 const BUFFER_POOL_SIZE = 4;
 
 export interface FileDigest {
-  /** SHA-256, in hexadecimal digits. */
+  /** The hex-encoded SHA-256 hash. */
   readonly sha256: string;
   readonly bytes: number;
 }

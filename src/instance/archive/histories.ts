@@ -27,7 +27,7 @@ import {
 import { type ArchiveStore } from './archive-store';
 import { type PeerArchives } from './peer-archives';
 
-/** The target timeline of a restore and the end of its WAL, if known. */
+/** The target timeline of a restore and, if known, the LSN at which that timeline's WAL ends. */
 export interface ReplayTarget {
   readonly timeline: number;
   readonly endLsn: Lsn | null;
@@ -47,7 +47,7 @@ export interface TimelineHistoryCacheOptions {
 export class TimelineHistoryCache {
   readonly #options: TimelineHistoryCacheOptions;
   #own: TimelineHistories = {};
-  /** The store revision that was last scanned. */
+  /** The value of `ArchiveStore.revision` at the last scan for history files. */
   #scannedRevision: string | null = null;
   #target: ReplayTarget | null = null;
   /** The contents of the known history files, keyed by timeline. */
@@ -180,7 +180,7 @@ export class TimelineHistoryCache {
 
   /**
    * Loads a history file, logging any error instead of throwing it. The file is already archived,
-   * so the next scan will load it.
+   * so the next scan retries a failed load.
    */
   async learnIfPossible(file: WalFile, path: string): Promise<void> {
     await this.load(file, path).catch((error: unknown) => {

@@ -15,7 +15,10 @@ export class LostWalFileTracker {
     this.#segmentBytes = segmentBytes;
   }
 
-  /** Loads the files that were quarantined earlier. */
+  /**
+   * Reads the file names in the quarantine directory and records each file as damaged, unless it
+   * has been replaced.
+   */
   async read(quarantine: string, isReplaced: (file: WalFile) => boolean): Promise<void> {
     for (const name of await readdir(quarantine).catch(fallbackIfNotFound([]))) {
       const file = parseStoredWalFileName(name)?.file;

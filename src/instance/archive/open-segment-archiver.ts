@@ -1,4 +1,7 @@
-/** Keeps the archive current by copying the open segment up to the server's latest LSN. */
+/**
+ * Keeps the archive current by copying the open WAL segment, which PostgreSQL is still writing, up
+ * to the server's latest LSN.
+ */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
@@ -31,7 +34,7 @@ export interface TimestampedWalPosition extends WalEndPosition {
   readonly at: string;
 }
 
-/** How stale an observed LSN is assumed to be, given that the LSN is polled once a second. */
+/** The assumed age of an observed LSN. The LSN is polled only once a second. */
 const OBSERVED_AGO_MS = 1500;
 
 export class OpenSegmentArchiver {

@@ -91,7 +91,10 @@ export class OpenSegmentCopier {
     };
   }
 
-  /** Forces a full copy, because PostgreSQL may overwrite parts of the segment after a restart. */
+  /**
+   * Forces the next copy to start at the beginning of the segment, because PostgreSQL may overwrite
+   * parts of the segment after a restart.
+   */
   reset(): void {
     this.#copy = null;
   }
@@ -169,9 +172,9 @@ export class OpenSegmentCopier {
   }
 
   /**
-   * Returns true if the segment must not be copied yet. Either earlier segments are not yet
-   * archived, so recovery could not reach this segment, or a copy made before a restart is still
-   * ahead of the server.
+   * Whether copying the segment must wait. This is the case if earlier segments are not yet
+   * archived, because recovery could not reach this segment. It is also the case if a copy made
+   * before a restart extends beyond the server's current WAL position.
    */
   async #mustWait(name: string, bytes: number): Promise<boolean> {
     const { store, walDirectory } = this.#options;

@@ -48,7 +48,7 @@ export interface WalRestorerOptions {
   readonly prepare?: (path: string, name: string) => Promise<void>;
 }
 
-/** Number of segments to prefetch, which hides the fetch latency from replay. */
+/** The number of segments to prefetch, so that replay does not have to wait for each fetch. */
 const PREFETCH_SEGMENTS = 4;
 const PREFETCH_CONCURRENCY = 2;
 const SEGMENT_MAX_MS = 30_000;
@@ -104,8 +104,8 @@ export class WalRestorer {
   async restore({ verb, file, path }: WalRequest, gone: AbortSignal): Promise<WalResponse> {
     if (!this.#options.belongs(file)) return NOT_FOUND_RESPONSE;
     const isSegment = file.kind === 'segment';
-    // A `recover` request always gets the full timeout, because that kind of recovery treats a
-    // missing segment as the end of WAL.
+    // A `recover` request for a segment always gets the full timeout. That verb is used when
+    // PostgreSQL would treat a missing segment as the end of WAL.
     const isInPgWal =
       isSegment &&
       verb === 'restore' &&

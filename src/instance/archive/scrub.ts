@@ -11,8 +11,8 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { type ArchiveStore, type WalFileLocation } from './archive-store';
 
 /**
- * The interval between scrub runs. The detection times in the manual are derived from this value
- * and the limits below.
+ * The interval between scrub runs. The manual states how long it takes to detect damage, based on
+ * this value and the limits below.
  */
 export const SCRUB_INTERVAL_MS = 10_000;
 const STAT_PASS_EVERY_MS = 30_000;

@@ -30,7 +30,7 @@ export type WalResponse =
   | { readonly kind: 'done' | 'absent' | 'leave' }
   | { readonly kind: 'later'; readonly because: string };
 
-/** `signal` is aborted when the client disconnects. */
+/** Handles one WAL request. `signal` is aborted when the client disconnects. */
 export type WalRequestHandler = (request: WalRequest, signal: AbortSignal) => Promise<WalResponse>;
 
 export const SUCCESS_RESPONSE: WalResponse = { kind: 'done' };

@@ -1,6 +1,7 @@
 /**
- * The session that keeps PostgreSQL in backup mode (manual: "Making a Base Backup Using the
- * Low-Level API"). If it disconnects, PostgreSQL aborts the backup, so no cleanup is needed.
+ * The session that keeps PostgreSQL in backup mode (PostgreSQL manual: "Making a Base Backup Using
+ * the Low-Level API"). If the session disconnects, PostgreSQL aborts the backup, so no cleanup is
+ * needed.
  */
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import {
@@ -24,9 +25,9 @@ const BEGIN_TIMEOUT_MS = 60 * 60_000;
 const TIMEOUT_MS = 60_000;
 
 export interface BackupStopResult {
-  /** Content of `backup_label`, which must be written to the copy verbatim. */
+  /** The contents of `backup_label`, which must be written to the backup verbatim. */
   readonly label: string;
-  /** The server's tablespace locations. */
+  /** The contents of `tablespace_map`, which lists the server's tablespace locations. */
   readonly tablespaceMap: string;
   readonly start: BackupStartPosition;
   readonly stopLsn: Lsn;

@@ -190,7 +190,10 @@ export class BackupManager {
 
   // ── for the operator ─────────────────────────────────────────────────────────────────────
 
-  /** Selects the database system. Incomplete backups left by a crash are discarded. */
+  /**
+   * Selects the database system whose backups are managed. Incomplete backups left by a crash are
+   * discarded.
+   */
   use(systemIdentifier: string): void {
     if (this.#systemIdentifier === systemIdentifier) return;
     this.#systemIdentifier = systemIdentifier;
@@ -294,7 +297,10 @@ export class BackupManager {
     return partly === undefined ? 'complete and verified' : `complete; ${partly}`;
   }
 
-  /** Runs each worker once and waits for it. Retention frees disk space before copying starts. */
+  /**
+   * Runs the catalogue, discovery, retention, repair and copy workers once, in that order.
+   * Retention thus frees disk space before backups are copied from peers.
+   */
   async runWorkersOnce(): Promise<void> {
     const { catalogue, discovery, retention, repair, copy } = this.#workers;
     for (const worker of [catalogue, discovery, retention, repair, copy]) await worker.runOnce();

@@ -219,7 +219,7 @@ export class BackupCatalogue {
         `incremental backups depend on it (${names}). Remove those backups first`,
       );
     }
-    // No lease can be acquired between this check and the rename.
+    // `#removing` prevents new leases from being acquired between this check and the rename.
     if (this.#leases.has(id)) {
       refuse(
         'BackupInUse',
@@ -327,8 +327,8 @@ export class BackupCatalogue {
   }
 
   /**
-   * Whether the copy passed a check or was repaired after `atMs`, which is measured on the
-   * monotonic clock.
+   * Whether the local copy of the backup passed a checksum verification or was repaired after
+   * `atMs`, which is measured on the monotonic clock.
    */
   wasIntactAfter(id: string, atMs: number): boolean {
     return (this.#intactAtMs.get(id) ?? -Infinity) > atMs;

@@ -70,7 +70,10 @@ export class BackupCopier {
   /** The tail of the queue that serializes copy operations. */
   #last: Promise<unknown> = Promise.resolve();
 
-  /** `onSuspect` is called if a local copy appears damaged while it is sent to a peer or off site. */
+  /**
+   * `onSuspect` is called if a local backup appears to be damaged while it is being sent to a peer
+   * or to off-site storage.
+   */
   constructor(
     catalogue: BackupCatalogue,
     peers: BackupPeers,
@@ -82,7 +85,8 @@ export class BackupCopier {
   }
 
   /**
-   * Lists a backup's files. A peer needs only the two metadata files to fetch and verify the rest.
+   * Lists a backup's files. Unless `scope` is `all`, only the two metadata files are listed, which
+   * is enough for a peer to fetch and verify the rest.
    */
   async files(id: string, scope: FileListScope = 'all'): Promise<BackupFileList> {
     const lease = await this.#catalogue.lease(id);

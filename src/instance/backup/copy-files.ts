@@ -105,7 +105,7 @@ export class FileCopier {
     this.#total = totalBytes;
   }
 
-  /** Returns false if the source file no longer exists. */
+  /** Copies one file. Returns false if the source file no longer exists. */
   async copy(from: string, to: string): Promise<boolean> {
     this.#options.signal.throwIfAborted();
     try {
@@ -181,7 +181,10 @@ interface DirectoryTree {
   readonly files: readonly { readonly path: string; readonly bytes: number }[];
 }
 
-/** Lists the tree, parents before children. Skips sockets. */
+/**
+ * Recursively lists directories and files, with each directory before its subdirectories. Skips
+ * sockets.
+ */
 async function scanTree(root: string, subdirectory: string): Promise<DirectoryTree> {
   const directories: string[] = [];
   const files: DirectoryTree['files'][number][] = [];
