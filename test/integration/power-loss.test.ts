@@ -51,6 +51,9 @@ describe('a power loss', () => {
   async function losePower(): Promise<void> {
     await disk.fail();
     await disk.unmount();
+    // A concurrent test may have copied the mount into its own namespace, which would keep the
+    // failed file system alive. Removing the mount point detaches such copies.
+    fs.rmdirSync(volume);
     await disk.mount(volume);
   }
 

@@ -39,7 +39,11 @@ const PLAIN = ['-X', '-A', '-t', '-q', '-v', 'ON_ERROR_STOP=1', '-c'];
 const NOW = `select to_char(now() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`;
 const NUMBERS = "select string_agg(n::text, ' ' order by n) from numbers";
 
+/** Scratch restores run at the lowest CPU priority, so concurrent tests can delay them. */
+const RESTORE_TIMEOUT_MS = 240_000;
+
 describeInTurn(2, 'a scratch restore', function () {
+  this.timeout(2 * RESTORE_TIMEOUT_MS);
   const binDirectory = findBinDirectory() ?? '';
   let root: string;
   let leader: FakeLeader;
@@ -143,6 +147,7 @@ describeInTurn(2, 'a scratch restore', function () {
     const { report } = await leader.until(
       'pg1',
       (each) => workOf(each, rehearsal)?.state === state,
+      RESTORE_TIMEOUT_MS,
     );
     return workOf(report, rehearsal)!;
   }

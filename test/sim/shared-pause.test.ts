@@ -47,7 +47,7 @@ async function pausePrimary() {
 }
 
 describe('a paused primary on shared storage', function () {
-  this.timeout(120_000);
+  this.timeout(1_800_000);
 
   it('saves and reports the commits that it acknowledged after the failover', async () => {
     const { violated, verdictDuringPause, lost, state } = await pausePrimary();

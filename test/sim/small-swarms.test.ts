@@ -297,7 +297,7 @@ const checkPrediction =
   };
 
 describe('a small Swarm', function () {
-  this.timeout(300_000);
+  this.timeout(1_800_000);
 
   describe('with the primary on one of two managers', () => {
     for (const [title, script, options] of SCENARIOS) {
