@@ -16,7 +16,9 @@ export function createResolveCommand(
     .option('--keep <SERVER>', 'server whose data is kept; it becomes the primary')
     .option('--accept-data-loss', 'discard commits that exist only on other servers')
     .addOption(
-      new Option('--cancel', 'withdraw the choice of a server that cannot start').conflicts('keep'),
+      new Option('--cancel', 'cancel the selection if the selected server cannot start').conflicts(
+        'keep',
+      ),
     )
     .option('--yes', 'do not ask for confirmation')
     .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)

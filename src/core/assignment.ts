@@ -315,7 +315,7 @@ const runsRestoredCopy = (state: ClusterState, server: string): boolean =>
 function bootstrapTask({ state, spec }: ClusterView, { name, volume }: ServerView): AssignedTask {
   if (state.initialising !== name) return wait('the cluster has no primary yet');
   if (isRecoverySourceMissing(spec, state)) {
-    return wait('the cluster file names no backup to restore');
+    return wait('the cluster file does not specify a backup to restore');
   }
   return volume?.kind === 'empty'
     ? { kind: 'initialise', volumeId: volumeIdForTerm(state, name), ...spec.bootstrap }

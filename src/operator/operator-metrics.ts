@@ -1,4 +1,4 @@
-/** Prometheus metrics for the status of the clusters and for the operator itself. */
+/** Prometheus metrics for cluster status and for the operator itself. */
 import { MetricsRegistry } from '../adapters/metrics/exposition';
 import { processMetricSource } from '../adapters/metrics/process-source';
 import { type ErrorKind } from '../core/errors';

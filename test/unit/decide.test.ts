@@ -707,7 +707,7 @@ const CASES: readonly Case[] = [
     name: "the primary's disk hangs in manual failover mode",
     situation: withReport(pair, 'pg1', { dataDisk: { state: 'stalled', stateAgeMs: 60_000 } }),
     rule: 'primary-disk-fault',
-    because: /pg1 on n1 is not completing writes; automatic failover is disabled/,
+    because: /pg1 on n1 has stalled; automatic failover is disabled/,
   },
   {
     name: "a standby's disk hangs",

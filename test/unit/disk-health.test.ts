@@ -86,7 +86,7 @@ describe('the status during a disk fault', () => {
     expect(condition(status, 'Ready')).to.include({
       reason: 'WritesBlocked',
       message:
-        'the data disk of pg1 on n1 is not completing writes; a failover starts if the fault lasts for 15s',
+        'the data disk of pg1 on n1 has stalled; a failover will start if the fault persists for 15s',
     });
     expect(metric(status, 'pgswarm_server_data_disk_healthy')).to.deep.equal([0]);
     expect(metric(status, 'pgswarm_cluster_primary_up')).to.deep.equal([0]);

@@ -172,7 +172,7 @@ async function fetchValidCredentials(
   const credentials = await queryLeaderWithRetry(ports, async () => {
     const response = await operator.credentials(cluster, role);
     if (response.isUnverified !== true) return response;
-    const sentence = `Could not verify the password for ${response.owner}: no running primary has checked it yet. See: pgswarm status ${cluster}`;
+    const sentence = `Could not verify the password for ${response.owner}: the primary is not running or has not checked the password yet. See: pgswarm status ${cluster}`;
     throw new OperatingError('transient', 'NoCredentials', sentence);
   });
   if (credentials.isChanged !== true) return credentials;

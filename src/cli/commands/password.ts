@@ -54,7 +54,7 @@ export async function run(
 async function loadWithLogins(ports: CliPorts, cluster: string): Promise<LoadedCluster> {
   const loaded = await loadCluster(ports, cluster);
   if (loaded.view.state.inheritedPasswords !== 'pending') return loaded;
-  const sentence = `The primary has not yet reported the logins in the existing data. See: pgswarm status ${cluster}`;
+  const sentence = `The primary has not yet reported the password rotation state of the existing roles. See: pgswarm status ${cluster}`;
   throw new OperatingError('transient', 'NoCredentials', sentence);
 }
 

@@ -44,13 +44,15 @@ export async function run(
     if (kept !== undefined) throw createCommandError('CannotResolve', text);
     ports.output.print(text);
   } else if (options.cancel === true) {
-    const message = `${ports.user} withdrew the choice of ${primary ?? ''} as primary`;
+    const message = `${ports.user} cancelled the selection of ${primary ?? ''} as primary`;
     await submitRequest(ports, cluster, {
       verb: 'resolve',
       message,
       grant: cancelRollbackResolution,
     });
-    ports.output.print(`All servers of ${cluster} stay stopped until you choose a server to keep.`);
+    ports.output.print(
+      `All servers of ${cluster} will remain stopped until you choose which data to keep.`,
+    );
   } else if (rollback.forkAbove !== undefined) {
     const text = `${primary ?? ''} is already being promoted. To choose again, run: pgswarm resolve ${cluster} --cancel`;
     throw createCommandError('CannotResolve', text);
@@ -95,7 +97,7 @@ async function obtainConsent(
     `${kept.name} will become the primary.`,
     ...(recloned.length === 0 ? [] : [`${recloned.join(' and ')} will be recloned.`]),
     ...(risks.length === 0 ? [] : [loss]),
-    ...(isAnySilent ? ['Make sure that the servers that are not responding are shut down.'] : []),
+    ...(isAnySilent ? ['Make sure that all unresponsive servers are shut down.'] : []),
   ].join(' ');
   if (yes === true) ports.output.note(warning);
   else await requireConfirmation(ports, { warning, word: kept.name });

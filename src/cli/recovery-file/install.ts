@@ -127,6 +127,6 @@ function printNextSteps(
     );
   }
   output.print(
-    `To start the clusters, apply your current cluster files. To get the saved ones, run: pgswarm recovery-file extract ${recoveryFile} --to DIR`,
+    `To start the clusters, apply your current cluster files. To extract the saved cluster files, run: pgswarm recovery-file extract ${recoveryFile} --to DIR`,
   );
 }

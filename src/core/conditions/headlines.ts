@@ -143,7 +143,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
     fallback: 'data volume needs attention',
     reasons: {
       DiskFailing: 'data disk is returning I/O errors',
-      DiskStalled: 'data disk is not completing writes',
+      DiskStalled: 'data disk has stalled',
       FillingUp: 'data volume is filling up',
       RoomShort: 'data volume is almost full',
       RoomGone: 'data volume is full',

@@ -1,4 +1,4 @@
-/** Decides whether to fail over when the primary's data disk hangs or returns errors. */
+/** Decides whether to fail over when the primary's data disk is hung or returning errors. */
 import { DEFAULT_DISK_TIMEOUT_MS, type DiskHealth } from '../servers/disk-health';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterView, type ServerView } from '../situation';
@@ -29,12 +29,12 @@ export function findDiskFailoverBlocker(view: ClusterView, fault: DiskHealth): s
   }
   const waitMs = timeoutMs + spec.failover.delayMs;
   if (fault.stateAgeMs < waitMs) {
-    return `a failover starts if the fault lasts for ${formatDuration(waitMs)}`;
+    return `a failover will start if the fault persists for ${formatDuration(waitMs)}`;
   }
   // If the disks of all servers stall, they may not recover at the same time. To avoid an
   // unnecessary failover, require that a candidate's disk has been working for the entire timeout.
   return fault.state === 'stalled' && !fit.some(({ server }) => hasDiskWorkedFor(server, timeoutMs))
-    ? `a failover requires a standby whose disk has worked for ${formatDuration(timeoutMs)}`
+    ? `a failover requires a standby whose disk has been healthy for ${formatDuration(timeoutMs)}`
     : null;
 }
 

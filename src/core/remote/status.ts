@@ -156,7 +156,7 @@ function findStoreProblem(
 ): OffSiteProblem | null {
   const { obstacle, restorableUntil } = store;
   if (isStale(store)) {
-    const because = `the off-site store's object listing was last refreshed ${duration(store.listingAgeMs)} ago`;
+    const because = `the list of objects in the off-site store was last refreshed ${duration(store.listingAgeMs)} ago`;
     return { reason: 'ListingStale', because };
   }
   if (obstacle !== null) {

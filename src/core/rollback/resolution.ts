@@ -114,7 +114,12 @@ export function resolveRollback(view: ClusterView, kept: ServerView, by: string)
   const timelines = servers.map((each) => getDataPosition(each)?.timeline ?? 0);
   const request = { id: `resolve ${at}`, by, isRequired: true as const };
   const move = { from: state.primary ?? primary, to: primary, at };
-  const override = { ...move, number: 1, declared: spec.primary, reason: `${by} kept its data` };
+  const override = {
+    ...move,
+    number: 1,
+    declared: spec.primary,
+    reason: `${by} selected it with pgswarm resolve`,
+  };
   return {
     ...cancelPendingWork(withCompletedMove(view)),
     term,

@@ -32,7 +32,7 @@ function describeContract(contract: LeaseContract | null): string {
 
 const SELF_RENEWAL_STEPS = {
   announced:
-    'require proof that the primary has stopped before a failover (the Swarm has two managers)',
+    'allow a failover only after the primary is confirmed to have stopped (the Swarm has two managers)',
   active: 'allow the primary to renew its own lease',
   revoked: 'tell the primary to stop renewing its own lease',
   absent: 'allow a failover when the lease expires',
@@ -132,7 +132,7 @@ export const leaseContractRules: readonly Rule[] = [
     },
     because: ({ selfRenewal }, { state }) =>
       selfRenewal === 'announced' || selfRenewal === 'active'
-        ? `the Swarm has two managers, and losing the other one would stop ${state.primary ?? ''}`
+        ? `the Swarm has two managers, and losing the other manager would stop ${state.primary ?? ''}`
         : `${state.primary ?? ''} no longer needs to renew its own lease`,
     steps: (next, view) => {
       const summary = SELF_RENEWAL_STEPS[next.selfRenewal ?? 'absent'];

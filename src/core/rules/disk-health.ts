@@ -9,7 +9,7 @@ export const diskHealthRules: readonly Rule[] = [
     id: 'primary-disk-fault',
     section: 'servers',
     about:
-      'The primary cannot commit because its data disk hangs or returns errors, and a failover has not started.',
+      'The primary cannot commit because its data disk is hung or returning errors, and a failover has not started.',
     when: (view) => {
       const { primary, state } = view;
       const fault = findDiskFault(primary);
@@ -25,7 +25,7 @@ export const diskHealthRules: readonly Rule[] = [
     id: 'data-disk-fault',
     section: 'servers',
     about:
-      "A server's data disk hangs or returns errors. The server cannot be promoted until the disk recovers.",
+      "A server's data disk is hung or returning errors. The server cannot be promoted until the disk recovers.",
     when: ({ servers }) => {
       const found = servers.filter((server) => findDiskFault(server) !== null);
       return found.length === 0 ? null : found;

@@ -37,14 +37,14 @@ export const eligibilityRules: readonly Rule[] = [
     id: 'subscriber-standbys-store',
     section: 'failover',
     about:
-      'Stores which standbys logical subscribers wait for. A standby is removed before the subscribers stop waiting for it, and added after they have started.',
+      'Records the standbys in `synchronized_standby_slots`. A removal is recorded before the setting changes, and an addition is recorded afterwards.',
     when: (view) => (canStore(view) ? findSynchronizedSlotsToStore(view) : null),
-    because: () => 'the standbys that logical subscribers wait for have changed',
+    because: () => 'the list of standbys in synchronized_standby_slots has changed',
     steps: ({ slots }, { state }) => [
       {
         kind: 'record',
         next: recordSynchronizedSlots(state, slots),
-        summary: `store the standby slots that subscribers wait for (${(slots ?? []).join(', ') || 'none'})`,
+        summary: `record the value of synchronized_standby_slots (${(slots ?? []).join(', ') || 'none'})`,
       },
     ],
   }),

@@ -24,7 +24,7 @@ export const recoveryRules: readonly Rule[] = [
   rule<LoginRotations>({
     id: 'passwords-inherit',
     section: 'bootstrap',
-    about: 'Records the password rotations that the primary found in the existing data.',
+    about: 'Records the password rotation state of the roles that already exist in the database.',
     when: ({ state, primary }) => {
       if (state.inheritedPasswords !== 'pending' || primary?.asPrimary == null) return null;
       const { loginsInData, workers } = primary.report ?? {};
@@ -35,7 +35,7 @@ export const recoveryRules: readonly Rule[] = [
     steps: (found, { state }) =>
       buildStateUpdateSteps(recordInheritedLogins(state, found), {
         summary: 'record the existing logins',
-        message: 'recorded the logins of the existing database roles',
+        message: 'recorded the password rotation state of the existing database roles',
       }),
   }),
 ];

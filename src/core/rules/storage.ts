@@ -148,7 +148,7 @@ export const storageRules: readonly Rule[] = [
     id: 'storage-differs',
     section: 'storage',
     about:
-      "The declared location of an existing server's volume has changed. The server keeps its storage until a user reclones it.",
+      "The declared location of an existing server's volume has changed. The server continues to use the old volume until the server is recloned.",
     when: (view) => {
       const changes = listChanges(view).filter(({ server }) => !isNewServer(server, view));
       return changes.length === 0 ? null : changes;

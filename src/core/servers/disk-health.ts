@@ -50,6 +50,6 @@ export function describeDiskFault(server: ServerView): string | null {
   if (fault === null) return null;
   const disk = `the data disk of ${server.name} on ${server.nodeName ?? 'its node'}`;
   return fault.state === 'stalled'
-    ? `${disk} is not completing writes`
+    ? `${disk} has stalled`
     : `${disk} is returning errors (${fault.error ?? 'I/O error'})`;
 }

@@ -191,7 +191,7 @@ export class LeaseKeeper {
     if (nowMs < this.#selfRenewAtMs) return this.#selfRenewAtMs;
     if (!this.#isFailsafe) {
       this.#ports.log.warn(
-        'The operator leader is unreachable; this server renews its own lease and remains the primary',
+        'The operator leader is unreachable; this server will renew its own lease and remain the primary',
       );
     }
     this.#isFailsafe = true;

@@ -44,7 +44,7 @@ export async function collectTimelineHistories(
   signal: AbortSignal,
 ): Promise<void> {
   await archive.repair(signal).catch((error: unknown) => {
-    log.warn('Could not fetch the timeline history files of every server', {
+    log.warn('Could not fetch timeline history files from one or more servers', {
       error: errorMessage(error),
     });
   });

@@ -117,7 +117,7 @@ export class DiskHealthMonitor implements Worker {
     this.#health = health;
     if (health?.state === before) return;
     this.#sinceMs = performance.now();
-    if (health?.state === 'stalled') log.error('The data disk is not completing writes');
+    if (health?.state === 'stalled') log.error('The data disk has stalled');
     if (health?.state === 'ok' && before !== undefined) log.info('The data disk has recovered');
     onChange();
   }

@@ -301,7 +301,7 @@ export class ClusterController implements ClusterReconcileLoop {
     return buildClusterDetail(status, state, this.#decision);
   }
 
-  /** Returns the reports and timestamps that the CLI needs to evaluate the rules locally. */
+  /** Returns the reports and timestamps that the CLI uses to evaluate the rules locally. */
   observation(): ClusterObservation {
     return this.#memory.observation();
   }
