@@ -20,7 +20,7 @@ export function createTimeoutSignal(
   milliseconds: number,
   ...signals: readonly AbortSignal[]
 ): AbortSignal {
-  return startTimeout(milliseconds, signals).signal;
+  return createClearableTimeoutSignal(milliseconds, signals).signal;
 }
 
 /** Runs `ask` and aborts its signal when the timeout expires or any of `signals` aborts. */
@@ -29,7 +29,7 @@ export async function runWithTimeout<T>(
   signals: readonly AbortSignal[],
   ask: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const { signal, timer } = startTimeout(milliseconds, signals);
+  const { signal, timer } = createClearableTimeoutSignal(milliseconds, signals);
   try {
     return await ask(signal);
   } finally {
@@ -38,7 +38,7 @@ export async function runWithTimeout<T>(
 }
 
 /** Like `createTimeoutSignal`, but also returns the timer so that the caller can clear it. */
-export function startTimeout(
+export function createClearableTimeoutSignal(
   milliseconds: number,
   signals: readonly AbortSignal[],
 ): { readonly signal: AbortSignal; readonly timer: NodeJS.Timeout } {

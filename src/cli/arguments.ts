@@ -6,7 +6,7 @@ import { type EventTimeFilter } from './commands/events';
 export const createOutputFormatOption = (...choices: readonly string[]): Option =>
   new Option('-o, --output <FORMAT>', 'machine-readable output format').choices([...choices]);
 
-export const createRoleOption = (): Option =>
+export const createSessionModeOption = (): Option =>
   new Option('--role <ROLE>', 'rw: connect to the primary; ro: prefer a standby')
     .choices(['rw', 'ro'])
     .default('rw');

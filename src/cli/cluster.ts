@@ -96,7 +96,11 @@ export async function loadClusterWithSpec(
   const situation: ClusterSnapshot = {
     record,
     state: state?.value ?? null,
-    observation: toLocalObservation({ ...swarm, seenAtMs: nowMs }, queryResult.answer, nowMs),
+    observation: convertObservationToLocalClock(
+      { ...swarm, seenAtMs: nowMs },
+      queryResult.answer,
+      nowMs,
+    ),
     nowMs,
     now: ports.now().toISOString(),
     leaderEpoch: state?.value.leaderEpoch ?? 0,
@@ -144,7 +148,7 @@ async function queryOperator(
 }
 
 /** Converts timestamps reported by the operator leader to this process's monotonic clock. */
-export function toLocalObservation(
+export function convertObservationToLocalClock(
   swarm: ObservedSwarm,
   answer: ClusterStatusResponse | null,
   nowMs: number,

@@ -5,7 +5,7 @@ import {
   parseCountOption,
   createOutputFormatOption,
   collectNameList,
-  createRoleOption,
+  createSessionModeOption,
   parseSecondsOption,
   parseSinceOption,
 } from './arguments';
@@ -130,7 +130,7 @@ function inspectionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comm
       }),
     createCommandWithHelp('connect')
       .argument('<CLUSTER>', 'name of the cluster')
-      .addOption(createRoleOption())
+      .addOption(createSessionModeOption())
       .option('--with-password', "include the role's password")
       .option(
         '--as <ROLE>',
@@ -206,7 +206,7 @@ function actionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[
         'arguments for psql; put -- before any that conflict with pgswarm options',
       )
       .allowUnknownOption()
-      .addOption(createRoleOption())
+      .addOption(createSessionModeOption())
       .option('--preview', 'connect to the copy created by pgswarm restore --preview')
       .addOption(
         new Option(

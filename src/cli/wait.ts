@@ -1,7 +1,7 @@
 /** Polls a cluster until it reaches the desired state, and prints progress messages. */
 import { errorMessage, OperatingError } from '../core/errors';
 import {
-  isClusterServing,
+  isClusterRunningAsDeclared,
   findUnmetRequiredCondition,
   type Condition,
   type ClusterStatus,
@@ -153,7 +153,7 @@ function printReady({ output }: CliPorts, { cluster, primary, servers }: Cluster
 function isReady(status: ClusterStatus, generation: number): boolean {
   return (
     status.generation >= generation &&
-    isClusterServing(status) &&
+    isClusterRunningAsDeclared(status) &&
     status.primary === status.declaredPrimary &&
     !isCreatingDatabases(status) &&
     // Delayed standbys do not have to be streaming. A separate condition checks whether they are

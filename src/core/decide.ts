@@ -18,7 +18,7 @@ import { leaseContractRules } from './rules/contract';
 import { certificateRules } from './rules/certificates';
 import { databaseRules } from './rules/databases';
 import { deletionRules } from './rules/deletion';
-import { eligibilityRules } from './rules/eligibility';
+import { failoverEligibilityRules } from './rules/eligibility';
 import { endpointRules } from './rules/endpoints';
 import { failoverRules } from './rules/failover';
 import { keyRotationRules } from './rules/keys';
@@ -38,7 +38,7 @@ import { imageRules } from './rules/image';
 import { drillScheduleRules } from './rules/drill-schedule';
 import { scratchRestoreRules } from './rules/scratch-restores';
 import { switchoverRequestRules } from './rules/request';
-import { recoveryRules } from './rules/recovery';
+import { disasterRecoveryRules } from './rules/recovery';
 import { restoreRules } from './rules/restore';
 import { switchoverRules } from './rules/switchover';
 import { synchronousReplicationRules } from './rules/synchronous';
@@ -55,7 +55,7 @@ export const RULES: readonly Rule[] = [
   ...promotionRules,
   ...failoverRules,
   ...promotionWaitRules,
-  ...eligibilityRules,
+  ...failoverEligibilityRules,
   ...switchoverRules,
   ...leaseContractRules,
   ...synchronousReplicationRules,
@@ -63,7 +63,7 @@ export const RULES: readonly Rule[] = [
   ...imageRules,
   ...storageRules,
   ...swarmObjectRules,
-  ...recoveryRules,
+  ...disasterRecoveryRules,
   ...keyRotationRules,
   ...bootstrapRules,
   ...configurationRules,

@@ -3,7 +3,7 @@
  * actual state, and the assignment in the response describes its desired state. Both are complete
  * rather than incremental, so the next message corrects any that was lost, duplicated or delayed.
  */
-import type { DatabaseContentsReport } from './postgres/contents';
+import type { DatabaseWarningsReport } from './postgres/contents';
 import type { SegmentRange } from './archive/inventory';
 import type { RecoveryWindowReport } from './archive/window-report';
 import type { BackupInstruction } from './backup/backup';
@@ -31,7 +31,7 @@ import type { TimelineHistoryEntry } from './replication/timelines';
 import { type WorkerReport } from './workers';
 import { type DiskHealth } from './servers/disk-health';
 import { type ReplicatedProgressMarkers, type VolumeLedger } from './rollback/ledger';
-import { type RecordLineage } from './rollback/lineage';
+import { type RecordTermHistory } from './rollback/lineage';
 
 /**
  * The protocol version, incremented for every task or order that earlier instance managers do not
@@ -70,7 +70,7 @@ export const MIN_PROTOCOL_FOR_ENDPOINTS = 4;
  * First protocol version in which a switchover target can be promoted as soon as the old primary
  * has shut down, without waiting for lease extensions to expire.
  */
-export const MIN_PROTOCOL_FOR_HANDOVER = 5;
+export const MIN_PROTOCOL_FOR_FAST_SWITCHOVER = 5;
 /**
  * First protocol version in which a server holds both the old and the new keys during a key
  * rotation.
@@ -269,7 +269,7 @@ export interface Report {
    * Collation mismatches and unreplicated objects. Absent until the databases have been inspected.
    * Older versions omit this field.
    */
-  readonly contents?: DatabaseContentsReport;
+  readonly contents?: DatabaseWarningsReport;
   /**
    * The server's logical replication slots. Absent if there are none or they have not been checked
    * yet. Older versions omit this field.
@@ -631,7 +631,7 @@ export interface Assignment {
    * The state record's recent terms and revision number. An instance ignores the assignment if the
    * metadata on its volume shows that the record is outdated.
    */
-  readonly lineage?: RecordLineage;
+  readonly lineage?: RecordTermHistory;
   /** The primary's timeline, if known. A standby must not follow any later timeline. */
   readonly primaryTimeline?: number;
   /**

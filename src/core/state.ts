@@ -8,8 +8,8 @@ import type { ScratchRestoreResult, ScratchRestoreTask } from './restore/scratch
 import type { RestoreResult, RestoreTask } from './restore/task';
 import type { LeaseContract, WalDivergence, SyncStandbySet } from './protocol';
 import { type ClusterIdentity } from './recovery/identity';
-import { type Rollback } from './rollback/evidence';
-import { type StoredLineage } from './rollback/lineage';
+import { type DetectedRollback } from './rollback/evidence';
+import { type TermHistory } from './rollback/lineage';
 import { type ServerStorage, type ServerWithStorage } from './storage/location';
 
 /**
@@ -40,14 +40,14 @@ export interface ClusterState {
   readonly term: number;
   /**
    * The term history and revision, which servers use to detect a rollback of this record. Read it
-   * with `getRecordLineage`.
+   * with `getRecordTermHistory`.
    */
-  readonly lineage?: StoredLineage;
+  readonly lineage?: TermHistory;
   /**
    * The detected rollback, if any. It is cleared once the primary chosen by the user accepts
    * writes.
    */
-  readonly rollback?: Rollback;
+  readonly rollback?: DetectedRollback;
   /** The only server that is allowed to accept writes in the current term. */
   readonly primary: string | null;
   /**

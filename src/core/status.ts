@@ -331,7 +331,7 @@ function leaseOf({ state, situation, nowMs }: ClusterView): PrimaryLeaseStatus |
 }
 
 /** Whether the cluster is running as declared. Archive problems do not affect the result. */
-export const isClusterServing = (status: ClusterStatus): boolean =>
+export const isClusterRunningAsDeclared = (status: ClusterStatus): boolean =>
   ['Ready', 'Degraded'].includes(status.phase) && findUnmetRequiredCondition(status) === undefined;
 
 /**

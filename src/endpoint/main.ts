@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { endpointIdentity } from '../adapters/control/peer-server';
 import { SignedHttpClient } from '../adapters/control/signed-client';
 import { deriveEndpointLogin } from '../adapters/keys';
-import { writeCertificate, type TlsFiles } from '../adapters/tls/certificates';
+import { generateKeyAndCertificate, type TlsFiles } from '../adapters/tls/certificates';
 import { loadCustomCertificate } from '../adapters/tls/custom-certificate';
 import { CERTIFICATE_FILE } from '../core/names';
 import { errorMessage } from '../core/errors';
@@ -74,7 +74,7 @@ async function prepareCertificate(
     log.error('Could not use the certificate in tls.secret', { error: errorMessage(error) });
   }
   try {
-    return await writeCertificate({ cluster, secret, names, directory: tlsDirectory });
+    return await generateKeyAndCertificate({ cluster, secret, names, directory: tlsDirectory });
   } catch (error) {
     log.warn('Could not generate a TLS certificate; connections will not be encrypted', {
       error: errorMessage(error),

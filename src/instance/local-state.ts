@@ -17,7 +17,7 @@ import {
   type VolumeReport,
 } from '../core/protocol';
 import { MAX_RETAINED_INTERRUPTIONS } from '../core/interruptions';
-import { type DatabaseContentsReport } from '../core/postgres/contents';
+import { type DatabaseWarningsReport } from '../core/postgres/contents';
 import { type Lsn } from '../core/postgres/lsn';
 import { type InitialDatabaseInfo, type ServerDetails } from '../adapters/postgres/observe';
 import { type LocalServerState, type LeasePermissions } from './next-action/facts';
@@ -118,7 +118,7 @@ interface LocalStateValues {
    * Database contents that warrant a warning, such as indexes built with a different collation
    * version. Null until the databases have been inspected.
    */
-  readonly contents: DatabaseContentsReport | null;
+  readonly contents: DatabaseWarningsReport | null;
   /** The most recent unexpected terminations of PostgreSQL or of all its sessions, oldest first. */
   readonly interruptions: readonly PostgresInterruption[];
 }

@@ -6,7 +6,7 @@ import { explainPostgresFailure } from '../adapters/postgres/failures';
 import { clearSlotXmins } from '../adapters/postgres/feedback';
 import { LocalConnection } from '../adapters/postgres/local-connection';
 import { initDataDirectory } from '../adapters/postgres/new-data-directory';
-import { advanceSlots, dropStaleLogicalSlots, ensureSlots } from '../adapters/postgres/slots';
+import { advanceSlots, dropStaleLogicalSlots, reconcileSlots } from '../adapters/postgres/slots';
 import { CHECKPOINT_SQL, FILL_WAL_SEGMENT_SQL } from '../adapters/postgres/sql';
 import { errorMessage } from '../core/errors';
 import { renderSettings } from '../core/postgres/settings';
@@ -50,7 +50,7 @@ import { openArchive, startPostgres, startStandby } from './postgres/starting';
 import { configureUpstream, detachFromUpstream } from './postgres/upstream';
 import { dataDirectory, recordPrimaryTerm, readVolumeMarkers } from './volume/volume';
 import {
-  collectTimelineHistories,
+  fetchPeerTimelineHistories,
   isTimelineForkRequested,
   openArchiveForPeers,
 } from './rollback/timeline-fork';
@@ -119,7 +119,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   },
   promote: async ({ environment, postgres, archive, summaries, state, log }, _, signal) => {
     if (isTimelineForkRequested(state.values.assignment)) {
-      await collectTimelineHistories({ archive, log }, signal);
+      await fetchPeerTimelineHistories({ archive, log }, signal);
     }
     await archive.whilePromoting(
       async () => await summaries.whilePromoting(async () => await postgres.promote()),
@@ -161,7 +161,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     await context.postgres.observe();
   },
   'ensure-slots': async ({ postgres }, { slots }) => {
-    await ensureSlots(postgres.connection, slots, postgres.rare?.slots ?? []);
+    await reconcileSlots(postgres.connection, slots, postgres.rare?.slots ?? []);
     await postgres.observe();
   },
   'advance-slots': async ({ postgres }, { to }) => {

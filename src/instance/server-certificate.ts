@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import {
   CERTIFICATE_VALIDITY_DAYS,
-  writeCertificate,
+  generateKeyAndCertificate,
   type TlsFiles,
 } from '../adapters/tls/certificates';
 import { loadCustomCertificate } from '../adapters/tls/custom-certificate';
@@ -48,7 +48,7 @@ export class ServerCertificate {
     const own = join(secretsDirectory, CERTIFICATE_FILE);
     this.#write = async (names) =>
       (await this.#loadUserCertificate(own, directory)) ??
-      (await writeCertificate({ cluster, secret, directory, names }));
+      (await generateKeyAndCertificate({ cluster, secret, directory, names }));
   }
 
   /**

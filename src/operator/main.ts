@@ -43,7 +43,7 @@ import { createWebUiAccess, serveWebUi, type WebUiAccess } from './page';
 import { type Clock, type Swarm } from '../core/ports';
 import { resolveInstanceImage, findControlNetworkAddress, retryUntilSuccess } from './startup';
 import { watchSpecDirectory } from './folder/watched-folder';
-import { ensureRootKeyMounted } from './root-key-mount';
+import { keepRootKeyMounted } from './root-key-mount';
 
 const clock: Clock = { monotonicMs: () => elapsedMs(), now: () => new Date() };
 
@@ -159,7 +159,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     if (keyring.rootKey === null) {
       const mount = async (): Promise<RootKeyMountResult> => await mountRootKey(docker);
       const isLeading = (): boolean => leadership.isLeading();
-      await ensureRootKeyMounted({ mount, isLeading, log, everyMs: SETTLE_EVERY_MS });
+      await keepRootKeyMounted({ mount, isLeading, log, everyMs: SETTLE_EVERY_MS });
       return;
     }
     await operator.lead(epoch, areLeasesOver);

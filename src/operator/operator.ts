@@ -9,11 +9,11 @@ import { buildClusterSummary, type DashboardData } from '../core/overview';
 import { type ObservedNode } from '../core/observation';
 import { hasClusterPrefix, type KeyFingerprints } from '../core/names';
 import {
-  updateHandoverAttempts,
+  updateLeadershipTransferAttempts,
   findPreferredLeaderNode,
-  isHandoverDue,
-  QUIET_PERIOD_MS,
-  type HandoverAttempts,
+  isLeadershipTransferDue,
+  LEADERSHIP_TRANSFER_QUIET_PERIOD_MS,
+  type LeadershipTransferAttempts,
   trackTopologyStability,
   type TopologyStability,
 } from '../core/failover/placement';
@@ -68,7 +68,7 @@ export class Operator {
    */
   #storedClusters: Set<string> | null = null;
   #stablePeriod: TopologyStability | null = null;
-  #handoverAttempts: HandoverAttempts | null = null;
+  #handoverAttempts: LeadershipTransferAttempts | null = null;
   #listTimer: NodeJS.Timeout | null = null;
 
   constructor(ports: OperatorPorts) {
@@ -83,7 +83,7 @@ export class Operator {
     this.#epoch = epoch;
     this.#areLeasesOver = areLeasesOver;
     this.#stablePeriod = null;
-    this.#handoverAttempts = updateHandoverAttempts(
+    this.#handoverAttempts = updateLeadershipTransferAttempts(
       this.#handoverAttempts,
       this.#ports.clock.monotonicMs(),
     );
@@ -259,13 +259,14 @@ export class Operator {
     const primaryNodes = controllers.flatMap(({ primaryNode }) => primaryNode ?? []);
     const failures = this.#handoverAttempts?.count ?? 0;
     const better = findPreferredLeaderNode(node, this.#nodes(), primaryNodes, failures);
-    const isQuiet = now !== null && nowMs - now.sinceMs >= QUIET_PERIOD_MS;
+    const isQuiet = now !== null && nowMs - now.sinceMs >= LEADERSHIP_TRANSFER_QUIET_PERIOD_MS;
     void this.#ports.swarmLead?.consider(
       this.#nodes(),
       new Set(primaryNodes),
       isQuiet && better === null,
     );
-    if (!isQuiet || better === null || !isHandoverDue(this.#handoverAttempts, nowMs)) return;
+    if (!isQuiet || better === null || !isLeadershipTransferDue(this.#handoverAttempts, nowMs))
+      return;
     this.#handoverAttempts = { count: failures + 1, lastMs: nowMs };
     leadership.handOver(better, () => this.#topology() === now.topology);
   }

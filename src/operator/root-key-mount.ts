@@ -19,7 +19,7 @@ export interface RootKeyMountPorts {
  * Keeps the root key secret attached to the operator service for as long as this operator is the
  * leader.
  */
-export async function ensureRootKeyMounted(ports: RootKeyMountPorts): Promise<void> {
+export async function keepRootKeyMounted(ports: RootKeyMountPorts): Promise<void> {
   const { mount, isLeading, log, everyMs } = ports;
   while (isLeading()) {
     try {

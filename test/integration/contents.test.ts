@@ -6,7 +6,7 @@ import { expect } from 'chai';
 import {
   describeUnreplicatedObjects,
   buildCollationRepairSql,
-  type DatabaseContentsReport,
+  type DatabaseWarningsReport,
 } from '../../src/core/postgres/contents';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { Pair } from './support/pair';
@@ -38,8 +38,8 @@ describeInTurn(2, 'database inspection', function () {
 
   async function contentsOf(
     server: 'pg1' | 'pg2',
-    isSo: (contents: DatabaseContentsReport) => boolean,
-  ): Promise<DatabaseContentsReport> {
+    isSo: (contents: DatabaseWarningsReport) => boolean,
+  ): Promise<DatabaseWarningsReport> {
     const { report } = await there().leader.until(
       server,
       ({ contents }) => contents !== undefined && isSo(contents),
@@ -68,7 +68,7 @@ describeInTurn(2, 'database inspection', function () {
     await primary.sql(
       "update pg_collation set collversion = '1.2.3' where collname in ('de-x-icu', 'fr-x-icu')",
     );
-    const isFound = ({ collations }: DatabaseContentsReport): boolean => collations.length > 0;
+    const isFound = ({ collations }: DatabaseWarningsReport): boolean => collations.length > 0;
     const found = await contentsOf(primaryName, isFound);
     expect((await contentsOf(standbyName, isFound)).collations).to.deep.equal(found.collations);
     const [seen] = found.collations;
@@ -79,7 +79,7 @@ describeInTurn(2, 'database inspection', function () {
     const repair = seen === undefined ? '' : buildCollationRepairSql(seen);
     expect(repair).to.match(/^REINDEX .*public\.item_name; ALTER COLLATION .* REFRESH VERSION;$/);
     for (const statement of repair.split(/(?<=;) /)) await primary.sql(statement);
-    const isWell = ({ collations }: DatabaseContentsReport): boolean => collations.length === 0;
+    const isWell = ({ collations }: DatabaseWarningsReport): boolean => collations.length === 0;
     await contentsOf(primaryName, isWell);
     await contentsOf(standbyName, isWell);
   });
@@ -90,7 +90,7 @@ describeInTurn(2, 'database inspection', function () {
       "create database sorted template template0 locale_provider icu icu_locale 'de-DE'",
     );
     await primary.sql("update pg_database set datcollversion = '1.2.3' where datname = 'sorted'");
-    const isFound = ({ collations }: DatabaseContentsReport): boolean => collations.length > 0;
+    const isFound = ({ collations }: DatabaseWarningsReport): boolean => collations.length > 0;
     const [seen] = (await contentsOf(primaryName, isFound)).collations;
     expect(seen?.changed.map(({ collation, recorded }) => [collation, recorded])).to.deep.equal([
       [null, '1.2.3'],

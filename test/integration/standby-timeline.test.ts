@@ -7,7 +7,7 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { readControlData } from '../../src/adapters/postgres/control-data';
+import { readControlDataWithEndLsn } from '../../src/adapters/postgres/control-data';
 import { readStandbyControlData } from '../../src/adapters/postgres/standby-timeline';
 import { slotName } from '../../src/core/names';
 import { type AssignedTask, type Report, type Upstream } from '../../src/core/protocol';
@@ -142,7 +142,9 @@ describe("a crashed standby's timeline", () => {
   it('is the new one if the standby has its WAL, although the control file is outdated', async () => {
     expect(await restart('pg1')).to.deep.equal({ stopped: 2, running: 2 });
     await expectRows('pg1', 200);
-    expect(await readControlData(directoryOf('pg1'), binDirectory)).to.include({ timeline: 1 });
+    expect(await readControlDataWithEndLsn(directoryOf('pg1'), binDirectory)).to.include({
+      timeline: 1,
+    });
   });
 
   it('is reported while PostgreSQL is stopped', async () => {

@@ -1,6 +1,6 @@
 /** Waits until the cluster reports that it is healthy, then compares its data with the model. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { isClusterServing, type ClusterStatus } from '../../src/core/status';
+import { isClusterRunningAsDeclared, type ClusterStatus } from '../../src/core/status';
 import { errorMessage } from '../../src/core/errors';
 import { Difference, TIMEOUT_MS, type Life } from './life';
 import { differences, type Contents } from './model/contents';
@@ -52,7 +52,7 @@ async function untilWell(life: Life): Promise<void> {
 
 /** A primary other than the declared one is normal after a failover, so it counts as healthy. */
 const isWell = (status: ClusterStatus, servers: readonly string[]): boolean =>
-  isClusterServing({
+  isClusterRunningAsDeclared({
     ...status,
     conditions: status.conditions.filter(({ reason }) => reason !== KEPT),
   }) &&

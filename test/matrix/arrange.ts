@@ -1,7 +1,7 @@
 /** Moves the leaders and the primary to the nodes that a cell requires, gracefully if possible. */
 import { type ClusterState } from '../../src/core/state';
 import { stateRecordName } from '../../src/core/names';
-import { SWARM_LEADER_LABEL } from '../../src/core/failover/swarm-lead';
+import { SWARM_LEADERSHIP_TRANSFER_LABEL } from '../../src/core/failover/swarm-lead';
 import { waitFor } from '../lab/shell';
 import { type Cell, type Leaders } from './cells';
 import { CLUSTER, type MatrixCluster, type Place } from './cluster';
@@ -73,7 +73,7 @@ async function leadMoved({ deployment }: MatrixCluster): Promise<void> {
   const before = await swarmLeader(lab);
   for (const node of lab.nodes()) {
     await deployment
-      .docker(['node', 'update', '--label-rm', SWARM_LEADER_LABEL, node])
+      .docker(['node', 'update', '--label-rm', SWARM_LEADERSHIP_TRANSFER_LABEL, node])
       .catch(() => null);
   }
   await deployment.letMoveSwarmLead(true);

@@ -2,7 +2,7 @@
  * Deliberately incorrect variants of the protocol. Each mutant breaks one rule by replacing a
  * function or method, and an invariant checker must detect it.
  */
-import { type TimelineLineage } from '../../src/core/replication/timelines';
+import { type TimelineHistory } from '../../src/core/replication/timelines';
 import * as assignmentModule from '../../src/core/assignment';
 import { LEADERSHIP_TIMING } from '../../src/core/failover/leadership';
 import * as contractModule from '../../src/core/failover/contract';
@@ -371,7 +371,7 @@ export const MUTANTS: readonly Mutant[] = [
       const { branchAt } = walModule;
       return replaced(walModule, {
         branchAt: (fork: Position): Branch => ({ ...branchAt(fork), timeline: 1 }),
-        lineageOf: (): TimelineLineage => ({ timeline: 1, history: [] }),
+        lineageOf: (): TimelineHistory => ({ timeline: 1, history: [] }),
       });
     },
   },

@@ -4,7 +4,7 @@
  * named), R4 (requests are not repeated) and L3 (the cluster heals).
  */
 import { findServerWithNewestData } from '../../src/core/rollback/evidence';
-import { findResolutionBlocker, resolveRollback } from '../../src/core/rollback/resolution';
+import { findRollbackResolutionBlocker, resolveRollback } from '../../src/core/rollback/resolution';
 import { buildClusterView, type ClusterView } from '../../src/core/situation';
 import { recordRecloneRequest } from '../../src/core/transitions/maintenance';
 import { missing } from './checkers/recovery';
@@ -109,10 +109,12 @@ class Run {
       const named = findServerWithNewestData(view);
       if (named === null || !newest.includes(named.name)) return 'the newest data is not named';
       if (world.servers().some(({ canAcknowledge }) => canAcknowledge)) return 'writes continue';
-      return findResolutionBlocker(view, named);
+      return findRollbackResolutionBlocker(view, named);
     });
     const view = this.view!;
-    const usable = view.servers.filter((each) => findResolutionBlocker(view, each) === null);
+    const usable = view.servers.filter(
+      (each) => findRollbackResolutionBlocker(view, each) === null,
+    );
     const kept = random.chance(0.5) ? findServerWithNewestData(view)! : random.pick(usable);
     const highest = Math.max(...world.servers().map(({ end }) => end?.branch.timeline ?? 0));
     this.protect(kept.name);

@@ -5,7 +5,7 @@
 import { expect } from 'chai';
 import * as contractModule from '../../src/core/failover/contract';
 import * as selfRenewalModule from '../../src/core/failover/self-renewal';
-import { SWARM_LEADER_LABEL } from '../../src/core/failover/swarm-lead';
+import { SWARM_LEADERSHIP_TRANSFER_LABEL } from '../../src/core/failover/swarm-lead';
 import { type ClusterState } from '../../src/core/state';
 import {
   currentLayout,
@@ -217,7 +217,9 @@ const SCENARIOS: readonly (readonly [string, Script, Partial<RunOptions>?])[] = 
   [
     'does not renew its own lease while the Swarm leadership is moved',
     async (world) => {
-      world.swarm.setNode('n3', { labels: { [SWARM_LEADER_LABEL]: 'moving 2026-01-01' } });
+      world.swarm.setNode('n3', {
+        labels: { [SWARM_LEADERSHIP_TRANSFER_LABEL]: 'moving 2026-01-01' },
+      });
       world.setManagers(TWO);
       await world.scheduler.runFor(OUTAGE_MS);
       expect(stageOf(world)).to.equal(undefined);

@@ -19,7 +19,7 @@ import {
 import {
   timelineHistoryFileName,
   parseTimelineHistory,
-  type TimelineHistories,
+  type TimelineHistoryFiles,
 } from '../../src/core/replication/timelines';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import {
@@ -122,7 +122,7 @@ export class Uploader {
   scrubEveryMs = Infinity;
   keep: number | null = null;
   primary: WalPositionAtTimestamp = { timeline: 1, lsn: lsnAt(1), at: new Date(0).toISOString() };
-  #histories: TimelineHistories = {};
+  #histories: TimelineHistoryFiles = {};
   #copies: OffSiteUploader | null = null;
   readonly #local = {
     database: DATABASE,

@@ -10,12 +10,12 @@ import {
   DEFAULT_WAL_SEGMENT_BYTES as SIZE,
 } from '../../src/core/archive/wal-files';
 import {
-  findTimelineLineage,
-  newestTimelineLineage,
+  findTimelineHistory,
+  newestTimelineHistory,
   parseTimelineHistory,
   timelineRanges,
-  type TimelineHistories,
-  type TimelineLineage,
+  type TimelineHistoryFiles,
+  type TimelineHistory,
 } from '../../src/core/replication/timelines';
 import { lsnToBytes } from '../../src/core/postgres/lsn';
 import { timelineEnd, position } from './archive-world';
@@ -25,7 +25,7 @@ const LAST = maxSegmentNumber(SIZE);
 describe('the segments of a lineage', () => {
   const rows: readonly {
     readonly name: string;
-    readonly lineage: TimelineLineage;
+    readonly lineage: TimelineHistory;
     readonly segments: SegmentInventory;
   }[] = [
     {
@@ -96,7 +96,7 @@ describe('the segments of a lineage', () => {
   it('maps every LSN to exactly one segment, on the same or a later timeline', () => {
     const lineages = fc
       .array(fc.tuple(fc.integer({ min: 1, max: 3 }), fc.nat(160)), { maxLength: 5 })
-      .map((forks): TimelineLineage => {
+      .map((forks): TimelineHistory => {
         const ends = forks.map(([, sixteenth]) => sixteenth / 16).toSorted((a, b) => a - b);
         let timeline = 0;
         const history = forks.map(([step], at) => timelineEnd((timeline += step), ends[at]!));
@@ -121,11 +121,11 @@ describe('the segments of a lineage', () => {
 });
 
 describe('timeline histories', () => {
-  const restored: TimelineHistories = { 2: [timelineEnd(1, 10.5)], 3: [timelineEnd(1, 5.5)] };
+  const restored: TimelineHistoryFiles = { 2: [timelineEnd(1, 10.5)], 3: [timelineEnd(1, 5.5)] };
 
   const newest: readonly {
     readonly name: string;
-    readonly histories: TimelineHistories;
+    readonly histories: TimelineHistoryFiles;
     readonly timeline: number;
   }[] = [
     { name: 'no history at all', histories: {}, timeline: 1 },
@@ -159,7 +159,7 @@ describe('timeline histories', () => {
 
   for (const { name, histories, timeline } of newest) {
     it(`the newest timeline is ${timeline}: ${name}`, () => {
-      expect(newestTimelineLineage(histories)).to.deep.equal({
+      expect(newestTimelineHistory(histories)).to.deep.equal({
         timeline,
         history: histories[timeline] ?? [],
       });
@@ -167,24 +167,24 @@ describe('timeline histories', () => {
   }
 
   it('recognizes the timeline of a restore to a point before the last promotion', () => {
-    const histories: TimelineHistories = {
+    const histories: TimelineHistoryFiles = {
       2: parseTimelineHistory('1\t0/7000000\tno recovery target specified\n'),
       3: parseTimelineHistory('1\t0/7000000\tx\n\n2\t0/5000000\tbefore LSN 0/5000000\n'),
     };
-    expect(newestTimelineLineage(histories).timeline).to.equal(3);
-    expect(newestTimelineLineage(histories), 'the result is cached').to.equal(
-      newestTimelineLineage(histories),
+    expect(newestTimelineHistory(histories).timeline).to.equal(3);
+    expect(newestTimelineHistory(histories), 'the result is cached').to.equal(
+      newestTimelineHistory(histories),
     );
   });
 
   it("derives a lineage from its own history or a descendant's", () => {
-    const histories: TimelineHistories = { 4: [timelineEnd(1, 1), timelineEnd(2, 2)] };
-    expect(findTimelineLineage(1, {})).to.deep.equal({ timeline: 1, history: [] });
-    expect(findTimelineLineage(4, histories)?.history).to.deep.equal(histories[4]);
-    expect(findTimelineLineage(2, histories)).to.deep.equal({
+    const histories: TimelineHistoryFiles = { 4: [timelineEnd(1, 1), timelineEnd(2, 2)] };
+    expect(findTimelineHistory(1, {})).to.deep.equal({ timeline: 1, history: [] });
+    expect(findTimelineHistory(4, histories)?.history).to.deep.equal(histories[4]);
+    expect(findTimelineHistory(2, histories)).to.deep.equal({
       timeline: 2,
       history: [timelineEnd(1, 1)],
     });
-    expect(findTimelineLineage(3, histories)).to.equal(null);
+    expect(findTimelineHistory(3, histories)).to.equal(null);
   });
 });

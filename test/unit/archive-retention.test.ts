@@ -13,13 +13,16 @@ import {
 } from '../../src/core/retention/backups';
 import { type WalRetentionInput } from '../../src/core/retention/wal';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
-import { findTimelineLineage, type TimelineHistories } from '../../src/core/replication/timelines';
+import {
+  findTimelineHistory,
+  type TimelineHistoryFiles,
+} from '../../src/core/replication/timelines';
 import { archive, backup, HOUR_MS, timelineEnd, MORNING_MS } from './archive-world';
 
 interface World {
   readonly inventory: SegmentInventory;
   readonly backups: readonly BaseBackup[];
-  readonly histories?: TimelineHistories;
+  readonly histories?: TimelineHistoryFiles;
   readonly inUse?: readonly string[];
   readonly young?: WalRetentionInput['young'];
   readonly rules: Partial<RetentionRules>;
@@ -280,7 +283,7 @@ describe('retention', () => {
   }
 
   it('never deletes a segment or parent that a retained backup needs on any timeline', () => {
-    const histories: TimelineHistories = {
+    const histories: TimelineHistoryFiles = {
       2: [timelineEnd(1, 10.5)],
       3: [timelineEnd(1, 5.5)],
       4: [timelineEnd(1, 10.5), timelineEnd(2, 14.25)],
@@ -326,7 +329,7 @@ describe('retention', () => {
         ): BackupReplayRange[] =>
           computeReplayRanges(
             { segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, inventory: i, backups: b },
-            findTimelineLineage(timeline, histories)!,
+            findTimelineHistory(timeline, histories)!,
           ).filter(({ backup: { id } }) => staying.some((each) => each.id === id));
         let isAnyUsable = false;
         for (const timeline of [1, 2, 3, 4]) {
@@ -336,7 +339,7 @@ describe('retention', () => {
         }
         const wasAnyUsable = computeReplayRanges(
           { segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, inventory, backups },
-          findTimelineLineage(4, histories)!,
+          findTimelineHistory(4, histories)!,
         ).some(({ kind }) => kind === 'usable');
         expect(isAnyUsable).to.equal(wasAnyUsable);
         for (const id of used) {

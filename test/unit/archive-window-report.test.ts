@@ -7,13 +7,13 @@ import {
   buildRecoveryWindowReport,
   type RecoveryWindowReport,
 } from '../../src/core/archive/window-report';
-import { type TimelineHistories } from '../../src/core/replication/timelines';
+import { type TimelineHistoryFiles } from '../../src/core/replication/timelines';
 import { archive, backup, timelineEnd, MORNING_MS, position } from './archive-world';
 
 const report = (
   inventory: SegmentInventory,
   backups: readonly BaseBackup[],
-  { histories = {}, timeline = 1 }: { histories?: TimelineHistories; timeline?: number } = {},
+  { histories = {}, timeline = 1 }: { histories?: TimelineHistoryFiles; timeline?: number } = {},
 ): RecoveryWindowReport =>
   buildRecoveryWindowReport(
     { segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, inventory, backups },

@@ -5,13 +5,13 @@ import { type SegmentInventory } from '../../src/core/archive/inventory';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import { computeRecoveryWindow, type RecoveryWindow } from '../../src/core/archive/window';
 import { lsnToBytes, type Lsn } from '../../src/core/postgres/lsn';
-import { type TimelineHistories } from '../../src/core/replication/timelines';
+import { type TimelineHistoryFiles } from '../../src/core/replication/timelines';
 import { archive, backup, timelineEnd, position } from './archive-world';
 
 interface World {
   readonly inventory: SegmentInventory;
   readonly backups: readonly BaseBackup[];
-  readonly histories?: TimelineHistories;
+  readonly histories?: TimelineHistoryFiles;
   readonly timeline?: number;
 }
 
@@ -32,7 +32,7 @@ function tell(reach: BackupReplayRange): string {
 
 const inSegments = (lsn: Lsn): number => Number(lsnToBytes(lsn)) / DEFAULT_WAL_SEGMENT_BYTES;
 
-const FAILOVER: TimelineHistories = { 2: [timelineEnd(1, 10.5)] };
+const FAILOVER: TimelineHistoryFiles = { 2: [timelineEnd(1, 10.5)] };
 
 describe('the recovery window', () => {
   const rows: readonly (World & {

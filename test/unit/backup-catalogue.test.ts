@@ -10,7 +10,7 @@ import { type Backup } from '../../src/core/backup/backup';
 import { type BackupFileList } from '../../src/core/backup/file-list';
 import { BackupCatalogue, UNVERIFIED_MARKER_FILE } from '../../src/instance/backup/catalogue';
 import { BackupCopier, type BackupPeers } from '../../src/instance/backup/copies';
-import { listFiles } from '../../src/instance/backup/list-files';
+import { listFilesWithChecksums } from '../../src/instance/backup/list-files';
 import { failureOf } from '../support/failure';
 
 const SYSTEM = '7575';
@@ -60,7 +60,7 @@ describe('the backup catalogue', () => {
       mkdirSync(join(directory, 'data/pg_notify'), { recursive: true });
       writeFileSync(join(directory, 'data/PG_VERSION'), 'seventeen');
       writeFileSync(join(directory, 'data/strange \n name'), '');
-      const list = await listFiles(directory, new Map(), new AbortController().signal);
+      const list = await listFilesWithChecksums(directory, new Map(), new AbortController().signal);
       await catalogue.commit(directory, describing(id, parent, changes), list);
     });
   }

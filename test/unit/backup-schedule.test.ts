@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { plainTextStyler } from '../../src/cli/text/output';
 import { formatClusterStatus } from '../../src/cli/text/status-text';
 import {
-  MAX_CRON_RUNS,
+  MAX_COUNTED_CRON_RUNS,
   countDueCronRuns,
   isTimeZone,
   nextCronOccurrence,
@@ -121,7 +121,7 @@ describe('a schedule', () => {
       first,
       '2036-11-21T02:00:00Z',
     );
-    expect(due?.count).to.equal(MAX_CRON_RUNS);
+    expect(due?.count).to.equal(MAX_COUNTED_CRON_RUNS);
   });
 
   const wrong: readonly (readonly [schedule: string, because: RegExp])[] = [

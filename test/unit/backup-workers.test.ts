@@ -16,7 +16,7 @@ import { createSegmentInventory } from '../../src/core/archive/inventory';
 import { type Backup } from '../../src/core/backup/backup';
 import { BackupManager } from '../../src/instance/backup/backups';
 import { BackupCatalogue } from '../../src/instance/backup/catalogue';
-import { listFiles } from '../../src/instance/backup/list-files';
+import { listFilesWithChecksums } from '../../src/instance/backup/list-files';
 import { parseFileList } from '../../src/instance/backup/parse-file-list';
 import { verifyBackup } from '../../src/instance/backup/verify';
 import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
@@ -93,7 +93,11 @@ class TestServer {
     await catalogue.withWorkDirectory('backup', id, async (directory) => {
       mkdirSync(join(directory, folder), { recursive: true });
       for (let n = 0; n < count; n += 1) writeFileSync(join(directory, folder, `${n}`), `row ${n}`);
-      await catalogue.commit(directory, backup, await listFiles(directory, new Map(), signal));
+      await catalogue.commit(
+        directory,
+        backup,
+        await listFilesWithChecksums(directory, new Map(), signal),
+      );
     });
     await this.backups.runWorkersOnce();
   }

@@ -6,7 +6,10 @@ import { createServer, connect } from 'node:tls';
 import { once } from 'node:events';
 import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
-import { generateCaCertificate, writeCertificate } from '../../src/adapters/tls/certificates';
+import {
+  generateCaCertificate,
+  generateKeyAndCertificate,
+} from '../../src/adapters/tls/certificates';
 
 const secret = Buffer.from('the key of the cluster');
 
@@ -20,8 +23,13 @@ describe('cluster certificates', () => {
   const make = async (
     folder: string,
     ...names: readonly string[]
-  ): ReturnType<typeof writeCertificate> =>
-    await writeCertificate({ cluster: 'orders', secret, directory: join(place, folder), names });
+  ): ReturnType<typeof generateKeyAndCertificate> =>
+    await generateKeyAndCertificate({
+      cluster: 'orders',
+      secret,
+      directory: join(place, folder),
+      names,
+    });
 
   it("cover the server's names and addresses, with a key that only the owner can read", async () => {
     const { certificate, key } = await make('a', 'pg1', 'n1.example.com', '192.0.2.1');

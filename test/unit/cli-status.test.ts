@@ -8,7 +8,7 @@ import { type RecoveryWindowReport } from '../../src/core/archive/window-report'
 import { type WalDivergence } from '../../src/core/protocol';
 import { type DataLoss } from '../../src/core/state';
 import {
-  isClusterServing,
+  isClusterRunningAsDeclared,
   type BackupStatus,
   type ServerStatus,
   type ClusterStatus,
@@ -415,9 +415,9 @@ describe('status text', () => {
       phase: 'Degraded',
       conditions: [{ type, status: 'False', reason: 'Broken', message: 'it is broken' }],
     });
-    expect(isClusterServing(without('WalArchived'))).to.equal(true);
-    expect(isClusterServing(without('ServersReady'))).to.equal(false);
-    expect(isClusterServing({ ...READY, phase: 'Switchover' })).to.equal(false);
+    expect(isClusterRunningAsDeclared(without('WalArchived'))).to.equal(true);
+    expect(isClusterRunningAsDeclared(without('ServersReady'))).to.equal(false);
+    expect(isClusterRunningAsDeclared({ ...READY, phase: 'Switchover' })).to.equal(false);
   });
 
   for (const [since, expected] of [

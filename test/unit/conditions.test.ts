@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { formatClusterStatus } from '../../src/cli/text/status-text';
 import { findPrimaryMismatch } from '../../src/cli/wait';
 import {
-  MISSING_DATA_GRACE_PERIOD_MS,
+  MISSING_MEASUREMENT_GRACE_PERIOD_MS,
   trackConditions,
   type TrackedCondition,
 } from '../../src/core/conditions/tracking';
@@ -18,7 +18,7 @@ import { type Report } from '../../src/core/protocol';
 import { type ConditionType } from '../../src/core/rules/rule';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import {
-  isClusterServing,
+  isClusterRunningAsDeclared,
   buildClusterStatus,
   type Condition,
   type ClusterStatus,
@@ -191,7 +191,7 @@ describe('conditions', () => {
       const late = after(
         [0, HEALTHY],
         [1, situation],
-        [1 + MISSING_DATA_GRACE_PERIOD_MS, situation],
+        [1 + MISSING_MEASUREMENT_GRACE_PERIOD_MS, situation],
       );
       for (const type of broken) {
         expect(summary(early, type), type).to.match(/^(False|True AwaitingEvidence)/);
@@ -235,7 +235,7 @@ describe('conditions', () => {
     it(`report ${type} as ${expected} without blocking apply --wait`, () => {
       const now = status(withReport(HEALTHY, 'pg2', report));
       expect(summary(now, type)).to.equal(expected);
-      expect(isClusterServing(now)).to.equal(true);
+      expect(isClusterRunningAsDeclared(now)).to.equal(true);
     });
   }
 
@@ -281,7 +281,7 @@ describe('conditions', () => {
       const { situation } = settle(start, (now) => {
         if (now.state !== null) expect(findPrimaryMismatch(status(now))).to.equal(null);
       });
-      expect(isClusterServing(status(situation))).to.equal(true);
+      expect(isClusterRunningAsDeclared(status(situation))).to.equal(true);
     }
   });
 });
@@ -315,7 +315,7 @@ describe('the grace period', () => {
     const untold = withReports(HEALTHY, {
       settings: { heldBack: [], refused: null, generation: 0 },
     });
-    expect(isClusterServing(after([0, HEALTHY], [1000, untold]))).to.equal(false);
+    expect(isClusterRunningAsDeclared(after([0, HEALTHY], [1000, untold]))).to.equal(false);
   });
 });
 

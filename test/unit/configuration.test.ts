@@ -11,7 +11,7 @@ import {
   describeParameterEffect,
 } from '../../src/core/spec/parameter-changes';
 import { type DumpLoadTask } from '../../src/core/backup/load';
-import { MAX_ROLLING_RESTARTS } from '../../src/core/rules/configuration';
+import { ROLLING_RESTART_BACKOFF_THRESHOLD } from '../../src/core/rules/configuration';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
@@ -148,7 +148,7 @@ const rows: readonly Row[] = [
       rollouts: {
         generation: waiting.record.generation,
         since: waiting.now,
-        count: MAX_ROLLING_RESTARTS,
+        count: ROLLING_RESTART_BACKOFF_THRESHOLD,
       },
     }),
     rule: 'restart-pending',
@@ -160,7 +160,7 @@ const rows: readonly Row[] = [
       rollouts: {
         generation: waiting.record.generation,
         since: '2025-12-31T23:00:00.000Z',
-        count: MAX_ROLLING_RESTARTS + 1,
+        count: ROLLING_RESTART_BACKOFF_THRESHOLD + 1,
       },
     }),
     rule: 'restart-pending',
@@ -172,7 +172,7 @@ const rows: readonly Row[] = [
       rollouts: {
         generation: waiting.record.generation,
         since: '2025-12-31T23:00:00.000Z',
-        count: MAX_ROLLING_RESTARTS,
+        count: ROLLING_RESTART_BACKOFF_THRESHOLD,
       },
     }),
     rule: 'restart-begin',
@@ -180,7 +180,7 @@ const rows: readonly Row[] = [
   {
     name: 'the previous rollouts were for an earlier generation',
     situation: withState(waiting, {
-      rollouts: { generation: 1, since: waiting.now, count: MAX_ROLLING_RESTARTS },
+      rollouts: { generation: 1, since: waiting.now, count: ROLLING_RESTART_BACKOFF_THRESHOLD },
     }),
     rule: 'restart-begin',
   },

@@ -3,12 +3,12 @@ import {
   describeUnreplicatedObjects,
   buildCollationRepairSql,
   type CollationMismatch,
-  type DatabaseContentsReport,
+  type DatabaseWarningsReport,
 } from '../../src/core/postgres/contents';
 import { decide } from '../../src/core/decide';
 import { planReconciliation } from '../../src/core/forecast';
 import { buildClusterView } from '../../src/core/situation';
-import { isClusterServing, buildClusterStatus } from '../../src/core/status';
+import { isClusterRunningAsDeclared, buildClusterStatus } from '../../src/core/status';
 import { running, withReport, withSpec } from '../support/world';
 
 const NOTHING = { count: 0, names: [] };
@@ -20,7 +20,7 @@ const seen = (changes: Partial<CollationMismatch> = {}): CollationMismatch => ({
 });
 const withCollations = (
   ...collations: readonly CollationMismatch[]
-): { contents: DatabaseContentsReport } => ({
+): { contents: DatabaseWarningsReport } => ({
   contents: { collations, unlogged: NOTHING, slots: [] },
 });
 
@@ -74,7 +74,9 @@ describe('a cluster whose database does not exist yet', () => {
       const seen = withReport(situation, 'pg1', { postgres: { ...postgres, isProvided } });
       const state = seen.state;
       if (state === null) throw new Error('there is no state');
-      return isClusterServing(buildClusterStatus(buildClusterView(seen, state), decide(seen)));
+      return isClusterRunningAsDeclared(
+        buildClusterStatus(buildClusterView(seen, state), decide(seen)),
+      );
     };
     expect(readyWith(false)).to.equal(false);
     expect(readyWith(true)).to.equal(true);
@@ -83,7 +85,7 @@ describe('a cluster whose database does not exist yet', () => {
 
 describe('warnings about unreplicated objects', () => {
   const names = ['app: public.cache', 'app: public.session'];
-  const contents: DatabaseContentsReport = {
+  const contents: DatabaseWarningsReport = {
     collations: [],
     unlogged: { count: 7, names },
     slots: [],

@@ -18,7 +18,7 @@ import {
 import { type VolumeSpace } from '../../src/core/disk-space';
 import { type ObservedTask } from '../../src/core/observation';
 import {
-  MIN_PROTOCOL_FOR_HANDOVER,
+  MIN_PROTOCOL_FOR_FAST_SWITCHOVER,
   PROTOCOL_VERSION,
   type ArchiveReport,
   type PrimaryReport,
@@ -1169,12 +1169,12 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'the target has an active promise to the primary',
-    situation: promised(MIN_PROTOCOL_FOR_HANDOVER),
+    situation: promised(MIN_PROTOCOL_FOR_FAST_SWITCHOVER),
     rule: 'switchover-begin',
   },
   {
     name: "the target's version cannot release its promise early",
-    situation: promised(MIN_PROTOCOL_FOR_HANDOVER - 1),
+    situation: promised(MIN_PROTOCOL_FOR_FAST_SWITCHOVER - 1),
     rule: 'switchover-refused',
     because: /cannot be promoted for another 20.0 s/,
   },

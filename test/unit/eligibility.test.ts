@@ -8,7 +8,7 @@ import { advancePrimaryPosition } from '../../src/core/memory/primary-position';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { type PrimaryReport, type Report, type StandbyReport } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
-import { ReplayTimeline } from '../../src/instance/postgres/replay-timeline';
+import { ReplayTimelineTracker } from '../../src/instance/postgres/replay-timeline';
 import { type Log } from '../../src/adapters/log';
 import { afterRecord, running, spec, stoppedReport, withReport, withState } from '../support/world';
 
@@ -202,7 +202,7 @@ describe("a restarted standby's timeline", () => {
     const query = async (): Promise<number> =>
       answers.shift() ?? (await Promise.reject(new Error('too many WAL senders')));
     const log = { warn: (message: string) => warnings.push(message) } as unknown as Log;
-    const tracker = new ReplayTimeline(query, log);
+    const tracker = new ReplayTimelineTracker(query, log);
     const timelines = [];
     for (const position of [1, 1, 1, 1, 2]) {
       timelines.push(await tracker.resolve({ ...standbyAt(mb(position)), receiver: null }));

@@ -1,7 +1,7 @@
 /** A service log may never end, because the manager waits even for unreachable nodes. */
 import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
-import { followServiceLog } from '../../src/cli/operator/log-stream';
+import { streamServiceLog } from '../../src/cli/operator/log-stream';
 import { type CliPorts } from '../../src/cli/ports';
 
 const frame = (text: string): Buffer => {
@@ -20,7 +20,7 @@ async function read(stream: PassThrough): Promise<{ lines: string[]; notes: stri
     output: { note: (text: string) => void notes.push(text) },
   } as unknown as CliPorts;
   const options = { isFollowed: false, tail: 10, silentMs: 50 };
-  await followServiceLog(ports, 'pgswarm-orders-pg1', options, (line) => void lines.push(line));
+  await streamServiceLog(ports, 'pgswarm-orders-pg1', options, (line) => void lines.push(line));
   return { lines, notes };
 }
 

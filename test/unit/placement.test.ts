@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { type ObservedNode } from '../../src/core/observation';
 import {
-  updateHandoverAttempts,
+  updateLeadershipTransferAttempts,
   findPreferredLeaderNode,
-  isHandoverDue,
+  isLeadershipTransferDue,
   topologyKey,
   trackTopologyStability,
 } from '../../src/core/failover/placement';
@@ -69,11 +69,11 @@ describe('a leadership transfer', () => {
   const attempts = { count: 3, lastMs: 0 };
 
   it('is retried with backoff and a different target after a failure', () => {
-    const failed = updateHandoverAttempts(attempts, 2500);
-    expect([isHandoverDue(failed, 239_000), isHandoverDue(failed, 240_000)]).to.deep.equal([
-      false,
-      true,
-    ]);
+    const failed = updateLeadershipTransferAttempts(attempts, 2500);
+    expect([
+      isLeadershipTransferDue(failed, 239_000),
+      isLeadershipTransferDue(failed, 240_000),
+    ]).to.deep.equal([false, true]);
     const targets = [0, 1, 2].map((count) =>
       findPreferredLeaderNode('n1', nodes, ['id-n1'], count),
     );
@@ -81,7 +81,9 @@ describe('a leadership transfer', () => {
   });
 
   it('is not delayed by earlier successful transfers', () => {
-    expect(isHandoverDue(updateHandoverAttempts(attempts, 45_000), 75_000)).to.equal(true);
+    expect(
+      isLeadershipTransferDue(updateLeadershipTransferAttempts(attempts, 45_000), 75_000),
+    ).to.equal(true);
   });
 });
 

@@ -10,7 +10,7 @@ import {
   timelineHistoryFileName,
   parseTimelineHistory,
   type ForkPoint,
-  type TimelineLineage,
+  type TimelineHistory,
   type TimelineRange,
 } from '../../src/core/replication/timelines';
 import { listSegmentFiles } from '../../src/core/archive/wal-files';
@@ -20,7 +20,7 @@ const SEGMENT_BYTES = 16 * 1024 * 1024;
 /**
  * Builds a timeline history. `[1, '0/100'], [2, '0/200'], 3` is timeline 3 with ancestors 1 and 2.
  */
-function lineage(...way: readonly (readonly [number, string] | number)[]): TimelineLineage {
+function lineage(...way: readonly (readonly [number, string] | number)[]): TimelineHistory {
   const history = way.flatMap((each) =>
     typeof each === 'number' ? [] : [{ timeline: each[0], endLsn: each[1] }],
   );
@@ -58,8 +58,8 @@ describe('a timeline history file', () => {
 describe('the point at which two servers diverged', () => {
   const rows: readonly {
     readonly name: string;
-    readonly own: TimelineLineage;
-    readonly upstream: TimelineLineage;
+    readonly own: TimelineHistory;
+    readonly upstream: TimelineHistory;
     readonly fork: ForkPoint | 'endless' | 'unrelated';
     readonly beyond?: readonly TimelineRange[];
   }[] = [

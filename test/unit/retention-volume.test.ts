@@ -17,12 +17,12 @@ import {
 } from '../../src/core/archive/wal-files';
 import { type WalRetentionDecision } from '../../src/core/retention/wal';
 import { type Backup } from '../../src/core/backup/backup';
-import { type TimelineHistories } from '../../src/core/replication/timelines';
+import { type TimelineHistoryFiles } from '../../src/core/replication/timelines';
 import { BackupManager } from '../../src/instance/backup/backups';
 import { type PeerBackupClient } from '../../src/instance/backup/peer-backups';
 import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 import { BackupCatalogue } from '../../src/instance/backup/catalogue';
-import { listFiles } from '../../src/instance/backup/list-files';
+import { listFilesWithChecksums } from '../../src/instance/backup/list-files';
 import { RetentionEnforcer, type WalRetentionPort } from '../../src/instance/retention/retention';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { discardWal } from '../../src/instance/retention/discard-wal';
@@ -42,7 +42,7 @@ class Volume implements WalRetentionPort {
   catalogue!: BackupCatalogue;
   store!: ArchiveStore;
   retention!: RetentionEnforcer;
-  histories: TimelineHistories = {};
+  histories: TimelineHistoryFiles = {};
   floors: readonly WalRetentionDecision[] | null = null;
   isPaused = false;
 
@@ -85,7 +85,7 @@ class Volume implements WalRetentionPort {
     await this.catalogue.withWorkDirectory('backup', id, async (directory) => {
       mkdirSync(join(directory, 'data'));
       writeFileSync(join(directory, 'data/PG_VERSION'), 'seventeen');
-      const list = await listFiles(directory, new Map(), new AbortController().signal);
+      const list = await listFilesWithChecksums(directory, new Map(), new AbortController().signal);
       await this.catalogue.commit(directory, backup, list);
     });
   }

@@ -16,10 +16,10 @@ import {
   type VolumeLedger,
 } from '../../src/core/rollback/ledger';
 import {
-  advanceLineage,
+  advanceTermHistory,
   checkRecordFreshness,
-  getRecordLineage,
-  type RecordLineage,
+  getRecordTermHistory,
+  type RecordTermHistory,
 } from '../../src/core/rollback/lineage';
 import { listDataLossRisks, resolveRollback } from '../../src/core/rollback/resolution';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
@@ -39,7 +39,7 @@ import {
 } from '../support/world';
 
 /** Each letter is the ID of one term. The first term uses the record's ID. */
-const lineage = (ids: string, changes: Partial<RecordLineage> = {}): RecordLineage => ({
+const lineage = (ids: string, changes: Partial<RecordTermHistory> = {}): RecordTermHistory => ({
   recordId: ids.charAt(0),
   revision: 0,
   terms: ids.split('').map((id, index) => ({ term: index + 1, id, afterRevision: 5 })),
@@ -109,9 +109,9 @@ function stopped(
 /** The record missed the promotion of pg2, and both servers are stopped. */
 function held(): ClusterSnapshot {
   const { pair, promoting } = switchover();
-  const old = stopped(pair, 'pg1', { lineage: getRecordLineage(pair.state!), written: [] });
+  const old = stopped(pair, 'pg1', { lineage: getRecordTermHistory(pair.state!), written: [] });
   return afterRecord(
-    stopped(old, 'pg2', { lineage: getRecordLineage(promoting.state!), written: [] }),
+    stopped(old, 'pg2', { lineage: getRecordTermHistory(promoting.state!), written: [] }),
   );
 }
 
@@ -140,7 +140,7 @@ describe('a rolled-back record', () => {
     const old = withState(switchover().stopping, {
       sync: { wanted: set, guaranteed: set, barrier: null },
     });
-    const ledger = { lineage: { ...getRecordLineage(old.state!), revision: 50 }, written: [] };
+    const ledger = { lineage: { ...getRecordTermHistory(old.state!), revision: 50 }, written: [] };
     const { sync, change, contract, rollback } = afterRecord(
       withReport(old, 'pg2', { ledger }),
     ).state!;
@@ -290,10 +290,10 @@ describe('a rollback combined with a move to new storage', () => {
 
   it('detects a record that missed the move', () => {
     const before = running().state!;
-    const after = advanceLineage(before, commitStorageMove(before, { server: 'pg2', to }), '');
-    expect(checkRecordFreshness(getRecordLineage(before), getRecordLineage(after))).to.equal(
-      'behind',
-    );
+    const after = advanceTermHistory(before, commitStorageMove(before, { server: 'pg2', to }), '');
+    expect(
+      checkRecordFreshness(getRecordTermHistory(before), getRecordTermHistory(after)),
+    ).to.equal('behind');
   });
 });
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { type RootKeyMountResult } from '../../src/adapters/swarm/root-key';
-import { ensureRootKeyMounted } from '../../src/operator/root-key-mount';
+import { keepRootKeyMounted } from '../../src/operator/root-key-mount';
 
 describe('a leader without the root key', () => {
   it('keeps remounting the key after stack deployments until it loses leadership', async () => {
@@ -11,7 +11,7 @@ describe('a leader without the root key', () => {
       'mounted',
     ];
     const said: string[] = [];
-    await ensureRootKeyMounted({
+    await keepRootKeyMounted({
       mount: async () => {
         const answer = answers.shift()!;
         return await (answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer));

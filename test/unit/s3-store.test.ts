@@ -14,7 +14,7 @@ import {
   S3Store,
   type S3TimingOptions,
 } from '../../src/adapters/remote/s3-store';
-import { writeCertificate } from '../../src/adapters/tls/certificates';
+import { generateKeyAndCertificate } from '../../src/adapters/tls/certificates';
 import { errorMessage } from '../../src/core/errors';
 import { OFF_SITE_CREDENTIALS_FILE } from '../../src/core/names';
 import { parseOffSiteSecret } from '../../src/core/remote/secret';
@@ -290,7 +290,7 @@ describe('S3Store', () => {
 
   describe('with TLS', () => {
     async function startTls(name = '127.0.0.1'): Promise<{ ca: string; port: number }> {
-      const files = await writeCertificate({
+      const files = await generateKeyAndCertificate({
         cluster: 'store',
         secret: Buffer.alloc(32, 1),
         directory,

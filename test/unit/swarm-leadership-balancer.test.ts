@@ -4,7 +4,7 @@
 import { expect } from 'chai';
 import {
   findSwarmLeaderOnPrimaryNode,
-  SWARM_LEADER_LABEL,
+  SWARM_LEADERSHIP_TRANSFER_LABEL,
   planSwarmLeadershipTransfer,
   formatTransferFinishedLabel,
   formatTransferStartedLabel,
@@ -34,7 +34,7 @@ const logger = (warned: (message: string) => void): Pick<Log, 'info' | 'warn'> =
   }) as unknown as Log['warn'],
 });
 const labelled = (text: string): Pick<ObservedNode, 'labels'> => ({
-  labels: { [SWARM_LEADER_LABEL]: text },
+  labels: { [SWARM_LEADERSHIP_TRANSFER_LABEL]: text },
 });
 
 describe('Swarm leader placement', () => {

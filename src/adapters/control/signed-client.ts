@@ -4,7 +4,7 @@ import { Agent, request, type IncomingMessage } from 'node:http';
 import { Agent as EncryptedAgent, request as requestEncrypted } from 'node:https';
 import { type Readable } from 'node:stream';
 import { OperatingError } from '../../core/errors';
-import { startTimeout, runWithTimeout } from '../timeout';
+import { createClearableTimeoutSignal, runWithTimeout } from '../timeout';
 import { pskAgentOptions, isTlsHandshakeError } from './encryption';
 import { type HostPort } from './operator-directory';
 import {
@@ -122,7 +122,7 @@ export class SignedHttpClient {
     options: SignedRequestOptions,
   ): Promise<SignedResponse & { readonly content: Readable | null }> {
     // The timeout also covers reading the content.
-    const { signal, timer } = startTimeout(options.timeoutMs, signalsOf(options));
+    const { signal, timer } = createClearableTimeoutSignal(options.timeoutMs, signalsOf(options));
     return await this.#exchange(endpoint, options, signal, async (response, nonce, key) => {
       const metadata = response.headers[FILE_METADATA_HEADER];
       const isFile = typeof metadata === 'string';

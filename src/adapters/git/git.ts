@@ -45,7 +45,10 @@ export async function runGit(args: readonly string[], options: GitOptions): Prom
  * Runs git and returns true for exit status 0 or false for exit status 1. Throws on any other
  * status.
  */
-export async function runGitCheck(args: readonly string[], options: GitOptions): Promise<boolean> {
+export async function runGitPredicate(
+  args: readonly string[],
+  options: GitOptions,
+): Promise<boolean> {
   const ended = await run(args, options);
   if (ended.status !== 0 && ended.status !== 1) throw failure(args, ended);
   return ended.status === 0;

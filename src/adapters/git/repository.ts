@@ -10,7 +10,7 @@ import { OperatingError, errorMessage } from '../../core/errors';
 import { MAX_YAML_FILE_BYTES } from '../files/yaml';
 import { GitBlobReader } from './blob-reader';
 import { isCorruptRepositoryError } from './failures';
-import { runGitCheck, runGit, type GitOptions } from './git';
+import { runGitPredicate, runGit, type GitOptions } from './git';
 
 export interface GitTreeEntry {
   readonly path: string;
@@ -183,7 +183,7 @@ export class GitRepository {
 
   async #runPredicate(args: readonly string[], signal: AbortSignal): Promise<boolean> {
     const environment = { ...this.#environment };
-    return this.#detectCorruption(args, runGitCheck(args, { environment, signal }));
+    return this.#detectCorruption(args, runGitPredicate(args, { environment, signal }));
   }
 
   /**

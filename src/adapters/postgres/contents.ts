@@ -2,7 +2,7 @@
 import {
   MAX_LISTED_NAMES,
   type CollationMismatch,
-  type DatabaseContentsReport,
+  type DatabaseWarningsReport,
   type LogicalSlot,
   type TruncatedNameList,
 } from '../../core/postgres/contents';
@@ -74,7 +74,7 @@ interface Row {
 export async function inspectDatabases(
   address: LocalPostgresAddress,
   onDatabase?: () => void,
-): Promise<DatabaseContentsReport> {
+): Promise<DatabaseWarningsReport> {
   const rows: { readonly database: string; readonly row: Row }[] = [];
   for (const database of await query<{ name: string }>(address, OPEN_DATABASES, [])) {
     const [row] = await query<Row>({ ...address, database: database.name }, DATABASE_CONTENTS, [

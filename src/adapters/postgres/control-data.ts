@@ -55,7 +55,7 @@ export function parseControlData(text: string): ControlDataFields {
  * `pg_last_wal_replay_lsn()` on a standby that has replayed everything. For a stopped standby it is
  * the replay position. After a crash it is only a lower bound.
  */
-export async function readControlData(
+export async function readControlDataWithEndLsn(
   dataDirectory: string,
   binDirectory: string,
 ): Promise<ControlData> {

@@ -20,7 +20,7 @@ export interface DivergedWalSummary {
   /** False if some segments are missing, in which case the results are lower bounds. */
   readonly isWhole: boolean;
   /** The end position of each non-empty WAL range, in order. */
-  readonly ends: readonly TimelineEnd[];
+  readonly ends: readonly TimelineWalRange[];
   /** Number of committed transactions, including COMMIT PREPARED. */
   readonly commits: number;
   /**
@@ -33,13 +33,13 @@ export interface DivergedWalSummary {
   readonly lastCommitAt: string | null;
 }
 
-export interface TimelineEnd {
+export interface TimelineWalRange {
   readonly timeline: number;
   readonly fromLsn: Lsn;
   readonly endLsn: Lsn;
 }
 
-export interface WalSource {
+export interface WalDumpSource {
   readonly walDirectory: string;
   readonly segmentBytes: number;
   readonly binDirectory: string;
@@ -79,7 +79,7 @@ const PREPARE = /desc: PREPARE /;
  */
 export async function summarizeDivergedWal(
   ranges: readonly TimelineRange[],
-  source: WalSource,
+  source: WalDumpSource,
 ): Promise<DivergedWalSummary> {
   let summary = EMPTY_SUMMARY;
   for (const range of ranges) {
@@ -104,7 +104,7 @@ export async function summarizeDivergedWal(
 /** Runs pg_waldump on a range. Nothing is read if the range's first segment is missing. */
 export async function dumpTimelineRange(
   range: TimelineRange,
-  source: WalSource,
+  source: WalDumpSource,
   onLine: (line: string) => void,
 ): Promise<void> {
   const numbers = await writtenSegments(range, source);
@@ -146,7 +146,7 @@ export function addWalRecordToSummary(
  */
 async function writtenSegments(
   { timeline, fromLsn, endLsn }: TimelineRange,
-  { walDirectory, segmentBytes }: WalSource,
+  { walDirectory, segmentBytes }: WalDumpSource,
 ): Promise<readonly number[]> {
   const first = segmentNumberAtLsn(fromLsn, segmentBytes);
   const last = endLsn === null ? Infinity : segmentNumberBeforeLsn(endLsn, segmentBytes);
@@ -195,7 +195,7 @@ function firstReadable(
 function waldumpArguments(
   { timeline, fromLsn, endLsn }: TimelineRange,
   last: number,
-  { walDirectory, segmentBytes, recordsMax }: WalSource,
+  { walDirectory, segmentBytes, recordsMax }: WalDumpSource,
 ): readonly string[] {
   const endsInLast = endLsn !== null && segmentNumberBeforeLsn(endLsn, segmentBytes) === last;
   return [

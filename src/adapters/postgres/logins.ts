@@ -1,7 +1,7 @@
 /** Sets the passwords of the logins managed by `pgswarm password`. Runs on the primary. */
 import {
   detectExistingPasswordRotations,
-  planMarkerCleanup,
+  planRotationMarkerCleanup,
   type RoleWithVerifier,
   planLoginChange,
   loginName,
@@ -33,7 +33,7 @@ export async function reconcileRotationMarkers(
 ): Promise<LoginRotations | null> {
   const roles = await connection.query<RoleWithVerifier>(LIST_ROLES_SQL, { timeoutMs: TIMEOUT_MS });
   const isInheriting = inheritedPasswords === 'pending';
-  for (const statement of planMarkerCleanup(roles, { logins, isInheriting })) {
+  for (const statement of planRotationMarkerCleanup(roles, { logins, isInheriting })) {
     await connection.query(statement, { timeoutMs: TIMEOUT_MS });
   }
   return isInheriting ? detectExistingPasswordRotations(roles) : null;

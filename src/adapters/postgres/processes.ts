@@ -15,7 +15,7 @@ import { readFile, realpath } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fallbackIfNotFound } from '../files/missing';
-import { getResolvedPath, recordResolvedPath } from './resolved-paths';
+import { getCachedRealPath, recordResolvedPath } from './resolved-paths';
 
 const ROUND_MS = 2;
 /**
@@ -34,7 +34,7 @@ const WALRECEIVER = /^postgres: (\S+: )?walreceiver\b/;
 
 /** Returns the PIDs of all PostgreSQL processes running in the given data directory. */
 export function findServerProcesses(dataDirectory: string): readonly number[] {
-  return [...scanProcesses(getResolvedPath(dataDirectory))];
+  return [...scanProcesses(getCachedRealPath(dataDirectory))];
 }
 
 /**
@@ -77,7 +77,7 @@ function* scanProcesses(path: string): Generator<number> {
  * synchronously, before the promise is returned.
  */
 export async function killServerProcesses(dataDirectory: string): Promise<void> {
-  const path = getResolvedPath(dataDirectory);
+  const path = getCachedRealPath(dataDirectory);
   // This loop has no timeout. The server must not be reported as stopped while a surviving process
   // could still acknowledge commits.
   for (let roundMs = ROUND_MS; ; roundMs = Math.min(roundMs * ROUND_GROWTH, ROUND_MAX_MS)) {

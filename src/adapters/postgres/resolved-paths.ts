@@ -9,11 +9,11 @@ const resolvedPaths = new Map<string, string>();
 const listeners = new Set<(directory: string) => void>();
 
 /** Returns the directory's cached real path without accessing the file system. */
-export const getResolvedPath = (directory: string): string =>
+export const getCachedRealPath = (directory: string): string =>
   resolvedPaths.get(directory) ?? resolve(directory);
 
 export function recordResolvedPath(directory: string, path: string): void {
-  if (path === getResolvedPath(directory)) return;
+  if (path === getCachedRealPath(directory)) return;
   resolvedPaths.set(directory, path);
   for (const listener of listeners) listener(directory);
 }

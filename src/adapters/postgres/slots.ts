@@ -44,7 +44,7 @@ export function planSlotChanges(
  * Creates missing replication slots and drops obsolete ones. Active slots are never dropped,
  * because their consumers would lose their positions.
  */
-export async function ensureSlots(
+export async function reconcileSlots(
   connection: LocalConnection,
   wanted: readonly string[],
   existing: readonly PhysicalSlotInfo[],

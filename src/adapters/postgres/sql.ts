@@ -369,7 +369,7 @@ select from pg_file_settings
  * Queries the settings that another server needs in order to restore a dump from this one, mainly
  * preloaded libraries and their parameters.
  */
-export const RESTORE_PARAMETERS_SQL = `
+export const DUMP_REQUIRED_SETTINGS_SQL = `
 select name, current_setting(name) as value from pg_settings
  where name in ('shared_preload_libraries', 'max_locks_per_transaction')
     or name like '%.%' and source = 'configuration file'`;

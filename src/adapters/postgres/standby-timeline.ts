@@ -8,8 +8,8 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type ControlData } from '../../core/protocol';
-import { isInTimelineLineage, parseTimelineHistory } from '../../core/replication/timelines';
-import { readControlData, readControlFields } from './control-data';
+import { isInTimelineHistory, parseTimelineHistory } from '../../core/replication/timelines';
+import { readControlDataWithEndLsn, readControlFields } from './control-data';
 import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 import { readRecordEndLsn } from './wal-record';
 import { dumpTimelineRange } from './diverged-wal';
@@ -50,7 +50,7 @@ export async function readStandbyControlData(
   dataDirectory: string,
   binDirectory: string,
 ): Promise<ControlData> {
-  const control = await readControlData(dataDirectory, binDirectory);
+  const control = await readControlDataWithEndLsn(dataDirectory, binDirectory);
   const walDirectory = join(dataDirectory, 'pg_wal');
   const switches = await listLaterSwitches(walDirectory, control);
   if (switches.length === 0) return control;
@@ -82,7 +82,7 @@ async function listLaterSwitches(
     if (timeline <= control.timeline) continue;
     const history = parseTimelineHistory(await readFile(join(walDirectory, name), 'utf8'));
     const lsn = history.at(-1)?.endLsn;
-    if (lsn !== undefined && isInTimelineLineage(position, { timeline, history })) {
+    if (lsn !== undefined && isInTimelineHistory(position, { timeline, history })) {
       switches.push({ timeline, lsn });
     }
   }

@@ -10,7 +10,7 @@ import { CLONE_APPLICATION_NAME, SWITCH_WAL_SQL, type WalSwitchRow } from './sql
 import {
   timelineHistoryFileName,
   parseTimelineHistory,
-  type TimelineLineage,
+  type TimelineHistory,
 } from '../../core/replication/timelines';
 import { connectWithFallback, type ConnectionTarget } from './session';
 import {
@@ -42,7 +42,7 @@ const INVALID_PASSWORD = '28P01';
 const ROLES_MAX_MS = 5000;
 const ROLES_POLL_MS = 100;
 
-export interface UpstreamTimelineInfo extends TimelineLineage {
+export interface UpstreamTimelineInfo extends TimelineHistory {
   /** The upstream's WAL flush LSN. */
   readonly lsn: Lsn;
 }
@@ -57,7 +57,10 @@ export interface UpstreamDiskUsage {
  * the slot on the upstream, so that WAL is retained from the start of the clone (manual: "Streaming
  * Replication Protocol").
  */
-export async function prepareUpstream(upstream: Upstream, password: string): Promise<void> {
+export async function verifyUpstreamAndCreateSlot(
+  upstream: Upstream,
+  password: string,
+): Promise<void> {
   const deadlineMs = performance.now() + ROLES_MAX_MS;
   for (;;) {
     try {

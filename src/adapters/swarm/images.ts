@@ -1,6 +1,6 @@
 /** Builds, pulls and pushes images, and copies them between Docker daemons. */
 import { Readable } from 'node:stream';
-import { type DockerMessage } from '../../core/building/progress';
+import { type DockerProgressMessage } from '../../core/building/progress';
 import { ANONYMOUS_REGISTRY_AUTH } from '../registry-credentials';
 import { type Docker } from './docker';
 import { classifyDockerError, hasErrorCode } from './errors';
@@ -27,7 +27,7 @@ export interface ImageBuildRequest {
 }
 
 /** Docker's progress messages. The consumer must check them for errors. */
-export type DockerProgressStream = AsyncIterable<DockerMessage>;
+export type DockerProgressStream = AsyncIterable<DockerProgressMessage>;
 
 export class ImageClient {
   readonly #docker: Docker;
@@ -144,9 +144,10 @@ async function* parseMessages(answer: Readable): DockerProgressStream {
   for await (const part of answer.setEncoding('utf8') as AsyncIterable<string>) {
     const lines = `${partialLine}${part}`.split('\n');
     partialLine = lines.pop() ?? '';
-    for (const line of lines) if (line.trim() !== '') yield JSON.parse(line) as DockerMessage;
+    for (const line of lines)
+      if (line.trim() !== '') yield JSON.parse(line) as DockerProgressMessage;
   }
-  if (partialLine.trim() !== '') yield JSON.parse(partialLine) as DockerMessage;
+  if (partialLine.trim() !== '') yield JSON.parse(partialLine) as DockerProgressMessage;
 }
 
 // ── Docker API responses ─────────────────────────────────────────────────────────────────────────

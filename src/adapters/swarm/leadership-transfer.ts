@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { OperatingError } from '../../core/errors';
 import {
-  SWARM_LEADER_LABEL,
+  SWARM_LEADERSHIP_TRANSFER_LABEL,
   formatTransferFinishedLabel,
   formatTransferStartedLabel,
 } from '../../core/failover/swarm-lead';
@@ -72,6 +72,6 @@ async function setNodeRole(
   Role: 'manager' | 'worker',
   note: string,
 ): Promise<void> {
-  const Labels = { ...spec.Labels, [SWARM_LEADER_LABEL]: note };
+  const Labels = { ...spec.Labels, [SWARM_LEADERSHIP_TRANSFER_LABEL]: note };
   await docker.post(`/nodes/${id}/update`, { query: { version }, body: { ...spec, Role, Labels } });
 }

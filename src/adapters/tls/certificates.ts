@@ -43,7 +43,7 @@ export const tlsFilePaths = (directory: string): TlsFiles => ({
 });
 
 /** Generates a new key and certificate. Each file is replaced atomically. */
-export async function writeCertificate(options: CertificateOptions): Promise<TlsFiles> {
+export async function generateKeyAndCertificate(options: CertificateOptions): Promise<TlsFiles> {
   const { directory, names } = options;
   const files = tlsFilePaths(directory);
   const part = (name: string): string => join(directory, `${name}.new`);

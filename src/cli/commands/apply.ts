@@ -25,7 +25,11 @@ import {
 import { waitUntilReady } from '../wait';
 import { storeNewClusterSpec } from '../subnet-claim';
 import { assertStorageSupported } from '../storage-support';
-import { isSmallSwarm, layoutAfterApply, plannedLayout } from '../../core/what-if/quorum-loss';
+import {
+  lacksManagerFaultTolerance,
+  layoutAfterApply,
+  plannedLayout,
+} from '../../core/what-if/quorum-loss';
 import { loadClusterWithSpec } from '../cluster';
 
 export interface ApplyOptions {
@@ -190,7 +194,7 @@ async function estimate(
   { record, present, nodes }: SpecProposal,
 ): Promise<ReliabilityEstimates> {
   const layout =
-    present !== null && nodes.length > 1 && isSmallSwarm(nodes)
+    present !== null && nodes.length > 1 && lacksManagerFaultTolerance(nodes)
       ? layoutAfterApply((await loadClusterWithSpec(ports, record)).view)
       : plannedLayout(record.spec, nodes);
   return computeReliabilityEstimates(record.spec, null, layout);

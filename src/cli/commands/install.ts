@@ -75,7 +75,7 @@ export async function runUpgrade(
   }
   const before = serviceImage(present.spec);
   const name = image ?? imageForVersion(before, version());
-  if (image === undefined && name !== before) await assertImageAvailable(ports, name);
+  if (image === undefined && name !== before) await assertLocalOnlyImageExists(ports, name);
   await deployOperators(ports, { name, choices: {}, wait, isUpgrade: true });
   return EXIT_SUCCESS;
 }
@@ -159,7 +159,7 @@ async function createOperatorService(
 ): Promise<DeploymentResult> {
   const installation = ports.connect().installation();
   const name = request.name ?? formatLocalImageName(version());
-  if (request.name === null) await assertImageAvailable(ports, name);
+  if (request.name === null) await assertLocalOnlyImageExists(ports, name);
   const logins = await findRegistryLogins(ports, name);
   const auth = logins.authFor(name);
   const image = await resolveImageDigest(ports, name, auth);
@@ -246,7 +246,7 @@ async function isOutdated(ports: CliPorts, spec: ServiceSpec): Promise<boolean> 
  * Throws if a local-only image (one with no registry in its name) is missing on this manager,
  * because the manager would be unable to pull it.
  */
-export async function assertImageAvailable(
+export async function assertLocalOnlyImageExists(
   { connect, signal }: CliPorts,
   image: string,
 ): Promise<void> {

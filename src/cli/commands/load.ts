@@ -1,7 +1,7 @@
 /** `pgswarm load`: loads one database from a dump into the running primary. */
 import {
   describeDumpLoad,
-  describeReplicationConflict,
+  describeLogicalReplicationLoadBlocker,
   describeUnloggedDataLoss,
   type DumpLoadRequest,
   type DumpLoadResult,
@@ -94,7 +94,7 @@ function requireDump(
  */
 function assertNoSubscriptions({ subscriptions = [] }: Spec, database: string): void {
   const names = subscriptions.filter((each) => each.database === database).map(({ name }) => name);
-  const obstacle = describeReplicationConflict(database, names, []);
+  const obstacle = describeLogicalReplicationLoadBlocker(database, names, []);
   if (obstacle !== null) throw createCommandError('DatabaseReplicated', obstacle);
 }
 

@@ -4,7 +4,7 @@ import { type Spec } from '../../core/spec/spec';
 import { readSpec } from '../cluster';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { formatLogLine } from '../text/log-lines';
-import { followServiceLog } from '../operator/log-stream';
+import { streamServiceLog } from '../operator/log-stream';
 import { type CliPorts } from '../ports';
 import { requireServer } from '../servers';
 
@@ -47,7 +47,7 @@ async function showLog(
   const prefix = label === null || !isTerminal ? '' : `${paint('strong', label)}  `;
   const isFollowed = options.follow === true;
   const service = serviceName(cluster, name);
-  await followServiceLog(ports, service, { isFollowed, tail: options.tail }, (line) => {
+  await streamServiceLog(ports, service, { isFollowed, tail: options.tail }, (line) => {
     output.print(prefix + (isTerminal ? formatLogLine(line, paint) : line));
   });
 }

@@ -28,7 +28,7 @@ interface MoveOptions {
  * Requests a storage move for a server. Returns false if the server already uses the storage
  * declared in the spec.
  */
-export async function moveStorage(ports: CliPorts, options: MoveOptions): Promise<boolean> {
+export async function requestStorageMove(ports: CliPorts, options: MoveOptions): Promise<boolean> {
   const { spec, state, server } = options;
   const { cluster } = spec;
   const { name, storage: to = {} } = server;

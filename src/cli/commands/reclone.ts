@@ -12,7 +12,7 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest, type UserRequest } from '../submit-request';
 import { requireServer, explainBlockedCommits } from '../servers';
-import { moveStorage } from './move-storage';
+import { requestStorageMove } from './move-storage';
 
 export interface RecloneOptions {
   readonly yes?: boolean;
@@ -32,7 +32,7 @@ export async function run(
   const declared = requireServer(spec, server);
   const state = (await readState(store, cluster))?.value ?? null;
   if (state !== null && options.cancel !== true) {
-    const isMoving = await moveStorage(ports, { ...options, spec, state, server: declared });
+    const isMoving = await requestStorageMove(ports, { ...options, spec, state, server: declared });
     if (isMoving) return EXIT_SUCCESS;
   }
   return await recloneInPlace(ports, { spec, state }, server, options);

@@ -6,7 +6,7 @@ import { encryptRecoveryFile } from '../../adapters/files/recovery-file';
 import { fingerprint } from '../../adapters/keys';
 import { errorMessage } from '../../core/errors';
 import {
-  buildRecoveryDocument,
+  buildRecoveryClusterFile,
   describeMissingSecrets,
   type RecoveryFileContents,
 } from '../../core/recovery/contents';
@@ -80,7 +80,7 @@ async function runExtract(
   const { output } = ports;
   const { clusters, exportedAt } = await openRecoveryFile(ports, file, passphraseFile);
   const files = clusters.flatMap((cluster) => {
-    const document = buildRecoveryDocument(cluster, fromOffSite ? 'off-site' : 'volumes');
+    const document = buildRecoveryClusterFile(cluster, fromOffSite ? 'off-site' : 'volumes');
     if (document !== null) {
       return [
         { path: join(to, `${cluster.name}.yaml`), text: `${serializeOutput(document, 'yaml')}\n` },

@@ -4,7 +4,7 @@
  */
 import { describeServerData, findServerWithNewestData } from '../../core/rollback/evidence';
 import {
-  findResolutionBlocker,
+  findRollbackResolutionBlocker,
   listDataLossRisks,
   listServersToReclone,
   resolveRollback,
@@ -81,7 +81,7 @@ async function obtainConsent(
   kept: ServerView,
   { acceptDataLoss, yes }: ResolveOptions,
 ): Promise<void> {
-  const obstacle = findResolutionBlocker(view, kept);
+  const obstacle = findRollbackResolutionBlocker(view, kept);
   if (obstacle !== null) {
     const text = `Could not keep the data on ${kept.name}: ${obstacle}. To list the servers, run: pgswarm resolve ${view.spec.cluster}`;
     throw createCommandError('CannotResolve', text);

@@ -9,7 +9,7 @@ import { FileSystemStore } from '../../adapters/remote/file-system-store';
 import { OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { S3Store } from '../../adapters/remote/s3-store';
 import { errorMessage } from '../../core/errors';
-import { type DatabaseListing, type StoreListing } from '../../core/remote/listing';
+import { type DatabaseSystemListing, type StoreListing } from '../../core/remote/listing';
 import { parseOffSiteSecret } from '../../core/remote/secret';
 import { type S3Location } from '../../core/remote/spec';
 import { downloadDump } from '../../instance/restore/download-dump';
@@ -122,7 +122,10 @@ function formatListing({ databases, problem, isVerified }: StoreListing): string
   ].join('\n\n');
 }
 
-function formatDatabaseListing(database: DatabaseListing, overallProblem: string | null): string {
+function formatDatabaseListing(
+  database: DatabaseSystemListing,
+  overallProblem: string | null,
+): string {
   const { systemIdentifier, backups, reaches, unreadable, problem } = database;
   const rows = backups.map(({ id, method = '-', parent, stoppedAt = '-', bytes, wal, state }) => [
     id,

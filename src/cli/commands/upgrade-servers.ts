@@ -2,7 +2,7 @@
 import { isSameImage, getRecordedImage } from '../../core/swarm/image';
 import { findPrimaryServiceDrift, hasServiceDrifted } from '../../core/swarm/drift';
 import { type ClusterView } from '../../core/situation';
-import { isClusterServing } from '../../core/status';
+import { isClusterRunningAsDeclared } from '../../core/status';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
@@ -111,7 +111,10 @@ function isDone({ view, status }: LoadedCluster, image: string): boolean {
     return false;
   }
   if (needsManualRestart(view)) return true;
-  return !view.servers.some((each) => hasServiceDrifted(each, view)) && isClusterServing(status);
+  return (
+    !view.servers.some((each) => hasServiceDrifted(each, view)) &&
+    isClusterRunningAsDeclared(status)
+  );
 }
 
 const needsManualRestart = (view: ClusterView): boolean =>

@@ -15,7 +15,7 @@ const INCOMPLETE_LOG_WARNING = 'The log may be incomplete because a node did not
  * Invokes the callback for each line until the log ends or the user presses Ctrl-C. Unless
  * `isFollowed` is set, also stops with a warning if no data arrives for `silentMs`.
  */
-export async function followServiceLog(
+export async function streamServiceLog(
   { connect, signal, output }: CliPorts,
   service: string,
   {
@@ -56,7 +56,7 @@ export async function readServiceLog(
   tail: number,
 ): Promise<string> {
   const lines: string[] = [];
-  await followServiceLog(
+  await streamServiceLog(
     ports,
     service,
     { isFollowed: false, tail },

@@ -15,7 +15,7 @@ import {
 import { identityRecordName, type ClusterIdentity } from '../../core/recovery/identity';
 import { type ClusterState } from '../../core/state';
 import { imageForVersion } from '../../core/swarm/image-name';
-import { assertImageAvailable, runInstall, type InstallOptions } from '../commands/install';
+import { assertLocalOnlyImageExists, runInstall, type InstallOptions } from '../commands/install';
 import { createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { readOperatorRootKey, requireSecureConnection, type KeyAccessOptions } from './key-access';
@@ -79,7 +79,7 @@ async function withSavedOptions(
   // Use the image that matches the CLI's version. The pgswarm version recorded in the recovery file
   // may be too old to read the data or to support `ClusterIdentity` records.
   const image = imageForVersion(installation.image, version());
-  if (options.image === undefined) await assertImageAvailable(ports, image);
+  if (options.image === undefined) await assertLocalOnlyImageExists(ports, image);
   const saved = Object.entries(installation).filter(
     ([name]) => options.git !== false || !name.startsWith('git'),
   );

@@ -2,7 +2,7 @@
 import { isPhysicalBackup } from '../backup/backup';
 import { type BackupSummary } from '../backup/task';
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
-import { timelineRanges, type TimelineLineage } from '../replication/timelines';
+import { timelineRanges, type TimelineHistory } from '../replication/timelines';
 import {
   containsSegment,
   describeSegmentRange,
@@ -103,7 +103,7 @@ export type UsableBackup = Extract<BackupReplayRange, { kind: 'usable' }>;
  */
 export function computeReplayRanges(
   contents: ArchiveContents,
-  lineage: TimelineLineage,
+  lineage: TimelineHistory,
 ): readonly BackupReplayRange[] {
   const lineageSegments = filterSegmentsByTimelineHistory(lineage, contents.segmentBytes);
   return sortByStopLsn(contents.backups).map((backup): BackupReplayRange => {
@@ -161,7 +161,7 @@ function brokenChainReason(backup: BaseBackup, backups: readonly BaseBackup[]): 
  */
 export function describeTimelineMismatch(
   { id, timeline, stopLsn }: BaseBackup,
-  lineage: TimelineLineage,
+  lineage: TimelineHistory,
 ): string | null {
   const timelineRange = timelineRanges(lineage).find((each) => each.timeline === timeline);
   if (timelineRange === undefined) {

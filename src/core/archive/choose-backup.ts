@@ -5,10 +5,10 @@
  */
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import {
-  newestTimelineLineage,
-  findTimelineLineage,
-  isInTimelineLineage,
-  type TimelineHistories,
+  newestTimelineHistory,
+  findTimelineHistory,
+  isInTimelineHistory,
+  type TimelineHistoryFiles,
 } from '../replication/timelines';
 import { describeRecoveryTarget, type RestoreTarget } from '../restore/target';
 import {
@@ -35,7 +35,7 @@ export interface RestoreRequest {
 }
 
 export interface RestorableArchive extends ArchiveContents {
-  readonly histories: TimelineHistories;
+  readonly histories: TimelineHistoryFiles;
   /**
    * Timestamped WAL positions. Together with the backups' stop positions, they are used to estimate
    * whether a target time is reachable.
@@ -56,7 +56,7 @@ export type BackupSelection =
       readonly backup: BaseBackup;
       /**
        * The target timeline. It is always passed to PostgreSQL as a number rather than as `latest`;
-       * see `newestTimelineLineage`.
+       * see `newestTimelineHistory`.
        */
       readonly timeline: number;
       /** The archived segments in the target timeline's history. There may be gaps. */
@@ -149,7 +149,7 @@ export function resolveTargetTimeline(
   archive: RestorableArchive,
 ): number {
   if (typeof target.timeline === 'number') return target.timeline;
-  const newest = newestTimelineLineage(archive.histories).timeline;
+  const newest = newestTimelineHistory(archive.histories).timeline;
   if (target.timeline === 'latest') return newest;
   const named = archive.backups.find((backup) => backup.id === id);
   return (named ?? sortByStopLsn(archive.backups).at(-1))?.timeline ?? newest;
@@ -157,7 +157,7 @@ export function resolveTargetTimeline(
 
 function segmentsTo(to: number, archive: RestorableArchive): SegmentInventory {
   const { histories, inventory, segmentBytes } = archive;
-  const lineage = findTimelineLineage(to, histories);
+  const lineage = findTimelineHistory(to, histories);
   return lineage === null
     ? []
     : intersectSegmentInventories(
@@ -261,14 +261,14 @@ const hadNotPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boole
  * stop positions.
  */
 function collectMilestones({ archive, window }: ArchiveContext): readonly TimestampedWalPosition[] {
-  const lineage = findTimelineLineage(window.timeline, archive.histories);
+  const lineage = findTimelineHistory(window.timeline, archive.histories);
   const ends = window.backups.map(({ backup: { timeline, stopLsn: lsn, stoppedAtMs: atMs } }) => ({
     timeline,
     lsn,
     atMs,
   }));
   return [...archive.milestones, ...ends].filter(
-    (each) => lineage !== null && isInTimelineLineage(each, lineage),
+    (each) => lineage !== null && isInTimelineHistory(each, lineage),
   );
 }
 

@@ -4,8 +4,8 @@
  */
 import {
   timelineHistoryFileName,
-  newestTimelineLineage,
-  type TimelineHistories,
+  newestTimelineHistory,
+  type TimelineHistoryFiles,
 } from '../replication/timelines';
 import { sortByStopLsn, describeTimelineMismatch, type ArchiveContents } from './backups';
 import {
@@ -24,7 +24,7 @@ export interface ArchiveGapCheckInput extends ArchiveContents {
    * lost.
    */
   readonly known: SegmentInventory;
-  readonly histories: TimelineHistories;
+  readonly histories: TimelineHistoryFiles;
   readonly hasHistory: (timeline: number) => boolean;
 }
 
@@ -52,7 +52,7 @@ const PERSISTENT_AFTER_MS = 90_000;
 /** Finds the first missing file that is needed to replay WAL from the archive's oldest backup. */
 export function findArchiveGap(archive: ArchiveGapCheckInput): ArchiveGap | null {
   const { segmentBytes, inventory, histories } = archive;
-  const lineage = newestTimelineLineage(histories);
+  const lineage = newestTimelineHistory(histories);
   const oldest = sortByStopLsn(archive.backups).find(
     (each) => describeTimelineMismatch(each, lineage) === null,
   );

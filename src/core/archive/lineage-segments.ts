@@ -4,7 +4,7 @@
  * to the switch point (xlog.c, `XLogInitNewTimeline`). The segment containing the switch therefore
  * belongs to the new timeline, and the old timeline's file with that number is excluded.
  */
-import { timelineRanges, type TimelineLineage } from '../replication/timelines';
+import { timelineRanges, type TimelineHistory } from '../replication/timelines';
 import { containsSegment, mergeSegmentInventories, type SegmentInventory } from './inventory';
 import { maxSegmentNumber, segmentNumberAtLsn, type WalSegment } from './wal-files';
 
@@ -13,7 +13,7 @@ import { maxSegmentNumber, segmentNumberAtLsn, type WalSegment } from './wal-fil
  * timeline.
  */
 export function filterSegmentsByTimelineHistory(
-  lineage: TimelineLineage,
+  lineage: TimelineHistory,
   segmentBytes: number,
 ): SegmentInventory {
   const ranges = timelineRanges(lineage).map(({ timeline, fromLsn, endLsn }) => ({
@@ -40,6 +40,6 @@ export function filterSegmentsByTimelineHistory(
  */
 export const isSegmentInTimelineHistory = (
   segment: WalSegment,
-  lineage: TimelineLineage,
+  lineage: TimelineHistory,
   segmentBytes: number,
 ): boolean => containsSegment(filterSegmentsByTimelineHistory(lineage, segmentBytes), segment);

@@ -3,7 +3,7 @@
  * fetched from a peer.
  */
 import { type ArchivedWalInventory } from '../protocol';
-import { newestTimelineLineage, type TimelineHistories } from '../replication/timelines';
+import { newestTimelineHistory, type TimelineHistoryFiles } from '../replication/timelines';
 import {
   intersectSegmentInventories,
   findMissingSegments,
@@ -19,7 +19,7 @@ export interface MissingWalCheckInput {
   readonly segmentBytes: number;
   readonly own: SegmentInventory;
   /** All known timeline histories, including those reported by peers. */
-  readonly histories: TimelineHistories;
+  readonly histories: TimelineHistoryFiles;
   readonly peers: readonly Pick<ArchivedWalInventory, 'ranges' | 'histories'>[];
   /**
    * The WAL retention cutoffs. Older segments were deleted deliberately and must not be fetched
@@ -39,7 +39,7 @@ export interface MissingWalCheckInput {
 export function findMissingWalFiles(archive: MissingWalCheckInput): readonly WalFile[] {
   const { segmentBytes, own, peers } = archive;
   const lineageSegments = filterSegmentsByTimelineHistory(
-    newestTimelineLineage(archive.histories),
+    newestTimelineHistory(archive.histories),
     segmentBytes,
   );
   const histories = peers.flatMap((peer) =>

@@ -1,6 +1,6 @@
 /** A compact form of the recovery window for server reports, with gaps described as text. */
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { type TimelineHistories } from '../replication/timelines';
+import { type TimelineHistoryFiles } from '../replication/timelines';
 import { type ArchiveContents } from './backups';
 import { type WalEndPosition } from './archive-lag';
 import { describeSegmentRange, type SegmentRange } from './inventory';
@@ -43,7 +43,7 @@ const MAX_GAPS_DESCRIBED = 3;
 /** Summarizes the recovery window for a target timeline. */
 export function buildRecoveryWindowReport(
   contents: ArchiveContents,
-  histories: TimelineHistories,
+  histories: TimelineHistoryFiles,
   timeline: number,
 ): RecoveryWindowReport {
   const window = computeRecoveryWindow(contents, histories, timeline);

@@ -6,9 +6,9 @@
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import {
   timelineHistoryFileName,
-  findTimelineLineage,
-  type TimelineHistories,
-  type TimelineLineage,
+  findTimelineHistory,
+  type TimelineHistoryFiles,
+  type TimelineHistory,
 } from '../replication/timelines';
 import {
   isUsableBackup,
@@ -52,10 +52,10 @@ export interface RecoveryWindowGap {
 /** Computes the recovery window for a target timeline, across timeline switches. */
 export function computeRecoveryWindow(
   contents: ArchiveContents,
-  histories: TimelineHistories,
+  histories: TimelineHistoryFiles,
   timeline: number,
 ): RecoveryWindow {
-  const lineage = findTimelineLineage(timeline, histories);
+  const lineage = findTimelineHistory(timeline, histories);
   const backups = replayRangesForTimeline(contents, lineage, timeline);
   const usable = backups.filter(isUsableBackup);
   const last = findFurthestBackup(usable);
@@ -76,7 +76,7 @@ export function computeRecoveryWindow(
  */
 function replayRangesForTimeline(
   contents: ArchiveContents,
-  lineage: TimelineLineage | null,
+  lineage: TimelineHistory | null,
   timeline: number,
 ): readonly BackupReplayRange[] {
   if (lineage !== null) return computeReplayRanges(contents, lineage);
@@ -90,7 +90,7 @@ function replayRangesForTimeline(
  */
 function findGaps(
   usable: readonly UsableBackup[],
-  lineage: TimelineLineage,
+  lineage: TimelineHistory,
   segmentBytes: number,
 ): readonly RecoveryWindowGap[] {
   const lineageSegments = filterSegmentsByTimelineHistory(lineage, segmentBytes);

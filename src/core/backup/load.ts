@@ -89,7 +89,7 @@ export function describeUnloggedDataLoss(
  * Explains why logical replication prevents the database from being loaded, and how to resolve the
  * conflict. Returns null if there is no conflict.
  */
-export function describeReplicationConflict(
+export function describeLogicalReplicationLoadBlocker(
   database: string,
   subscriptions: readonly string[],
   slots: readonly string[],

@@ -22,7 +22,7 @@ export interface DueCronRuns {
 const VALIDATION_START_DATE = '2000-01-01T00:00:00.000Z';
 const FIELDS = 5;
 /** The maximum count that `countDueCronRuns` returns. */
-export const MAX_CRON_RUNS = 1000;
+export const MAX_COUNTED_CRON_RUNS = 1000;
 
 /** Returns an error message if the cron expression is invalid, or null if it is valid. */
 export function validateCronExpression(schedule: string): string | null {
@@ -61,12 +61,12 @@ export function countDueCronRuns(
   const cron = parseCron(time);
   const until = new Date(now);
   let at = new Date(first);
-  for (let count = 1; count < MAX_CRON_RUNS; count += 1) {
+  for (let count = 1; count < MAX_COUNTED_CRON_RUNS; count += 1) {
     const next = cron.nextRun(at);
     if (next === null || next > until) return { at: at.toISOString(), count };
     at = next;
   }
-  return { at: at.toISOString(), count: MAX_CRON_RUNS };
+  return { at: at.toISOString(), count: MAX_COUNTED_CRON_RUNS };
 }
 
 const parseCron = ({ schedule, timeZone }: CronSchedule): Cron =>

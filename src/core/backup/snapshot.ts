@@ -3,7 +3,7 @@
  * running server's data directory (manual: "Making a Base Backup Using the Low-Level API").
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { timelineRanges, type TimelineLineage } from '../replication/timelines';
+import { timelineRanges, type TimelineHistory } from '../replication/timelines';
 import { type BackupWalRange } from './backup';
 
 /**
@@ -66,7 +66,7 @@ export function parseBackupLabel(text: string): BackupStartPosition | null {
 export function computeSnapshotWalRanges(
   { timeline, startLsn }: BackupStartPosition,
   stopLsn: Lsn,
-  lineage: TimelineLineage,
+  lineage: TimelineHistory,
 ): readonly BackupWalRange[] | null {
   const ranges = timelineRanges(lineage);
   const first = ranges.findIndex((timelineRange) => timelineRange.timeline === timeline);

@@ -1,7 +1,7 @@
 /** Formats Docker's progress messages for image builds, pulls, pushes and loads. */
 
 /** A progress message (`BuildInfo`, `CreateImageInfo` or `PushImageInfo` in the Docker API). */
-export interface DockerMessage {
+export interface DockerProgressMessage {
   /** Build output. */
   readonly stream?: string;
   readonly status?: string;
@@ -18,7 +18,7 @@ export type LayerProgress = ReadonlyMap<string, { readonly done: number; readonl
 const STEP = /^Step (\d+)\/(\d+) : (.*)/;
 const STEP_WIDTH = 60;
 
-export function parseBuildStep({ stream = '' }: DockerMessage): string | null {
+export function parseBuildStep({ stream = '' }: DockerProgressMessage): string | null {
   const [, number, count, text = ''] = STEP.exec(stream) ?? [];
   if (number === undefined) return null;
   const instruction = text.replaceAll(/\s+/g, ' ').trim();
@@ -30,7 +30,10 @@ export function parseBuildStep({ stream = '' }: DockerMessage): string | null {
 const TRANSFER_STATUSES: readonly string[] = ['Downloading', 'Pushing'];
 
 /** Updates a layer's progress from a message. */
-export function updateLayerProgress(layers: LayerProgress, message: DockerMessage): LayerProgress {
+export function updateLayerProgress(
+  layers: LayerProgress,
+  message: DockerProgressMessage,
+): LayerProgress {
   const { id, status = '', progressDetail } = message;
   if (id === undefined || !TRANSFER_STATUSES.includes(status)) return layers;
   const { current: done = 0, total = 0 } = progressDetail ?? {};

@@ -2,7 +2,7 @@
  * Checks when the user-supplied certificate in `tls.secret` expires, because pgswarm cannot renew
  * it.
  */
-import { checkRunningServers, createMissingDataResult } from './evidence';
+import { checkRunningServers, createMissingMeasurementResult } from './evidence';
 import {
   createFailedResult,
   createPassedResult,
@@ -39,7 +39,7 @@ export const checkCertificateValid: ConditionCheck = (view) => {
         return createFailedResult('CertificateUnusable', `${server}: ${problem}`);
       }
       return expiresAt === undefined
-        ? createMissingDataResult(report, 'when its certificate expires')
+        ? createMissingMeasurementResult(report, 'when its certificate expires')
         : null;
     }) ?? createPassedResult(expiry)
   );

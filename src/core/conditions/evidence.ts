@@ -65,7 +65,7 @@ export const NO_PRIMARY_RESULT = createUnknownResult(
  * before 0.3.0 do not report every measurement, so their missing values must not make the condition
  * False.
  */
-export const createMissingDataResult = (
+export const createMissingMeasurementResult = (
   { server, workers }: Report,
   what: string,
 ): ConditionCheckResult =>
@@ -98,7 +98,7 @@ export function checkMeasurementStaleness(
   const failure = checkWorkerFailure(report, worker);
   if (failure !== null) return failure;
   const ageMs = report.workers.find(({ name }) => name === worker)?.lastSuccessAgeMs ?? null;
-  if (ageMs === null) return createMissingDataResult(report, what);
+  if (ageMs === null) return createMissingMeasurementResult(report, what);
   return ageMs <= maxAgeMs
     ? null
     : createUnknownResult(
@@ -126,7 +126,7 @@ export const requireFreshMeasurement = (
   value: unknown,
 ): ConditionCheckResult | null =>
   checkMeasurementStaleness(report, measurement) ??
-  (value == null ? createMissingDataResult(report, measurement.what) : null);
+  (value == null ? createMissingMeasurementResult(report, measurement.what) : null);
 
 type ServerCheck = (report: Report, server: ServerView) => ConditionCheckResult | null;
 

@@ -30,7 +30,7 @@ export interface TrackedCondition {
  * How long a condition stays True without recent measurements. This allows enough time for a
  * replacement container to start and report.
  */
-export const MISSING_DATA_GRACE_PERIOD_MS = 60_000;
+export const MISSING_MEASUREMENT_GRACE_PERIOD_MS = 60_000;
 export const AWAITING_EVIDENCE_REASON = 'AwaitingEvidence';
 
 /**
@@ -64,7 +64,7 @@ export function trackConditions(
     const unknownSinceMs = unknownSince(verdict, earlierMs ?? nowMs, nowMs);
     const isInGrace =
       unknownSinceMs !== null &&
-      nowMs - unknownSinceMs < MISSING_DATA_GRACE_PERIOD_MS &&
+      nowMs - unknownSinceMs < MISSING_MEASUREMENT_GRACE_PERIOD_MS &&
       allowsGracePeriod(previous);
     const condition = checkResultToCondition(
       isInGrace ? { ...verdict, kind: 'inactive', reason: AWAITING_EVIDENCE_REASON } : verdict,

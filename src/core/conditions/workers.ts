@@ -1,6 +1,6 @@
 /** Health of the instance managers' background workers. */
 import { WORKER_FAILED_CODE, WORKER_STALLED_CODE, type WorkerReport } from '../workers';
-import { checkServers, createMissingDataResult, formatRoundedDuration } from './evidence';
+import { checkServers, createMissingMeasurementResult, formatRoundedDuration } from './evidence';
 import {
   createFailedResult,
   createPassedResult,
@@ -14,7 +14,7 @@ const FAILING_AFTER_MS = 60_000;
 export const checkWorkersHealthy: ConditionCheck = ({ servers }) =>
   checkServers(servers, (report) =>
     report.workers === undefined
-      ? createMissingDataResult(report, 'its workers')
+      ? createMissingMeasurementResult(report, 'its workers')
       : pickWorstResult(report.workers.map((worker) => evaluateWorker(report.server, worker))),
   ) ?? createPassedResult('no background worker has been failing for more than a minute');
 

@@ -6,7 +6,7 @@
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterView } from '../situation';
-import { hasUnflushedCommits, listAsyncCommitSessions } from '../spec/unprotected-commits';
+import { allowsUnflushedCommits, listAsyncCommitSessions } from '../spec/unprotected-commits';
 import { type DataLoss } from '../state';
 import { cleanShutdownLsn } from './candidates';
 
@@ -42,7 +42,7 @@ function isSharedDataFinal({ state, primary, spec }: ClusterView): boolean {
   if (sharedDataOwner(state) !== state.primary) return true;
   const report = primary?.report;
   if (report?.postgres.state !== 'stopped' || state.change === null) return false;
-  return report.obeys?.rollCall === state.change.id && !hasUnflushedCommits(spec);
+  return report.obeys?.rollCall === state.change.id && !allowsUnflushedCommits(spec);
 }
 
 /**
@@ -57,5 +57,5 @@ export function findDisprovedDataLoss({ state, servers, spec }: ClusterView): Da
   const loss = state.losses.find((each) => each.isGivenUp !== true && isDisproven(each));
   // If commits can be acknowledged before they are flushed, the old primary's WAL cannot prove that
   // none were lost.
-  return loss === undefined || hasUnflushedCommits(spec) ? null : loss;
+  return loss === undefined || allowsUnflushedCommits(spec) ? null : loss;
 }

@@ -7,7 +7,7 @@ import { isReplicatingAsConfigured } from '../servers/following';
 import { type ClusterView } from '../situation';
 
 /** How long the topology must be unchanged before leadership is transferred. */
-export const QUIET_PERIOD_MS = 30_000;
+export const LEADERSHIP_TRANSFER_QUIET_PERIOD_MS = 30_000;
 const MAX_RETRY_DELAY_MS = 60 * 60_000;
 
 /**
@@ -30,7 +30,7 @@ export function topologyKey(view: ClusterView): string | null {
 }
 
 /** This operator's consecutive attempts to transfer leadership, and the time of the last one. */
-export interface HandoverAttempts {
+export interface LeadershipTransferAttempts {
   readonly count: number;
   readonly lastMs: number;
 }
@@ -40,19 +40,25 @@ export interface HandoverAttempts {
  * re-elected immediately, the transfer failed, for example because no operator runs on the target
  * node. Otherwise, the transfer succeeded and the backoff is reset.
  */
-export const updateHandoverAttempts = (
-  attempts: HandoverAttempts | null,
+export const updateLeadershipTransferAttempts = (
+  attempts: LeadershipTransferAttempts | null,
   nowMs: number,
-): HandoverAttempts | null =>
-  attempts !== null && nowMs - attempts.lastMs < QUIET_PERIOD_MS ? attempts : null;
+): LeadershipTransferAttempts | null =>
+  attempts !== null && nowMs - attempts.lastMs < LEADERSHIP_TRANSFER_QUIET_PERIOD_MS
+    ? attempts
+    : null;
 
 /**
  * Whether it is time to attempt a leadership transfer. Failed transfers are retried with
  * exponential backoff.
  */
-export const isHandoverDue = (attempts: HandoverAttempts | null, nowMs: number): boolean =>
+export const isLeadershipTransferDue = (
+  attempts: LeadershipTransferAttempts | null,
+  nowMs: number,
+): boolean =>
   attempts === null ||
-  nowMs - attempts.lastMs >= Math.min(QUIET_PERIOD_MS * 2 ** attempts.count, MAX_RETRY_DELAY_MS);
+  nowMs - attempts.lastMs >=
+    Math.min(LEADERSHIP_TRANSFER_QUIET_PERIOD_MS * 2 ** attempts.count, MAX_RETRY_DELAY_MS);
 
 /** The current topology and the time when it last changed. */
 export interface TopologyStability {

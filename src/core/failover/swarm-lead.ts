@@ -10,7 +10,7 @@ import { type ObservedNode } from '../observation';
  * The node label that tracks a transfer of Swarm leadership. Its value is `moving <time>` until the
  * node is a manager again, and then `moved <time>`.
  */
-export const SWARM_LEADER_LABEL = 'pgswarm.swarm-lead';
+export const SWARM_LEADERSHIP_TRANSFER_LABEL = 'pgswarm.swarm-lead';
 /**
  * Minimum interval between leadership transfers. The old leader needs up to 30 s to fully rejoin
  * the Raft group.
@@ -32,7 +32,7 @@ export const formatTransferFinishedLabel = (now: string): string => `${MOVED} ${
  * Whether the node has been temporarily demoted to a worker in order to transfer Swarm leadership.
  */
 export const isTemporarilyDemoted = ({ isManager, labels }: ObservedNode): boolean =>
-  !isManager && labels[SWARM_LEADER_LABEL]?.startsWith(MOVING) === true;
+  !isManager && labels[SWARM_LEADERSHIP_TRANSFER_LABEL]?.startsWith(MOVING) === true;
 
 export interface SwarmLeadershipTransfer {
   /** `begin` starts a leadership transfer, and `finish` completes an interrupted one. */
@@ -69,7 +69,7 @@ export function planSwarmLeadershipTransfer(
   if (demoted !== undefined) return { kind: 'finish', node: demoted };
   if (!mayBegin) return null;
   const isRecent = nodes.some(({ labels }) => {
-    const [, at = ''] = labels[SWARM_LEADER_LABEL]?.split(' ') ?? [];
+    const [, at = ''] = labels[SWARM_LEADERSHIP_TRANSFER_LABEL]?.split(' ') ?? [];
     return Date.parse(now) - Date.parse(at) < PAUSE_MS;
   });
   const lead = isRecent ? null : findSwarmLeaderOnPrimaryNode(nodes, primaryNodes);

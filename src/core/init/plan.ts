@@ -6,7 +6,7 @@ import { DEFAULTS } from '../spec/generated';
 import { type Spec } from '../spec/spec';
 import { DEFAULT_POSTGRES_VERSION, stripImageDigest } from '../swarm/image-name';
 import { resolveNode } from '../swarm/nodes';
-import { isSmallSwarm, plannedLayout } from '../what-if/quorum-loss';
+import { lacksManagerFaultTolerance, plannedLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
 
 export interface SwarmInventory {
@@ -189,7 +189,7 @@ function listQuorumWarnings(
   };
   const warning = buildQuorumWarning(plannedLayout(spec, all));
   if (warning !== null) return [warning.message];
-  return isSmallSwarm(all)
+  return lacksManagerFaultTolerance(all)
     ? ['The Swarm has fewer than three managers, so failover is impossible if a manager fails.']
     : [];
 }

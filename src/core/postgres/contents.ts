@@ -3,7 +3,7 @@
  * the image provides, and objects that do not survive a change of primary. Each server reports
  * separately, because each has its own collation library.
  */
-export interface DatabaseContentsReport {
+export interface DatabaseWarningsReport {
   /** The databases that have a collation version mismatch. */
   readonly collations: readonly CollationMismatch[];
   /**
@@ -52,7 +52,7 @@ export const formatNameList = ({ count, names }: TruncatedNameList): string =>
 
 /** Returns warnings about objects that will not survive a change of primary, if there are any. */
 export function describeUnreplicatedObjects(
-  contents: DatabaseContentsReport | undefined,
+  contents: DatabaseWarningsReport | undefined,
 ): readonly string[] {
   if (contents === undefined) return [];
   const { unlogged, slots } = contents;

@@ -54,7 +54,7 @@ const endpointHba = ({ subnet, database }: InstanceSettings): readonly string[] 
  * Renders `pg_hba.conf` for a restored data directory that a user is inspecting. Remote logins are
  * allowed only from the operators' networks.
  */
-export function renderIsolatedHba(networks: readonly string[]): string {
+export function renderRestoreInspectionHba(networks: readonly string[]): string {
   return joinConfigLines([
     GENERATED_FILE_HEADER,
     hbaLine('local', 'all', 'postgres', '', 'peer'),

@@ -251,7 +251,7 @@ export function detectExistingPasswordRotations(
  * revocation appear to be complete. A marker is stale if it was copied from another cluster, or if
  * it marks a login as disabled although an earlier pgswarm version has since set a password on it.
  */
-export function planMarkerCleanup(
+export function planRotationMarkerCleanup(
   roles: readonly RoleWithVerifier[],
   { logins, isInheriting }: { readonly logins: LoginRotations; readonly isInheriting: boolean },
 ): readonly string[] {

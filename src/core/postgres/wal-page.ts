@@ -57,7 +57,7 @@ export function classifyWalPage(
 }
 
 /** A byte range of a server's WAL. */
-export interface WalBytes {
+export interface WalChunk {
   readonly startLsn: Lsn;
   readonly bytes: Uint8Array;
 }
@@ -79,7 +79,7 @@ export interface UpstreamWalBytes {
  * Data beyond the end of the upstream's WAL counts as a difference, because no other server writes
  * on that timeline. WAL beyond the upstream's timeline switch is handled in `timelines.ts`.
  */
-export function findWalDivergence(own: WalBytes, upstream: UpstreamWalBytes): Lsn | null {
+export function findWalDivergence(own: WalChunk, upstream: UpstreamWalBytes): Lsn | null {
   const start = lsnToBytes(own.startLsn);
   const lengthTo = (lsn: Lsn): number => Math.max(0, Number(lsnToBytes(lsn) - start));
   const left = upstream.leftAtLsn === null ? Infinity : lengthTo(upstream.leftAtLsn);

@@ -77,7 +77,7 @@ export const describeMissingSecrets = (
  * the given source. The original `bootstrap` section is removed, because it would restore only the
  * cluster's initial data.
  */
-export function buildRecoveryDocument(
+export function buildRecoveryClusterFile(
   { name, document, primary }: SavedCluster,
   source: 'volumes' | 'off-site',
 ): PostgresCluster | null {

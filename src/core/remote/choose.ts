@@ -13,9 +13,9 @@ import {
 import { formatWalFileName, segmentNumberAtLsn } from '../archive/wal-files';
 import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import {
-  findTimelineLineage,
+  findTimelineHistory,
   timelineRanges,
-  type TimelineHistories,
+  type TimelineHistoryFiles,
 } from '../replication/timelines';
 import {
   incompleteRestoreReason,
@@ -44,7 +44,7 @@ export interface DownloadPlan {
   /** The names under which the complete WAL segments are stored, in replay order. */
   readonly segments: readonly string[];
   readonly end: WalEndPosition;
-  readonly histories: TimelineHistories;
+  readonly histories: TimelineHistoryFiles;
 }
 
 /**
@@ -57,7 +57,7 @@ const MAX_LISTED_BACKUPS = 3;
  * Chooses the database system to restore. If the cluster was deleted and recreated, the store holds
  * several database systems under one cluster name, each with its own system identifier.
  */
-export function chooseDatabaseToRestore<Database extends RemoteDatabaseArchive>(
+export function chooseDatabaseSystemToRestore<Database extends RemoteDatabaseArchive>(
   backup: string | null,
   databases: readonly Database[],
 ): Database | DownloadPlanFailure {
@@ -111,7 +111,7 @@ export function selectOpenWalSegments(
 ): readonly string[] {
   const archive = toRestorableArchive({ ...database, openBytes: new Map() });
   const { inventory, segmentBytes } = archive;
-  const lineage = findTimelineLineage(resolveTargetTimeline(request, archive), archive.histories);
+  const lineage = findTimelineHistory(resolveTargetTimeline(request, archive), archive.histories);
   const [oldest] = sortByStopLsn(archive.backups);
   if (lineage === null || oldest === undefined) return [];
   const complete = intersectSegmentInventories(
@@ -155,7 +155,7 @@ export function planDownload(
   // If the user chose a backup, ignore conflicting history files for timelines older than that
   // backup.
   const since = request.backup === null ? 0 : choice.backup.timeline;
-  const ancestors = findTimelineLineage(choice.timeline, archive.histories)?.history ?? [];
+  const ancestors = findTimelineHistory(choice.timeline, archive.histories)?.history ?? [];
   const timelines = [...ancestors, choice].map((each) => each.timeline).filter((t) => t >= since);
   const histories = available.filter(
     ({ file }) => file.kind === 'history' && timelines.includes(file.timeline),

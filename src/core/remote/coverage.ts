@@ -14,9 +14,9 @@ import { isSegmentInTimelineHistory } from '../archive/lineage-segments';
 import { compareLsn, formatLsn, maxLsn, lsnToBytes, type Lsn } from '../postgres/lsn';
 import {
   timelineHistoryFileName,
-  findTimelineLineage,
-  type TimelineHistories,
-  type TimelineLineage,
+  findTimelineHistory,
+  type TimelineHistoryFiles,
+  type TimelineHistory,
 } from '../replication/timelines';
 import { describeCorruptObjects } from './damage';
 import { BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
@@ -38,7 +38,7 @@ export interface OffSiteStoreContents {
 
 export type OffSiteCoverage =
   | { readonly obstacle: RestoreBlocker }
-  | { readonly obstacle: null; readonly lineage: TimelineLineage; readonly lsn: Lsn };
+  | { readonly obstacle: null; readonly lineage: TimelineHistory; readonly lsn: Lsn };
 
 const blocked = (reason: RestoreBlocker['reason'], message: string): OffSiteCoverage => ({
   obstacle: { reason, message },
@@ -47,7 +47,7 @@ const blocked = (reason: RestoreBlocker['reason'], message: string): OffSiteCove
 export function computeOffSiteCoverage(
   store: OffSiteStoreContents,
   timeline: number,
-  histories: TimelineHistories,
+  histories: TimelineHistoryFiles,
 ): OffSiteCoverage {
   const coverage = intactCoverage(store, timeline, histories);
   const { obstacle } = coverage;
@@ -84,7 +84,7 @@ function damagedOpenRuns(
 function intactCoverage(
   store: OffSiteStoreContents,
   timeline: number,
-  histories: TimelineHistories,
+  histories: TimelineHistoryFiles,
 ): OffSiteCoverage {
   const { index, segmentBytes, backups } = store;
   if (backups.length === 0) {
@@ -98,7 +98,7 @@ function intactCoverage(
           `could not decrypt backup ${unreadable} with any key in the off-site secret`,
         );
   }
-  const lineage = findTimelineLineage(timeline, histories);
+  const lineage = findTimelineHistory(timeline, histories);
   const history = timelineHistoryFileName(timeline);
   if (lineage === null || (timeline > 1 && index.readable(history) === undefined)) {
     return blocked('HistoryMissing', `timeline history file ${history} is missing or unreadable`);
@@ -129,7 +129,7 @@ const missing = (hole: SegmentRange, segmentBytes: number): OffSiteCoverage =>
  */
 function withOpenSegment(
   store: OffSiteStoreContents,
-  lineage: TimelineLineage,
+  lineage: TimelineHistory,
   endLsn: Lsn,
 ): OffSiteCoverage {
   const { index, segmentBytes, openBytes } = store;
@@ -180,7 +180,7 @@ function isDamaged(index: OffSiteStoreIndex, name: string): boolean {
  */
 function hasLaterWal(
   { described }: OffSiteStoreContents,
-  lineage: TimelineLineage,
+  lineage: TimelineHistory,
   lsn: Lsn,
 ): boolean {
   return (

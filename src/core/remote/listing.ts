@@ -8,7 +8,7 @@ import { type Backup } from '../backup/backup';
 import { parseBackupWarnings } from '../backup/remarks';
 import { findUnreachableWalPosition, furthestRecoverablePoint } from '../restore/later-wal';
 import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
-import { chooseDatabaseToRestore, planDownload } from './choose';
+import { chooseDatabaseSystemToRestore, planDownload } from './choose';
 import {
   toRestorableArchive,
   listStoredBackupIds,
@@ -28,10 +28,10 @@ export interface StoreListing {
    * Why a restore to "latest" without an explicit backup would fail, or null if it would succeed.
    */
   readonly problem: string | null;
-  readonly databases: readonly DatabaseListing[];
+  readonly databases: readonly DatabaseSystemListing[];
 }
 
-export interface DatabaseListing {
+export interface DatabaseSystemListing {
   readonly systemIdentifier: string;
   readonly backups: readonly BackupListEntry[];
   /** The latest recoverable point, and the backup from which recovery would start. */
@@ -61,13 +61,13 @@ export function buildStoreListing(
   isVerified: boolean,
 ): StoreListing {
   const databases = stored.map(databaseListing);
-  const chosen = chooseDatabaseToRestore(null, stored);
+  const chosen = chooseDatabaseSystemToRestore(null, stored);
   const problem =
     'because' in chosen ? chosen.because : (databases[stored.indexOf(chosen)]?.problem ?? null);
   return { cluster, isVerified, problem, databases };
 }
 
-function databaseListing(database: RemoteDatabaseArchive): DatabaseListing {
+function databaseListing(database: RemoteDatabaseArchive): DatabaseSystemListing {
   const archive = toRestorableArchive(database);
   const choice = chooseBackup(RESTORE_TO_LATEST_REQUEST, archive);
   const contents = {

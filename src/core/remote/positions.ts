@@ -3,7 +3,7 @@
  * LSN.
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { isInTimelineLineage, type TimelineLineage } from '../replication/timelines';
+import { isInTimelineHistory, type TimelineHistory } from '../replication/timelines';
 import { type WalPositionAtTimestamp } from './report';
 
 /**
@@ -34,8 +34,8 @@ export function addWalPositionSample(
  */
 export const newestRecoverablePosition = (
   samples: readonly WalPositionAtTimestamp[],
-  { lineage, lsn }: { readonly lineage: TimelineLineage; readonly lsn: Lsn },
+  { lineage, lsn }: { readonly lineage: TimelineHistory; readonly lsn: Lsn },
 ): WalPositionAtTimestamp | null =>
   samples.findLast(
-    (each) => compareLsn(each.lsn, lsn) <= 0 && isInTimelineLineage(each, lineage),
+    (each) => compareLsn(each.lsn, lsn) <= 0 && isInTimelineHistory(each, lineage),
   ) ?? null;

@@ -19,7 +19,7 @@ import {
 } from '../archive/wal-files';
 import { type Backup } from '../backup/backup';
 import { isBackupId } from '../backup/names';
-import { type TimelineHistories } from '../replication/timelines';
+import { type TimelineHistoryFiles } from '../replication/timelines';
 import {
   advanceLsn,
   walPositionsFromBackups,
@@ -35,7 +35,7 @@ export interface RemoteDatabaseArchive {
   readonly items: RemoteFileMap;
   /** All backups with a readable `backup.json`, even if their data is incomplete. */
   readonly backups: readonly Backup[];
-  readonly histories: TimelineHistories;
+  readonly histories: TimelineHistoryFiles;
   /**
    * The number of readable bytes in each downloaded open segment, keyed by its name in the store.
    */

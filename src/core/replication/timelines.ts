@@ -12,7 +12,7 @@ export interface TimelineHistoryEntry {
 }
 
 /** A server's current timeline and its ancestors, oldest first. */
-export interface TimelineLineage {
+export interface TimelineHistory {
   readonly timeline: number;
   readonly history: readonly TimelineHistoryEntry[];
 }
@@ -25,7 +25,7 @@ export interface TimelineRange {
 }
 
 /** The contents of the known history files, keyed by timeline. Timeline 1 has no history file. */
-export type TimelineHistories = Readonly<Record<number, readonly TimelineHistoryEntry[]>>;
+export type TimelineHistoryFiles = Readonly<Record<number, readonly TimelineHistoryEntry[]>>;
 
 /** The last WAL position that two servers have in common. */
 export type ForkPoint = TimelineHistoryEntry;
@@ -67,7 +67,7 @@ export const timelineHistoryFileName = (timeline: number): string =>
  * Returns the WAL range of each timeline in the lineage, oldest first. The last range is
  * open-ended.
  */
-export function timelineRanges({ timeline, history }: TimelineLineage): readonly TimelineRange[] {
+export function timelineRanges({ timeline, history }: TimelineHistory): readonly TimelineRange[] {
   return [...history, { timeline, endLsn: null }].map((each, index) => ({
     timeline: each.timeline,
     fromLsn: history[index - 1]?.endLsn ?? BEGINNING,
@@ -76,9 +76,9 @@ export function timelineRanges({ timeline, history }: TimelineLineage): readonly
 }
 
 /** Whether an LSN on a given timeline is part of the lineage. */
-export const isInTimelineLineage = (
+export const isInTimelineHistory = (
   { timeline, lsn }: { readonly timeline: number; readonly lsn: Lsn },
-  lineage: TimelineLineage,
+  lineage: TimelineHistory,
 ): boolean =>
   timelineRanges(lineage).some(
     (range) =>
@@ -92,10 +92,10 @@ export const isInTimelineLineage = (
  * if neither file exists. In contrast, PostgreSQL assumes that a timeline without a history file
  * has no parents (timeline.c, `readTimeLineHistory`).
  */
-export function findTimelineLineage(
+export function findTimelineHistory(
   timeline: number,
-  histories: TimelineHistories,
-): TimelineLineage | null {
+  histories: TimelineHistoryFiles,
+): TimelineHistory | null {
   if (timeline === 1) return { timeline, history: [] };
   const own = histories[timeline];
   if (own !== undefined) return { timeline, history: own };
@@ -117,7 +117,7 @@ export function findTimelineLineage(
  * timeline 2 thus fails with a FATAL error if timeline 3 branched off from timeline 1. pgswarm
  * therefore specifies the target timeline by number.
  */
-export function newestTimelineLineage(histories: TimelineHistories): TimelineLineage {
+export function newestTimelineHistory(histories: TimelineHistoryFiles): TimelineHistory {
   const known = newestLineageCache.get(histories);
   if (known !== undefined) return known;
   const lineage = findNewest(histories);
@@ -129,9 +129,9 @@ export function newestTimelineLineage(histories: TimelineHistories): TimelineLin
  * The newest lineage is cached because it is needed for every archived file, and the cost of
  * computing it grows with every switchover.
  */
-const newestLineageCache = new WeakMap<TimelineHistories, TimelineLineage>();
+const newestLineageCache = new WeakMap<TimelineHistoryFiles, TimelineHistory>();
 
-function findNewest(histories: TimelineHistories): TimelineLineage {
+function findNewest(histories: TimelineHistoryFiles): TimelineHistory {
   const newest = Object.keys(histories)
     .map(Number)
     .toSorted((a, b) => b - a)
@@ -144,8 +144,8 @@ function findNewest(histories: TimelineHistories): TimelineLineage {
  * the same timeline, and `unrelated` if they have no WAL in common.
  */
 export function findForkPoint(
-  one: TimelineLineage,
-  other: TimelineLineage,
+  one: TimelineHistory,
+  other: TimelineHistory,
 ): ForkPoint | 'endless' | 'unrelated' {
   const [a, b] = [timelineRanges(one), timelineRanges(other)];
   const shared = a.filter((range, index) => isSameStart(range, b[index])).length;
@@ -157,7 +157,7 @@ export function findForkPoint(
 
 /** A server's WAL ranges after the fork, one per timeline. */
 export function timelineRangesAfterFork(
-  own: TimelineLineage,
+  own: TimelineHistory,
   fork: ForkPoint,
 ): readonly TimelineRange[] {
   const all = timelineRanges(own);
@@ -181,7 +181,7 @@ function earlier(a: Lsn | null, b: Lsn | null): Lsn | null {
   return compareLsn(a, b) <= 0 ? a : b;
 }
 
-function isConsistentHistory(timeline: number, histories: TimelineHistories): boolean {
+function isConsistentHistory(timeline: number, histories: TimelineHistoryFiles): boolean {
   const history = histories[timeline] ?? [];
   return history.every((left, index) => {
     const next = history[index + 1];

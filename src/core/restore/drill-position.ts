@@ -5,19 +5,19 @@
 import { type WalEndPosition } from '../archive/archive-lag';
 import { compareLsn } from '../postgres/lsn';
 import {
-  isInTimelineLineage,
-  findTimelineLineage,
-  type TimelineHistories,
+  isInTimelineHistory,
+  findTimelineHistory,
+  type TimelineHistoryFiles,
 } from '../replication/timelines';
 import { type RecoveryProblem } from './recovery';
 
 export function verifyDrillEndLsn(
   reached: WalEndPosition,
   primary: WalEndPosition,
-  histories: TimelineHistories,
+  histories: TimelineHistoryFiles,
 ): RecoveryProblem | null {
-  const lineage = findTimelineLineage(reached.timeline, histories);
-  const isSameHistory = lineage !== null && isInTimelineLineage(primary, lineage);
+  const lineage = findTimelineHistory(reached.timeline, histories);
+  const isSameHistory = lineage !== null && isInTimelineHistory(primary, lineage);
   if (isSameHistory && compareLsn(reached.lsn, primary.lsn) >= 0) return null;
   return {
     reason: 'RestoreIncomplete',

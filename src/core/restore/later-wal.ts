@@ -27,8 +27,8 @@ import { isPhysicalBackup, type Backup } from '../backup/backup';
 import { compareLsn, formatLsn, lsnToBytes, type Lsn } from '../postgres/lsn';
 import {
   timelineHistoryFileName,
-  findTimelineLineage,
-  type TimelineHistories,
+  findTimelineHistory,
+  type TimelineHistoryFiles,
 } from '../replication/timelines';
 import { withLatestRecoveryTarget } from './target';
 
@@ -90,10 +90,10 @@ export const walPositionsFromBackups = (backups: readonly Backup[]): readonly Kn
  * own history file.
  */
 export function withBackupTimelines(
-  known: TimelineHistories,
+  known: TimelineHistoryFiles,
   backups: readonly BaseBackup[],
-): TimelineHistories {
-  const missing = backups.filter(({ timeline }) => findTimelineLineage(timeline, known) === null);
+): TimelineHistoryFiles {
+  const missing = backups.filter(({ timeline }) => findTimelineHistory(timeline, known) === null);
   return { ...known, ...Object.fromEntries(missing.map(({ timeline }) => [timeline, []])) };
 }
 
@@ -152,7 +152,7 @@ export function furthestRecoverablePoint(
   archive: RestorableArchive,
 ): WalEndPosition {
   const { untilLsn } = choice.reach;
-  const ancestors = findTimelineLineage(choice.timeline, archive.histories)?.history ?? [];
+  const ancestors = findTimelineHistory(choice.timeline, archive.histories)?.history ?? [];
   let best = { timeline: choice.timeline, lsn: untilLsn };
   for (const { timeline, endLsn } of ancestors) {
     if (compareLsn(endLsn, untilLsn) < 0) continue;

@@ -9,7 +9,7 @@ import {
 } from '../archive/wal-files';
 import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
-import { findTimelineLineage, type TimelineHistories } from '../replication/timelines';
+import { findTimelineHistory, type TimelineHistoryFiles } from '../replication/timelines';
 import { advanceLsn, formatAcceptDataLossHint } from './later-wal';
 import { postgresTimestampToIso, type RecoveryLog } from './recovery-log';
 import { describeRecoveryTarget, type RestorePoint, type RestoreTarget } from './target';
@@ -66,7 +66,7 @@ export interface RecoveryObservation {
    */
   readonly openEndLsn?: Lsn | null;
   readonly segmentBytes: number;
-  readonly histories?: TimelineHistories;
+  readonly histories?: TimelineHistoryFiles;
   /** Archived segments that were not supplied to recovery because they failed verification. */
   readonly damaged?: SegmentInventory;
 }
@@ -265,7 +265,7 @@ function nextNeeded(
   const { log, target, segmentBytes, histories = {} } = observation;
   const last = parseWalSegmentName(log.lastRestored ?? '', segmentBytes);
   const lineage =
-    typeof target.timeline === 'number' ? findTimelineLineage(target.timeline, histories) : null;
+    typeof target.timeline === 'number' ? findTimelineHistory(target.timeline, histories) : null;
   if (lineage === null) return last === null ? null : { ...last, number: last.number + 1 };
   const lineageSegments = filterSegmentsByTimelineHistory(lineage, segmentBytes);
   if (last !== null) return firstFrom(lineageSegments, last.number + 1);

@@ -8,7 +8,7 @@
  * undone. It is therefore kept for as long as an older usable backup is kept.
  */
 import { formatDuration } from '../spec/quantities';
-import { newestTimelineLineage } from '../replication/timelines';
+import { newestTimelineHistory } from '../replication/timelines';
 import {
   resolveBackupChain,
   isUsableBackup,
@@ -54,7 +54,7 @@ export function planRetention(
   rules: RetentionRules,
   nowMs: number,
 ): RetentionPlan {
-  const reach = computeReplayRanges(archive, newestTimelineLineage(archive.histories));
+  const reach = computeReplayRanges(archive, newestTimelineHistory(archive.histories));
   const verdicts = reach.map((each) => {
     const isInUse = archive.inUse.includes(each.backup.id);
     if (isInUse) return keepDecision(each.backup, 'in use');

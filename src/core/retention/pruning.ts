@@ -15,13 +15,13 @@ import { decideWalRetention, type WalRetentionDecision } from './wal';
 import { type Lsn } from '../postgres/lsn';
 import { formatDuration } from '../spec/quantities';
 import { type RetentionSpec } from '../spec/spec';
-import { newestTimelineLineage, type TimelineHistories } from '../replication/timelines';
+import { newestTimelineHistory, type TimelineHistoryFiles } from '../replication/timelines';
 import { isPhysicalBackup } from '../backup/backup';
 import { clearBackupCorruptionFlags, isBackupCorrupt } from '../backup/damage';
 import { type BackupSummary } from '../backup/task';
 
 export interface PrunableArchive extends Omit<ArchiveContents, 'backups'> {
-  readonly histories: TimelineHistories;
+  readonly histories: TimelineHistoryFiles;
   readonly backups: readonly BackupSummary[];
 }
 
@@ -89,7 +89,7 @@ export function computeWalCutoffs(
   replayedLsn: Lsn | null,
 ): readonly WalRetentionDecision[] {
   const contents = toRetentionInput(archive);
-  const reach = computeReplayRanges(contents, newestTimelineLineage(archive.histories));
+  const reach = computeReplayRanges(contents, newestTimelineHistory(archive.histories));
   const isAnyUsable = reach.some(isUsableBackup);
   const kept = selectBaseBackups(clearBackupCorruptionFlags(archive.backups));
   const verdicts = decideWalRetention(contents, { kept, isAnyUsable, maxAgeMs: null });

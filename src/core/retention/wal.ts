@@ -5,9 +5,9 @@
  */
 import { formatDuration } from '../spec/quantities';
 import {
-  findTimelineLineage,
-  newestTimelineLineage,
-  type TimelineHistories,
+  findTimelineHistory,
+  newestTimelineHistory,
+  type TimelineHistoryFiles,
 } from '../replication/timelines';
 import {
   describeTimelineMismatch,
@@ -24,7 +24,7 @@ import {
 import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 
 export interface WalRetentionInput extends ArchiveContents {
-  readonly histories: TimelineHistories;
+  readonly histories: TimelineHistoryFiles;
   /**
    * For each timeline, the oldest segment that has not yet reached the maximum age. Used only if
    * there are no backups.
@@ -81,7 +81,7 @@ function neededBy(backup: BaseBackup, archive: WalRetentionInput): readonly WalR
   const { segmentBytes, histories, inventory } = archive;
   const first = segmentNumberAtLsn(backup.startLsn, segmentBytes);
   const lineages = timelinesOf(backup, histories)
-    .flatMap((timeline) => findTimelineLineage(timeline, histories) ?? [])
+    .flatMap((timeline) => findTimelineHistory(timeline, histories) ?? [])
     .filter((lineage) => describeTimelineMismatch(backup, lineage) === null);
   const ranges = lineages.flatMap((way) =>
     filterSegmentsFrom(filterSegmentsByTimelineHistory(way, segmentBytes), first),
@@ -95,7 +95,7 @@ function neededBy(backup: BaseBackup, archive: WalRetentionInput): readonly WalR
   return (lineages.length === 0 ? anywhere : ranges).map((range) => ({ id: backup.id, range }));
 }
 
-const timelinesOf = (backup: BaseBackup, histories: TimelineHistories): readonly number[] => [
+const timelinesOf = (backup: BaseBackup, histories: TimelineHistoryFiles): readonly number[] => [
   ...new Set([
     backup.timeline,
     ...Object.keys(histories).map(Number),
@@ -111,8 +111,8 @@ function decideUnreachableTimeline(
   timeline: number,
   { histories, inventory }: WalRetentionInput,
 ): WalRetentionDecision {
-  const isNew = timeline > newestTimelineLineage(histories).timeline;
-  if (isNew || findTimelineLineage(timeline, histories) === null) {
+  const isNew = timeline > newestTimelineHistory(histories).timeline;
+  if (isNew || findTimelineHistory(timeline, histories) === null) {
     return retainAllWal(timeline, `the history of timeline ${timeline} is unknown`);
   }
   const last = inventory.findLast((range) => range.timeline === timeline)?.to ?? -1;

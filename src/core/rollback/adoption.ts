@@ -1,7 +1,12 @@
 /** Initializes a new state record from the rollback detection metadata on existing volumes. */
 import { type ClusterView, type ServerView } from '../situation';
 import { type ClusterState } from '../state';
-import { detectRollback, nextTerm, createPrimaryRollback, storedLineage } from './evidence';
+import {
+  detectRollback,
+  nextTerm,
+  createPrimaryRollbackFinding,
+  getReportedTermHistory,
+} from './evidence';
 import { isProgressMarkerMissing } from './ledger';
 import { appendTerm, haveCommonAncestor, checkRecordFreshness } from './lineage';
 
@@ -9,12 +14,14 @@ import { appendTerm, haveCommonAncestor, checkRecordFreshness } from './lineage'
  * Updates `adopted` so that it continues the term history stored on the volumes. If the volumes
  * have conflicting histories, no server starts until a user has chosen which data to keep.
  */
-export function inheritLineage(
+export function inheritTermHistory(
   adopted: ClusterState,
   view: ClusterView,
   primary: ServerView,
 ): ClusterState {
-  const [first, ...rest] = [primary, ...view.servers].flatMap((each) => storedLineage(each) ?? []);
+  const [first, ...rest] = [primary, ...view.servers].flatMap(
+    (each) => getReportedTermHistory(each) ?? [],
+  );
   if (first === undefined) return adopted;
   const { recordId: _, ...base } = rest.reduce(
     (best, each) =>
@@ -28,7 +35,7 @@ export function inheritLineage(
   const state = { ...adopted, term, lineage: { ...base, terms } };
   const rollback =
     detectRollback({ ...view, state }) ??
-    (hasForgottenMark(primary, view) ? createPrimaryRollback(primary) : null);
+    (hasForgottenMark(primary, view) ? createPrimaryRollbackFinding(primary) : null);
   return rollback === null ? state : { ...state, rollback };
 }
 

@@ -4,7 +4,7 @@
  */
 import { type Assignment } from '../protocol';
 import { type ClusterView, type ServerView } from '../situation';
-import { getRecordLineage } from './lineage';
+import { getRecordTermHistory } from './lineage';
 import { type ClusterState } from '../state';
 
 export function withRollbackProtection(
@@ -15,7 +15,7 @@ export function withRollbackProtection(
   if (state.systemIdentifier === null) return assignment;
   const { task } = assignment;
   const { rollback } = state;
-  const lineage = getRecordLineage(state);
+  const lineage = getRecordTermHistory(state);
   if (rollback !== undefined) {
     const { forkAbove, evidence } = rollback;
     return forkAbove !== undefined && task.kind === 'primary'

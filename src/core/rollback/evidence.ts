@@ -3,14 +3,14 @@ import {
   getDataPosition,
   describeDataPosition,
   isPositionAhead,
-  isMeasuringWal,
+  isWalEndReportPending,
 } from '../servers/data-position';
 import { getServerVolumeTag, type ClusterView, type ServerView } from '../situation';
 import {
   checkRecordFreshness,
   latestTerm,
-  getRecordLineage,
-  type RecordLineage,
+  getRecordTermHistory,
+  type RecordTermHistory,
   type RecordFreshness,
 } from './lineage';
 
@@ -18,7 +18,7 @@ import {
  * A detected rollback of the state record or the primary's volume. All servers stay stopped until a
  * user chooses which data to keep.
  */
-export interface Rollback {
+export interface DetectedRollback {
   readonly reason: 'StaleRecord' | 'PrimaryRolledBack';
   /** A description of what was detected, for use in messages. */
   readonly evidence: string;
@@ -50,10 +50,10 @@ export function getRecordFreshness(
   const { ledger } = lastReport;
   return ledger === undefined
     ? 'current'
-    : checkRecordFreshness(getRecordLineage(state), ledger.lineage);
+    : checkRecordFreshness(getRecordTermHistory(state), ledger.lineage);
 }
 
-export function detectRollback(view: ClusterView): Rollback | null {
+export function detectRollback(view: ClusterView): DetectedRollback | null {
   const { servers, state, primary } = view;
   const witness = servers.find((server) => getRecordFreshness(server, view) === 'stale');
   if (witness !== undefined) {
@@ -61,11 +61,11 @@ export function detectRollback(view: ClusterView): Rollback | null {
     return { reason: 'StaleRecord', evidence };
   }
   return primary?.lastReport?.rolledBackInTerm === state.term
-    ? createPrimaryRollback(primary)
+    ? createPrimaryRollbackFinding(primary)
     : null;
 }
 
-export function createPrimaryRollback(primary: ServerView): Rollback {
+export function createPrimaryRollbackFinding(primary: ServerView): DetectedRollback {
   const evidence = `the data volume of the primary ${primary.name} was rolled back to an earlier state`;
   return { reason: 'PrimaryRolledBack', evidence };
 }
@@ -88,7 +88,7 @@ export function findServerWithNewestData(view: ClusterView): ServerView | null {
     const isEligible = position !== null && hasClusterData(server, view) && isWitness(server);
     return isEligible ? [{ server, position }] : [];
   });
-  if (first === undefined || view.servers.some(isMeasuringWal)) return null;
+  if (first === undefined || view.servers.some(isWalEndReportPending)) return null;
   return rest.reduce(
     (best, each) => (isPositionAhead(each.position, best.position) ? each : best),
     first,
@@ -104,7 +104,7 @@ export function describeServerData(server: ServerView, view: ClusterView): strin
   return `last ran as ${role}, ${describeDataPosition(position)}`;
 }
 
-export const storedLineage = ({ lastReport }: ServerView): RecordLineage | undefined =>
+export const getReportedTermHistory = ({ lastReport }: ServerView): RecordTermHistory | undefined =>
   lastReport?.ledger?.lineage;
 
 /** Returns a term number higher than any in the state record or the servers' reports. */

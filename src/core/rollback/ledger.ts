@@ -8,7 +8,7 @@
  * volume was rolled back.
  */
 import { hasReportGracePeriodElapsed, type ClusterView } from '../situation';
-import { containsTerm, latestTerm, getRecordLineage, type RecordLineage } from './lineage';
+import { containsTerm, latestTerm, getRecordTermHistory, type RecordTermHistory } from './lineage';
 
 export interface ProgressMarker {
   readonly term: number;
@@ -21,7 +21,7 @@ export interface ProgressMarker {
 }
 
 export interface VolumeLedger {
-  readonly lineage: RecordLineage;
+  readonly lineage: RecordTermHistory;
   /**
    * The progress marks that this server wrote as primary, oldest first. Only the latest one is kept
    * for each recent boot ID.
@@ -85,7 +85,7 @@ export function selectProgressMarkersToSend(
     const ledger = lastReport?.ledger;
     const isOfTerm =
       ledger?.witnessed?.term === state.term &&
-      containsTerm(getRecordLineage(state), latestTerm(ledger.lineage));
+      containsTerm(getRecordTermHistory(state), latestTerm(ledger.lineage));
     return isOfTerm ? [ledger.witnessed] : [];
   });
   const isIncomplete =

@@ -17,7 +17,7 @@ export interface TermEntry {
   readonly afterRevision?: number;
 }
 
-export interface StoredLineage {
+export interface TermHistory {
   /**
    * Incremented for each state change that would be unsafe to lose, such as a change of synchronous
    * standbys.
@@ -29,7 +29,7 @@ export interface StoredLineage {
   readonly discarded?: readonly string[];
 }
 
-export interface RecordLineage extends StoredLineage {
+export interface RecordTermHistory extends TermHistory {
   readonly recordId: string;
 }
 
@@ -43,13 +43,13 @@ export type RecordFreshness = 'current' | 'behind' | 'stale';
 
 const MAX_TERMS = 16;
 
-export const latestTerm = ({ terms }: StoredLineage): TermEntry =>
+export const latestTerm = ({ terms }: TermHistory): TermEntry =>
   terms.at(-1) ?? { term: 0, id: '' };
 
-export const containsTerm = ({ terms }: StoredLineage, { term, id }: TermEntry): boolean =>
+export const containsTerm = ({ terms }: TermHistory, { term, id }: TermEntry): boolean =>
   terms.some((each) => each.term === term && each.id === id);
 
-export function getRecordLineage(state: ClusterState): RecordLineage {
+export function getRecordTermHistory(state: ClusterState): RecordTermHistory {
   const { term, lineage = { revision: 0, terms: [] } } = state;
   const recordId = state.incarnation ?? state.uid;
   const isListed = latestTerm(lineage).term === term;
@@ -61,12 +61,12 @@ export function getRecordLineage(state: ClusterState): RecordLineage {
  * Whether two lineages share a record ID or a term. If not, their term numbers are not comparable,
  * because earlier pgswarm versions restart the numbering when a cluster is recreated.
  */
-export const haveCommonAncestor = (a: RecordLineage, b: RecordLineage): boolean =>
+export const haveCommonAncestor = (a: RecordTermHistory, b: RecordTermHistory): boolean =>
   a.recordId === b.recordId || a.terms.some((entry) => containsTerm(b, entry));
 
 export function checkRecordFreshness(
-  record: RecordLineage,
-  volume: RecordLineage,
+  record: RecordTermHistory,
+  volume: RecordTermHistory,
 ): RecordFreshness {
   if (!haveCommonAncestor(record, volume)) return 'current';
   const known = latestTerm(volume);
@@ -82,7 +82,7 @@ export function checkRecordFreshness(
  * term can be legitimately absent if it is too old, has no ID of its own, or was discarded by a
  * user.
  */
-function isMissingTerm(record: RecordLineage, volume: RecordLineage): boolean {
+function isMissingTerm(record: RecordTermHistory, volume: RecordTermHistory): boolean {
   const { term, id } = latestTerm(volume);
   const isTooOld = term < (record.terms[0]?.term ?? 0);
   return !isTooOld && id !== volume.recordId && record.discarded?.includes(id) !== true;
@@ -101,11 +101,15 @@ export function appendTerm(
  * Updates the lineage before the operator writes the state record, unless `next` already has an
  * updated lineage.
  */
-export function advanceLineage(before: ClusterState, next: ClusterState, at: string): ClusterState {
+export function advanceTermHistory(
+  before: ClusterState,
+  next: ClusterState,
+  at: string,
+): ClusterState {
   if (before.term === 0 || next.lineage !== before.lineage) return next;
   const isNewTerm = next.term !== before.term;
   if (!isNewTerm && !isUnsafeToForget(before, next)) return next;
-  const { revision, terms } = getRecordLineage(before);
+  const { revision, terms } = getRecordTermHistory(before);
   const lineage = {
     ...before.lineage,
     revision: revision + 1,

@@ -1,25 +1,30 @@
 /** Resolves a rollback once the user has chosen which server's data to keep. */
 import { initialLeaseContract } from '../failover/contract';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
-import { getDataPosition, isPositionAhead, isMeasuringWal } from '../servers/data-position';
+import { getDataPosition, isPositionAhead, isWalEndReportPending } from '../servers/data-position';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { getServerVolumeTag, type ClusterView, type ServerView } from '../situation';
 import { type ClusterState } from '../state';
 import { cancelPendingWork } from '../transitions/rollback';
 import { commitStorageMove } from '../transitions/storage';
-import { findServerWithNewestData, hasClusterData, nextTerm, storedLineage } from './evidence';
+import {
+  findServerWithNewestData,
+  hasClusterData,
+  nextTerm,
+  getReportedTermHistory,
+} from './evidence';
 import {
   appendTerm,
   containsTerm,
   latestTerm,
-  getRecordLineage,
-  type StoredLineage,
+  getRecordTermHistory,
+  type TermHistory,
 } from './lineage';
 
 const MAX_DISCARDED_TERMS = 48;
 
 /** Returns why the server cannot become the primary now, or null if it can. */
-export function findResolutionBlocker(view: ClusterView, kept: ServerView): string | null {
+export function findRollbackResolutionBlocker(view: ClusterView, kept: ServerView): string | null {
   const { name, report } = kept;
   if (report === null) return `${name} is not responding`;
   if (!hasClusterData(kept, view)) return `${name} has no usable data`;
@@ -31,7 +36,7 @@ export function findResolutionBlocker(view: ClusterView, kept: ServerView): stri
         !['stopped', 'unknown'].includes(each.report.postgres.state)),
   );
   if (active !== undefined) return `PostgreSQL on ${active.name} has not stopped yet`;
-  const reading = view.servers.find(isMeasuringWal);
+  const reading = view.servers.find(isWalEndReportPending);
   return reading === undefined ? null : `${reading.name} is still reading its WAL`;
 }
 
@@ -81,7 +86,7 @@ function withCompletedMove(view: ClusterView): ClusterState {
  * rollback, or both continued from the rolled-back state.
  */
 function sharesHistory(server: ServerView, kept: ServerView, view: ClusterView): boolean {
-  const [own, other] = [storedLineage(server), storedLineage(kept)];
+  const [own, other] = [getReportedTermHistory(server), getReportedTermHistory(kept)];
   if (own === undefined || other === undefined) return false;
   if (latestTerm(own).id !== latestTerm(other).id) return false;
   if (view.state.rollback?.reason === 'StaleRecord') return true;
@@ -140,10 +145,10 @@ export function resolveRollback(view: ClusterView, kept: ServerView, by: string)
   };
 }
 
-function resolvedLineage(view: ClusterView, kept: ServerView, term: number): StoredLineage {
-  const record = getRecordLineage(view.state);
-  const all = [record, ...view.servers.flatMap((each) => storedLineage(each) ?? [])];
-  const base = storedLineage(kept) ?? record;
+function resolvedLineage(view: ClusterView, kept: ServerView, term: number): TermHistory {
+  const record = getRecordTermHistory(view.state);
+  const all = [record, ...view.servers.flatMap((each) => getReportedTermHistory(each) ?? [])];
+  const base = getReportedTermHistory(kept) ?? record;
   const abandoned = all.flatMap(({ terms }) => terms.filter((each) => !containsTerm(base, each)));
   const ids = [...all.flatMap(({ discarded = [] }) => discarded), ...abandoned.map(({ id }) => id)];
   // Drop `afterRevision`, so that revisions that the user chose to discard do not trigger rollback

@@ -22,9 +22,9 @@ import {
   getDataPosition,
   describeDataPosition,
   isPositionAhead,
-  isMeasuringWal,
+  isWalEndReportPending,
 } from '../servers/data-position';
-import { inheritLineage } from '../rollback/adoption';
+import { inheritTermHistory } from '../rollback/adoption';
 
 const notReady = (reason: string): FailedCondition => ({ type: 'Ready', reason });
 
@@ -47,7 +47,7 @@ function whyUnknown(server: ServerView, view: ClusterView): string | null {
   if (isRevertingRestore(report)) {
     return `${name} is reverting to its original data because an earlier in-place restore was not accepted`;
   }
-  if (isMeasuringWal(server) && getDataPosition(server)?.wasPrimary === false) {
+  if (isWalEndReportPending(server) && getDataPosition(server)?.wasPrimary === false) {
     return `${name} is still reading its WAL`;
   }
   // Until the standby has read all its local WAL, its reported LSN may be too low.
@@ -212,7 +212,7 @@ export const bootstrapRules: readonly Rule[] = [
       const server = view.servers.find(({ name }) => name === primary);
       if (server === undefined) throw new Error(`server ${primary} is not in the spec`);
       const adopted = stateWithFirstPrimary(view, server, { kind: 'adopted', tags });
-      return buildStateUpdateSteps(inheritLineage(adopted, view, server), {
+      return buildStateUpdateSteps(inheritTermHistory(adopted, view, server), {
         summary: `start ${primary} as primary with its existing data`,
         message: `starting ${primary} as primary with its existing data`,
       });

@@ -11,7 +11,11 @@ import {
 } from '../restarts/rollout';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState, type RollingRestart, type Rollout } from '../state';
-import { clearRollingRestart, restartInPlace, beginRollout } from '../transitions/maintenance';
+import {
+  clearRollingRestart,
+  fallBackToInPlaceRestart,
+  beginRollout,
+} from '../transitions/maintenance';
 import { isSwitchoverRequiredForRestart, nextServerToRestart } from '../restarts/order';
 import { findPrimaryServiceDrift } from '../swarm/drift';
 import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
@@ -23,15 +27,17 @@ const notApplied = (reason: string): FailedCondition => ({ type: 'UpToDate', rea
  * The number of rolling restarts allowed for one spec generation before exponential backoff
  * applies.
  */
-export const MAX_ROLLING_RESTARTS = 4;
+export const ROLLING_RESTART_BACKOFF_THRESHOLD = 4;
 const ROLLOUTS_WITHIN_MS = 3_600_000;
 
 /**
  * Returns the delay before another rolling restart is allowed, measured from the first attempt for
- * this spec generation. The delay doubles with each attempt beyond `MAX_ROLLING_RESTARTS`.
+ * this spec generation. The delay doubles with each attempt beyond `ROLLING_RESTART_BACKOFF_THRESHOLD`.
  */
 const rolloutBackoffMs = (count: number): number =>
-  count < MAX_ROLLING_RESTARTS ? 0 : ROLLOUTS_WITHIN_MS * 2 ** (count - MAX_ROLLING_RESTARTS);
+  count < ROLLING_RESTART_BACKOFF_THRESHOLD
+    ? 0
+    : ROLLOUTS_WITHIN_MS * 2 ** (count - ROLLING_RESTART_BACKOFF_THRESHOLD);
 
 const REJECTION_REASONS: readonly string[] = ['ParameterRefused', 'HbaRefused'];
 
@@ -311,7 +317,7 @@ export const configurationRules: readonly Rule[] = [
         : null,
     because: ({ name }) => `${name} must be restarted in place because no standby can take over`,
     steps: ({ name }, view) =>
-      buildStateUpdateSteps(restartInPlace(view.state), {
+      buildStateUpdateSteps(fallBackToInPlaceRestart(view.state), {
         summary: `restart PostgreSQL on ${name} in place`,
         message: `restarting PostgreSQL on ${name} in place because no standby can take over`,
       }),

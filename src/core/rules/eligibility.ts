@@ -17,7 +17,7 @@ import { rule, type Rule } from './rule';
 const canStore = ({ state: { paused, change } }: ClusterView): boolean =>
   paused === null && (change === null || change.phase === 'checkpointing');
 
-export const eligibilityRules: readonly Rule[] = [
+export const failoverEligibilityRules: readonly Rule[] = [
   rule<Lsn>({
     id: STORE_PRIMARY_LSN_RULE_ID,
     section: 'failover',

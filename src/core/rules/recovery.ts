@@ -4,7 +4,7 @@ import { isRecoverySourceMissing } from '../recovery/identity';
 import { recordInheritedLogins } from '../recovery/passwords';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 
-export const recoveryRules: readonly Rule[] = [
+export const disasterRecoveryRules: readonly Rule[] = [
   rule<true>({
     id: 'recovery-data-missing',
     section: 'bootstrap',

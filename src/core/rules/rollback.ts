@@ -11,7 +11,7 @@ import {
   detectRollback,
   findServerWithNewestData,
   getRecordFreshness,
-  type Rollback,
+  type DetectedRollback,
 } from '../rollback/evidence';
 import { type ClusterView, type ServerView } from '../situation';
 import {
@@ -38,7 +38,7 @@ export const RULES_ALLOWED_DURING_ROLLBACK: readonly string[] = [
   'image-again',
 ];
 
-function describeHold({ evidence }: Rollback, view: ClusterView): string {
+function describeHold({ evidence }: DetectedRollback, view: ClusterView): string {
   const newest = findServerWithNewestData(view);
   const silent = view.servers.filter(({ report }) => report === null).map(({ name }) => name);
   return [
@@ -77,7 +77,7 @@ function withNewBackup({ state, servers, situation }: ClusterView): ClusterState
 }
 
 export const rollbackRules: readonly Rule[] = [
-  rule<Rollback>({
+  rule<DetectedRollback>({
     id: 'rollback-detect',
     section: 'rollback',
     about:
@@ -129,7 +129,7 @@ export const rollbackRules: readonly Rule[] = [
         message: `${view.state.primary ?? ''} is now the primary, on timeline ${timeline}`,
       }),
   }),
-  rule<Rollback>({
+  rule<DetectedRollback>({
     id: 'rollback-await',
     section: 'rollback',
     about:

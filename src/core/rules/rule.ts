@@ -8,7 +8,7 @@ import { type ClusterState } from '../state';
 import { type WriteStateRecordStep, type ReconcileStep } from '../steps';
 import { describeServerStates, describeSpecSource } from '../history';
 import { appendClusterEvent } from '../transitions/roles';
-import { advanceLineage } from '../rollback/lineage';
+import { advanceTermHistory } from '../rollback/lineage';
 
 export type RuleSection =
   | 'deletion'
@@ -153,6 +153,6 @@ function recordStep(
     // events.
     ...(next.change === view.state.change ? {} : { evidence: describeServerStates(view) }),
   };
-  const advanced = advanceLineage(view.state, next, now);
+  const advanced = advanceTermHistory(view.state, next, now);
   return { kind: 'record', summary, next: appendClusterEvent(advanced, event) };
 }

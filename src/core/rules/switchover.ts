@@ -16,7 +16,7 @@ import {
   findSharedStorageTakeoverBlocker,
 } from '../shared-storage/shared-storage';
 import { hasReportGracePeriodElapsed, type ServerView, type ClusterView } from '../situation';
-import { abortSwitchover, stopOldPrimary } from '../transitions/roles';
+import { abortSwitchover, beginOldPrimaryShutdown } from '../transitions/roles';
 import {
   findRoleChangeInPhase,
   withNewPrimary,
@@ -165,7 +165,7 @@ export const switchoverRules: readonly Rule[] = [
     because: ({ change }) =>
       `${change.from} has completed its CHECKPOINT and ${change.to} has nearly caught up`,
     steps: ({ change }, view) =>
-      buildStateUpdateSteps(stopOldPrimary(view.state, change), {
+      buildStateUpdateSteps(beginOldPrimaryShutdown(view.state, change), {
         summary: `stop PostgreSQL on ${change.from} (write downtime starts here)`,
         message: `stopping ${change.from} so that ${change.to} can take over${formatMissingSlotsWarning(view, change.to)}`,
       }),

@@ -38,7 +38,7 @@ export function getDataPosition({ report }: ServerView): DataPosition | null {
 }
 
 /** Whether a stopped server is still expected to report the end of its WAL. */
-export const isMeasuringWal = ({ report }: ServerView): boolean =>
+export const isWalEndReportPending = ({ report }: ServerView): boolean =>
   report?.ledger !== undefined &&
   report.postgres.state === 'stopped' &&
   report.walEndLsn === undefined &&

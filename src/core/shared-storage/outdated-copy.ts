@@ -1,12 +1,12 @@
 /** Decides which WAL to keep before an outdated data directory on shared storage is deleted. */
-import { findForkPoint, type ForkPoint, type TimelineLineage } from '../replication/timelines';
+import { findForkPoint, type ForkPoint, type TimelineHistory } from '../replication/timelines';
 
 export type WalPreservationPlan =
   { readonly kind: 'none' | 'all' } | { readonly kind: 'after-fork'; readonly fork: ForkPoint };
 
 export function planWalPreservation(
-  outdated: TimelineLineage & { readonly standbySignal: boolean },
-  current: TimelineLineage,
+  outdated: TimelineHistory & { readonly standbySignal: boolean },
+  current: TimelineHistory,
 ): WalPreservationPlan {
   // A data directory that was never promoted has no commits of its own, so none of its WAL needs to
   // be kept.

@@ -17,11 +17,11 @@ import {
   userParameters,
 } from '../postgres/settings';
 import { type ServerSpec, type Spec } from './spec';
-import { describeAsyncCommitRisk, hasUnflushedCommits } from './unprotected-commits';
+import { describeAsyncCommitRisk, allowsUnflushedCommits } from './unprotected-commits';
 import {
   findPrimaryNode,
   isNeededForQuorum,
-  isSmallSwarm,
+  lacksManagerFaultTolerance,
   type ClusterLayout,
 } from '../what-if/quorum-loss';
 import { buildQuorumWarning, type QuorumWarning } from '../what-if/quorum-warning';
@@ -125,7 +125,9 @@ export function computeReliabilityEstimates(
 
 function canFailOver(fault: FailureScenario, layout: ClusterLayout | null): boolean {
   if (fault === 'container' || layout === null) return true;
-  return quorumCaveat(layout) === null && (fault === 'node' || !isSmallSwarm(layout.nodes));
+  return (
+    quorumCaveat(layout) === null && (fault === 'node' || !lacksManagerFaultTolerance(layout.nodes))
+  );
 }
 
 function quorumCaveat(layout: ClusterLayout | null): string | null {
@@ -265,7 +267,7 @@ function caveatOf(
  * keeps writing to an obsolete copy of the data.
  */
 export function describeSharedStorageDataLoss(spec: Spec): string {
-  const usual = hasUnflushedCommits(spec)
+  const usual = allowsUnflushedCommits(spec)
     ? 'recent commits made with synchronous_commit = off'
     : 'normally none (shared storage)';
   return `${usual}. If the primary's machine freezes or its storage hangs until the lease expires, any commits that the primary acknowledges after resuming are silently lost`;

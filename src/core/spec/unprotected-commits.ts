@@ -26,7 +26,7 @@ export const listAsyncCommitSessions = (spec: Spec): readonly string[] =>
   sessionsWith(spec, (value) => describeUnsafeCommitMode(value) !== null);
 
 /** Whether some commits are acknowledged before they reach the primary's own disk. */
-export const hasUnflushedCommits = (spec: Spec): boolean =>
+export const allowsUnflushedCommits = (spec: Spec): boolean =>
   sessionsWith(spec, (value) => OFF.includes(value.trim().toLowerCase())).length > 0;
 
 function sessionsWith(

@@ -4,7 +4,7 @@
  * and user additions are ignored. Both specs are first flattened into `path → value` pairs, called
  * facts.
  */
-import { isManagedByPgswarm } from './user-settings';
+import { isReservedServiceSetting } from './user-settings';
 import { type DesiredServiceSpec } from '../steps';
 
 /** Known network IDs by name. Docker reports a service's networks by ID. */
@@ -38,7 +38,8 @@ export function diffServiceSpec(
  * if the spec sets the log driver.
  */
 const isUnwanted = (path: string, wantedPaths: ReadonlySet<string>): boolean =>
-  isManagedByPgswarm(path) || (path.startsWith(`${LOG_DRIVER} `) && wantedPaths.has(LOG_DRIVER));
+  isReservedServiceSetting(path) ||
+  (path.startsWith(`${LOG_DRIVER} `) && wantedPaths.has(LOG_DRIVER));
 
 const LOG_DRIVER = 'log driver';
 

@@ -15,7 +15,7 @@ export const MANAGED_SETTINGS_LABEL = 'dev.pgswarm.from-spec';
  * is no longer wanted. `item` is a path as used by `diffServiceSpec`. The node ID constraint is
  * such a setting, because a server must run on the node that holds its data.
  */
-export const isManagedByPgswarm = (item: string): boolean =>
+export const isReservedServiceSetting = (item: string): boolean =>
   /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret (next|remote|tls)$|^env PGSWARM_(DATA|ARCHIVE)_DISK$|^constraint node\.id ?==/.test(
     item,
   );
@@ -26,7 +26,7 @@ export const isManagedByPgswarm = (item: string): boolean =>
  * justify a restart.
  */
 const isRemovedOnUpdate = (item: string): boolean =>
-  isManagedByPgswarm(item) || /^secret (password|publisher)\./.test(item);
+  isReservedServiceSetting(item) || /^secret (password|publisher)\./.test(item);
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -65,7 +65,9 @@ function mergeField(name: string, ours: unknown, theirs: unknown): unknown {
   if (!isFields(ours) || !isFields(theirs)) return ours;
   const kept = Object.entries(theirs).filter(
     ([each]) =>
-      !Object.hasOwn(ours, each) && each !== 'Platforms' && !isManagedByPgswarm(`label ${each}`),
+      !Object.hasOwn(ours, each) &&
+      each !== 'Platforms' &&
+      !isReservedServiceSetting(`label ${each}`),
   );
   const own = Object.entries(ours).map(([each, value]) => [
     each,

@@ -55,7 +55,7 @@ export function beginRollout(
 }
 
 /** Falls back to restarting the primary in place, because no standby can take over. */
-export function restartInPlace(state: ClusterState): ClusterState {
+export function fallBackToInPlaceRestart(state: ClusterState): ClusterState {
   const { restart } = state;
   if (restart?.rollout === undefined) return state;
   return { ...state, restart: { ...restart, rollout: { ...restart.rollout, primary: 'last' } } };

@@ -137,7 +137,7 @@ export function beginSwitchover(
   return { ...state, changes: state.changes + 1, change };
 }
 
-export function stopOldPrimary(state: ClusterState, change: RoleChange): ClusterState {
+export function beginOldPrimaryShutdown(state: ClusterState, change: RoleChange): ClusterState {
   return { ...state, change: { ...change, phase: 'stopping' } };
 }
 

@@ -1,6 +1,6 @@
 /** State transitions that handle a rollback of the state record or of the primary's data volume. */
-import { type Rollback } from '../rollback/evidence';
-import { getRecordLineage } from '../rollback/lineage';
+import { type DetectedRollback } from '../rollback/evidence';
+import { getRecordTermHistory } from '../rollback/lineage';
 import { type ClusterState } from '../state';
 
 /**
@@ -31,7 +31,10 @@ export function cancelPendingWork(state: ClusterState): ClusterState {
   };
 }
 
-export const suspendAfterRollback = (state: ClusterState, rollback: Rollback): ClusterState => ({
+export const suspendAfterRollback = (
+  state: ClusterState,
+  rollback: DetectedRollback,
+): ClusterState => ({
   ...cancelPendingWork(state),
   rollback,
 });
@@ -66,6 +69,6 @@ export function fastForwardStateRecord(state: ClusterState, revision: number): C
     restore: restore?.decision === 'accepted' ? restore : null,
     contract: null,
     sync: { wanted: sync.wanted, guaranteed: null, barrier: null },
-    lineage: { ...state.lineage, terms: getRecordLineage(state).terms, revision: revision + 1 },
+    lineage: { ...state.lineage, terms: getRecordTermHistory(state).terms, revision: revision + 1 },
   };
 }

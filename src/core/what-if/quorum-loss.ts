@@ -1,6 +1,6 @@
 /**
  * Predicts whether writes continue when the Swarm loses quorum after a node failure. `plan`,
- * `apply`, `status`, `doctor`, `init` and `simulate` all use `predictWritesWithoutQuorum`, and a
+ * `apply`, `status`, `doctor`, `init` and `simulate` all use `listWriteBlockersWithoutQuorum`, and a
  * test checks that the manual matches its predictions.
  */
 import { countOptionalPeers, maxUnreachablePeers } from '../failover/contract';
@@ -33,7 +33,7 @@ export type ClusterLayout = ServerPlacement & WriteRequirements;
 export type WriteBlocker = 'no-failover' | 'lease' | 'synchronous';
 
 /** Lists everything that prevents writes after the `lost` servers have failed. */
-export function predictWritesWithoutQuorum(
+export function listWriteBlockersWithoutQuorum(
   { primary, contract, sync }: WriteRequirements,
   lost: readonly string[],
 ): readonly WriteBlocker[] {
@@ -60,7 +60,7 @@ export function findMissingPeers(
 }
 
 /** Whether the Swarm has too few managers to tolerate the loss of one. */
-export const isSmallSwarm = (nodes: readonly ObservedNode[]): boolean =>
+export const lacksManagerFaultTolerance = (nodes: readonly ObservedNode[]): boolean =>
   listManagers(nodes).length < 3;
 
 export const findPrimaryNode = ({
@@ -85,11 +85,11 @@ export interface CriticalNode {
 export function findCriticalNodes(layout: ClusterLayout): readonly CriticalNode[] {
   const { nodes, servers } = layout;
   const usedNodes = new Set(servers.flatMap(({ nodeId }) => nodeId ?? []));
-  if (!isSmallSwarm(nodes) || usedNodes.size < 2) return [];
+  if (!lacksManagerFaultTolerance(nodes) || usedNodes.size < 2) return [];
   return listManagers(nodes)
     .map(({ id, hostname }) => {
       const lost = servers.filter(({ nodeId }) => nodeId === id).map(({ name }) => name);
-      return { hostname, obstacles: predictWritesWithoutQuorum(layout, lost) };
+      return { hostname, obstacles: listWriteBlockersWithoutQuorum(layout, lost) };
     })
     .filter(({ obstacles }) => obstacles.length > 0)
     .toSorted((a, b) => a.hostname.localeCompare(b.hostname));

@@ -19,7 +19,7 @@ import { type FailureTargets } from './failure-targets';
 import { describeManagerQuorum, computeManagerQuorum, type ManagerQuorum } from './managers';
 import { estimateLeaderLossDowntime } from './leader-loss';
 import { simulateFailure, type SimulatedDecision, type FailureSimulation } from './simulate';
-import { findMissingPeers, predictWritesWithoutQuorum } from './quorum-loss';
+import { findMissingPeers, listWriteBlockersWithoutQuorum } from './quorum-loss';
 
 /** Where the operator leader runs. This information is not part of `ClusterSnapshot`. */
 export interface OperatorPlacement {
@@ -263,7 +263,7 @@ function withoutOperator(
     because: `${describeManagerQuorum(managers)}; ${primary ?? ''} ${text}`,
     ...NO_CHANGE,
   });
-  const obstacles = predictWritesWithoutQuorum({ primary, contract, sync }, lost);
+  const obstacles = listWriteBlockersWithoutQuorum({ primary, contract, sync }, lost);
   if (obstacles.includes('lease')) {
     const missing = findMissingPeers(contract, lost).join(' and ');
     return verdict(

@@ -8,7 +8,7 @@ import { spawnChild } from '../../adapters/child-process/spawn';
 import { truncateFileHash, type StoredWalFile } from '../../core/archive/stored-files';
 import { OperatingError } from '../../core/errors';
 import { assertDecompressorInstalled } from './extract';
-import { getDecompressCommand, type FilterCommand } from './filters';
+import { getDecompressCommand, type CompressionCommand } from './filters';
 
 const READ_OPTIONS = { highWaterMark: 1024 ** 2 };
 
@@ -39,7 +39,7 @@ export async function detectWalFileCorruption(
  */
 async function decompress(
   path: string,
-  [program, ...options]: FilterCommand,
+  [program, ...options]: CompressionCommand,
   onData: (chunk: Buffer) => void,
 ): Promise<boolean> {
   const child = spawnChild(program, options, { stdio: ['pipe', 'pipe', 'ignore'] });

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { type FileHandle } from 'node:fs/promises';
-import { FilterProcess, isFilterProcessError, type FilterCommand } from './filters';
+import { CompressionProcess, isCompressionProcessError, type CompressionCommand } from './filters';
 
 /**
  * The chunk size is large enough to amortize call overhead, but small enough not to block the event
@@ -24,7 +24,7 @@ export interface FileCopyOptions {
   readonly from: FileHandle;
   readonly to: FileHandle;
   /** The command to pipe the content through, or null to copy it unchanged. */
-  readonly filter: FilterCommand | null;
+  readonly filter: CompressionCommand | null;
 }
 
 export async function computeFileDigest(file: FileHandle): Promise<FileDigest> {
@@ -71,7 +71,7 @@ async function copy({ from, to, filter }: FileCopyOptions, onRead: ChunkHandler)
     }
     return;
   }
-  const process = new FilterProcess(filter, to);
+  const process = new CompressionProcess(filter, to);
   try {
     for await (const chunk of readChunks(from)) {
       const written = process.write(chunk);
@@ -82,7 +82,7 @@ async function copy({ from, to, filter }: FileCopyOptions, onRead: ChunkHandler)
     await process.done();
   } catch (error) {
     process.kill();
-    if (isFilterProcessError(error)) await assertWritable(to);
+    if (isCompressionProcessError(error)) await assertWritable(to);
     throw error;
   }
 }

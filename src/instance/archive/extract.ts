@@ -6,7 +6,7 @@ import { copyAndHashOutput, type FileDigest } from './copy';
 import {
   listAvailableCompressionMethods,
   getDecompressCommand,
-  isFilterProcessError,
+  isCompressionProcessError,
 } from './filters';
 import { getErrno, isReadError } from './volume-errors';
 
@@ -32,7 +32,7 @@ export async function extractWalFile(options: WalExtractionOptions): Promise<str
     if (corruption === null) await rename(temporary, destination);
     return corruption;
   } catch (error) {
-    if (isFilterProcessError(error)) {
+    if (isCompressionProcessError(error)) {
       return `${stored.compression} could not decompress the file: ${errorMessage(error)}`;
     }
     throw getErrno(error) === null || isReadError(error) ? error : extractionError(options, error);

@@ -10,30 +10,30 @@ import { type Compression } from '../../core/archive/stored-files';
 import { OperatingError } from '../../core/errors';
 
 /** A command that reads standard input and writes standard output. */
-export type FilterCommand = readonly [program: string, ...programArguments: string[]];
+export type CompressionCommand = readonly [program: string, ...programArguments: string[]];
 
 /**
  * The command for each compression method. The fastest levels are used, so that the next segment is
  * not delayed. zstd runs single-threaded, because multithreading would use 25% more CPU on files
  * that compress quickly anyway.
  */
-const COMPRESS_COMMANDS: Readonly<Record<Compression, FilterCommand | null>> = {
+const COMPRESS_COMMANDS: Readonly<Record<Compression, CompressionCommand | null>> = {
   none: null,
   gzip: ['gzip', '-1', '-c'],
   lz4: ['lz4', '-q', '-1', '-c'],
   zstd: ['zstd', '-q', '-1', '--single-thread', '-c'],
 };
 
-const DECOMPRESS_COMMANDS: Readonly<Record<Compression, FilterCommand | null>> = {
+const DECOMPRESS_COMMANDS: Readonly<Record<Compression, CompressionCommand | null>> = {
   none: null,
   gzip: ['gzip', '-d', '-c'],
   lz4: ['lz4', '-q', '-d', '-c'],
   zstd: ['zstd', '-q', '-d', '-c'],
 };
 
-export const getCompressCommand = (compression: Compression): FilterCommand | null =>
+export const getCompressCommand = (compression: Compression): CompressionCommand | null =>
   COMPRESS_COMMANDS[compression];
-export const getDecompressCommand = (compression: Compression): FilterCommand | null =>
+export const getDecompressCommand = (compression: Compression): CompressionCommand | null =>
   DECOMPRESS_COMMANDS[compression];
 
 let available: Promise<readonly Compression[]> | null = null;
@@ -48,13 +48,13 @@ export async function listAvailableCompressionMethods(): Promise<readonly Compre
 const STDERR_MAX_LENGTH = 500;
 
 /** A compression or decompression process whose output goes directly to a file. */
-export class FilterProcess {
+export class CompressionProcess {
   readonly #child: ChildProcessHandle;
   readonly #ended: Promise<number | NodeJS.Signals | Error>;
   readonly #name: string;
   #stderr = '';
 
-  constructor([program, ...programArguments]: FilterCommand, to: FileHandle) {
+  constructor([program, ...programArguments]: CompressionCommand, to: FileHandle) {
     this.#name = program;
     const stdio = ['pipe', to.fd, 'pipe'] as const;
     const child = spawnChild(program, programArguments, { stdio: [...stdio] });
@@ -103,7 +103,7 @@ export class FilterProcess {
 }
 
 /** Whether a filter rejected its input or could not write its output. */
-export const isFilterProcessError = (error: unknown): boolean =>
+export const isCompressionProcessError = (error: unknown): boolean =>
   error instanceof OperatingError && error.code === 'FilterRefused';
 
 async function findAvailable(): Promise<readonly Compression[]> {
@@ -114,7 +114,7 @@ async function findAvailable(): Promise<readonly Compression[]> {
   return all.filter((_, index) => works[index]);
 }
 
-async function isAvailable(filter: FilterCommand | null): Promise<boolean> {
+async function isAvailable(filter: CompressionCommand | null): Promise<boolean> {
   if (filter === null) return true;
   const child = spawnChild(filter[0], ['--version'], { stdio: ['ignore', 'ignore', 'ignore'] });
   // `once` rejects on an `error` event, e.g. if the program is not installed.

@@ -18,11 +18,11 @@ import { errorMessage } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { timelineHistoryDirectory } from '../../core/postgres/settings';
 import {
-  findTimelineLineage,
-  newestTimelineLineage,
+  findTimelineHistory,
+  newestTimelineHistory,
   parseTimelineHistory,
   timelineHistoryFileName,
-  type TimelineHistories,
+  type TimelineHistoryFiles,
 } from '../../core/replication/timelines';
 import { type ArchiveStore } from './archive-store';
 import { type PeerArchives } from './peer-archives';
@@ -46,7 +46,7 @@ export interface TimelineHistoryCacheOptions {
 
 export class TimelineHistoryCache {
   readonly #options: TimelineHistoryCacheOptions;
-  #own: TimelineHistories = {};
+  #own: TimelineHistoryFiles = {};
   /** The value of `ArchiveStore.revision` at the last scan for history files. */
   #scannedRevision: string | null = null;
   #target: ReplayTarget | null = null;
@@ -57,26 +57,28 @@ export class TimelineHistoryCache {
   #limit: number | null = null;
   #isUnlimited = false;
   #learning: Promise<void> = Promise.resolve();
-  #joined: { readonly parts: readonly TimelineHistories[]; readonly all: TimelineHistories } = {
-    parts: [],
-    all: {},
-  };
+  #joined: { readonly parts: readonly TimelineHistoryFiles[]; readonly all: TimelineHistoryFiles } =
+    {
+      parts: [],
+      all: {},
+    };
 
   constructor(options: TimelineHistoryCacheOptions) {
     this.#options = options;
   }
 
-  get own(): TimelineHistories {
+  get own(): TimelineHistoryFiles {
     return this.#own;
   }
 
   /** Local and peer histories, merged. Returns the same object until one of them changes. */
-  get all(): TimelineHistories {
+  get all(): TimelineHistoryFiles {
     const parts = [...this.#options.peers.holdings.map(({ histories }) => histories), this.#own];
     const before = this.#joined.parts;
     const isKnown =
       parts.length === before.length && parts.every((part, index) => part === before[index]);
-    if (!isKnown) this.#joined = { parts, all: Object.assign({}, ...parts) as TimelineHistories };
+    if (!isKnown)
+      this.#joined = { parts, all: Object.assign({}, ...parts) as TimelineHistoryFiles };
     return this.#joined.all;
   }
 
@@ -139,7 +141,7 @@ export class TimelineHistoryCache {
     if (this.#limit === null) return this.belongs(file, segmentBytes);
     if (file.timeline > this.#limit) return false;
     const segment = parseWalSegmentName(formatWalFileName(file), segmentBytes);
-    const lineage = findTimelineLineage(this.#limit, this.all);
+    const lineage = findTimelineHistory(this.#limit, this.all);
     return segment === null || lineage === null
       ? this.belongs(file, segmentBytes)
       : isSegmentInTimelineHistory(segment, lineage, segmentBytes);
@@ -150,13 +152,13 @@ export class TimelineHistoryCache {
     if (segment === null) return true;
     const histories = this.all;
     if (this.#target === null) {
-      return isSegmentInTimelineHistory(segment, newestTimelineLineage(histories), segmentBytes);
+      return isSegmentInTimelineHistory(segment, newestTimelineHistory(histories), segmentBytes);
     }
     const { timeline, endLsn } = this.#target;
     // The restore does not need WAL beyond `endLsn`, so do not wait for an unreachable peer to
     // supply it.
     if (endLsn !== null && segment.number >= segmentNumberAtLsn(endLsn, segmentBytes)) return false;
-    const lineage = findTimelineLineage(timeline, histories) ?? newestTimelineLineage(histories);
+    const lineage = findTimelineHistory(timeline, histories) ?? newestTimelineHistory(histories);
     return isSegmentInTimelineHistory(segment, lineage, segmentBytes);
   }
 

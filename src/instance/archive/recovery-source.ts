@@ -5,7 +5,7 @@
 import { rm } from 'node:fs/promises';
 import { containsSegment, type SegmentInventory } from '../../core/archive/inventory';
 import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
-import { type TimelineHistories } from '../../core/replication/timelines';
+import { type TimelineHistoryFiles } from '../../core/replication/timelines';
 import { WalRestorer, type WalRestorerOptions } from './restorer';
 import { createRetryResponse, openWalSocket } from './wal-socket';
 
@@ -13,10 +13,10 @@ import { createRetryResponse, openWalSocket } from './wal-socket';
  * The WAL that the recovery may read. Later WAL is excluded, so that recovery ends at the planned
  * point.
  */
-export interface RecoveryWalMetadata {
+export interface RecoveryWalBounds {
   readonly segmentBytes: number;
   readonly segments: SegmentInventory;
-  readonly histories: TimelineHistories;
+  readonly histories: TimelineHistoryFiles;
 }
 
 export interface RecoverySource {
@@ -28,7 +28,7 @@ export interface RecoverySourceOptions extends Pick<
   WalRestorerOptions,
   'store' | 'spoolDirectory' | 'fetchFromPeer' | 'prepare'
 > {
-  readonly wal: RecoveryWalMetadata;
+  readonly wal: RecoveryWalBounds;
   readonly socket: string;
   /** The program that PostgreSQL runs as its restore_command. */
   readonly command: string;
@@ -60,7 +60,7 @@ export async function openRecoverySource(options: RecoverySourceOptions): Promis
 }
 
 function isRecoveryFile(
-  { segments, histories, segmentBytes }: RecoveryWalMetadata,
+  { segments, histories, segmentBytes }: RecoveryWalBounds,
   file: WalFile,
 ): boolean {
   if (file.kind === 'history') return file.timeline in histories;

@@ -6,15 +6,15 @@ import {
   buildRecoveryWindowReport,
   type RecoveryWindowReport,
 } from '../../core/archive/window-report';
-import { newestTimelineLineage, type TimelineHistories } from '../../core/replication/timelines';
+import { newestTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';
 import { type ArchiveStore } from './archive-store';
 
 /** Computes the recovery window for the latest timeline. */
 export const computeArchiveRecoveryWindow = (
   contents: ArchiveContents,
-  histories: TimelineHistories,
+  histories: TimelineHistoryFiles,
 ): RecoveryWindowReport =>
-  buildRecoveryWindowReport(contents, histories, newestTimelineLineage(histories).timeline);
+  buildRecoveryWindowReport(contents, histories, newestTimelineHistory(histories).timeline);
 
 export const buildSegmentInventory = (
   store: Pick<ArchiveStore, 'files'>,

@@ -16,7 +16,7 @@ import {
 import { createTimeoutSignal } from '../../adapters/timeout';
 import { errorMessage } from '../../core/errors';
 import { type ArchiveStore } from './archive-store';
-import { moveFile, WalSpool } from './spool';
+import { moveFileIfExists, WalSpool } from './spool';
 import {
   NOT_FOUND_RESPONSE,
   SUCCESS_RESPONSE,
@@ -174,7 +174,7 @@ export class WalRestorer {
     const fetching = this.#options.fetchFromPeer(file, received, signal).catch(unreachable);
     const answer = await Promise.race([fetching, aborted(signal)]);
     if (answer !== 'fetched') return answer;
-    return (await moveFile(received, path)) ? 'fetched' : 'unreachable';
+    return (await moveFileIfExists(received, path)) ? 'fetched' : 'unreachable';
   }
 
   /**

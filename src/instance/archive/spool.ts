@@ -45,7 +45,7 @@ export class WalSpool {
     const fetching = this.#files.get(name);
     if (fetching === undefined || !(await fetching)) return false;
     this.#files.delete(name);
-    return await moveFile(this.pathOf(name), destination);
+    return await moveFileIfExists(this.pathOf(name), destination);
   }
 
   async keepOnly(names: readonly string[]): Promise<void> {
@@ -63,7 +63,7 @@ export class WalSpool {
  * Moves a file, or returns false if it is missing. Falls back to copying, because `pg_wal` may be
  * on a different file system than the data directory.
  */
-export async function moveFile(from: string, to: string): Promise<boolean> {
+export async function moveFileIfExists(from: string, to: string): Promise<boolean> {
   try {
     await rename(from, to);
     return true;

@@ -79,7 +79,7 @@ export interface StoredBackup {
  * A lease that prevents backups from being removed while they are in use. It is unrelated to the
  * primary's lease.
  */
-export interface BackupLease {
+export interface BackupPin {
   /** The leased backups, oldest first, starting with the full backup. */
   readonly chain: readonly StoredBackup[];
   readonly release: () => void;
@@ -181,12 +181,12 @@ export class BackupCatalogue {
   }
 
   /** Keeps a backup from being removed while it is read. */
-  async lease(id: string): Promise<BackupLease> {
+  async lease(id: string): Promise<BackupPin> {
     return await this.#acquire(async (hold) => [await hold(id)]);
   }
 
   /** Protects a backup and all its ancestors from removal. */
-  async leaseChain(id: string): Promise<BackupLease> {
+  async leaseChain(id: string): Promise<BackupPin> {
     return await this.#acquire(async (hold) => {
       const chain: StoredBackup[] = [];
       for (let next: string | null = id; next !== null;) {
@@ -429,7 +429,7 @@ export class BackupCatalogue {
 
   async #acquire(
     find: (hold: (id: string) => Promise<StoredBackup>) => Promise<readonly StoredBackup[]>,
-  ): Promise<BackupLease> {
+  ): Promise<BackupPin> {
     const held: string[] = [];
     const release = (): void => held.splice(0).forEach((id) => this.#release(id));
     const hold = async (id: string): Promise<StoredBackup> => {

@@ -25,7 +25,7 @@ import {
   BACKUP_METADATA_FILE,
   BACKUP_FILE_LIST_FILENAME,
   type BackupCatalogue,
-  type BackupLease,
+  type BackupPin,
 } from './catalogue';
 import { verifyFileChecksum, verifyChecksumWhileStreaming } from './checksums';
 import { hashFiles } from './list-files';
@@ -350,7 +350,7 @@ export class BackupCopier {
    * Leases the parent backup, so that retention cannot remove the parent while its child is being
    * copied.
    */
-  async #leaseParent({ parent }: Backup): Promise<BackupLease | null> {
+  async #leaseParent({ parent }: Backup): Promise<BackupPin | null> {
     if (parent === null) return null;
     if ((await this.#catalogue.find(parent)) !== null) return await this.#catalogue.lease(parent);
     const message = `parent backup ${parent} has not been copied to this server`;

@@ -14,7 +14,7 @@ export const HASH_BATCH_SIZE = 500;
  * Lists all files in a directory. Files in `known` are not hashed again: their SHA-256 was computed
  * from the source file, so it describes what the copy should contain.
  */
-export async function listFiles(
+export async function listFilesWithChecksums(
   folder: string,
   known: ReadonlyMap<string, BackupFileEntry>,
   signal: AbortSignal,

@@ -4,7 +4,7 @@ import {
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { quotePgIdentifier } from '../../adapters/postgres/sql';
-import { describeReplicationConflict } from '../../core/backup/load';
+import { describeLogicalReplicationLoadBlocker } from '../../core/backup/load';
 import { OperatingError } from '../../core/errors';
 
 interface Subscription {
@@ -30,7 +30,7 @@ export async function assertNoLogicalReplication(
     const rows = await connection.query<{ name: string }>(query, { values: [database], timeoutMs });
     return rows.map(({ name }) => name);
   };
-  const conflict = describeReplicationConflict(
+  const conflict = describeLogicalReplicationLoadBlocker(
     database,
     await names(SUBSCRIPTIONS),
     await names(SLOTS),

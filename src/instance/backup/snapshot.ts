@@ -22,7 +22,7 @@ import { BackupSession, type BackupStopResult } from './backup-session';
 import { saveConfigurationFiles } from './base-backup';
 import { BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE } from './catalogue';
 import { copyDataDirectory, FileCopier, type FileCopierOptions } from './copy-files';
-import { listFiles } from './list-files';
+import { listFilesWithChecksums } from './list-files';
 import { checkWalSpaceReserve } from './disk-space';
 import { type BackupOutput, type BackupContext } from './backup-context';
 
@@ -132,7 +132,7 @@ async function writeManifest(
   wal: readonly BackupWalRange[],
   { source, catalogue, signal }: BackupContext,
 ): Promise<BackupOutput['known']> {
-  const { files } = await listFiles(data, new Map(), signal);
+  const { files } = await listFilesWithChecksums(data, new Map(), signal);
   const dated = await Promise.all(
     files
       .filter(({ path }) => !path.startsWith(`${WAL}/`))

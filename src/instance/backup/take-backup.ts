@@ -20,7 +20,7 @@ import { UNVERIFIED_MARKER_FILE } from './catalogue';
 import { supportsReflinks } from './copy-files';
 import { writeDump } from './dump';
 import { explainBackupFailure } from './failures';
-import { listFiles } from './list-files';
+import { listFilesWithChecksums } from './list-files';
 import { requireDiskSpace } from './disk-space';
 import { writeSnapshot } from './snapshot';
 import { type BackupOutput, type TakeBackupOptions, type BackupContext } from './backup-context';
@@ -81,7 +81,7 @@ async function writeBackup(
   const { order, source, catalogue, signal } = context;
   const startedAt = new Date().toISOString();
   const { known, remark, ...content } = await BACKUP_WRITERS[order.method](directory, context);
-  const list = await listFiles(directory, known, signal);
+  const list = await listFilesWithChecksums(directory, known, signal);
   signal.throwIfAborted();
   const backup: Backup = {
     id: order.id,

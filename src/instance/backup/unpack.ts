@@ -88,7 +88,7 @@ export async function unpackBackupChain(
       bytes: await estimateBackupChainBytes(chain),
       advice: 'Nothing was written. Free up disk space on that volume',
     });
-    if (increments.length === 0) await unpackFiles(full, directory, options);
+    if (increments.length === 0) await unpackSingleBackup(full, directory, options);
     else await combine(chain, directory, options);
     for (const name of SIGNALS) await rm(join(directory, name), { force: true });
     if (options.isThrowaway === true) return;
@@ -101,7 +101,7 @@ export async function unpackBackupChain(
 }
 
 /** Extracts the files of one backup into an empty directory, without syncing them. */
-export async function unpackFiles(
+export async function unpackSingleBackup(
   { backup, directory }: StoredBackup,
   into: string,
   {
@@ -203,7 +203,7 @@ async function directoryOf(
 ): Promise<string> {
   if (stored.backup.format === 'plain') return join(stored.directory, BACKUP_DATA_DIRECTORY);
   await mkdir(scratch, { mode: 0o700 });
-  await unpackFiles(stored, scratch, options);
+  await unpackSingleBackup(stored, scratch, options);
   return scratch;
 }
 

@@ -14,7 +14,7 @@ import {
 import { Postmaster } from '../../adapters/postgres/postmaster';
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import { runProgram } from '../../adapters/postgres/programs';
-import { TOTAL_DATABASE_SIZE_SQL, RESTORE_PARAMETERS_SQL } from '../../adapters/postgres/sql';
+import { TOTAL_DATABASE_SIZE_SQL, DUMP_REQUIRED_SETTINGS_SQL } from '../../adapters/postgres/sql';
 import { type BackupVerification } from '../../core/backup/backup';
 import { renderDumpVerificationSettings, withInPlaceTablespaces } from '../../core/backup/dump';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -85,7 +85,7 @@ export async function verifyDump(
 async function readRestoreParameters(
   source: LocalConnection,
 ): Promise<Readonly<Record<string, string>>> {
-  const rows = await source.query<{ name: string; value: string }>(RESTORE_PARAMETERS_SQL, {
+  const rows = await source.query<{ name: string; value: string }>(DUMP_REQUIRED_SETTINGS_SQL, {
     timeoutMs: TIMEOUT_MS,
   });
   return Object.fromEntries(rows.map(({ name, value }) => [name, value]));

@@ -25,7 +25,7 @@ import { summarizeProgramErrors, explainBackupFailure } from './failures';
 import { hashFiles, HASH_BATCH_SIZE } from './list-files';
 import { verifyDump } from './verify-dump';
 import { requireDiskSpace } from './disk-space';
-import { estimateUnpackedBytes, unpackFiles } from './unpack';
+import { estimateUnpackedBytes, unpackSingleBackup } from './unpack';
 
 /**
  * pg_verifybackup must ignore these files, because unpacking replaces the tablespace map with
@@ -118,7 +118,7 @@ async function findProblem(
     advice: 'Enlarge the volume, or retain fewer backups',
   });
   return await catalogue.withWorkDirectory('verify', backup.id, async (into) => {
-    await unpackFiles(stored, into, options);
+    await unpackSingleBackup(stored, into, options);
     return { problem: await compareWithManifest(into, options) };
   });
 }

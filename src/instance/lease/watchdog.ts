@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import { type Readable, type Writable } from 'node:stream';
 import { elapsedMs, totalSuspendedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
-import { getResolvedPath, onResolvedPathChange } from '../../adapters/postgres/resolved-paths';
+import { getCachedRealPath, onResolvedPathChange } from '../../adapters/postgres/resolved-paths';
 
 export interface Watchdog {
   /**
@@ -83,7 +83,7 @@ class SupervisedWatchdog implements Watchdog {
     this.#options = options;
     this.#unsubscribe = onResolvedPathChange((directory) => {
       if (directory !== options.directory) return;
-      this.#child?.stdin.write(`directory ${encodeURIComponent(getResolvedPath(directory))}\n`);
+      this.#child?.stdin.write(`directory ${encodeURIComponent(getCachedRealPath(directory))}\n`);
     });
     this.#start();
   }
@@ -121,7 +121,7 @@ class SupervisedWatchdog implements Watchdog {
   }
 
   #start(): void {
-    const directory = getResolvedPath(this.#options.directory);
+    const directory = getCachedRealPath(this.#options.directory);
     const programArguments = [...NODE_OPTIONS, ...LOADER, PROGRAM, directory, String(process.pid)];
     const child = spawn(process.execPath, programArguments, {
       cwd: __dirname,

@@ -61,7 +61,7 @@ export function planSlotAdvance({
  * Advances the primary's slots for cascading standbys. These slots have no WAL sender, so they
  * would otherwise retain WAL.
  */
-export function planIdleSlotAdvance(
+export function planCascadingSlotAdvance(
   { slots: observedSlots, positions, postgres }: LocalServerState,
   idle: readonly string[],
 ): readonly InstanceAction[] {

@@ -3,7 +3,7 @@ import { type AssignedTask, type PostgresReport } from '../../core/protocol';
 import { type InstanceAction } from './action';
 import { isPostgresRunning, type LocalServerState } from './facts';
 import {
-  planIdleSlotAdvance,
+  planCascadingSlotAdvance,
   planSynchronizedSlotsUpdate,
   planCheckpoint,
   planTermUpdate,
@@ -55,7 +55,7 @@ export function planPrimaryActions(
         ...planRestart(facts, task.restartFor),
         ...(facts.hasRoles ? [] : [{ kind: 'ensure-roles' } as const]),
         ...planSlotAction(facts, task.slots),
-        ...planIdleSlotAdvance(facts, task.idleSlots ?? []),
+        ...planCascadingSlotAdvance(facts, task.idleSlots ?? []),
         ...planSlotXminRelease(facts, task.idleSlots),
         ...planReconfiguration(facts),
         ...planTermUpdate(facts),

@@ -7,7 +7,7 @@ import { readHotStandbyLimits } from '../../adapters/postgres/control-data';
 import { OperatingError } from '../../core/errors';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
 import { type InstanceSettings, type PostgresReport } from '../../core/protocol';
-import { renderHba, renderIsolatedHba } from '../../core/postgres/hba-file';
+import { renderHba, renderRestoreInspectionHba } from '../../core/postgres/hba-file';
 import { getRequiredStandbyLimits, renderSettings } from '../../core/postgres/settings';
 import {
   hasSettingsFile,
@@ -166,7 +166,7 @@ export async function renderAssignedHba({
 }: ActionDependencies<'environment' | 'state'>): Promise<string> {
   const settings = getAssignedSettings(state);
   if (settings.isIsolated !== true) return renderHba(settings, state.values.superusersFrom);
-  return renderIsolatedHba(await findOperatorNetworks(environment.operators));
+  return renderRestoreInspectionHba(await findOperatorNetworks(environment.operators));
 }
 
 export async function validateAndWriteSettings(

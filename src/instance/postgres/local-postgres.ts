@@ -5,7 +5,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readControlData } from '../../adapters/postgres/control-data';
+import { readControlDataWithEndLsn } from '../../adapters/postgres/control-data';
 import { explainPostgresFailure, explainQueryFailure } from '../../adapters/postgres/failures';
 import { readLastCheckpoint } from '../../adapters/postgres/last-checkpoint';
 import {
@@ -245,7 +245,8 @@ export class LocalPostgres {
     try {
       const standbySignal = await hasStandbySignal(directory);
       this.#hasRun = !(await hasBackupLabel(directory));
-      const read = standbySignal && this.#hasRun ? readStandbyControlData : readControlData;
+      const read =
+        standbySignal && this.#hasRun ? readStandbyControlData : readControlDataWithEndLsn;
       const control = (await hasPostgresData(directory))
         ? await read(directory, binDirectory)
         : null;

@@ -15,7 +15,7 @@ import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
 import { maxLsn, type Lsn } from '../../core/postgres/lsn';
 import { type PrimaryReport, type StandbyReport } from '../../core/protocol';
-import { ReplayTimeline } from './replay-timeline';
+import { ReplayTimelineTracker } from './replay-timeline';
 import { wakePostmaster, logStandbySnapshot, SlotSyncTrigger } from './slot-sync';
 
 const OBSERVE_EVERY_MS = 1000;
@@ -64,7 +64,7 @@ export class PostgresObserver {
   readonly #onChange: () => void;
   readonly #provision: () => InitialDatabaseInfo | null;
   readonly #slotCopies: SlotSyncTrigger;
-  readonly #replayTimeline: ReplayTimeline;
+  readonly #replayTimeline: ReplayTimelineTracker;
   /** Samples are numbered, so that a slow poll cannot overwrite the result of a later one. */
   #samples = 0;
   #publishedSample = 0;
@@ -101,7 +101,7 @@ export class PostgresObserver {
       logSnapshot: async () => await logStandbySnapshot(options.address),
       connect: async () => await wakePostmaster(options.address),
     });
-    this.#replayTimeline = new ReplayTimeline(
+    this.#replayTimeline = new ReplayTimelineTracker(
       async () => await queryReplayTimeline(options.address),
       options.log,
     );

@@ -1,11 +1,14 @@
 /** Creates a data directory, either from scratch or by cloning the upstream. */
-import { readControlData } from '../../adapters/postgres/control-data';
+import { readControlDataWithEndLsn } from '../../adapters/postgres/control-data';
 import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import {
   cloneDataDirectory,
   type NewDataDirectoryOptions,
 } from '../../adapters/postgres/new-data-directory';
-import { prepareUpstream, listUpstreamTablespaces } from '../../adapters/postgres/upstream-check';
+import {
+  verifyUpstreamAndCreateSlot,
+  listUpstreamTablespaces,
+} from '../../adapters/postgres/upstream-check';
 import { OperatingError } from '../../core/errors';
 import { renderSettings } from '../../core/postgres/settings';
 import {
@@ -31,7 +34,7 @@ export async function cloneFromUpstream(
 ): Promise<void> {
   const { machine, secrets, state } = context;
   const inspectUpstream = async (): Promise<readonly string[]> => {
-    await prepareUpstream(from, secrets.replication);
+    await verifyUpstreamAndCreateSlot(from, secrets.replication);
     return await listUpstreamTablespaces(from, secrets.replication);
   };
   const tablespaces = await inspectUpstream().catch((error: unknown) => {
@@ -89,7 +92,7 @@ export async function populateDataDirectory(
       await renderAssignedHba(context),
       async () => await Promise.resolve(),
     );
-    const { systemIdentifier } = await readControlData(directory, binDirectory);
+    const { systemIdentifier } = await readControlDataWithEndLsn(directory, binDirectory);
     signal.throwIfAborted();
     await commit(systemIdentifier);
     await postgres.inspect();

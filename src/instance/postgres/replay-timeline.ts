@@ -7,7 +7,7 @@ import { type RunningServerReport } from '../../adapters/postgres/observe';
 import { errorMessage } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 
-export class ReplayTimeline {
+export class ReplayTimelineTracker {
   readonly #query: () => Promise<number>;
   readonly #log: Pick<Log, 'warn'>;
   /** The last result. The timeline cannot change unless replay advances. */

@@ -27,7 +27,7 @@ import {
   hasWalComparisonResult,
   getRejoinState,
 } from '../rejoin/rejoin-method';
-import { clearStaleTimelineWal, verifyWalBeforeStandbyStart } from '../rejoin/local-wal-check';
+import { clearStaleTimelineWal, clearStaleWalBeforeStandbyStart } from '../rejoin/local-wal-check';
 import { readRestoreState } from '../restore/in-place';
 import { configureUpstream } from './upstream';
 import { dataDirectory } from '../volume/volume';
@@ -95,7 +95,8 @@ export async function startStandby(
   const known =
     upstream === null ? null : clearComparisonResult(getRejoinState(state.values.rejoin, upstream));
   state.set({ rejoin: known !== null && hasWalComparisonResult(known) ? known : null });
-  if (isAligned !== true && !(await verifyWalBeforeStandbyStart(context, upstream, signal))) return;
+  if (isAligned !== true && !(await clearStaleWalBeforeStandbyStart(context, upstream, signal)))
+    return;
   if (upstream !== null && postgres.lacksDirectory) {
     await createUpstreamTablespaceDirectories(context, upstream);
   }

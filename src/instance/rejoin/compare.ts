@@ -1,7 +1,7 @@
 /** Determines whether the local data directory contains WAL that the upstream lacks. */
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
-import { summarizeDivergedWal, type WalSource } from '../../adapters/postgres/diverged-wal';
+import { summarizeDivergedWal, type WalDumpSource } from '../../adapters/postgres/diverged-wal';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { type WalDirectory } from '../../adapters/postgres/wal-pages';
 import { explainPostgresFailure } from '../../adapters/postgres/failures';
@@ -11,7 +11,7 @@ import {
   timelineHistoryFileName,
   parseTimelineHistory,
   type ForkPoint,
-  type TimelineLineage,
+  type TimelineHistory,
 } from '../../core/replication/timelines';
 import {
   upstreamHasSegment,
@@ -30,7 +30,7 @@ import { findWalMismatchBeforeLsn, type UpstreamContext } from './stray-wal';
 import { recordLosslessRejoin } from './lossless';
 
 /** The WAL of the stopped local server. */
-export interface LocalWalState extends TimelineLineage, Pick<WalSource, 'walDirectory'> {
+export interface LocalWalState extends TimelineHistory, Pick<WalDumpSource, 'walDirectory'> {
   readonly control: ControlData;
 }
 
@@ -70,7 +70,7 @@ export async function compareWalWithUpstream(
   const seen = isStopped ? before : await queryUpstream();
   const fork = findForkPoint(own, seen);
   if (fork === 'unrelated') throw noCommonTimelineError(upstream);
-  const strayLsn = await detectReplayedWalMismatch(context, own, {
+  const strayLsn = await findAndRecordWalMismatch(context, own, {
     upstream,
     password: secrets.replication,
     seen,
@@ -91,7 +91,7 @@ export async function compareWalWithUpstream(
  * Finds and persists the LSN at which a stopped standby's replayed WAL starts to differ from the
  * upstream's. Returns null if the WAL matches or cannot be compared.
  */
-export async function detectReplayedWalMismatch(
+export async function findAndRecordWalMismatch(
   context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
   { control, ...lineage }: LocalWalState,
   upstreamContext: UpstreamContext,
@@ -158,7 +158,7 @@ export async function createWalDumpSource(
   { environment }: ActionDependencies<'environment'>,
   { walDirectory }: LocalWalState,
   signal: AbortSignal,
-): Promise<WalSource> {
+): Promise<WalDumpSource> {
   const { binDirectory, dataVolume } = environment;
   const { segmentBytes } = await readControlFields(dataDirectory(dataVolume), binDirectory);
   return { walDirectory, segmentBytes: Number(segmentBytes), binDirectory, signal };

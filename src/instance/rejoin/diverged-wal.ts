@@ -15,7 +15,7 @@ import { fallbackIfNotFound } from '../../adapters/files/missing';
 import {
   summarizeDivergedWal,
   type DivergedWalSummary,
-  type WalSource,
+  type WalDumpSource,
 } from '../../adapters/postgres/diverged-wal';
 import {
   readTextFileIfExists,
@@ -46,7 +46,7 @@ export interface SaveDivergedWalOptions {
   readonly volume: string;
   readonly own: LocalWalState;
   readonly fork: ForkPoint;
-  readonly source: WalSource;
+  readonly source: WalDumpSource;
   /** The term in which the diverged WAL was written, as far as this server knows. */
   readonly term: number;
   readonly now: Date;

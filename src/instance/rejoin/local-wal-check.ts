@@ -6,7 +6,7 @@ import { type Upstream } from '../../core/protocol';
 import { hasBackupLabel, readUpstreamConfig } from '../postgres/data-directory';
 import { type ActionDependencies } from '../action-context';
 import { dataDirectory } from '../volume/volume';
-import { readLocalWalState, detectReplayedWalMismatch, getWalDirectory } from './compare';
+import { readLocalWalState, findAndRecordWalMismatch, getWalDirectory } from './compare';
 import { clearMismatchedWalTail, loadUpstreamContext, type UpstreamContext } from './stray-wal';
 
 /**
@@ -29,7 +29,7 @@ export async function clearStaleTimelineWal(
  * standby has already replayed some of these records, in which case it must not be started. An
  * unreachable upstream does not block the start.
  */
-export async function verifyWalBeforeStandbyStart(
+export async function clearStaleWalBeforeStandbyStart(
   context: ActionDependencies<
     'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state' | 'strays'
   >,
@@ -66,7 +66,7 @@ async function verifyAgainstUpstream(
   const { log } = context;
   const { upstream } = upstreamContext;
   const own = await readLocalWalState(context);
-  const strayLsn = await detectReplayedWalMismatch(context, own, upstreamContext);
+  const strayLsn = await findAndRecordWalMismatch(context, own, upstreamContext);
   if (strayLsn !== null) {
     log.warn('This standby has replayed WAL that its upstream never wrote', {
       upstream: upstream.server,

@@ -10,7 +10,7 @@ import { markTermLossless, readVolumeMarkers, type VolumeMarkers } from '../volu
  * Returns the server's last term as primary if the data directory still contains all WAL written in
  * that term, otherwise null.
  */
-export function findUnverifiedPrimaryTerm(
+export function findPrimaryTermWithIntactWal(
   postgres: PostgresReport,
   marks: VolumeMarkers,
 ): number | null {
@@ -28,7 +28,7 @@ export async function recordLosslessRejoin({
   state,
 }: ActionDependencies<'environment' | 'postgres' | 'state'>): Promise<void> {
   const { dataVolume } = environment;
-  if (findUnverifiedPrimaryTerm(postgres.report, await readVolumeMarkers(dataVolume)) !== null) {
+  if (findPrimaryTermWithIntactWal(postgres.report, await readVolumeMarkers(dataVolume)) !== null) {
     await markTermLossless(dataVolume);
   }
   state.set({ marks: await readVolumeMarkers(dataVolume) });

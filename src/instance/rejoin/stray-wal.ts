@@ -17,7 +17,7 @@ import {
 import { formatSegmentName } from '../../core/archive/wal-files';
 import { compareLsn, formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
 import { type Upstream } from '../../core/protocol';
-import { findForkPoint, type TimelineLineage } from '../../core/replication/timelines';
+import { findForkPoint, type TimelineHistory } from '../../core/replication/timelines';
 import { findWalDivergence, type UpstreamWalBytes } from '../../core/postgres/wal-page';
 
 export interface UpstreamContext {
@@ -27,7 +27,7 @@ export interface UpstreamContext {
 }
 
 /** A standby's local WAL and timeline history. */
-export interface StandbyWalState extends TimelineLineage {
+export interface StandbyWalState extends TimelineHistory {
   readonly wal: WalDirectory;
 }
 

@@ -6,7 +6,11 @@
 import { type Log } from '../../adapters/log';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { chooseDatabaseToRestore, planDownload, type DownloadPlan } from '../../core/remote/choose';
+import {
+  chooseDatabaseSystemToRestore,
+  planDownload,
+  type DownloadPlan,
+} from '../../core/remote/choose';
 import { describeCorruptObjects } from '../../core/remote/damage';
 import { UPLOAD_PART_SIZE_BYTES, type UploadPart } from '../../core/remote/parts';
 import { listSkippedRemoteFiles } from '../../core/remote/stored-database';
@@ -130,7 +134,7 @@ async function fetchFrom(
   { directory, signal, log }: ArchiveDownloadOptions,
   onProgress: RestoreDownloadOptions['onProgress'],
 ): Promise<Omit<DownloadedArchive, 'damaged'>> {
-  const reader = chooseDatabaseToRestore(order.backup, readers);
+  const reader = chooseDatabaseSystemToRestore(order.backup, readers);
   if ('because' in reader) throw createRestoreSourceError(order, reader.code, reader.because);
   const { systemIdentifier, unreadable } = reader;
   await pruneDirectory(directory, (name) => name === systemIdentifier);

@@ -22,7 +22,7 @@ import { filterSegmentsByTimelineHistory } from '../../core/archive/lineage-segm
 import { OperatingError } from '../../core/errors';
 import { lagBytes } from '../../core/postgres/lsn';
 import { OPEN_SEGMENT_PREFIX, OWNER_MARKER_PREFIX } from '../../core/remote/items';
-import { findTimelineLineage, type TimelineLineage } from '../../core/replication/timelines';
+import { findTimelineHistory, type TimelineHistory } from '../../core/replication/timelines';
 import { type WalArchiveReader } from '../archive/archive';
 import { type WorkerRunContext } from '../workers/worker';
 import { type OffSiteLocation } from './location';
@@ -55,7 +55,7 @@ export async function assertSameWalHistory(check: WalHistoryCheckInput): Promise
   const isOriginal = end.timeline === 1;
   requireSameTimelines(check);
   if (index.inventory.length + index.open.size + index.unreadable.size === 0) return;
-  const lineage = findTimelineLineage(end.timeline, archive.histories());
+  const lineage = findTimelineHistory(end.timeline, archive.histories());
   if (lineage === null) throw notArchived(`the history file for timeline ${end.timeline}`);
   const newest = newestSegment(location, lineage);
   const comparison = newest === undefined ? 'unknown' : await compare(newest, lineage, check);
@@ -94,7 +94,7 @@ function requireSameTimelines({ location, archive, end }: WalHistoryCheckInput):
  */
 function newestSegment(
   { index, segmentBytes }: OffSiteLocation,
-  lineage: TimelineLineage,
+  lineage: TimelineHistory,
 ): WalSegment | undefined {
   const complete = intersectSegmentInventories(
     filterSegmentsByTimelineHistory(lineage, segmentBytes),
@@ -120,7 +120,7 @@ function newestSegment(
 
 async function compare(
   segment: WalSegment,
-  lineage: TimelineLineage,
+  lineage: TimelineHistory,
   check: WalHistoryCheckInput,
 ): Promise<Comparison> {
   const { location, end, readSegment } = check;

@@ -30,7 +30,7 @@ import {
 } from '../../core/remote/obsolete';
 import { newestRecoverablePosition, addWalPositionSample } from '../../core/remote/positions';
 import { type DrillCorruptionReport, type WalPositionAtTimestamp } from '../../core/remote/report';
-import { newestTimelineLineage } from '../../core/replication/timelines';
+import { newestTimelineHistory } from '../../core/replication/timelines';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { type RetentionContext } from '../retention/retention';
@@ -370,7 +370,7 @@ export class OffSiteSession {
 
   #isOnCurrentLineage(backup: BaseBackup): boolean {
     return (
-      describeTimelineMismatch(backup, newestTimelineLineage(this.#archive.histories())) === null
+      describeTimelineMismatch(backup, newestTimelineHistory(this.#archive.histories())) === null
     );
   }
 

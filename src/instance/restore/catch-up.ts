@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { OperatingError } from '../../core/errors';
-import { type TimelineHistories } from '../../core/replication/timelines';
+import { type TimelineHistoryFiles } from '../../core/replication/timelines';
 import { verifyDrillEndLsn } from '../../core/restore/drill-position';
 
 const GRACE_MS = 60_000;
@@ -37,7 +37,7 @@ export async function retryUntilCaughtUp<T>(
 export function assertCaughtUpWithPrimary(
   reached: WalEndPosition,
   primary: WalEndPosition,
-  histories: TimelineHistories,
+  histories: TimelineHistoryFiles,
 ): void {
   const problem = verifyDrillEndLsn(reached, primary, histories);
   if (problem !== null) throw new OperatingError('refused', problem.reason, problem.message);

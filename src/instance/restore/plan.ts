@@ -22,7 +22,7 @@ import {
 import { describeCorruptWal } from '../../core/restore/lost-wal';
 import { computeWalReplayRange } from '../../core/restore/replay-range';
 import { describeRecoveryTarget, type RestoreTarget } from '../../core/restore/target';
-import { type RecoveryWalMetadata } from '../archive/recovery-source';
+import { type RecoveryWalBounds } from '../archive/recovery-source';
 import { type BackupCatalogue } from '../backup/catalogue';
 import { resolveRecoveryTarget } from './resolve-target';
 import { type WalReader } from './wal-records';
@@ -34,12 +34,12 @@ export interface RestorePlan {
    */
   readonly backups: readonly string[];
   /**
-   * The effective recovery target, with its timeline resolved to a number (see `newestTimelineLineage`). It
+   * The effective recovery target, with its timeline resolved to a number (see `newestTimelineHistory`). It
    * may differ from the requested target.
    */
   readonly target: RestoreTarget & { readonly timeline: number };
   /** The WAL that recovery may read. */
-  readonly wal: RecoveryWalMetadata;
+  readonly wal: RecoveryWalBounds;
   /** The end of the available WAL. Recovery stops earlier if it encounters a gap. */
   readonly walEndsAtLsn: Lsn | null;
   /** The end of the WAL in a partially archived open segment. See `ReplayRange`. */

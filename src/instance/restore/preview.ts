@@ -3,11 +3,11 @@
  * running for users to query.
  */
 import { type ScratchRestoreOutcome } from '../../core/restore/scratch-restore';
-import { type ScratchCopy } from './scratch-copy';
+import { type ScratchCopyInputs } from './scratch-copy';
 import { ScratchServer, type RecoveryRequest, type ScratchServerAccess } from './scratch-server';
 
 export interface RestorePreviewOptions {
-  readonly copy: ScratchCopy;
+  readonly copy: ScratchCopyInputs;
   /** The ID of the backup to restore. */
   readonly backup: string;
   readonly recovery: RecoveryRequest;

@@ -4,7 +4,10 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readControlData, readHotStandbyLimits } from '../../adapters/postgres/control-data';
+import {
+  readControlDataWithEndLsn,
+  readHotStandbyLimits,
+} from '../../adapters/postgres/control-data';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import {
   formatSegmentName,
@@ -183,7 +186,10 @@ export async function prepareRestoredPrimary({
 }: ActionDependencies<'archive' | 'environment'>): Promise<void> {
   const directory = dataDirectory(environment.dataVolume);
   await correctTimelineHistory(directory, environment.binDirectory);
-  const { checkpointLsn, timeline } = await readControlData(directory, environment.binDirectory);
+  const { checkpointLsn, timeline } = await readControlDataWithEndLsn(
+    directory,
+    environment.binDirectory,
+  );
   const segmentBytes = archive.database?.segmentBytes ?? 0;
   // The files after the open segment are recycled segments.
   const inUse = formatSegmentName(

@@ -8,7 +8,7 @@ import { type Log } from '../../adapters/log';
 import { OperatingError } from '../../core/errors';
 import { type Archive } from '../archive/archive';
 import { type RecoverySource } from '../archive/recovery-source';
-import { type BackupLease } from '../backup/catalogue';
+import { type BackupPin } from '../backup/catalogue';
 import { createDataDirectoryFromBackup } from '../backup/unpack';
 import { compareWithManifest } from '../backup/verify';
 import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
@@ -34,7 +34,7 @@ export interface ScratchCopyEnvironment {
 }
 
 /** The inputs for recovering the copy. */
-export interface ScratchCopy {
+export interface ScratchCopyInputs {
   readonly options: ScratchServerOptions;
   readonly restoreCommand: string;
   readonly inspectArchive: NonNullable<RecoveryRequest['inspectArchive']>;
@@ -47,7 +47,7 @@ export interface ScratchCopy {
 
 interface CopyOrder {
   readonly plan: RestorePlan;
-  readonly lease: BackupLease;
+  readonly lease: BackupPin;
   /** Whether to check the backup against its manifest, as a restore into a new cluster does. */
   readonly shouldVerify: boolean;
 }
@@ -61,7 +61,7 @@ export const scratchRootDirectory = (volume: string): string => join(volume, 'sc
 export async function withScratchCopy<T>(
   environment: ScratchCopyEnvironment,
   { plan, lease, shouldVerify }: CopyOrder,
-  work: (copy: ScratchCopy) => Promise<T>,
+  work: (copy: ScratchCopyInputs) => Promise<T>,
 ): Promise<T> {
   const { volume, runDirectory, walCommand, binDirectory, log } = environment;
   const scratch = await createScratchDirectory(scratchRootDirectory(volume), NAME);

@@ -20,13 +20,13 @@ import {
 } from '../../core/restore/scratch-restore';
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
-import { type BackupCatalogue, type BackupLease } from '../backup/catalogue';
+import { type BackupCatalogue, type BackupPin } from '../backup/catalogue';
 import { checkWalSpaceReserve } from '../backup/disk-space';
 import { assertCaughtUpWithPrimary, retryUntilCaughtUp } from './catch-up';
 import {
   scratchRootDirectory,
   withScratchCopy,
-  type ScratchCopy,
+  type ScratchCopyInputs,
   type ScratchCopyEnvironment,
 } from './scratch-copy';
 import { runRestoreDrill } from './restore-drill';
@@ -64,7 +64,7 @@ interface Attempt {
   readonly plan: RestorePlan;
   /** The ID of the backup to restore. */
   readonly backup: string;
-  readonly copy: ScratchCopy;
+  readonly copy: ScratchCopyInputs;
 }
 
 /** Interval between disk space checks, so that a growing copy cannot starve WAL archiving. */
@@ -256,7 +256,7 @@ export class ScratchRestoreRunner {
    * Schedules a verification of the local backups after any failure, because a damaged backup can
    * cause errors at any stage.
    */
-  #suspect({ order, abort }: ActiveRestore, { chain }: BackupLease): void {
+  #suspect({ order, abort }: ActiveRestore, { chain }: BackupPin): void {
     if (order.isRemote === true || abort.signal.aborted) return;
     for (const { backup } of chain) this.#options.backups.suspect(backup.id);
   }

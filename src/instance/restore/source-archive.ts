@@ -30,7 +30,7 @@ import {
   type ArchiveWithKnownPositions,
   type KnownWalPosition,
 } from '../../core/restore/later-wal';
-import { parseTimelineHistory, type TimelineHistories } from '../../core/replication/timelines';
+import { parseTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';
 import { ArchiveStore } from '../archive/archive-store';
 import { readSegmentTimestamps } from '../archive/milestones';
 import {
@@ -67,7 +67,7 @@ export class SourceArchive {
   readonly catalogue: BackupCatalogue;
   readonly #store: ArchiveStore;
   readonly #spoolDirectory: string;
-  #histories: TimelineHistories = {};
+  #histories: TimelineHistoryFiles = {};
   /**
    * Copies of WAL segments that were still being written. They may not include the source server's
    * latest WAL.

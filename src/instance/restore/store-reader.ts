@@ -33,7 +33,7 @@ import {
   type RemoteDatabaseArchive,
   type RemoteWalFile,
 } from '../../core/remote/stored-database';
-import { parseTimelineHistory, type TimelineHistories } from '../../core/replication/timelines';
+import { parseTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';
 import { extractWalFile } from '../archive/extract';
 import { verifyDownloadedWalChecksum } from '../remote/wal-checksum';
 import { forEachConcurrently } from './concurrently';
@@ -67,7 +67,7 @@ export class OffSiteStoreReader implements RemoteDatabaseArchive {
   readonly openBytes = new Map<string, number>();
   readonly unreadable = new Map<string, string>();
   items: RemoteFileMap = new Map();
-  histories: TimelineHistories = {};
+  histories: TimelineHistoryFiles = {};
   readonly #location: StoreLocation;
   readonly #base: string;
   /** One damaged part from each affected upload, keyed by item name and upload ID. */

@@ -5,7 +5,7 @@
  * the WAL summarizer keeps trying to read WAL that the server never replayed.
  */
 import { join } from 'node:path';
-import { readControlData } from '../../adapters/postgres/control-data';
+import { readControlDataWithEndLsn } from '../../adapters/postgres/control-data';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { timelineHistoryFileName } from '../../core/replication/timelines';
 import { removeUnreachedTimelines } from '../../core/restore/timeline-history';
@@ -18,7 +18,7 @@ export async function correctTimelineHistory(
   directory: string,
   binDirectory: string,
 ): Promise<void> {
-  const { timeline } = await readControlData(directory, binDirectory);
+  const { timeline } = await readControlDataWithEndLsn(directory, binDirectory);
   const path = join(directory, 'pg_wal', timelineHistoryFileName(timeline));
   const text = await readTextFileIfExists(path);
   if (text !== null) await writeFileDurably(path, removeUnreachedTimelines(text));

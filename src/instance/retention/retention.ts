@@ -18,7 +18,7 @@ import { summarizeBackup, type BackupSummary } from '../../core/backup/task';
 import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type RetentionSpec } from '../../core/spec/spec';
-import { newestTimelineLineage, type TimelineHistories } from '../../core/replication/timelines';
+import { newestTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';
 import { type BackupCatalogue, type BackupListing } from '../backup/catalogue';
 import { type WorkerRunContext } from '../workers/worker';
 
@@ -65,7 +65,7 @@ export interface LocalWalInventory {
   readonly inventory: SegmentInventory;
   /** The WAL segments available on this server or any of its peers. */
   readonly everywhere: SegmentInventory;
-  readonly histories: TimelineHistories;
+  readonly histories: TimelineHistoryFiles;
 }
 
 /** The catalogue operations that retention needs. */
@@ -222,7 +222,7 @@ export class RetentionEnforcer {
     if (timeline === null) {
       return 'this server is neither the primary nor replicating from the primary';
     }
-    const newest = newestTimelineLineage(histories).timeline;
+    const newest = newestTimelineHistory(histories).timeline;
     return newest === timeline
       ? null
       : `PostgreSQL is on timeline ${timeline}, but the latest timeline in the archive is ${newest}`;

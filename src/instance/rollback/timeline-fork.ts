@@ -39,7 +39,7 @@ export async function openArchiveForPeers(
  * Fetches timeline history files from the peers. A failure is only logged, because the user has
  * already accepted that some peers may be unreachable.
  */
-export async function collectTimelineHistories(
+export async function fetchPeerTimelineHistories(
   { archive, log }: ActionDependencies<'archive' | 'log'>,
   signal: AbortSignal,
 ): Promise<void> {

@@ -4,13 +4,13 @@
  */
 import { mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readControlData } from '../../adapters/postgres/control-data';
+import { readControlDataWithEndLsn } from '../../adapters/postgres/control-data';
 import { readTextFileIfExists, syncDirectory } from '../../adapters/postgres/durable-files';
 import { runProgram } from '../../adapters/postgres/programs';
 import {
   parseTimelineHistory,
   timelineHistoryFileName,
-  type TimelineLineage,
+  type TimelineHistory,
 } from '../../core/replication/timelines';
 import { planWalPreservation } from '../../core/shared-storage/outdated-copy';
 import { type ActionDependencies } from '../action-context';
@@ -45,8 +45,8 @@ export async function preserveOutdatedWal(
  * Reads a data directory's timeline history. Files are opened by name, because an NFS client may
  * return a stale directory listing.
  */
-async function readLineage(directory: string, binDirectory: string): Promise<TimelineLineage> {
-  const { timeline } = await readControlData(directory, binDirectory);
+async function readLineage(directory: string, binDirectory: string): Promise<TimelineHistory> {
+  const { timeline } = await readControlDataWithEndLsn(directory, binDirectory);
   const path = join(directory, 'pg_wal', timelineHistoryFileName(timeline));
   return { timeline, history: parseTimelineHistory((await readTextFileIfExists(path)) ?? '') };
 }

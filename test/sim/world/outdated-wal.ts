@@ -2,7 +2,7 @@
 import { OperatingError } from '../../../src/core/errors';
 import { lagBytes, type Lsn } from '../../../src/core/postgres/lsn';
 import { planWalPreservation } from '../../../src/core/shared-storage/outdated-copy';
-import { findUnverifiedPrimaryTerm } from '../../../src/instance/rejoin/lossless';
+import { findPrimaryTermWithIntactWal } from '../../../src/instance/rejoin/lossless';
 import { type Performer } from './perform';
 import { lineageOf, lsnText, RECORD_BYTES } from './wal';
 
@@ -16,7 +16,7 @@ export function preserveOutdatedWal(
   }
   const { end, isStandby: standbySignal } = model.data;
   const keep = planWalPreservation({ ...lineageOf(end), standbySignal }, lineageOf(current.end));
-  const term = findUnverifiedPrimaryTerm(postgres.report, volume.marks);
+  const term = findPrimaryTermWithIntactWal(postgres.report, volume.marks);
   volume.marks = { ...volume.marks, primaryTerm: null };
   if (keep.kind !== 'after-fork') return keep.kind === 'all' ? { savedFromLsn: '0/0' } : {};
   const { timeline, endLsn: fromLsn } = keep.fork;

@@ -20,7 +20,7 @@ import { type SimLocalPostgres } from './local-postgres';
 import { preserveOutdatedWal } from './outdated-wal';
 import { type Data, type Postgres, type PostgresWorld } from './postgres';
 import { commonAncestor, lineageOf, lsnText } from './wal';
-import { findUnverifiedPrimaryTerm } from '../../../src/instance/rejoin/lossless';
+import { findPrimaryTermWithIntactWal } from '../../../src/instance/rejoin/lossless';
 
 export interface Performer {
   readonly world: PostgresWorld;
@@ -371,7 +371,7 @@ async function standingTo(
 }
 
 function noteLossless({ postgres, state, volume }: Performer): void {
-  const losslessTerm = findUnverifiedPrimaryTerm(postgres.report, volume.marks);
+  const losslessTerm = findPrimaryTermWithIntactWal(postgres.report, volume.marks);
   if (losslessTerm !== null) mark(volume, state, { losslessTerm, primaryTerm: null });
 }
 

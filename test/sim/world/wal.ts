@@ -1,5 +1,5 @@
 /** Models WAL as a tree in which every promotion starts a new branch. */
-import { type TimelineLineage } from '../../../src/core/replication/timelines';
+import { type TimelineHistory } from '../../../src/core/replication/timelines';
 import { type Lsn } from '../../../src/core/postgres/lsn';
 
 export interface Branch {
@@ -60,7 +60,7 @@ export const positionText = ({ branch, lsn }: Position): string =>
   `${lsnText(lsn)} on timeline ${String(branch.timeline)}`;
 
 /** Returns the timeline history as a server knows it: timeline IDs and switch points. */
-export function lineageOf({ branch }: Position): TimelineLineage {
+export function lineageOf({ branch }: Position): TimelineHistory {
   const history = [];
   for (let at = branch.fork; at !== null; at = at.branch.fork) {
     history.unshift({ timeline: at.branch.timeline, endLsn: lsnText(at.lsn) });
