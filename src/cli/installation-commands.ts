@@ -162,7 +162,11 @@ const addInstallOptions = (install: Command): Command =>
     )
     .option('--move-swarm-lead', 'move Swarm leadership away from nodes that run a primary')
     .option('--no-move-swarm-lead', 'do not move Swarm leadership (default)')
-    .option('--metrics-port <PORT>', 'metrics port, or off; default 7701', parseOptionalPort)
+    .option(
+      '--metrics-port <PORT>',
+      'metrics port, or "off" to disable metrics; default 7701',
+      parseOptionalPort,
+    )
     .addOption(
       new Option('--log-level <LEVEL>', 'log level; default info').choices([
         'error',

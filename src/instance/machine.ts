@@ -8,7 +8,7 @@ import { formatPgpassEntry, type ClusterKeys } from './cluster-keys';
 import { type InstanceEnvironment } from './environment';
 
 /** Collects host information and writes the password files to the memory-backed directory. */
-export async function prepareHost(
+export async function prepareServerEnvironment(
   environment: InstanceEnvironment,
   keys: ClusterKeys,
   tls: TlsFiles | null = null,

@@ -27,7 +27,7 @@ import { startHealthServer } from './health-server';
 import { Instance } from './instance';
 import { InstanceMetrics } from './instance-metrics';
 import { LocalPostgres } from './postgres/local-postgres';
-import { prepareHost } from './machine';
+import { prepareServerEnvironment } from './machine';
 import { type LocalState } from './local-state';
 import { performAction } from './perform';
 import { createInstanceComponents } from './components';
@@ -67,7 +67,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   await preloadS3Client(environment.secretsDirectory, log);
   const keys = await readClusterKeys(environment.secretsDirectory);
   const certificate = new ServerCertificate(environment, keys, log);
-  const machine = await prepareHost(environment, keys, await certificate.prepare());
+  const machine = await prepareServerEnvironment(environment, keys, await certificate.prepare());
   const { volume, remembered } = await inspectDataVolume(environment, log);
   log.info('Instance manager started', { volume: volume.kind, postgres: machine.majorVersion });
   const metrics = new InstanceMetrics(environment);

@@ -36,9 +36,9 @@ const ACCEPTABLE_RECOVERY_MS = 3_000;
  */
 export const isLeaseExpired = (view: ClusterView): boolean =>
   view.situation.observation.grants.every(({ endsAtMs }) => view.nowMs >= endsAtMs) &&
-  hasSelfRenewalStopped(view);
+  isLeaseSelfRenewalRuledOut(view);
 
-export const hasSelfRenewalStopped = (view: ClusterView): boolean =>
+export const isLeaseSelfRenewalRuledOut = (view: ClusterView): boolean =>
   !isSelfRenewalPossible(view.state.contract) ||
   hasEndedSelfRenewal(view) ||
   haveAllLeaseHoldersExited(view);
@@ -55,7 +55,9 @@ export function haveActiveLeaseHoldersExited(view: ClusterView): boolean {
   const areGone = running.every(
     ({ taskId, isConnected }) => isConnected !== true && isTaskTerminated(swarm, taskId),
   );
-  return running.length > 0 && areGone && !hasDirectStandby(view) && hasSelfRenewalStopped(view);
+  return (
+    running.length > 0 && areGone && !hasDirectStandby(view) && isLeaseSelfRenewalRuledOut(view)
+  );
 }
 
 /**

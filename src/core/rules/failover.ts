@@ -29,7 +29,7 @@ import {
   haveAllLeaseHoldersExited,
   haveActiveLeaseHoldersExited,
   isLeaseExpired,
-  hasSelfRenewalStopped,
+  isLeaseSelfRenewalRuledOut,
   detectPrimaryFailure,
   type PrimaryFailure,
 } from '../failover/primary-failure';
@@ -312,7 +312,7 @@ export const failoverRules: readonly Rule[] = [
 const isSelfRenewingOutOfReach = (view: ClusterView): boolean =>
   view.primary?.report === null &&
   hasReportGracePeriodElapsed(view) &&
-  !hasSelfRenewalStopped(view);
+  !isLeaseSelfRenewalRuledOut(view);
 
 const describeOldPrimary = (found: Election, view: ClusterView): string =>
   isOldPrimaryFenced(found, view)

@@ -9,7 +9,7 @@ export const disasterRecoveryRules: readonly Rule[] = [
     id: 'recovery-data-missing',
     section: 'bootstrap',
     about:
-      'A cluster from a recovery file has only empty volumes and no backup to restore. It is never initialized as an empty cluster.',
+      'A cluster imported from a recovery file has empty volumes and no restore source. The operator waits instead of running initdb.',
     when: ({ spec, state, servers }) =>
       state.systemIdentifier === null &&
       isRecoverySourceMissing(spec, state) &&

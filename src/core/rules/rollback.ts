@@ -81,7 +81,7 @@ export const rollbackRules: readonly Rule[] = [
     id: 'rollback-detect',
     section: 'rollback',
     about:
-      "Stops all servers when a data volume proves that the state record or the primary's volume was rolled back.",
+      "Stops all servers when the history stored on a data volume shows that the state record or the primary's volume was rolled back.",
     when: (view) => {
       const { rollback } = view.state;
       const isHeld = rollback !== undefined && rollback.forkAbove === undefined;
@@ -99,7 +99,7 @@ export const rollbackRules: readonly Rule[] = [
     id: 'rollback-catch-up',
     section: 'rollback',
     about:
-      'Cancels pending requests and withdraws the synchronous guarantee if the state record missed changes within the current term.',
+      'Cancels pending requests if the state record was rolled back within the current term. Failover cannot rely on the synchronous standbys until they have been verified again.',
     when: (view) =>
       view.state.rollback === undefined
         ? (view.servers.find((server) => getRecordFreshness(server, view) === 'behind') ?? null)
@@ -133,7 +133,7 @@ export const rollbackRules: readonly Rule[] = [
     id: 'rollback-await',
     section: 'rollback',
     about:
-      'After a rollback, waits until a user has chosen which data to keep and the chosen server has been promoted.',
+      'After the state record or a volume has been rolled back, waits until a user has chosen which data to keep and the chosen server has been promoted.',
     when: ({ state }) => state.rollback ?? null,
     because: (rollback, view) =>
       rollback.forkAbove === undefined ? describeHold(rollback, view) : describeFork(view),

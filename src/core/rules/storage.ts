@@ -110,7 +110,8 @@ export const storageRules: readonly Rule[] = [
   rule<StorageMove>({
     id: 'storage-move-cancel',
     section: 'storage',
-    about: 'Cancels a move to new storage if the server has been promoted or removed.',
+    about:
+      'Cancels the relocation of a server to new storage if the server has been promoted or removed.',
     when: (view) => (findMovingServer(view) === null ? (view.state.storageMove ?? null) : null),
     because: ({ server }) => `${server} is no longer a standby`,
     steps: ({ server }, { state }) =>

@@ -99,7 +99,7 @@ const APPLY_DELAY: Range = {
 const WINDOW: Range = {
   minMs: 10 * 60_000,
   maxMs: 7 * 24 * HOUR_MS,
-  tooShort: 'the update window is so short that a busy operator could miss it',
+  tooShort: 'the update window is too short for an image update to start reliably',
   tooLong: 'the update window is too long; schedule a shorter window',
   usual: '2h',
 };
