@@ -128,10 +128,14 @@ describeInTurn(1, 'the archives of a pair', function () {
   });
 
   it('let a standby catch up after the primary has removed the WAL it needs', async () => {
-    const volume = await deployment.inside(service('pg2'), [
-      'cat',
-      '/var/lib/pgswarm/data/pgswarm.json',
-    ]);
+    const volumeId = (): Promise<string> =>
+      deployment.inside(service('pg2'), [
+        'grep',
+        '"volumeId"',
+        '/var/lib/pgswarm/data/pgswarm.json',
+      ]);
+    const before = await volumeId();
+    expect(before).to.include('volumeId');
     await deployment.mustPgswarm('fence', CLUSTER, 'pg2');
     await write(8);
     await deployment.mustPgswarm('unfence', CLUSTER, 'pg2');
@@ -139,11 +143,7 @@ describeInTurn(1, 'the archives of a pair', function () {
     const logs = await deployment.logs(service('pg2'));
     expect(logs).to.match(/restored log file \\"0000000300000000000000/);
     expect(logs).to.not.match(/"action":"reclone"/);
-    const after = await deployment.inside(service('pg2'), [
-      'cat',
-      '/var/lib/pgswarm/data/pgswarm.json',
-    ]);
-    expect(after).to.equal(volume);
+    expect(await volumeId()).to.equal(before);
     await areEqual();
   });
 

@@ -21,6 +21,8 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm apply -f pair.yaml --wait',
     'pgswarm apply -f examples/pair.yaml --wait',
     'pgswarm apply -f orders.yaml --watch',
+    'pgswarm resolve orders',
+    'pgswarm resolve orders --keep pg2 --accept-data-loss',
   ],
   inspection: [
     'pgswarm version',
