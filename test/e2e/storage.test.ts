@@ -73,7 +73,7 @@ describeInTurn(5, 'a server on a host path', function () {
       conditions.some(({ type, status }) => type === 'ServersReady' && status === 'True'),
     );
     await deployment.mustPgswarm('promote', CLUSTER, 'pg2');
-    await deployment.ready(CLUSTER, 'pg2');
+    await deployment.until(CLUSTER, 'pg2 as primary', ({ primary }) => primary === 'pg2');
     expect(await deployment.sql(CLUSTER, 'select sum(id) from marks')).to.equal('5050');
     await onNode(`test -f '${DISK}/pgswarm.${CLUSTER}.pg2.data/pgdata/PG_VERSION'
       test -f "$(docker volume inspect -f '{{.Mountpoint}}' pgswarm.${CLUSTER}.pg2.data)/pgdata/PG_VERSION"`);
