@@ -265,8 +265,9 @@ export class Operator {
       new Set(primaryNodes),
       isQuiet && better === null,
     );
-    if (!isQuiet || better === null || !isLeadershipTransferDue(this.#handoverAttempts, nowMs))
+    if (!isQuiet || better === null || !isLeadershipTransferDue(this.#handoverAttempts, nowMs)) {
       return;
+    }
     this.#handoverAttempts = { count: failures + 1, lastMs: nowMs };
     leadership.handOver(better, () => this.#topology() === now.topology);
   }

@@ -144,8 +144,9 @@ async function* parseMessages(answer: Readable): DockerProgressStream {
   for await (const part of answer.setEncoding('utf8') as AsyncIterable<string>) {
     const lines = `${partialLine}${part}`.split('\n');
     partialLine = lines.pop() ?? '';
-    for (const line of lines)
+    for (const line of lines) {
       if (line.trim() !== '') yield JSON.parse(line) as DockerProgressMessage;
+    }
   }
   if (partialLine.trim() !== '') yield JSON.parse(partialLine) as DockerProgressMessage;
 }

@@ -77,8 +77,9 @@ export class TimelineHistoryCache {
     const before = this.#joined.parts;
     const isKnown =
       parts.length === before.length && parts.every((part, index) => part === before[index]);
-    if (!isKnown)
+    if (!isKnown) {
       this.#joined = { parts, all: Object.assign({}, ...parts) as TimelineHistoryFiles };
+    }
     return this.#joined.all;
   }
 

@@ -95,8 +95,9 @@ export async function startStandby(
   const known =
     upstream === null ? null : clearComparisonResult(getRejoinState(state.values.rejoin, upstream));
   state.set({ rejoin: known !== null && hasWalComparisonResult(known) ? known : null });
-  if (isAligned !== true && !(await clearStaleWalBeforeStandbyStart(context, upstream, signal)))
+  if (isAligned !== true && !(await clearStaleWalBeforeStandbyStart(context, upstream, signal))) {
     return;
+  }
   if (upstream !== null && postgres.lacksDirectory) {
     await createUpstreamTablespaceDirectories(context, upstream);
   }
