@@ -142,6 +142,7 @@ spec:
   after(async () => {
     if (!hasStore()) return;
     await bucket.close();
+    await Promise.all(deployment.lab.nodes().map((node) => deployment.lab.start(node)));
     await replaceSwarm('lost');
   });
 
@@ -155,6 +156,9 @@ spec:
       ['n1'],
       `docker swarm init --force-new-cluster --advertise-addr ${lab.address('n1')}`,
     );
+    // Restarting a lab node restarts its Docker daemon.
+    await lab.kill('n1');
+    await lab.start('n1');
     await onNodes(['n1'], 'docker node rm --force n2 n3');
     await deployment.until(CLUSTER, 'a failover to pg1', ({ primary }) => primary === 'pg1');
     await checkApplication();
