@@ -70,7 +70,7 @@ export function checkSwarmMembership(engine: EngineDiagnostics): DoctorFinding |
       'SwarmWithoutLeader',
       `Could not read the Swarm state on ${hostname}: ${swarmError}`,
       'Swarm requires a majority of its managers to be available. Without quorum, pgswarm cannot apply changes or perform a failover.',
-      'Start the managers that are down. If they are permanently lost, run `docker swarm init --force-new-cluster` on a surviving manager.',
+      'Start the managers that are down. If they are permanently lost, run `docker swarm init --force-new-cluster` on a surviving manager, and then restart Docker on it.',
     );
   }
   return null;
