@@ -27,13 +27,13 @@ async function main(): Promise<number> {
 async function replay(seed: number, options: RunOptions): Promise<number> {
   const { violation, faults } = await runSeed(seed, options);
   console.log(`seed ${seed}: ${faults.join(', ')}`);
-  console.log(violation === null ? 'no invariant was violated' : inWords(violation));
+  console.log(violation === null ? 'no invariant was violated' : formatViolation(violation));
   return violation === null ? 0 : 1;
 }
 
 async function runMany(from: number, seeds: number, servers: 2 | 3 | null): Promise<number> {
   const beganAtMs = performance.now();
-  const onViolation = (violation: Violation): void => console.log(inWords(violation));
+  const onViolation = (violation: Violation): void => console.log(formatViolation(violation));
   const { violations, events, simulatedMs } = await runSeedsInParallel({
     from,
     seeds,
@@ -57,7 +57,7 @@ async function showLast({ seed }: Violation, servers: 2 | 3 | null): Promise<voi
     last.push(line);
     if (last.length > LAST_LINES) last.shift();
   };
-  await runSeed(seed, { servers, trace, storage: 'some' });
+  await runSeed(seed, { servers, trace, storage: 'some', managers: 'some' });
   console.log(
     `\nLast events of seed ${seed}; for the full trace, run: npm run sim -- --replay ${seed} --trace`,
   );
@@ -66,7 +66,7 @@ async function showLast({ seed }: Violation, servers: 2 | 3 | null): Promise<voi
 
 const LAST_LINES = 60;
 
-const inWords = ({ seed, atMs, invariant, what }: Violation): string =>
+const formatViolation = ({ seed, atMs, invariant, what }: Violation): string =>
   `seed ${seed}, ${(atMs / 1000).toFixed(3)} s, ${invariant}: ${what}`;
 
 function print(atMs: number, who: string, text: string): void {
