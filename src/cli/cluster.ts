@@ -28,7 +28,7 @@ export interface LoadedCluster {
   readonly view: ClusterView;
   readonly status: ClusterStatus;
   /** The error message if the operator could not be queried, or null if the query succeeded. */
-  readonly silence: string | null;
+  readonly operatorError: string | null;
 }
 
 /** Returns the names of all clusters, sorted. */
@@ -120,7 +120,7 @@ export async function loadClusterWithSpec(
     reportedStatus === null
       ? buildClusterStatus(view, decide(situation))
       : { ...STATUS_DEFAULTS, ...reportedStatus };
-  return { situation, view, status, silence: queryResult.silence };
+  return { situation, view, status, operatorError: queryResult.operatorError };
 }
 
 /** Defaults for status fields that older operators omit. */
@@ -128,7 +128,7 @@ const STATUS_DEFAULTS: Partial<ClusterStatus> = { givenUp: [] };
 
 interface OperatorQueryResult {
   readonly answer: ClusterStatusResponse | null;
-  readonly silence: string | null;
+  readonly operatorError: string | null;
 }
 
 /**
@@ -140,10 +140,10 @@ async function queryOperator(
   cluster: string,
 ): Promise<OperatorQueryResult> {
   try {
-    return { answer: await operator.cluster(cluster), silence: null };
+    return { answer: await operator.cluster(cluster), operatorError: null };
   } catch (error) {
     const isNew = error instanceof Error && 'code' in error && error.code === 'UnknownCluster';
-    return { answer: null, silence: isNew ? null : errorMessage(error) };
+    return { answer: null, operatorError: isNew ? null : errorMessage(error) };
   }
 }
 

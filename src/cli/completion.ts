@@ -13,7 +13,7 @@ export interface CompletionNameProvider {
 
 export interface CompletionCandidate {
   readonly text: string;
-  readonly about: string;
+  readonly description: string;
 }
 
 export type ShellCompletionResult =
@@ -59,11 +59,11 @@ async function findCandidates(
 }
 
 const asCandidate = (command: Command): readonly CompletionCandidate[] =>
-  command.name().startsWith('__') ? [] : [{ text: command.name(), about: command.summary() }];
+  command.name().startsWith('__') ? [] : [{ text: command.name(), description: command.summary() }];
 
 const optionCandidate = ({ long, short, description }: Option): CompletionCandidate => ({
   text: long ?? short ?? '',
-  about: description,
+  description,
 });
 
 /** Returns the option named by `word`, if that option takes a value. */
@@ -87,7 +87,7 @@ function argumentAt({ registeredArguments }: Command, index: number): Argument |
 }
 
 const toCandidates = (texts: readonly string[]): readonly CompletionCandidate[] =>
-  texts.map((text) => ({ text, about: '' }));
+  texts.map((text) => ({ text, description: '' }));
 
 async function optionValues(
   option: Option,
@@ -128,7 +128,7 @@ export const formatCompletion = (completion: ShellCompletionResult): string =>
   completion.kind === 'files'
     ? ':files'
     : completion.candidates
-        .map(({ text, about }) => (about === '' ? text : `${text}\t${about}`))
+        .map(({ text, description }) => (description === '' ? text : `${text}\t${description}`))
         .join('\n');
 
 export const COMPLETION_SCRIPTS: Readonly<Record<Shell, string>> = {

@@ -10,7 +10,7 @@ export interface EventHistoryResult {
    * The error that occurred while fetching the event history from the operators, or null on
    * success.
    */
-  readonly silence: string | null;
+  readonly operatorError: string | null;
 }
 
 /**
@@ -23,13 +23,13 @@ export async function loadEventHistory(
   since: string | null,
 ): Promise<EventHistoryResult> {
   const { store, operator } = connect();
-  let silence: string | null = null;
+  let operatorError: string | null = null;
   const operatorHistory = operator.history(cluster, since).catch((error: unknown) => {
     if (!(error instanceof OperatingError)) throw error;
-    silence = errorMessage(error);
+    operatorError = errorMessage(error);
     return [];
   });
   const state = await readState(store, cluster);
   const events = state?.value.events.filter(({ at }) => since === null || at >= since) ?? [];
-  return { entries: mergeHistories(await operatorHistory, events), silence };
+  return { entries: mergeHistories(await operatorHistory, events), operatorError };
 }

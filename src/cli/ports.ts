@@ -51,7 +51,7 @@ export interface SwarmConnection {
    */
   facts(cluster: string): Promise<readonly SupportBundleQuery[]>;
   /** Inspects the whole Swarm, including its nodes and unrelated services. */
-  examine(): Promise<SwarmDiagnostics>;
+  collectDiagnostics(): Promise<SwarmDiagnostics>;
   /** Creates a Docker secret. Throws if a secret with this name already exists. */
   createSecret(name: string, value: string): Promise<void>;
   /** Lists the non-pgswarm services on a network. Returns null if the network does not exist. */

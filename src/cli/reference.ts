@@ -76,7 +76,7 @@ export const NOOP_CLI_PORTS: CliPorts = {
     print: () => undefined,
     note: () => undefined,
     redraw: () => undefined,
-    ask: () => Promise.resolve(null),
+    prompt: () => Promise.resolve(null),
     paint: plainTextStyler,
   },
   connect: () => {

@@ -19,7 +19,7 @@ export interface ClusterWaitOptions {
    * Describes the goal, for example `orders to become ready`. This text follows "waiting for" in
    * the timeout message.
    */
-  readonly missed: string;
+  readonly goalDescription: string;
   readonly isReached: (known: LoadedCluster) => boolean;
   /** Returns a problem that will not resolve without intervention, or null to keep waiting. */
   readonly refused: (known: LoadedCluster) => BlockingProblem | null;
@@ -55,7 +55,7 @@ export async function waitForCluster(
       throw createCommandError(refused.reason, `${goal.cluster}: ${refused.message}`);
     }
     if (ports.clock.monotonicMs() - startedMs >= goal.seconds * 1000) {
-      const text = `Timed out after ${goal.seconds} s waiting for ${goal.missed}: ${poll.sentence}`;
+      const text = `Timed out after ${goal.seconds} s waiting for ${goal.goalDescription}: ${poll.sentence}`;
       throw createCommandError('NotReachedInTime', text);
     }
     if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
@@ -80,7 +80,7 @@ async function pollCluster(ports: CliPorts, cluster: string): Promise<PollResult
     const unmet = rule === 'steady' ? findUnmetRequiredCondition(known.status) : undefined;
     return {
       known,
-      sentence: known.silence ?? unmet?.message ?? because + formatRuleIdSuffix(ports, rule),
+      sentence: known.operatorError ?? unmet?.message ?? because + formatRuleIdSuffix(ports, rule),
     };
   } catch (error) {
     if (!(error instanceof OperatingError) || error.kind !== 'transient') throw error;
@@ -117,7 +117,7 @@ export async function waitUntilReady(
     const { status } = await waitForCluster(ports, {
       cluster,
       seconds,
-      missed: `${cluster} to become ready`,
+      goalDescription: `${cluster} to become ready`,
       isReached: (known) => isStable(isReady(known.status, generation)),
       refused: ({ status }) =>
         afterGracePeriod(

@@ -47,13 +47,13 @@ export function planReconciliation(situation: ClusterSnapshot): ReconciliationPl
       now = simulateStep(now, step);
     }
     const acted = simulateInstances(now);
-    for (const { text } of acted.deeds) {
+    for (const { text } of acted.actions) {
       // Omit an action that the preceding step already describes.
       if (text !== null && text !== lines.at(-1)?.text) lines.push({ rule: null, text });
     }
     now = acted.situation;
     const isForgotten = decision.steps.some(({ kind }) => kind === 'forget');
-    const isIdle = decision.steps.length === 0 && acted.deeds.length === 0;
+    const isIdle = decision.steps.length === 0 && acted.actions.length === 0;
     if (isIdle || isForgotten) {
       const writeGap = estimateWriteDowntime(lines, situation);
       const lost = includesSwitchover(lines)

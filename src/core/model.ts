@@ -211,22 +211,22 @@ export interface SimulatedAction {
 /** Simulates one round in which each reporting instance manager carries out its assignment. */
 export function simulateInstances(situation: ClusterSnapshot): {
   readonly situation: ClusterSnapshot;
-  readonly deeds: readonly SimulatedAction[];
+  readonly actions: readonly SimulatedAction[];
 } {
-  if (situation.state === null) return { situation, deeds: [] };
+  if (situation.state === null) return { situation, actions: [] };
   let after = situation;
-  const deeds: SimulatedAction[] = [];
+  const actions: SimulatedAction[] = [];
   for (const { name } of situation.record.spec.servers) {
     const view = buildClusterView(after, situation.state);
     const server = view.servers.find((each) => each.name === name);
     if (server?.report == null) continue;
     const done = simulateAssignment(view, server, server.report);
     if (done === null) continue;
-    deeds.push({ server: name, text: done.text });
+    actions.push({ server: name, text: done.text });
     after = withReport(after, name, done.report);
     if (server === view.primary) after = withLimitsReplayed(after, done.report);
   }
-  return { situation: after, deeds };
+  return { situation: after, actions };
 }
 
 interface AssignmentResult {

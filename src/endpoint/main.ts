@@ -35,7 +35,7 @@ export async function runEndpoint(variables: NodeJS.ProcessEnv): Promise<number>
     tls: await prepareCertificate(environment, key, log),
     login: deriveEndpointLogin(key),
     log,
-    onLeft: () => router.notifyServers(),
+    onDrained: () => router.notifyServers(),
   });
   const router = new Router(environment, { key, pooler, log });
   log.info('Endpoint started', { port });
@@ -130,7 +130,7 @@ class Router {
         exchange: this.#exchange,
         peerPort,
         endpoint: this.#endpoint,
-        hasLeft: () => this.#dependencies.pooler.isServerDrained(server),
+        isDrained: () => this.#dependencies.pooler.isServerDrained(server),
         onReport: (report, because) => this.#handleReport(server, report, because),
       });
       this.#watchers.set(server, watcher);

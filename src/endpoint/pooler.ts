@@ -33,7 +33,7 @@ export interface PoolerOptions {
    * Called when a server may have been drained, meaning that this endpoint no longer has any open
    * transactions on it.
    */
-  readonly onLeft: () => void;
+  readonly onDrained: () => void;
 }
 
 /** The path of the PgBouncer executable on Debian and Ubuntu. */
@@ -157,7 +157,7 @@ export class Pooler {
         if (route.kind === 'held') await this.#pause();
         else await this.#open(route.to);
         this.#applied = route;
-        if (route.kind === 'open') this.#options.onLeft();
+        if (route.kind === 'open') this.#options.onDrained();
       } catch (error) {
         this.#options.log.error('Could not update the PgBouncer routing configuration; retrying', {
           route: route.kind,
@@ -204,7 +204,7 @@ export class Pooler {
   #markDrained(pausing: Client): void {
     if (pausing !== this.#pauseConnection || !this.#isPaused) return;
     this.#isDrained = true;
-    this.#options.onLeft();
+    this.#options.onDrained();
   }
 
   async #open(to: readonly ServerRoutingReport[]): Promise<void> {

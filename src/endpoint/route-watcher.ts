@@ -23,7 +23,7 @@ export interface RouteWatcherOptions {
    * Whether the server is drained: this endpoint has no open transactions on it and will not start
    * any.
    */
-  readonly hasLeft: () => boolean;
+  readonly isDrained: () => boolean;
   /**
    * Called with the result of a poll. If the request failed, `report` is null and `because` gives
    * the cause.
@@ -84,7 +84,7 @@ export class RouteWatcher {
    */
   restartPoll(): void {
     if (this.#onDrained !== null) this.#onDrained();
-    else if (this.#reportedDrained !== this.#options.hasLeft()) this.#pendingRequest?.abort();
+    else if (this.#reportedDrained !== this.#options.isDrained()) this.#pendingRequest?.abort();
   }
 
   close(): void {
@@ -100,7 +100,7 @@ export class RouteWatcher {
    * requires a new connection.
    */
   async #waitUntilDrained(): Promise<void> {
-    if (this.#options.hasLeft()) return;
+    if (this.#options.isDrained()) return;
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, DRAIN_WAIT_MS);
       this.#onDrained = (): void => {
@@ -112,7 +112,7 @@ export class RouteWatcher {
   }
 
   async #poll(): Promise<EndpointRouteResponse> {
-    const { server, exchange, peerPort, endpoint, hasLeft } = this.#options;
+    const { server, exchange, peerPort, endpoint, isDrained } = this.#options;
     this.#pendingRequest = new AbortController();
     const { signal } = this.#pendingRequest;
     this.#address ??= (await queryDns(server, DNS_TIMEOUT_MS))[0] ?? null;
@@ -123,12 +123,12 @@ export class RouteWatcher {
         `could not resolve host name ${server}: DNS returned no addresses`,
       );
     }
-    this.#reportedDrained = hasLeft();
+    this.#reportedDrained = isDrained();
     const request = {
       ...{ to: server, endpoint, known: this.#digest },
       isHeld: this.#reportedDrained,
     };
-    const answer = await exchange.ask(
+    const answer = await exchange.request(
       { host: this.#address, port: peerPort },
       {
         path: ENDPOINT_ROUTE_API_PATH,

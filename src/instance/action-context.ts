@@ -17,12 +17,12 @@ export interface ActionContext {
   readonly secrets: ClusterKeys;
   readonly machine: ServerEnvironment;
   readonly postgres: LocalPostgres;
-  readonly room: DiskSpaceMonitor;
+  readonly diskSpace: DiskSpaceMonitor;
   readonly archive: Archive;
   readonly backups: BackupManager;
-  readonly restoring: RestoreMonitor;
+  readonly restoreMonitor: RestoreMonitor;
   readonly summaries: WalSummarizerController;
-  readonly strays: Pick<WalConsistencyMonitor, 'begin'>;
+  readonly walConsistency: Pick<WalConsistencyMonitor, 'begin'>;
   readonly state: LocalState;
   readonly log: Log;
 }

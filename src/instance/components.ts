@@ -31,11 +31,11 @@ export interface BackgroundComponents {
   readonly archive: Archive;
   readonly backups: BackupManager;
   readonly remote: OffSiteUploader;
-  readonly trials: ScratchRestoreRunner;
-  readonly restoring: RestoreMonitor;
+  readonly scratchRestores: ScratchRestoreRunner;
+  readonly restoreMonitor: RestoreMonitor;
   readonly endpoints: EndpointCoordinator;
   readonly certificate: ServerCertificate;
-  readonly postgres: Pick<LocalPostgres, 'rare'>;
+  readonly postgres: Pick<LocalPostgres, 'details'>;
   /** The shared storage monitor. Absent if the server uses node-local storage. */
   readonly shared?: SharedStorageMonitor;
 }
@@ -43,13 +43,21 @@ export interface BackgroundComponents {
 export const createInstanceComponents = (
   components: BackgroundComponents,
 ): readonly InstanceComponent[] => {
-  const { diskSpace, archive, backups, remote, trials, restoring, endpoints, certificate } =
-    components;
+  const {
+    diskSpace,
+    archive,
+    backups,
+    remote,
+    scratchRestores,
+    restoreMonitor,
+    endpoints,
+    certificate,
+  } = components;
   return [
     ...(components.shared === undefined ? [] : [components.shared]),
     {
       report: () => {
-        const logicalSlots = components.postgres.rare?.logicalSlots ?? [];
+        const logicalSlots = components.postgres.details?.logicalSlots ?? [];
         return logicalSlots.length === 0 ? {} : { logicalSlots };
       },
     },
@@ -93,18 +101,19 @@ export const createInstanceComponents = (
       report: () => remote.report(),
       follow: ({ assignment: { settings, copiesOffSite }, leaderMs, offSite, postgres }) => {
         const spec = copiesOffSite === true ? (settings.archive.remote ?? null) : null;
-        const guidance = { ...buildRetentionContext(settings, postgres), leaderMs };
-        remote.follow({ spec, context: offSite, guidance, postgres });
+        const retentionContext = { ...buildRetentionContext(settings, postgres), leaderMs };
+        remote.follow({ spec, context: offSite, retentionContext, postgres });
       },
     },
     {
-      report: () => trials.report(),
-      follow: ({ assignment: { rehearsal, settings } }) => trials.applyOrder(rehearsal, settings),
-      giveWay: (because) => trials.giveWay(because),
+      report: () => scratchRestores.report(),
+      follow: ({ assignment: { rehearsal, settings } }) =>
+        scratchRestores.applyOrder(rehearsal, settings),
+      abortBackgroundWork: (because) => scratchRestores.abortBackgroundWork(because),
     },
     {
-      report: () => restoring.report(),
-      follow: ({ assignment }) => restoring.requestFeasibilityCheck(assignment.prospect),
+      report: () => restoreMonitor.report(),
+      follow: ({ assignment }) => restoreMonitor.requestFeasibilityCheck(assignment.prospect),
     },
   ];
 };

@@ -53,8 +53,8 @@ export class EndpointCoordinator implements EndpointRoutingPort {
   ): Promise<EndpointRouteResponse> {
     const isNewlyDrained = isHeld && this.#lastRequests.get(endpoint)?.isHeld !== true;
     this.#lastRequests.set(endpoint, { atMs: performance.now(), isHeld });
-    // Wake `hold` only when an endpoint finishes draining, because that is the event it is waiting
-    // for.
+    // Wake `drainAndRun` only when an endpoint finishes draining, because that is the event it is
+    // waiting for.
     if (isNewlyDrained) this.#wake();
     if (known === this.#snapshot().digest) await this.#waitForChange(signal);
     const { report, digest } = this.#snapshot();
@@ -72,7 +72,7 @@ export class EndpointCoordinator implements EndpointRoutingPort {
   }
 
   /** Runs `stop` once all endpoints have drained their transactions, or after a timeout. */
-  async hold(stop: () => Promise<void>): Promise<void> {
+  async drainAndRun(stop: () => Promise<void>): Promise<void> {
     this.#pendingStops += 1;
     try {
       this.changed();

@@ -9,7 +9,7 @@ export interface RouteReportInput {
    * Whether the server is isolated from clients. Anything written to it in this state may later be
    * discarded.
    */
-  readonly isSecluded: boolean;
+  readonly isClientAccessDisabled: boolean;
   /** Address on the cluster network, or null if unknown. */
   readonly address: string | null;
   readonly port: number;
@@ -38,10 +38,10 @@ export function buildRouteReport(input: RouteReportInput): ServerRoutingReport |
 }
 
 function determineServedTraffic(
-  { postgres, isSecluded }: RouteReportInput,
+  { postgres, isClientAccessDisabled }: RouteReportInput,
   { settings }: Assignment,
 ): ServerRoutingReport['serves'] {
-  if (isSecluded) return 'nothing';
+  if (isClientAccessDisabled) return 'nothing';
   if (postgres.state === 'primary') return 'writes';
   const isCurrent = postgres.state === 'standby' && postgres.isWarm !== true;
   return isCurrent && settings.late === undefined ? 'reads' : 'nothing';

@@ -21,7 +21,7 @@ export interface InstanceHealth {
   /** Time since the operator leader last responded, or null if it never has. */
   readonly contactAgeMs: number | null;
   /** Time since the last iteration of the heartbeat loop. */
-  readonly heartAgeMs: number;
+  readonly heartbeatLoopAgeMs: number;
   /** Time until the lease expires, or null if no lease is required. */
   readonly leaseLeftMs: number | null;
 }
@@ -41,9 +41,9 @@ const LAG_BYTES_PATTERN = /^\d+$/;
 export function checkInstanceHealth({
   report,
   task,
-  heartAgeMs,
+  heartbeatLoopAgeMs,
 }: InstanceHealth): HealthCheckResult {
-  if (heartAgeMs > HEARTBEAT_MAX_AGE_MS) return unhealthy('the heartbeat loop is stuck');
+  if (heartbeatLoopAgeMs > HEARTBEAT_MAX_AGE_MS) return unhealthy('the heartbeat loop is stuck');
   const shouldRun = task?.kind === 'primary' || task?.kind === 'standby';
   const { state } = report.postgres;
   if (!shouldRun || state === 'primary' || state === 'standby') {

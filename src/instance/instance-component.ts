@@ -45,5 +45,5 @@ export interface InstanceComponent {
   /** Called for every operator response, even an unchanged one, so it must be idempotent. */
   follow?(update: AssignmentUpdate): void;
   /** Aborts non-urgent background work to free up resources for PostgreSQL. */
-  giveWay?(because: string): void;
+  abortBackgroundWork?(because: string): void;
 }

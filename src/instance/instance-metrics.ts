@@ -80,10 +80,10 @@ export class InstanceMetrics implements PostgresMetricsRecorder, ArchiveMetricsR
   timed(control: ControlClientPort): ControlClientPort {
     const events = this.#events;
     return {
-      beat: async (report) => {
+      sendHeartbeat: async (report) => {
         const startedAtMs = performance.now();
         try {
-          const answer = await control.beat(report);
+          const answer = await control.sendHeartbeat(report);
           const seconds = (performance.now() - startedAtMs) / 1000;
           events.observe('pgswarm_instance_operator_request_duration_seconds', seconds);
           return answer;

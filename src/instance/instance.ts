@@ -93,12 +93,12 @@ export class Instance {
 
   constructor(options: InstanceOptions) {
     this.#options = options;
-    const { identity, log, taskId, volume, remembered, control, peers } = options;
+    const { identity, log, taskId, volume, persisted, control, peers } = options;
     this.#state = new LocalState({
       identity,
       taskId,
       volume,
-      ...(remembered === undefined ? {} : { remembered }),
+      ...(persisted === undefined ? {} : { persisted }),
       onChange: () => this.#changed(),
       ...(options.onInterruption === undefined ? {} : { onInterruption: options.onInterruption }),
       parts: () => this.#runtime.others,
@@ -128,7 +128,7 @@ export class Instance {
       identity,
       control,
       log,
-      report: () => ({ ...this.#state.report(postgres.announced), ...this.#ledger.report() }),
+      report: () => ({ ...this.#state.report(postgres.externalReport), ...this.#ledger.report() }),
       accept: (answer, sentAtMs) => this.#accept(answer, sentAtMs),
     });
     this.#lifecycle = createActor(lifecycleMachine, { input: this.#createLifecyclePorts() });
@@ -143,7 +143,7 @@ export class Instance {
     this.#heartbeats.stop();
     await beating;
     // Send a final best-effort report with the stopped state and the end of WAL.
-    await this.#heartbeats.beat();
+    await this.#heartbeats.sendHeartbeat();
     this.#lease.close();
     this.#options.control.close();
   }
@@ -222,10 +222,10 @@ export class Instance {
 
   health(): InstanceHealth {
     return {
-      report: this.#state.snapshot(this.#runtime.postgres.announced),
+      report: this.#state.snapshot(this.#runtime.postgres.externalReport),
       task: this.#state.values.assignment?.task ?? null,
       contactAgeMs: this.#heartbeats.contactAgeMs,
-      heartAgeMs: this.#heartbeats.ageMs,
+      heartbeatLoopAgeMs: this.#heartbeats.ageMs,
       leaseLeftMs: this.#lease.leftMs,
     };
   }
@@ -266,7 +266,7 @@ export class Instance {
     const { assignment, archivePauseMs, now, offSite } = answer;
     const { reportEveryMs } = assignment;
     const { postgres, others } = this.#runtime;
-    postgres.pollEveryMs = reportEveryMs < URGENT_REPORT_MS ? URGENT_POLL_MS : reportEveryMs;
+    postgres.pollIntervalMs = reportEveryMs < URGENT_REPORT_MS ? URGENT_POLL_MS : reportEveryMs;
     this.#state.assign(assignment, answer.positions);
     const leaderMs = now === undefined ? null : Date.parse(now);
     const { report } = postgres;
@@ -274,7 +274,7 @@ export class Instance {
     for (const part of others) {
       part.follow?.({ assignment, archivePauseMs, leaderMs, offSite, postgres: report });
     }
-    this.#lease.answered(answer, sentAtMs);
+    this.#lease.handleResponse(answer, sentAtMs);
   }
 
   /**
@@ -292,8 +292,8 @@ export class Instance {
         await sleep(ms);
         if (!isStillRequested()) return;
       }
-      const isAboutToDetach = this.#mustDetach && !this.#state.values.hasLeft;
-      if (!isAboutToDetach) await this.#runtime.postgres.look();
+      const isAboutToDetach = this.#mustDetach && !this.#state.values.isDetached;
+      if (!isAboutToDetach) await this.#runtime.postgres.refreshStatus();
     }
     if (isStillRequested()) this.#state.set({ rollCall });
   }
@@ -336,10 +336,10 @@ export class Instance {
    */
   #changed(): void {
     this.#lease.refresh();
-    const snapshot = this.#fingerprint(this.#state.snapshot(this.#runtime.postgres.announced));
+    const snapshot = this.#fingerprint(this.#state.snapshot(this.#runtime.postgres.externalReport));
     const isDifferent = snapshot !== this.#lastFingerprint;
     this.#lastFingerprint = snapshot;
-    if (isDifferent) this.#heartbeats.beatNow();
+    if (isDifferent) this.#heartbeats.sendNow();
     this.#reconcile();
   }
 
@@ -389,14 +389,14 @@ export class Instance {
         return task !== undefined && isActionSuperseded(action, task);
       },
       perform: async (action, signal) => await this.#perform(action, signal),
-      stopForGood: async () => await this.#shutDown(),
-      tell: (problem) => this.#state.set({ problem }),
+      shutDown: async () => await this.#shutDown(),
+      reportProblem: (problem) => this.#state.set({ problem }),
       monotonicMs: () => performance.now(),
     };
   }
 
   #facts(): LocalServerState {
-    const { mayBegin } = this.#lease;
+    const { mayStartPrimary } = this.#lease;
     const task = this.#state.values.assignment?.task;
     const isHandedOver = task?.kind === 'primary' && task.isHandedOver === true;
     const isPromised = this.#promisedUntilMs !== null && this.#promiseLeftMs !== null;
@@ -405,11 +405,11 @@ export class Instance {
     // No delay is needed if the cluster does not use leases.
     const needsLease = this.#lease.leftMs !== null;
     const isFree = needsLease ? this.#promiseLeftMs === null : !isPromised;
-    const mayPromote = mayBegin && (isHandedOver || isFree);
+    const mayPromote = mayStartPrimary && (isHandedOver || isFree);
     return this.#state.facts(this.#runtime.postgres, {
-      mayBegin,
+      mayStartPrimary,
       mayPromote,
-      isToLeave: this.#mustDetach,
+      mustDetach: this.#mustDetach,
     });
   }
 
@@ -441,7 +441,7 @@ export class Instance {
   }
 
   #preemptBackgroundWork(because: string): void {
-    for (const part of this.#runtime.others) part.giveWay?.(because);
+    for (const part of this.#runtime.others) part.abortBackgroundWork?.(because);
   }
 
   async #shutDown(): Promise<void> {

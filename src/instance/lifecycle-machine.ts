@@ -17,10 +17,10 @@ export interface LifecyclePorts {
    */
   perform(action: InstanceAction, signal: AbortSignal): Promise<void>;
   /** Aborts work in progress and shuts PostgreSQL down within the grace period. */
-  stopForGood(): Promise<void>;
+  shutDown(): Promise<void>;
   isSuperseded(action: InstanceAction): boolean;
   /** Reports the problem that blocks the task, or null if there is none. */
-  tell(problem: ServerProblem | null): void;
+  reportProblem(problem: ServerProblem | null): void;
   monotonicMs(): number;
 }
 
@@ -46,8 +46,8 @@ interface LifecycleContext {
    * cleared when the machine becomes idle.
    */
   readonly done: InstanceAction | null;
-  readonly aborter: AbortController;
-  readonly held: Readonly<Partial<Record<InstanceAction['kind'], ActionBackoff>>>;
+  readonly abortController: AbortController;
+  readonly backoffs: Readonly<Partial<Record<InstanceAction['kind'], ActionBackoff>>>;
 }
 
 /** Initial delay before retrying a failed action. It doubles with each consecutive failure. */
@@ -75,13 +75,13 @@ export const lifecycleMachine = setup({
   actors: {
     perform: fromPromise<
       true,
-      { ports: LifecyclePorts; action: InstanceAction; aborter: AbortController }
+      { ports: LifecyclePorts; action: InstanceAction; abortController: AbortController }
     >(async ({ input }) => {
-      await input.ports.perform(input.action, input.aborter.signal);
+      await input.ports.perform(input.action, input.abortController.signal);
       return true;
     }),
-    stopForGood: fromPromise<true, LifecyclePorts>(async ({ input }) => {
-      await input.stopForGood();
+    shutDown: fromPromise<true, LifecyclePorts>(async ({ input }) => {
+      await input.shutDown();
       return true;
     }),
   },
@@ -89,36 +89,41 @@ export const lifecycleMachine = setup({
     hasAction: ({ context }) => context.action !== null,
     isSuperseded: ({ context }) =>
       context.action !== null && context.ports.isSuperseded(context.action),
-    wasAborted: ({ context }) => context.aborter.signal.aborted,
+    wasAborted: ({ context }) => context.abortController.signal.aborted,
   },
   actions: {
     decide: assign(({ context }) => {
-      const aborter = new AbortController();
+      const abortController = new AbortController();
       const { action, problem } = context.ports.decide(heldBack(context));
       if (action === null || !isSameAction(action, context.done)) {
-        return { action, problem, aborter };
+        return { action, problem, abortController };
       }
-      const withHeld = { ...context, held: held(context, new NoEffectError(action)) };
-      return { ...context.ports.decide(heldBack(withHeld)), held: withHeld.held, aborter };
+      const withHeld = { ...context, backoffs: held(context, new NoEffectError(action)) };
+      return {
+        ...context.ports.decide(heldBack(withHeld)),
+        backoffs: withHeld.backoffs,
+        abortController,
+      };
     }),
-    tell: ({ context }) => context.ports.tell(context.problem ?? heldProblem(context)),
-    abort: ({ context }) => context.aborter.abort(),
+    reportProblem: ({ context }) =>
+      context.ports.reportProblem(context.problem ?? heldProblem(context)),
+    abort: ({ context }) => context.abortController.abort(),
     hold: assign(({ context }, { error }: { error: unknown }) => ({
-      held: held(context, error),
+      backoffs: held(context, error),
     })),
     release: assign(({ context }) => ({
       done: context.action,
-      held: Object.fromEntries(
-        Object.entries(context.held).filter(([kind]) => kind !== context.action?.kind),
+      backoffs: Object.fromEntries(
+        Object.entries(context.backoffs).filter(([kind]) => kind !== context.action?.kind),
       ),
     })),
-    releaseAll: assign({ held: {} }),
+    releaseAll: assign({ backoffs: {} }),
     forgetDone: assign({ done: null }),
   },
   delays: {
     untilNextLook: ({ context }) => {
       const nowMs = context.ports.monotonicMs();
-      const waits = Object.values(context.held).map(({ untilMs }) => untilMs - nowMs);
+      const waits = Object.values(context.backoffs).map(({ untilMs }) => untilMs - nowMs);
       return Math.max(0, Math.min(POLL_INTERVAL_MS, ...waits.filter((ms) => ms > 0)));
     },
   },
@@ -129,14 +134,14 @@ export const lifecycleMachine = setup({
     action: null,
     problem: null,
     done: null,
-    aborter: new AbortController(),
-    held: {},
+    abortController: new AbortController(),
+    backoffs: {},
   }),
   initial: 'looking',
   on: { TERMINATE: '.ending' },
   states: {
     looking: {
-      entry: ['decide', 'tell'],
+      entry: ['decide', 'reportProblem'],
       always: [{ guard: 'hasAction', target: 'acting' }, { target: 'resting' }],
     },
     acting: {
@@ -146,7 +151,11 @@ export const lifecycleMachine = setup({
           if (context.action === null) {
             throw new Error('entered the "acting" state with no action selected');
           }
-          return { ports: context.ports, action: context.action, aborter: context.aborter };
+          return {
+            ports: context.ports,
+            action: context.action,
+            abortController: context.abortController,
+          };
         },
         onDone: { target: 'looking', actions: 'release' },
         onError: [
@@ -172,7 +181,7 @@ export const lifecycleMachine = setup({
     ending: {
       entry: 'abort',
       invoke: {
-        src: 'stopForGood',
+        src: 'shutDown',
         input: ({ context }) => context.ports,
         onDone: 'ended',
         onError: 'ended',
@@ -196,9 +205,9 @@ class NoEffectError extends OperatingError {
 const isSameAction = (a: InstanceAction, b: InstanceAction | null): boolean =>
   JSON.stringify(a) === JSON.stringify(b);
 
-function heldBack({ held, ports }: LifecycleContext): readonly InstanceAction['kind'][] {
+function heldBack({ backoffs, ports }: LifecycleContext): readonly InstanceAction['kind'][] {
   const nowMs = ports.monotonicMs();
-  return Object.entries(held)
+  return Object.entries(backoffs)
     .filter(([, { untilMs }]) => untilMs > nowMs)
     .map(([kind]) => kind as InstanceAction['kind']);
 }
@@ -206,14 +215,14 @@ function heldBack({ held, ports }: LifecycleContext): readonly InstanceAction['k
 /** Returns the problem reported by a failed action that is backing off or being retried. */
 function heldProblem(context: LifecycleContext): ServerProblem | null {
   const kinds = [...heldBack(context), context.action?.kind];
-  const failed = kinds.find((kind) => kind !== undefined && context.held[kind] !== undefined);
-  return failed === undefined ? null : (context.held[failed]?.problem ?? null);
+  const failed = kinds.find((kind) => kind !== undefined && context.backoffs[kind] !== undefined);
+  return failed === undefined ? null : (context.backoffs[failed]?.problem ?? null);
 }
 
 function held(
-  { action, held: before, ports }: LifecycleContext,
+  { action, backoffs: before, ports }: LifecycleContext,
   error: unknown,
-): LifecycleContext['held'] {
+): LifecycleContext['backoffs'] {
   if (action === null) return before;
   const failures = (before[action.kind]?.failures ?? 0) + 1;
   const delayMaxMs = RETRY_MAX_MS_BY_ACTION[action.kind] ?? RETRY_MAX_MS;

@@ -13,7 +13,7 @@ export class LocalAddressResolver {
     null;
 
   /** This container's address in `subnet`, or null if it has none. */
-  in(subnet: string): string | null {
+  getAddress(subnet: string): string | null {
     const nowMs = performance.now();
     const known = this.#known;
     if (known?.subnet === subnet && nowMs - known.atMs < CACHE_TTL_MS) return known.address;

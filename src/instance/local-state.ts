@@ -34,12 +34,12 @@ export interface InstanceIdentity {
 /** The observations that `LocalPostgres` provides. */
 export interface PostgresObservation {
   readonly report: PostgresReport;
-  readonly rare: ServerDetails | null;
-  readonly silence: ServerProblem | null;
+  readonly details: ServerDetails | null;
+  readonly queryProblem: ServerProblem | null;
   readonly streamProblem: ServerProblem | null;
-  readonly isOutOfReach: boolean;
+  readonly isUpstreamUnreachable: boolean;
   /** Whether PostgreSQL was started with client access disabled. Defaults to false. */
-  readonly isSecluded?: boolean;
+  readonly isClientAccessDisabled?: boolean;
   /** Whether the control data or the end of WAL could not be read. Defaults to false. */
   readonly isUnreadable?: boolean;
 }
@@ -49,17 +49,17 @@ interface LocalStateValues {
   /** The flush LSN of each standby, as known to the operator leader. */
   readonly positions: Readonly<Record<string, Lsn>>;
   readonly volume: VolumeReport;
-  readonly marks: VolumeMarkers;
+  readonly markers: VolumeMarkers;
   /** The progress of rejoining the upstream, or null if no progress has been recorded. */
   readonly rejoin: RejoinState | null;
   /** The upstream that this process last configured, or null if it has not configured one. */
   readonly upstream: Upstream | null;
   /** The running standby has detached from its upstream and from the archives. */
-  readonly hasLeft: boolean;
+  readonly isDetached: boolean;
   /** The running server is prepared for a switchover. */
-  readonly isReadyToChange: boolean;
+  readonly isPreparedForSwitchover: boolean;
   /** An upstream address that turned out to be unreachable. */
-  readonly misledBy: string | null;
+  readonly unreachableAddress: string | null;
   /** The settings applied to the running server. */
   readonly settingsApplied: InstanceSettings | null;
   /**
@@ -82,19 +82,20 @@ interface LocalStateValues {
    */
   readonly loginsInData: NonNullable<Report['loginsInData']> | null;
   /** Networks from which a superuser may log in. Empty until a user requests access. */
-  readonly superusersFrom: readonly string[];
+  readonly superuserNetworks: readonly string[];
   /**
    * The result of reconciling the declared roles and databases, with the settings that were used.
    * Null before the first pass.
    */
   readonly declared:
-    (Omit<DeclaredObjectsReport, 'isDone'> & { readonly of: InstanceSettings }) | null;
+    (Omit<DeclaredObjectsReport, 'isDone'> & { readonly settings: InstanceSettings }) | null;
   /**
    * The result of reconciling the publications and subscriptions, with the settings that were used.
    * Null before the first pass.
    */
   readonly logical:
-    (Omit<LogicalReplicationReport, 'isDone'> & { readonly of: LogicalReplicationSettings }) | null;
+    | (Omit<LogicalReplicationReport, 'isDone'> & { readonly settings: LogicalReplicationSettings })
+    | null;
   readonly checkpointedFor: string | null;
   readonly restartedFor: string | null;
   /**
@@ -105,9 +106,9 @@ interface LocalStateValues {
   /** The value of `synchronous_standby_names` applied to the running server. */
   readonly syncApplied: string | null;
   /** The slots in `synchronized_standby_slots`, or null if there are no logical subscribers. */
-  readonly awaited: readonly string[] | null;
+  readonly synchronizedSlots: readonly string[] | null;
   /** ID of a restore that reached the end of WAL before its recovery target. */
-  readonly missed: string | null;
+  readonly unreachedRestoreId: string | null;
   readonly isLeaving: boolean;
   /** The end of the stopped server's WAL; null unless it was measured for the current task. */
   readonly walEndLsn: Lsn | null;
@@ -124,7 +125,7 @@ interface LocalStateValues {
 }
 
 export interface PersistedVolumeState {
-  readonly marks: VolumeMarkers;
+  readonly markers: VolumeMarkers;
   readonly divergence: WalDivergence | null;
 }
 
@@ -133,7 +134,7 @@ export interface LocalStateOptions {
   readonly taskId: string | null;
   readonly volume: VolumeReport;
   /** State that earlier runs persisted on the volume. */
-  readonly remembered?: PersistedVolumeState;
+  readonly persisted?: PersistedVolumeState;
   readonly onChange: () => void;
   /** Optional hook for counting unexpected terminations of PostgreSQL or of all its sessions. */
   readonly onInterruption?: (reason: InterruptionReason) => void;
@@ -195,30 +196,30 @@ export class LocalState {
       assignment: null,
       positions: {},
       volume: options.volume,
-      marks: options.remembered?.marks ?? EMPTY_VOLUME_MARKERS,
+      markers: options.persisted?.markers ?? EMPTY_VOLUME_MARKERS,
       rejoin: null,
       upstream: null,
-      hasLeft: false,
-      isReadyToChange: false,
-      misledBy: null,
+      isDetached: false,
+      isPreparedForSwitchover: false,
+      unreachableAddress: null,
       settingsApplied: null,
       heldBack: [],
       refused: null,
       rolesEnsured: null,
       isPasswordChanged: null,
       loginsInData: null,
-      superusersFrom: [],
+      superuserNetworks: [],
       declared: null,
       logical: null,
       checkpointedFor: null,
       restartedFor: null,
       rollCall: null,
       syncApplied: null,
-      awaited: null,
-      missed: null,
+      synchronizedSlots: null,
+      unreachedRestoreId: null,
       isLeaving: false,
       walEndLsn: null,
-      divergence: options.remembered?.divergence ?? null,
+      divergence: options.persisted?.divergence ?? null,
       busy: null,
       problem: null,
       contents: null,
@@ -250,7 +251,7 @@ export class LocalState {
    * Records a start of PostgreSQL. Any start satisfies a pending restart request, regardless of why
    * PostgreSQL was started.
    */
-  noteRestart(): void {
+  recordRestart(): void {
     const { task } = this.#values.assignment ?? {};
     const restartFor = task !== undefined && 'restartFor' in task ? task.restartFor : null;
     if (restartFor !== null) this.set({ restartedFor: restartFor });
@@ -287,33 +288,33 @@ export class LocalState {
   /** Collects the state needed to choose the next action. */
   facts(
     observation: PostgresObservation,
-    permissions: LeasePermissions & Pick<LocalServerState, 'isToLeave'>,
+    permissions: LeasePermissions & Pick<LocalServerState, 'mustDetach'>,
   ): LocalServerState {
     const { assignment, volume, upstream, checkpointedFor } = this.#values;
-    const { report, rare, silence, streamProblem, isOutOfReach } = observation;
+    const { report, details, queryProblem, streamProblem, isUpstreamUnreachable } = observation;
     return {
       task: assignment?.task ?? null,
       term: assignment?.term ?? null,
       volume,
-      marks: this.#values.marks,
+      markers: this.#values.markers,
       rejoin: this.#values.rejoin,
       postgres: report,
       upstream,
-      hasLeft: this.#values.hasLeft,
-      isReadyToChange: this.#values.isReadyToChange,
+      isDetached: this.#values.isDetached,
+      isPreparedForSwitchover: this.#values.isPreparedForSwitchover,
       hasSettings: this.#matchesAssignedSettings(this.#values.settingsApplied),
       hasRoles: this.#matchesAssignedSettings(this.#values.rolesEnsured),
-      slots: rare?.slots ?? null,
-      logicalSlots: rare?.logicalSlots ?? [],
-      awaited: this.#values.awaited,
+      slots: details?.slots ?? null,
+      logicalSlots: details?.logicalSlots ?? [],
+      synchronizedSlots: this.#values.synchronizedSlots,
       checkpointedFor,
-      silence,
+      queryProblem,
       streamProblem,
-      isOutOfReach,
-      misledBy: this.#values.misledBy,
-      isSecluded: observation.isSecluded ?? false,
+      isUpstreamUnreachable,
+      unreachableAddress: this.#values.unreachableAddress,
+      isClientAccessDisabled: observation.isClientAccessDisabled ?? false,
       isUnreadable: observation.isUnreadable ?? false,
-      missed: this.#values.missed,
+      unreachedRestoreId: this.#values.unreachedRestoreId,
       walEndLsn: this.#values.walEndLsn,
       ...permissions,
       syncApplied: this.#values.syncApplied,
@@ -327,7 +328,7 @@ export class LocalState {
     const { declared, assignment } = this.#values;
     const { roles, databases, logins } = assignment?.settings ?? {};
     if ((roles ?? databases ?? logins) === undefined) return true;
-    const of = declared?.of;
+    const of = declared?.settings;
     return (
       of !== undefined && isSame([of.roles, of.databases, of.logins], [roles, databases, logins])
     );
@@ -339,7 +340,7 @@ export class LocalState {
    */
   get isLogicalMade(): boolean {
     const { logical, assignment } = this.#values;
-    return logical !== null && isSame(logical.of, assignment?.settings.logical);
+    return logical !== null && isSame(logical.settings, assignment?.settings.logical);
   }
 
   /**
@@ -352,7 +353,7 @@ export class LocalState {
     const problem = logical?.problem ?? null;
     if (publications.length + subscriptions.length === 0 && problem === null) return {};
     const isDone = this.isLogicalMade;
-    const { of: _, ...found } = logical ?? { of: null, subscriptions: [] };
+    const { settings: _, ...found } = logical ?? { settings: null, subscriptions: [] };
     return { logical: { ...found, isDone, problem } };
   }
 
@@ -366,7 +367,7 @@ export class LocalState {
     const { roles, databases, logins } = assignment?.settings ?? {};
     if ((roles ?? databases ?? logins) === undefined) return {};
     const { problem = null, passwordsChanged = [] } = declared ?? {};
-    const done = declared?.of.logins;
+    const done = declared?.settings.logins;
     return {
       declared: {
         isDone: this.areDeclaredMade,
@@ -406,8 +407,8 @@ export class LocalState {
    * only after detaching, because the standby's LSN can advance until then.
    */
   #acknowledgedRollCall({ state }: PostgresReport): string | null {
-    const { assignment, rollCall, hasLeft } = this.#values;
-    const isFinal = assignment?.leaveUpstream !== true || state !== 'standby' || hasLeft;
+    const { assignment, rollCall, isDetached } = this.#values;
+    const isFinal = assignment?.leaveUpstream !== true || state !== 'standby' || isDetached;
     return isFinal ? rollCall : null;
   }
 
@@ -415,8 +416,8 @@ export class LocalState {
   snapshot(postgres: PostgresReport): Omit<Report, 'sequence'> {
     const { assignment, volume, busy, problem, checkpointedFor } = this.#values;
     const { restartedFor, isLeaving, divergence, heldBack, refused, contents } = this.#values;
-    const { isPasswordChanged, interruptions, awaited } = this.#values;
-    const { strayLsn, reclonedFor, losslessTerm } = this.#values.marks;
+    const { isPasswordChanged, interruptions, synchronizedSlots } = this.#values;
+    const { strayLsn, reclonedFor, losslessTerm } = this.#values.markers;
     const { through } = this.#values.upstream ?? {};
     const obeys =
       assignment === null
@@ -455,7 +456,7 @@ export class LocalState {
       ...(losslessTerm === undefined ? {} : { losslessTerm }),
       ...this.#options.parts().reduce((all, part) => ({ ...all, ...part.report() }), IDLE),
       ...(contents === null ? {} : { contents }),
-      ...(awaited === null ? {} : { subscribersAwait: awaited }),
+      ...(synchronizedSlots === null ? {} : { subscribersAwait: synchronizedSlots }),
       ...(interruptions.length === 0 ? {} : { interruptions }),
     };
   }

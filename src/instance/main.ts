@@ -68,7 +68,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   const keys = await readClusterKeys(environment.secretsDirectory);
   const certificate = new ServerCertificate(environment, keys, log);
   const machine = await prepareServerEnvironment(environment, keys, await certificate.prepare());
-  const { volume, remembered } = await inspectDataVolume(environment, log);
+  const { volume, persisted } = await inspectDataVolume(environment, log);
   log.info('Instance manager started', { volume: volume.kind, postgres: machine.majorVersion });
   const metrics = new InstanceMetrics(environment);
   const { operators, operatorPort } = environment;
@@ -85,7 +85,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
     identity: { cluster, server, bootId: randomUUID() },
     taskId: environment.taskId,
     volume,
-    remembered,
+    persisted,
     ledger: await openLedgerFile(environment.dataVolume, volume),
     stopGraceMs: environment.stopGraceMs,
     control: metrics.timed(
@@ -93,7 +93,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
     ),
     peers,
     log,
-    ownAddress: (subnet) => ownAddress.in(subnet),
+    ownAddress: (subnet) => ownAddress.getAddress(subnet),
     onInterruption: (reason) => metrics.interrupted(reason),
     assemble: (state, onChange) => assemble(dependencies, state, onChange),
   });
@@ -112,7 +112,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   dependencies.archive.close();
   dependencies.backups.close();
   dependencies.remote.close();
-  await dependencies.trials.close();
+  await dependencies.scratchRestores.close();
   peers.close();
   log.info('Instance manager stopped');
   return 0;
@@ -135,7 +135,7 @@ interface Archives {
   readonly archive: Archive;
   readonly backups: BackupManager;
   readonly remote: OffSiteUploader;
-  readonly trials: ScratchRestoreRunner;
+  readonly scratchRestores: ScratchRestoreRunner;
 }
 
 type Dependencies = BaseDependencies & Archives;
@@ -172,15 +172,21 @@ async function openArchives(
   const remote = new OffSiteUploader({
     ...{ cluster, archive, backups, supervisor, log },
     spoolDirectory: spoolDirectoryPath(dataVolume),
-    listEveryMs: environment.remoteListMs,
+    listIntervalMs: environment.remoteListMs,
     connect: async (spec) =>
       await openOffSiteRepository({ spec, secretsDirectory, volume: remoteVolume }),
   });
   const { walCommand, previewPort } = environment;
   const paths = { volume: archiveVolume, runDirectory, walCommand, previewPort, binDirectory };
   const offSite = { cluster, secretsDirectory, volume: remoteVolume };
-  const trials = new ScratchRestoreRunner({ ...paths, archive, backups, remote: offSite, log });
-  return { archive, backups, remote, trials };
+  const scratchRestores = new ScratchRestoreRunner({
+    ...paths,
+    archive,
+    backups,
+    remote: offSite,
+    log,
+  });
+  return { archive, backups, remote, scratchRestores };
 }
 
 function servePeers(
@@ -240,7 +246,7 @@ function assemble(
     machine,
     archive,
     backups,
-    trials,
+    scratchRestores,
     metrics,
     log,
   } = dependencies;
@@ -266,7 +272,7 @@ function assemble(
     log,
     onInterruption: (reason, message) => state.interrupted(reason, message),
     isDiskHung: () => isDiskHung(diskHealth.report().dataDisk),
-    whileHeld: async (stop) => await endpoints.hold(stop),
+    withClientsPaused: async (stop) => await endpoints.drainAndRun(stop),
     onChange: () => {
       archive.stopping(postgres.report.state === 'stopping');
       endpoints.changed();
@@ -282,13 +288,13 @@ function assemble(
     return buildRouteReport({
       assignment,
       postgres: postgres.report,
-      isSecluded: postgres.isSecluded,
-      address: assignment === null ? null : ownAddress.in(assignment.settings.subnet),
+      isClientAccessDisabled: postgres.isClientAccessDisabled,
+      address: assignment === null ? null : ownAddress.getAddress(assignment.settings.subnet),
       port: machine.port,
     });
   });
   const { majorVersion } = machine;
-  const room = new DiskSpaceMonitor({
+  const diskSpace = new DiskSpaceMonitor({
     volume: environment.dataVolume,
     postgres,
     walPilingUp: () => archive.walBacklogGrowthRate,
@@ -296,25 +302,25 @@ function assemble(
     onChange,
   });
   const summaries = new WalSummarizerController({ directory, majorVersion, postgres, log });
-  const strays = new WalConsistencyMonitor({ environment, secrets, postgres, state, log });
-  const restored = (): string | null => state.values.marks.restored;
+  const walConsistency = new WalConsistencyMonitor({ environment, secrets, postgres, state, log });
+  const restored = (): string | null => state.values.markers.restored;
   // After a restore, do not copy the current WAL segment until the restored data is accepted,
   // because the new WAL may still be discarded.
   archive.startWorkers(supervisor, () =>
     restored() === null ? getReportedWalEndPosition(postgres.report) : null,
   );
-  const missed = (): string | null => state.values.missed;
+  const unreachedRestoreId = (): string | null => state.values.unreachedRestoreId;
   const upstream = (): Upstream | null => state.values.upstream;
   const password = (): string => secrets.replication;
   const present = new WalSegmentSwitcher({ archive, postgres, upstream, password, log });
-  trials.setWalSwitcher(present);
-  const restoring = new RestoreMonitor({
+  scratchRestores.setWalSwitcher(present);
+  const restoreMonitor = new RestoreMonitor({
     archive,
     present,
     backups,
     postgres,
     restored,
-    missed,
+    unreachedRestoreId,
     onChange,
     binDirectory,
     volume: environment.dataVolume,
@@ -323,10 +329,10 @@ function assemble(
   const { cluster, secretsDirectory } = environment;
   const loadingDatabase = (): string | null => backups.loadingDatabase;
   for (const worker of [
-    room,
+    diskSpace,
     summaries,
-    strays,
-    restoring,
+    walConsistency,
+    restoreMonitor,
     createRolesWorker({ machine, secrets, state, postgres, loadingDatabase }),
     ...(environment.sharedFolder === null
       ? []
@@ -350,13 +356,13 @@ function assemble(
       ...createSharedStorageMonitor(dependencies, onChange),
       supervisor,
       keys: secrets,
-      diskSpace: room,
+      diskSpace,
       diskHealth,
       archive,
       backups,
       remote: dependencies.remote,
-      trials,
-      restoring,
+      scratchRestores,
+      restoreMonitor,
       endpoints,
       certificate,
       postgres,
@@ -383,12 +389,12 @@ function assemble(
           secrets,
           machine,
           postgres,
-          room,
+          diskSpace,
           archive,
           backups,
-          restoring,
+          restoreMonitor,
           summaries,
-          strays,
+          walConsistency,
           state,
           log,
         },

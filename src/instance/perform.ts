@@ -100,7 +100,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   },
   settle: completeRejoin,
   'start-primary': async (context, _, signal) => {
-    if (context.state.values.marks.restored !== null) {
+    if (context.state.values.markers.restored !== null) {
       await openArchive(context);
       await prepareRestoredPrimary(context);
     } else await clearRecoveryTarget(dataDirectory(context.environment.dataVolume));
@@ -126,32 +126,35 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     );
     await writeRecoveryConfig(dataDirectory(environment.dataVolume), { isPrimary: true });
     await postgres.reload();
-    state.set({ isReadyToChange: false });
+    state.set({ isPreparedForSwitchover: false });
     // Reapply the settings, because a primary no longer has to keep parameters such as
     // `max_connections` as high as its upstream's.
     if (state.values.heldBack.length > 0) state.set({ settingsApplied: null });
   },
-  'get-ready': async ({ environment, postgres, summaries, state, log }, { isAboutToChange }) => {
+  'get-ready': async (
+    { environment, postgres, summaries, state, log },
+    { isRoleChangeImminent },
+  ) => {
     const isPrimary = postgres.report.state === 'primary';
     const directory = dataDirectory(environment.dataVolume);
-    await writeRecoveryConfig(directory, { isPrimary, isAboutToChange });
+    await writeRecoveryConfig(directory, { isPrimary, isRoleChangeImminent });
     await postgres.reload({ isReported: false });
-    state.set({ isReadyToChange: isAboutToChange });
-    await summaries.stayAwake(isAboutToChange && !isPrimary).catch((error: unknown) => {
+    state.set({ isPreparedForSwitchover: isRoleChangeImminent });
+    await summaries.setKeepAwake(isRoleChangeImminent && !isPrimary).catch((error: unknown) => {
       log.info('Could not query the WAL summarizer', { error: errorMessage(error) });
     });
   },
   stop: async ({ postgres }) => await postgres.stop(STOP_LIMITS),
   inspect: async ({ postgres }) => await postgres.inspect(),
-  follow: async (context, { upstream, misledBy }) => {
-    if (misledBy !== undefined) context.state.set({ misledBy });
+  follow: async (context, { upstream, unreachableAddress }) => {
+    if (unreachableAddress !== undefined) context.state.set({ unreachableAddress });
     await configureUpstream(context, upstream);
     await context.postgres.reload();
     context.postgres.forgetStreamFailures();
   },
   'note-term': async ({ environment, state }, { term }) => {
     await recordPrimaryTerm(environment.dataVolume, term);
-    state.set({ marks: await readVolumeMarkers(environment.dataVolume) });
+    state.set({ markers: await readVolumeMarkers(environment.dataVolume) });
   },
   'leave-upstream': detachFromUpstream,
   reconfigure: reconfigurePostgres,
@@ -161,7 +164,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     await context.postgres.observe();
   },
   'ensure-slots': async ({ postgres }, { slots }) => {
-    await reconcileSlots(postgres.connection, slots, postgres.rare?.slots ?? []);
+    await reconcileSlots(postgres.connection, slots, postgres.details?.slots ?? []);
     await postgres.observe();
   },
   'advance-slots': async ({ postgres }, { to }) => {
@@ -176,10 +179,13 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   'set-awaited': async ({ environment, postgres, state }, { slots }) => {
     // Before removing slots from `synchronized_standby_slots`, remove them from the report, so that
     // the operator stops relying on them before the change takes effect.
-    state.set({ awaited: state.values.awaited?.filter((name) => slots?.includes(name)) ?? null });
+    state.set({
+      synchronizedSlots:
+        state.values.synchronizedSlots?.filter((name) => slots?.includes(name)) ?? null,
+    });
     await writeSynchronizedSlots(dataDirectory(environment.dataVolume), slots);
     await postgres.reload();
-    state.set({ awaited: slots });
+    state.set({ synchronizedSlots: slots });
   },
   'drop-outdated-slots': async ({ log, postgres }, { slots }) => {
     await dropStaleLogicalSlots(postgres.connection, slots);
@@ -211,7 +217,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   },
   'start-restored': async (context, action, signal) => {
     await startRestoredServer(context, action, signal, async () => {
-      await startPostgres(context, signal, { isSecluded: true });
+      await startPostgres(context, signal, { isClientAccessDisabled: true });
     });
   },
   'leave-restored': discardRestoredData,
@@ -242,7 +248,7 @@ async function setSync(
 ): Promise<void> {
   await writeSyncStandbyConfig(dataDirectory(environment.dataVolume), sync);
   await postgres.reload();
-  await postgres.untilSetting('synchronous_standby_names', renderSynchronousStandbyNames(sync));
+  await postgres.waitForSetting('synchronous_standby_names', renderSynchronousStandbyNames(sync));
   state.set({ syncApplied: renderSynchronousStandbyNames(sync) });
 }
 
@@ -259,7 +265,9 @@ async function reportNewSlots(
   signal: AbortSignal,
 ): Promise<void> {
   const failoverSlots = (): readonly string[] =>
-    (postgres.rare?.logicalSlots ?? []).filter(({ failover }) => failover).map(({ name }) => name);
+    (postgres.details?.logicalSlots ?? [])
+      .filter(({ failover }) => failover)
+      .map(({ name }) => name);
   const known = failoverSlots();
   await postgres.observe();
   const isNew = failoverSlots().some((name) => !known.includes(name));
@@ -298,7 +306,7 @@ async function checkpoint(
     signal.throwIfAborted();
     throw explainPostgresFailure(error, {
       attempted: `could not run CHECKPOINT on ${environment.server}`,
-      otherwise: 'CheckpointFailed',
+      fallbackReason: 'CheckpointFailed',
     });
   } finally {
     signal.removeEventListener('abort', onAbort);

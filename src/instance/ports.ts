@@ -17,18 +17,18 @@ import { type LedgerStorage } from './rollback/ledger-keeper';
 export type PostgresPort = Pick<
   LocalPostgres,
   | 'report'
-  | 'announced'
-  | 'rare'
+  | 'externalReport'
+  | 'details'
   | 'hasSeenReload'
-  | 'silence'
+  | 'queryProblem'
   | 'streamProblem'
-  | 'isOutOfReach'
-  | 'isSecluded'
+  | 'isUpstreamUnreachable'
+  | 'isClientAccessDisabled'
   | 'mayWrite'
   | 'hasRun'
-  | 'pollEveryMs'
+  | 'pollIntervalMs'
   | 'inspect'
-  | 'look'
+  | 'refreshStatus'
   | 'stop'
   | 'fence'
 >;
@@ -68,7 +68,7 @@ export interface InstanceOptions {
   /** The container's Swarm task ID, or null outside Swarm. */
   readonly taskId: string | null;
   readonly volume: VolumeReport;
-  readonly remembered?: PersistedVolumeState;
+  readonly persisted?: PersistedVolumeState;
   /**
    * Persistent storage for the ledger, which this server uses to detect a rollback of the state
    * record or of the primary's volume. If absent, the ledger is kept only in memory.

@@ -30,52 +30,52 @@ export const createCliRoutes = (
   keyring: Keyring,
   page: WebUiAccess | null,
 ): readonly ApiRoute[] => [
-  { method: 'GET', path: '/v1/clusters', answer: () => operator.clusters() },
+  { method: 'GET', path: '/v1/clusters', handle: () => operator.clusters() },
   {
     method: 'GET',
     path: '/v1/clusters/:cluster',
-    answer: ({ cluster = '' }) => operator.answer(cluster),
+    handle: ({ cluster = '' }) => operator.getStatus(cluster),
   },
   {
     method: 'GET',
     path: '/v1/clusters/:cluster/history/:since',
-    answer: ({ cluster = '', since = '' }) =>
+    handle: ({ cluster = '', since = '' }) =>
       operator.controller(cluster).history(since === 'ever' ? '' : since),
   },
   {
     method: 'GET',
     path: '/v1/clusters/:cluster/recordings',
-    answer: async ({ cluster = '' }) =>
+    handle: async ({ cluster = '' }) =>
       (await operator.controller(cluster).recordings()).map((each) => each.toString('base64')),
   },
   {
     method: 'GET',
     path: '/v1/clusters/:cluster/credentials',
-    answer: ({ cluster = '' }) => credentials(operator, keyring, cluster),
+    handle: ({ cluster = '' }) => credentials(operator, keyring, cluster),
   },
   {
     method: 'GET',
     path: '/v1/clusters/:cluster/credentials/:role',
-    answer: ({ cluster = '', role = '' }) => roleCredentials(operator, keyring, { cluster, role }),
+    handle: ({ cluster = '', role = '' }) => roleCredentials(operator, keyring, { cluster, role }),
   },
   {
     method: 'GET',
     path: '/v1/clusters/:cluster/superuser/:by',
-    answer: async ({ cluster = '', by = '' }) =>
+    handle: async ({ cluster = '', by = '' }) =>
       await superuserCredentials(operator, keyring, { cluster, by }),
   },
   {
     method: 'GET',
     path: '/v1/clusters/:cluster/authority',
-    answer: async ({ cluster = '' }) => await caCertificates(operator, keyring, cluster),
+    handle: async ({ cluster = '' }) => await caCertificates(operator, keyring, cluster),
   },
   {
     method: 'GET',
     path: '/v1/overview/:cluster',
-    answer: ({ cluster = '' }) => operator.overview(cluster),
+    handle: ({ cluster = '' }) => operator.overview(cluster),
   },
-  { method: 'GET', path: '/v1/version', answer: () => ({ version: version() }) },
-  { method: 'GET', path: '/v1/page', answer: () => page ?? refusePage() },
+  { method: 'GET', path: '/v1/version', handle: () => ({ version: version() }) },
+  { method: 'GET', path: '/v1/page', handle: () => page ?? refusePage() },
 ];
 
 function refusePage(): never {
@@ -90,7 +90,7 @@ function refusePage(): never {
 export const createNextRootKeyRoute = (ensureKey: () => Promise<string>): ApiRoute => ({
   method: 'GET',
   path: '/v1/next-root-key',
-  answer: async () => ({ id: await ensureKey() }),
+  handle: async () => ({ id: await ensureKey() }),
 });
 
 /** The request that notifies the operator leader of a Git push. */
@@ -103,7 +103,7 @@ export const GIT_PUSH_NOTIFICATION: ApiRequest = {
 export const createGitPushRoute = (requestPoll: () => void): ApiRoute => ({
   method: 'POST',
   path: GIT_PUSH_NOTIFICATION.path,
-  answer: requestPoll,
+  handle: requestPoll,
 });
 
 /**
@@ -147,7 +147,7 @@ async function superuserCredentials(
 ): Promise<DatabaseCredentials> {
   const { spec, uid, key } = operator.controller(cluster);
   const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
-  const primary = operator.answer(cluster).status?.primary ?? null;
+  const primary = operator.getStatus(cluster).status?.primary ?? null;
   if (spec === null || secrets === null || primary === null) throw notCreatedYet(cluster);
   const login = await requestSuperuserLogin({ cluster, primary, control: secrets.control, by });
   const { database } = spec.value.spec.postgres;

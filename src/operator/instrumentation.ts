@@ -8,10 +8,11 @@ import { type OperatorMetricsRecorder } from './operator-metrics';
 export function instrumentReconcileLoop(
   loop: ClusterReconcileLoop,
   { monotonicMs }: Pick<Clock, 'monotonicMs'>,
-  meter: Pick<OperatorMetricsRecorder, 'round'>,
+  meter: Pick<OperatorMetricsRecorder, 'recordIteration'>,
 ): ClusterReconcileLoop {
   let beganMs = monotonicMs();
-  const ended = (failure: ErrorKind | null): void => meter.round(monotonicMs() - beganMs, failure);
+  const ended = (failure: ErrorKind | null): void =>
+    meter.recordIteration(monotonicMs() - beganMs, failure);
   return {
     observe: async () => {
       beganMs = monotonicMs();

@@ -20,7 +20,7 @@ export interface EventJournal {
    */
   readonly read: (cluster: string, since: string) => Promise<readonly HistoryEntry[]>;
   /** Removes expired journal files for clusters that are not in `clusters`. */
-  readonly tidy: (clusters: readonly string[]) => void;
+  readonly removeExpired: (clusters: readonly string[]) => void;
 }
 
 /** Files are rotated at this size. One decision takes about 300 bytes. */
@@ -57,7 +57,7 @@ export class FileEventJournal implements EventJournal {
   /** The last operation in the queue. */
   #last: Promise<unknown> = Promise.resolve();
   #waiting = 0;
-  #tidiedAtMs = 0;
+  #cleanedUpAtMs = 0;
   readonly #keys = new Map<string, Set<string>>();
   /**
    * Clusters whose last append succeeded, meaning that their journal files end with a complete
@@ -94,10 +94,10 @@ export class FileEventJournal implements EventJournal {
     }
   }
 
-  tidy(clusters: readonly string[]): void {
+  removeExpired(clusters: readonly string[]): void {
     const nowMs = Date.now();
-    if (nowMs - this.#tidiedAtMs < TIDY_EVERY_MS) return;
-    this.#tidiedAtMs = nowMs;
+    if (nowMs - this.#cleanedUpAtMs < TIDY_EVERY_MS) return;
+    this.#cleanedUpAtMs = nowMs;
     this.#enqueue(() => this.#removeOld(new Set(clusters), nowMs - RETENTION_MS)).catch(
       (error: unknown) => this.#logError(errorMessage(error)),
     );

@@ -31,12 +31,12 @@ export interface LeaderElectionPorts {
    * The holder ID is unique to each process, so a restarted operator is treated as a new candidate.
    */
   readonly self: OperatorIdentity;
-  readonly onLead: (epoch: number, areLeasesOver: boolean) => void;
+  readonly onElected: (epoch: number, haveLeasesExpired: boolean) => void;
   /**
    * Called when leadership is lost. The operator must stop acting as leader before this callback
    * returns.
    */
-  readonly onLose: (because: string) => void;
+  readonly onLeadershipLost: (because: string) => void;
   readonly timing?: LeadershipTiming;
 }
 
@@ -61,7 +61,8 @@ export class LeaderElection {
   #lastEpoch = 0;
   /** The time by which all leases granted by the previous leader will have expired. */
   #leasesEndMs = 0;
-  #pendingHandover: { readonly node: string; readonly isStillFit: () => boolean } | null = null;
+  #pendingHandover: { readonly node: string; readonly isStillEligible: () => boolean } | null =
+    null;
   #deadline: NodeJS.Timeout | null = null;
   #lastError: string | null = null;
 
@@ -97,10 +98,10 @@ export class LeaderElection {
    * that case, this operator steps down and reacquires leadership with a higher epoch, unless
    * another operator has become the leader.
    */
-  noteEpoch(epoch: number): void {
+  recordEpoch(epoch: number): void {
     if (this.#leadership === null || epoch <= this.#leadership.epoch) return;
     this.#lastEpoch = Math.max(this.#lastEpoch, epoch);
-    this.#lose(`A server has already seen leader epoch ${epoch}.`);
+    this.#loseLeadership(`A server has already seen leader epoch ${epoch}.`);
   }
 
   /** Returns the last known `host:port` of the leader, or null if there is none. */
@@ -118,17 +119,17 @@ export class LeaderElection {
   async release(): Promise<void> {
     this.#stop.abort();
     const period = this.#leadership;
-    this.#lose('This operator is shutting down.');
+    this.#loseLeadership('This operator is shutting down.');
     await this.#loop;
     await this.#releaseRecord(period, null);
   }
 
   /**
    * Schedules a leadership handover to the operator on `node` for the next iteration. The handover
-   * is cancelled if `isStillFit` returns false at that time.
+   * is cancelled if `isStillEligible` returns false at that time.
    */
-  handOver(node: string, isStillFit: () => boolean): void {
-    this.#pendingHandover = { node, isStillFit };
+  handOver(node: string, isStillEligible: () => boolean): void {
+    this.#pendingHandover = { node, isStillEligible };
   }
 
   async #releaseRecord(period: LeadershipPeriod | null, handedTo: string | null): Promise<void> {
@@ -156,7 +157,7 @@ export class LeaderElection {
 
   #intervalMs(): number {
     if (this.#observed === null && this.#lastError === null) return LOST_RACE_PAUSE_MS;
-    return this.#leadership === null ? this.#timing.lookEveryMs : this.#timing.renewEveryMs;
+    return this.#leadership === null ? this.#timing.pollIntervalMs : this.#timing.renewIntervalMs;
   }
 
   async #runIteration(): Promise<void> {
@@ -187,7 +188,7 @@ export class LeaderElection {
         self,
         record: record?.value ?? null,
         firstSeenMs: this.#observed?.firstSeenMs ?? 0,
-        reign: this.#leadership,
+        leadershipPeriod: this.#leadership,
         ownLeasesEndMs: this.#leasesEndMs,
         nowMs: clock.monotonicMs(),
       },
@@ -197,14 +198,14 @@ export class LeaderElection {
       case 'follow':
         return;
       case 'standDown':
-        this.#lose(move.because);
+        this.#loseLeadership(move.because);
         return;
       case 'renew':
         if (record !== null) await this.#renew(record);
         return;
       case 'takeOver':
         log.info('Taking over as the operator leader', { because: move.because });
-        await this.#takeOver(record, move.areLeasesOver);
+        await this.#takeOver(record, move.haveLeasesExpired);
         return;
     }
   }
@@ -218,12 +219,12 @@ export class LeaderElection {
     const handover = this.#pendingHandover;
     this.#pendingHandover = null;
     if (handover === null || this.#lastError !== null || this.#observed === null) return;
-    if (handover.isStillFit()) await this.#handOverTo(handover.node);
+    if (handover.isStillEligible()) await this.#handOverTo(handover.node);
   }
 
   async #handOverTo(node: string): Promise<void> {
     const period = this.#leadership;
-    this.#lose(`Transferring leadership to the operator on preferred node ${node}.`);
+    this.#loseLeadership(`Transferring leadership to the operator on preferred node ${node}.`);
     await this.#releaseRecord(period, node);
   }
 
@@ -253,14 +254,14 @@ export class LeaderElection {
 
   async #takeOver(
     record: StoredRecord<LeaderRecord> | null,
-    areLeasesOver: boolean,
+    haveLeasesExpired: boolean,
   ): Promise<void> {
-    const { store, self, onLead, log } = this.#ports;
+    const { store, self, onElected, log } = this.#ports;
     const startedMs = this.#nowMs();
     // Before writing, record the time by which all leases granted by the previous leader will have
     // expired. If the write succeeds but its response is lost, this operator will later discover
     // that it is the leader, and must still wait for those leases to expire.
-    if (!areLeasesOver) {
+    if (!haveLeasesExpired) {
       this.#leasesEndMs = Math.max(this.#leasesEndMs, startedMs + this.#timing.leaseMs);
     }
     const others = record === null ? await this.#withTimeout(store.list()) : [];
@@ -277,7 +278,7 @@ export class LeaderElection {
     this.#lastEpoch = next.epoch;
     this.#extendLeadership({ epoch: next.epoch, renewedAtMs: startedMs });
     log.info('This operator is now the leader', { leaderEpoch: next.epoch });
-    onLead(next.epoch, areLeasesOver);
+    onElected(next.epoch, haveLeasesExpired);
   }
 
   #extendLeadership(period: LeadershipPeriod): void {
@@ -287,13 +288,13 @@ export class LeaderElection {
       () => {
         // Timers can fire slightly early, so check the clock.
         if (this.isLeading()) this.#extendLeadership(period);
-        else this.#lose('The leader lease expired before it could be renewed.');
+        else this.#loseLeadership('The leader lease expired before it could be renewed.');
       },
       remainingLeadershipMs(period, this.#nowMs(), this.#timing),
     );
   }
 
-  #lose(because: string): void {
+  #loseLeadership(because: string): void {
     if (this.#deadline !== null) clearTimeout(this.#deadline);
     this.#deadline = null;
     if (this.#leadership === null) return;
@@ -301,7 +302,7 @@ export class LeaderElection {
     this.#leadership = null;
     this.#pendingHandover = null;
     this.#ports.log.info('This operator is no longer the leader', { because });
-    this.#ports.onLose(because);
+    this.#ports.onLeadershipLost(because);
   }
 
   /** Logs an error only when it changes, because a Raft outage can last for many iterations. */

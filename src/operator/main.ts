@@ -74,7 +74,7 @@ export async function runOperator(
   await waitForTermination();
   log.info('Shutting down; another operator will take over');
   for (const source of parts.sources) source.stop();
-  parts.operator.lose();
+  parts.operator.stopLeading();
   await parts.leadership.release();
   close();
   return 0;
@@ -122,10 +122,10 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     log,
     // Use a new ID at each start, so a restarted operator is not mistaken for its predecessor.
     self: { holder: `${node}-${randomUUID()}`, address, node },
-    onLead: (epoch, areLeasesOver) => void lead(epoch, areLeasesOver),
-    onLose: () => {
+    onElected: (epoch, haveLeasesExpired) => void lead(epoch, haveLeasesExpired),
+    onLeadershipLost: () => {
       for (const source of sources) source.stop();
-      operator.lose();
+      operator.stopLeading();
     },
   });
   const operator: Operator = new Operator({
@@ -153,16 +153,16 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   const routes = [
     ...createCliRoutes(operator, keyring, page),
     createNextRootKeyRoute(async () => await ensureNextRootKey(docker)),
-    createGitPushRoute(() => repository?.look()),
+    createGitPushRoute(() => repository?.requestPoll()),
   ];
-  const lead = async (epoch: number, areLeasesOver: boolean): Promise<void> => {
+  const lead = async (epoch: number, haveLeasesExpired: boolean): Promise<void> => {
     if (keyring.rootKey === null) {
       const mount = async (): Promise<RootKeyMountResult> => await mountRootKey(docker);
       const isLeading = (): boolean => leadership.isLeading();
-      await keepRootKeyMounted({ mount, isLeading, log, everyMs: SETTLE_EVERY_MS });
+      await keepRootKeyMounted({ mount, isLeading, log, intervalMs: SETTLE_EVERY_MS });
       return;
     }
-    await operator.lead(epoch, areLeasesOver);
+    await operator.startLeading(epoch, haveLeasesExpired);
     if (!leadership.isLeading()) return;
     for (const source of sources) source.start();
     void finishKeyRotation(keyring.rootKey);
@@ -190,10 +190,10 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
 const createSwarmLeaderMover = (
   docker: Docker,
   log: Log,
-  isWanted: boolean,
+  isEnabled: boolean,
 ): SwarmLeadershipBalancer =>
   new SwarmLeadershipBalancer({
-    isWanted,
+    isEnabled,
     move: async (id) => await transferSwarmLeadership(docker, id),
     finish: async (id) => await finishLeadershipTransfer(docker, id),
     log,

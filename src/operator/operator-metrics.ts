@@ -10,7 +10,7 @@ import { type ClusterStatus } from '../core/status';
 /** Records operator events as metrics. */
 export interface OperatorMetricsRecorder {
   /** Called after each iteration of a cluster's control loop. */
-  round(durationMs: number, failure: ErrorKind | null): void;
+  recordIteration(durationMs: number, failure: ErrorKind | null): void;
   /** Called when a decision's rule or reason differs from the previous decision's. */
   decided(rule: string): void;
   written(record: string, outcome: StoreWriteOutcome): void;
@@ -59,7 +59,7 @@ export class OperatorMetrics implements OperatorMetricsRecorder {
     this.exposition.add(processMetricSource);
   }
 
-  round(durationMs: number, failure: ErrorKind | null): void {
+  recordIteration(durationMs: number, failure: ErrorKind | null): void {
     this.#events.observe('pgswarm_operator_round_duration_seconds', durationMs / 1000);
     if (failure !== null) {
       this.#events.count('pgswarm_operator_round_failures_total', { kind: failure });

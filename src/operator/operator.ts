@@ -30,17 +30,17 @@ const TAKEOVER_CONCURRENCY = 8;
 
 export interface OperatorPorts extends Omit<
   ControllerPorts,
-  'isLeading' | 'leadingLeftMs' | 'onForgotten'
+  'isLeading' | 'leadingLeftMs' | 'onDeleted'
 > {
   readonly leadership: {
     isLeading(): boolean;
     leftMs(): number;
     leaderAddress(): string | null;
-    noteEpoch?(epoch: number): void;
-    handOver(node: string, isStillFit: () => boolean): void;
+    recordEpoch?(epoch: number): void;
+    handOver(node: string, isStillEligible: () => boolean): void;
   };
   /** Transfers Swarm leadership away from primaries. Omit it to disable such transfers. */
-  readonly swarmLead?: Pick<SwarmLeadershipBalancer, 'consider'>;
+  readonly swarmLead?: Pick<SwarmLeadershipBalancer, 'transferIfNeeded'>;
   /** Host name of the operator's node. */
   readonly node: string;
 }
@@ -61,7 +61,7 @@ export class Operator {
   readonly #ports: OperatorPorts;
   readonly #controllers = new Map<string, ClusterController>();
   #epoch: number | null = null;
-  #areLeasesOver = false;
+  #haveLeasesExpired = false;
   /**
    * The cluster names from the latest listing of the store, or null if the store has not been
    * listed since this operator became the leader.
@@ -79,9 +79,9 @@ export class Operator {
    * Takes over all clusters. Each state record is rewritten with the new epoch, so that any delayed
    * write from the previous leader fails.
    */
-  async lead(epoch: number, areLeasesOver: boolean): Promise<void> {
+  async startLeading(epoch: number, haveLeasesExpired: boolean): Promise<void> {
     this.#epoch = epoch;
-    this.#areLeasesOver = areLeasesOver;
+    this.#haveLeasesExpired = haveLeasesExpired;
     this.#stablePeriod = null;
     this.#handoverAttempts = updateLeadershipTransferAttempts(
       this.#handoverAttempts,
@@ -92,7 +92,7 @@ export class Operator {
   }
 
   /** Stops all controllers, because another operator may now be the leader. */
-  lose(): void {
+  stopLeading(): void {
     this.#epoch = null;
     if (this.#listTimer !== null) clearTimeout(this.#listTimer);
     for (const controller of this.#controllers.values()) controller.stop();
@@ -131,7 +131,7 @@ export class Operator {
   }
 
   report(report: Report): HeartbeatResponse | NotLeaderResponse {
-    this.#ports.leadership.noteEpoch?.(report.obeys?.leaderEpoch ?? 0);
+    this.#ports.leadership.recordEpoch?.(report.obeys?.leaderEpoch ?? 0);
     const answer = this.#isLeading() ? this.#controllers.get(report.cluster)?.report(report) : null;
     return answer ?? { notLeader: true, leader: this.#ports.leadership.leaderAddress() };
   }
@@ -194,7 +194,7 @@ export class Operator {
     this.#controllers.get(cluster)?.reconcile('records');
   }
 
-  answer(cluster: string): ClusterStatusResponse {
+  getStatus(cluster: string): ClusterStatusResponse {
     const controller = this.controller(cluster);
     return {
       status: controller.status(),
@@ -231,7 +231,7 @@ export class Operator {
       const clusters = records.flatMap(
         ({ name }) => SPEC_RECORD.exec(name)?.groups?.['cluster'] ?? [],
       );
-      this.#ports.journal?.tidy(clusters);
+      this.#ports.journal?.removeExpired(clusters);
       this.#storedClusters = new Set(clusters);
       await this.#takeOverAll(clusters);
     } catch (error) {
@@ -260,7 +260,7 @@ export class Operator {
     const failures = this.#handoverAttempts?.count ?? 0;
     const better = findPreferredLeaderNode(node, this.#nodes(), primaryNodes, failures);
     const isQuiet = now !== null && nowMs - now.sinceMs >= LEADERSHIP_TRANSFER_QUIET_PERIOD_MS;
-    void this.#ports.swarmLead?.consider(
+    void this.#ports.swarmLead?.transferIfNeeded(
       this.#nodes(),
       new Set(primaryNodes),
       isQuiet && better === null,
@@ -299,12 +299,12 @@ export class Operator {
   async #takeOver(cluster: string): Promise<void> {
     const epoch = this.#epoch;
     if (epoch === null || this.#controllers.has(cluster)) return;
-    const leadership = { epoch, areLeasesOver: this.#areLeasesOver };
+    const leadership = { epoch, haveLeasesExpired: this.#haveLeasesExpired };
     const controller = new ClusterController(cluster, leadership, {
       ...this.#ports,
       isLeading: () => this.#isLeading() && this.#epoch === epoch,
       leadingLeftMs: () => (this.#epoch === epoch ? this.#ports.leadership.leftMs() : 0),
-      onForgotten: (name) => {
+      onDeleted: (name) => {
         this.#controllers.get(name)?.stop();
         this.#controllers.delete(name);
         this.#storedClusters?.delete(name);

@@ -45,7 +45,7 @@ export function serveWebUi(access: WebUiAccess | null, ports: LocalServerPorts):
   if (access === null) return () => undefined;
   const { log } = ports;
   const { port, token } = access;
-  const server = createWebUiServer({ token, ask: createLeaderDispatcher(ports), log });
+  const server = createWebUiServer({ token, sendRequest: createLeaderDispatcher(ports), log });
   server.on('error', (error) => {
     log.error('Could not serve the web UI', { port, message: error.message });
   });

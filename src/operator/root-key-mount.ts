@@ -12,7 +12,7 @@ export interface RootKeyMountPorts {
   readonly mount: () => Promise<RootKeyMountResult>;
   readonly isLeading: () => boolean;
   readonly log: Pick<Log, 'info' | 'warn'>;
-  readonly everyMs: number;
+  readonly intervalMs: number;
 }
 
 /**
@@ -20,7 +20,7 @@ export interface RootKeyMountPorts {
  * leader.
  */
 export async function keepRootKeyMounted(ports: RootKeyMountPorts): Promise<void> {
-  const { mount, isLeading, log, everyMs } = ports;
+  const { mount, isLeading, log, intervalMs } = ports;
   while (isLeading()) {
     try {
       const isNew = (await mount()) === 'mounted';
@@ -30,6 +30,6 @@ export async function keepRootKeyMounted(ports: RootKeyMountPorts): Promise<void
     } catch (error) {
       log.warn('Could not mount the root key; retrying', { error: errorMessage(error) });
     }
-    await sleep(everyMs);
+    await sleep(intervalMs);
   }
 }

@@ -31,7 +31,7 @@ export async function requestSuperuserLogin({
   try {
     const at = { host: serviceName(cluster, primary), port: PEER_PORT };
     const body = JSON.stringify({ to: primary, id, by });
-    const answer = await exchange.ask(at, {
+    const answer = await exchange.request(at, {
       path: SUPERUSER_API_PATH,
       body,
       timeoutMs: TIMEOUT_MS,

@@ -9,7 +9,7 @@ import { type ObservedNode } from '../core/observation';
 
 export interface SwarmLeadershipBalancerPorts {
   /** Whether new leadership transfers may start. An interrupted transfer is always completed. */
-  readonly isWanted: boolean;
+  readonly isEnabled: boolean;
   /** Demotes the Swarm leader to a worker, then promotes it to a manager again. */
   readonly move: (nodeId: string) => Promise<void>;
   /** Completes an interrupted transfer by promoting the node back to manager. */
@@ -29,15 +29,15 @@ export class SwarmLeadershipBalancer {
    * Transfers Swarm leadership if needed. The operator leader calls this periodically. `isQuiet`
    * means that the clusters have no ongoing or recent changes.
    */
-  async consider(
+  async transferIfNeeded(
     nodes: readonly ObservedNode[],
     primaryNodes: ReadonlySet<string>,
     isQuiet: boolean,
   ): Promise<void> {
     if (this.#isMoving) return;
-    const mayBegin = isQuiet && this.#ports.isWanted;
+    const mayStartTransfer = isQuiet && this.#ports.isEnabled;
     const now = new Date().toISOString();
-    const move = planSwarmLeadershipTransfer(nodes, primaryNodes, { mayBegin, now });
+    const move = planSwarmLeadershipTransfer(nodes, primaryNodes, { mayStartTransfer, now });
     if (move === null) return;
     this.#isMoving = true;
     const { log } = this.#ports;

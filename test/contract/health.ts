@@ -15,5 +15,5 @@ const TASK: AssignedTask = {
 export function healthOf(server: 'pg1' | 'pg2'): InstanceHealth {
   const { sequence: _, ...report } = running().observation.reports[server]!.report;
   const task = server === 'pg1' ? TASK : null;
-  return { report, task, contactAgeMs: 0, heartAgeMs: 0, leaseLeftMs: null };
+  return { report, task, contactAgeMs: 0, heartbeatLoopAgeMs: 0, leaseLeftMs: null };
 }

@@ -53,7 +53,7 @@ export async function answersOffered(): Promise<Readonly<Record<string, Answers>
   });
   const page = createWebUiServer({
     token: TOKEN,
-    ask: () => Promise.resolve(jsonResponse({})),
+    sendRequest: () => Promise.resolve(jsonResponse({})),
     log: LOG,
   });
   return {
@@ -65,7 +65,7 @@ export async function answersOffered(): Promise<Readonly<Record<string, Answers>
     ]),
     'instance manager of a standby': await asked(await manager(healthOf('pg2')), HEALTH),
     'instance manager that hangs': await asked(
-      await manager({ ...healthOf('pg2'), heartAgeMs: 60_000 }),
+      await manager({ ...healthOf('pg2'), heartbeatLoopAgeMs: 60_000 }),
       ['GET /healthz'],
     ),
     'metrics of an operator': await asked(metrics, ['GET /metrics', 'GET /nothing']),
@@ -129,7 +129,7 @@ const nothing = (): void => undefined;
 const OPERATOR = {
   clusters: () => ['orders'],
   overview: () => ({ at: '', clusters: [], cluster: null }),
-  answer: (name: string) => {
+  getStatus: (name: string) => {
     if (!name.startsWith(':')) throw new OperatingError(name as ErrorKind, 'Test', 'a test');
     return { status: null, observation: running().observation, nowMs: 0 };
   },

@@ -91,14 +91,14 @@ class Reader {
     return isPrinted ? [this.#checker.getTypeAtLocation(node.arguments[0]!)] : [];
   }
 
-  /** Finds the response type of a route, which is declared as `{ method, path, answer }`. */
+  /** Finds the response type of a route, which is declared as `{ method, path, handle }`. */
   answered(node: ts.Node): readonly Named[] {
     if (!ts.isObjectLiteralExpression(node)) return [];
-    const [method, path, answer] = ['method', 'path', 'answer'].map((name) => {
+    const [method, path, handle] = ['method', 'path', 'handle'].map((name) => {
       const field = node.properties.find((each) => each.name?.getText() === name);
       return field !== undefined && ts.isPropertyAssignment(field) ? field.initializer : node;
     }) as [ts.Expression, ts.Expression, ts.Expression];
-    const [call] = this.#checker.getTypeAtLocation(answer).getCallSignatures();
+    const [call] = this.#checker.getTypeAtLocation(handle).getCallSignatures();
     if (!ts.isStringLiteral(method) || !ts.isStringLiteral(path) || call === undefined) return [];
     const told = this.#checker.getAwaitedType(call.getReturnType());
     return [[`${method.text} ${path.text}`, told === undefined ? [] : [told]]];

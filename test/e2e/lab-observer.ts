@@ -60,7 +60,7 @@ export class LabObserver {
     const ports = { connect: () => swarm, now: () => new Date() };
     const known = await loadCluster(ports, cluster).catch(() => null);
     // Select a manager again for the next query.
-    if (known === null || known.silence !== null) this.#manager = null;
+    if (known === null || known.operatorError !== null) this.#manager = null;
     return known?.status ?? null;
   }
 

@@ -67,14 +67,14 @@ describe('counting the commits beyond a timeline fork', () => {
     });
 
   it('finds every commit among preallocated segments', async () => {
-    expect(await read()).to.include({ commits: 3, isWhole: true });
-    expect(await read(starts[0], starts[2])).to.include({ commits: 2, isWhole: true });
-    expect(await read('0/14000000')).to.include({ commits: 0, isWhole: true });
+    expect(await read()).to.include({ commits: 3, isComplete: true });
+    expect(await read(starts[0], starts[2])).to.include({ commits: 2, isComplete: true });
+    expect(await read('0/14000000')).to.include({ commits: 0, isComplete: true });
   });
 
   it('reports an incomplete count if a segment is blank', async () => {
     writeFileSync(join(walDirectory, segments[1]!), Buffer.alloc(segmentBytes));
-    expect(await read()).to.include({ commits: 1, isWhole: false });
+    expect(await read()).to.include({ commits: 1, isComplete: false });
   });
 
   it('fails if a segment cannot be read', async () => {

@@ -52,12 +52,15 @@ describe("the operator's Git clone", () => {
   it('fails an ancestry check when corrupt, and is recreated', async () => {
     const first = jane.write('orders.yaml', 'primary: pg1\n').push('Begin');
     const { id } = await copy.fetch(signal);
-    expect(await copy.descends(id, first, signal)).to.equal(true);
-    expect(await copy.descends(id, '1'.repeat(40), signal)).to.equal(false);
+    expect(await copy.isDescendant(id, first, signal)).to.equal(true);
+    expect(await copy.isDescendant(id, '1'.repeat(40), signal)).to.equal(false);
     breakObjects();
-    expect(await failureOf(copy.descends(id, first, signal))).to.have.property('code', 'GitFailed');
+    expect(await failureOf(copy.isDescendant(id, first, signal))).to.have.property(
+      'code',
+      'GitFailed',
+    );
     expect((await copy.fetch(signal)).id).to.equal(id);
-    expect(await copy.descends(id, first, signal)).to.equal(true);
+    expect(await copy.isDescendant(id, first, signal)).to.equal(true);
   });
 
   it('is recreated if its objects are unreadable or HEAD is missing', async () => {

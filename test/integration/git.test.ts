@@ -454,7 +454,7 @@ class World {
   }
 
   look(): void {
-    this.#follower?.look();
+    this.#follower?.requestPoll();
   }
 
   close(): void {

@@ -80,19 +80,19 @@ describe('declared publications and subscriptions', function () {
   ): Promise<EnsurePublicationsResult> => await ensurePublications(publisher.address, wanted);
 
   /** Reads the error of a subscription's workers from the subscriber's log. */
-  const wordsOf = (subscription: string): string | null => {
+  const getRecentError = (subscription: string): string | null => {
     const words = new SubscriptionErrorLog();
     const log = readFileSync(join(subscriber.directory, 'log/postgresql.log'), 'utf8');
     for (const line of log.split('\n').map(parseLogLine)) {
       if (line.kind === 'message') words.add(line.entry, 0);
     }
-    return words.of(subscription, 0);
+    return words.getRecentError(subscription, 0);
   };
   const subscribe = async (
     ...subscriptions: SubscriptionSpec[]
   ): Promise<EnsureSubscriptionsResult> => {
     const passwordOf = (secret: string): string | null => (secret === 'copy' ? PASSWORD : null);
-    const wanted = { subscriptions, isSynchronous: false, passwordOf, wordsOf };
+    const wanted = { subscriptions, isSynchronous: false, passwordOf, getRecentError };
     // The test may run as root, but the password files must belong to PostgreSQL's user.
     await writeSubscriptionPassfiles(place, wanted);
     readdirSync(passwords).forEach((name) => own(join(passwords, name)));
@@ -165,8 +165,9 @@ describe('declared publications and subscriptions', function () {
     await areSame();
     const oid = Number(subscriber.sql('select oid from pg_subscription'));
     await eventually(async () => {
-      const [{ mayPass, ...report } = { mayPass: false }] = (await subscribe(sales)).subscriptions;
-      expect(mayPass).to.equal(false);
+      const [{ mayBeTransient, ...report } = { mayBeTransient: false }] = (await subscribe(sales))
+        .subscriptions;
+      expect(mayBeTransient).to.equal(false);
       expect(report).to.deep.equal({
         ...{ name: 'sales', database: 'postgres', oid, tables: 1, copied: 1, copiedBytes: 0 },
         ...{ lagBytes: 0, errors: 0, problem: null },

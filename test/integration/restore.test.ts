@@ -611,9 +611,9 @@ describe('recovery on a temporary server', () => {
     it('checks every table, runs the query and cleans up', async () => {
       const report = await restorer.drill(copy, order());
       expect(report.problem).to.equal(null);
-      expect(report.checks.map(({ name, isGood }) => ({ name, isGood }))).to.deep.equal([
-        { name: 'table and index integrity check (pg_amcheck)', isGood: true },
-        { name: 'databases', isGood: true },
+      expect(report.checks.map(({ name, passed }) => ({ name, passed }))).to.deep.equal([
+        { name: 'table and index integrity check (pg_amcheck)', passed: true },
+        { name: 'databases', passed: true },
       ]);
       expect(report.restoredTo?.timeline).to.equal(2);
       expect(report.bytes).to.be.above(10_000_000);
@@ -669,7 +669,7 @@ describe('recovery on a temporary server', () => {
         const { problem, checks } = await restorer.drill({ ...copy, backup }, order());
         expect(problem?.reason).to.equal('CheckFailed');
         expect(problem?.message).to.match(/invalid page|checksum/);
-        expect(checks.map(({ isGood }) => isGood)).to.deep.equal([false, true]);
+        expect(checks.map(({ passed }) => passed)).to.deep.equal([false, true]);
         expectNothingLeft();
       });
 
@@ -680,7 +680,7 @@ describe('recovery on a temporary server', () => {
         }
         const without = { ...copy, backup, binDirectory: programs };
         const { checks } = await restorer.drill(without, order());
-        expect(checks.map(({ name, isGood }) => `${name}: ${String(isGood)}`)).to.deep.equal([
+        expect(checks.map(({ name, passed }) => `${name}: ${String(passed)}`)).to.deep.equal([
           'full scan of all tables in database postgres: false',
           'full scan of all tables in database template1: true',
           'databases: true',

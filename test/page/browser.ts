@@ -36,14 +36,14 @@ export async function serveWebUi(
     port: wanted = 0,
   }: { readonly now?: () => number; readonly port?: number } = {},
 ): Promise<ServedPage> {
-  const ask = ({ path }: ApiRequest) => {
+  const sendRequest = ({ path }: ApiRequest) => {
     const overview = page.say(decodeURIComponent(path.split('/').at(-1) ?? ''));
     const silence = errorResponse(503, 'NoLeader', 'No operator leader is available.');
     return Promise.resolve(overview === null ? silence : jsonResponse(overview));
   };
   const server = createWebUiServer({
     token: TOKEN,
-    ask,
+    sendRequest,
     log: createLogger({ silent: true }),
     now,
   });

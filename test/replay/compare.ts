@@ -6,7 +6,7 @@ const extractValues = (message: string): string =>
   (message.match(/[\w/-]*\d[\w/-]*/g) ?? []).join(' ');
 
 /** Whether the rule, the number of steps and the values in the explanation are all unchanged. */
-export const isEquivalent = ({ noted, rule, because, steps }: ReplayedDecision): boolean =>
-  noted.rule === rule &&
-  noted.steps === steps &&
-  extractValues(noted.because) === extractValues(because);
+export const isEquivalent = ({ recorded, rule, because, steps }: ReplayedDecision): boolean =>
+  recorded.rule === rule &&
+  recorded.steps === steps &&
+  extractValues(recorded.because) === extractValues(because);

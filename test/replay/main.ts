@@ -6,7 +6,7 @@ import { replayDecisions, type ReplayedDecision } from '../../src/core/memory/re
 import { isEquivalent } from './compare';
 import { readRecordings } from './read';
 
-const described = ({ rule, because, steps }: Omit<ReplayedDecision, 'noted'>): string =>
+const described = ({ rule, because, steps }: Omit<ReplayedDecision, 'recorded'>): string =>
   `${rule}${steps === 0 ? '' : `, ${steps} ${steps === 1 ? 'step' : 'steps'}`}: ${because}`;
 
 function main([file]: readonly string[]): number {
@@ -18,8 +18,8 @@ function main([file]: readonly string[]): number {
   let [count, different] = [0, 0];
   for (const each of readRecordings(file).flatMap(replayDecisions)) {
     count += 1;
-    const text = described(each.noted);
-    if (text !== last) console.log(`${each.noted.given.now}  ${text}`);
+    const text = described(each.recorded);
+    if (text !== last) console.log(`${each.recorded.given.now}  ${text}`);
     last = text;
     if (isEquivalent(each)) continue;
     different += 1;

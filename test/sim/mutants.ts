@@ -136,7 +136,7 @@ export const MUTANTS: readonly Mutant[] = [
     install: () =>
       together(
         replaced(LeaseKeeper.prototype, { refresh: () => undefined }),
-        replaced(SimWatchdog.prototype, { hold: () => undefined }),
+        replaced(SimWatchdog.prototype, { setDeadline: () => undefined }),
       ),
   },
   {
@@ -145,7 +145,7 @@ export const MUTANTS: readonly Mutant[] = [
     faults: ['instance manager frozen'],
     servers: null,
     seedsMax: 40,
-    install: () => replaced(SimWatchdog.prototype, { hold: () => undefined }),
+    install: () => replaced(SimWatchdog.prototype, { setDeadline: () => undefined }),
   },
   {
     name: 'the operator grants leases that outlast its leadership',
@@ -296,7 +296,7 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: 25,
     seedsMax: 100,
     install: () =>
-      replaced(syncModule, { checkFailoverQuorum: () => ({ isEnough: true, missing: '' }) }),
+      replaced(syncModule, { checkFailoverQuorum: () => ({ isMet: true, missing: '' }) }),
   },
   {
     name: 'a standby keeps streaming after it answers the roll call',
@@ -358,7 +358,7 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: 25,
     seedsMax: 100,
     install: () =>
-      replaced(syncModule, { checkFailoverQuorum: () => ({ isEnough: true, missing: '' }) }),
+      replaced(syncModule, { checkFailoverQuorum: () => ({ isMet: true, missing: '' }) }),
   },
   {
     name: 'a promotion does not start a new timeline',
@@ -402,7 +402,7 @@ export const MUTANTS: readonly Mutant[] = [
     servers: null,
     ttlMs: 5_000,
     seedsMax: 20,
-    install: () => replaced(LEADERSHIP_TIMING, { renewEveryMs: 2_000 }),
+    install: () => replaced(LEADERSHIP_TIMING, { renewIntervalMs: 2_000 }),
   },
   {
     name: 'a role change never completes',

@@ -55,7 +55,7 @@ const MUTANTS: readonly (readonly [defect: string, invariant: string, Scenario, 
     'the leader keeps its rolled-back epoch',
     'R3',
     'a backup is restored while the servers run',
-    () => replaced(LeaderElection.prototype, { noteEpoch: () => undefined }),
+    () => replaced(LeaderElection.prototype, { recordEpoch: () => undefined }),
   ],
   [
     "the primary's marks are ignored",

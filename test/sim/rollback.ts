@@ -211,7 +211,7 @@ export const SCENARIOS = {
     await run.write(1000);
     rollBack();
     await run.write(2 * WRITE_MS);
-    if (run.node('pg2').volume?.marks.reclonedFor !== 'second') {
+    if (run.node('pg2').volume?.markers.reclonedFor !== 'second') {
       throw new Violated('R4: a reclone was repeated');
     }
     await run.until('R4', () => (world.state?.reclones?.['pg2'] ? 'a request remains' : null));

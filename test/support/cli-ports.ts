@@ -42,7 +42,7 @@ export function recordingOutput(answer: string | null = null): CliOutput & { tex
     print: (text) => void lines.push(text),
     note: (text) => void lines.push(text),
     redraw: (text) => void lines.push(text),
-    ask: () => Promise.resolve(answer),
+    prompt: () => Promise.resolve(answer),
     paint: plainTextStyler,
     text: () => lines.join('\n'),
   };
@@ -174,7 +174,7 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
     operatorImage: () => Promise.resolve('pgswarm:test'),
     serviceLog: (service) => framed(world.logs?.[service]) ?? silent(),
     facts: () => Promise.resolve(FACTS),
-    examine: () => collectSwarmDiagnostics(world.docker ?? { get: silent }),
+    collectDiagnostics: () => collectSwarmDiagnostics(world.docker ?? { get: silent }),
     execute: silent,
   };
   const { signal } = new AbortController();

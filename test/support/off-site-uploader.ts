@@ -118,8 +118,8 @@ export class Uploader {
   clusterUid = 'first';
   drill: DrillCorruptionReport | undefined;
   repairedAtMs = 0;
-  confirmEveryMs = Infinity;
-  scrubEveryMs = Infinity;
+  confirmIntervalMs = Infinity;
+  scrubIntervalMs = Infinity;
   keep: number | null = null;
   primary: WalPositionAtTimestamp = { timeline: 1, lsn: lsnAt(1), at: new Date(0).toISOString() };
   #histories: TimelineHistoryFiles = {};
@@ -128,7 +128,7 @@ export class Uploader {
     database: DATABASE,
     isQuiet: false,
     segmentInUse: null as OffSiteUploaderOptions['archive']['segmentInUse'],
-    bring: this.archive.get.bind(this.archive),
+    fetchFile: this.archive.get.bind(this.archive),
     stored: async () => {
       await this.archive.open();
       return {
@@ -142,7 +142,7 @@ export class Uploader {
     },
   };
 
-  start(store: ObjectStore, keys: readonly Buffer[], listEveryMs = 20): void {
+  start(store: ObjectStore, keys: readonly Buffer[], listIntervalMs = 20): void {
     this.stop();
     const log = createLogger({ silent: true });
     const supervisor = new WorkerSupervisor(log);
@@ -173,10 +173,10 @@ export class Uploader {
       },
       connect: async () => await Promise.resolve(new OffSiteRepository(store, keys)),
       spoolDirectory: this.directory,
-      listEveryMs,
-      openEveryMs: 0,
-      scrubEveryMs: this.scrubEveryMs,
-      confirmEveryMs: this.confirmEveryMs,
+      listIntervalMs,
+      openSegmentIntervalMs: 0,
+      scrubIntervalMs: this.scrubIntervalMs,
+      confirmIntervalMs: this.confirmIntervalMs,
       log,
     });
   }
@@ -244,7 +244,7 @@ export class Uploader {
       this.#copies!.follow({
         spec: { secret: 'keys', volume: 'store' },
         context: { clusterUid, primary, drill: this.drill },
-        guidance: {
+        retentionContext: {
           rules: { keep, maxAgeMs: null },
           timeline: primary.timeline,
           replayedLsn: null,

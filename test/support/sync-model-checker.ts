@@ -204,7 +204,7 @@ function findLoss({ sync, holders }: State, { standbys, quorum }: World): string
   for (let answering = 0; answering < 1 << standbys.length; answering += 1) {
     if ((answering & holders) !== 0) continue;
     const answered = standbys.filter((_, index) => has(answering, index));
-    if (!quorum(sync.guaranteed, answered).isEnough) continue;
+    if (!quorum(sync.guaranteed, answered).isMet) continue;
     const having = standbys.filter((_, index) => has(holders, index)).join(', ');
     return `acknowledged on [${having}], promoted among [${answered.join(', ')}], guaranteed was ${renderSynchronousStandbyNames(sync.guaranteed)}`;
   }

@@ -261,7 +261,7 @@ describe('choosing a backup for a restore', () => {
         expect(choice.because).to.equal(expected.refused);
         return;
       }
-      const ids = [choice.backup, ...choice.older].map(({ id }) => id);
+      const ids = [choice.backup, ...choice.fallbacks].map(({ id }) => id);
       expect({ ids, timeline: choice.timeline, caveat: choice.caveat }).to.deep.equal({
         ids: expected.chosen,
         timeline,

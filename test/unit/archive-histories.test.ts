@@ -22,7 +22,7 @@ describe('the timeline history cache', () => {
     path = join(root, '00000002.history');
     writeFileSync(path, TEXT);
     histories = new TimelineHistoryCache({
-      ...{ socket, spoolDirectory: root, peers: { holdings: [] } },
+      ...{ socket, spoolDirectory: root, peers: { walInventories: [] } },
       log: createLogger({ silent: true }),
     });
   });

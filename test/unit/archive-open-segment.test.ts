@@ -247,17 +247,21 @@ describe('a restore from an archive with an open segment', () => {
   } as const;
 
   it('reaches into the open segment but requires only complete segments', () => {
-    const begun = [{ timeline: 1, lsn: position(8.25) }];
-    const choice = chooseBackup(latest, { ...world, inventory: archive([1, 0, 8]), begun });
+    const partialSegmentEnds = [{ timeline: 1, lsn: position(8.25) }];
+    const choice = chooseBackup(latest, {
+      ...world,
+      inventory: archive([1, 0, 8]),
+      partialSegmentEnds,
+    });
     expect(choice).to.deep.include({ kind: 'chosen', walEndsAtLsn: position(8) });
-    expect(choice).to.have.nested.property('reach.untilLsn', position(8.25));
+    expect(choice).to.have.nested.property('replayRange.untilLsn', position(8.25));
   });
 
   it('stops at a gap before the open segment', () => {
-    const begun = [{ timeline: 1, lsn: position(8.25) }];
+    const partialSegmentEnds = [{ timeline: 1, lsn: position(8.25) }];
     const inventory = archive([1, 0, 6], [1, 8, 8]);
-    const choice = chooseBackup(latest, { ...world, inventory, begun });
-    expect(choice).to.have.nested.property('reach.untilLsn', position(7));
+    const choice = chooseBackup(latest, { ...world, inventory, partialSegmentEnds });
+    expect(choice).to.have.nested.property('replayRange.untilLsn', position(7));
   });
 
   it('includes the open segment in the recovery window only if no earlier WAL is missing', () => {

@@ -96,7 +96,7 @@ describe('archive repair', () => {
     };
     await lookAfter(() => looks > 4);
     expect(fetched).to.deep.equal([]);
-    archive.keepFrom([]);
+    archive.setRetentionCutoffs([]);
     await lookAfter(isWhole);
     peer.listArchive = holdingsOf;
   });
@@ -108,7 +108,7 @@ describe('archive repair', () => {
       looks += 1;
       return await holdingsOf(name);
     };
-    archive.keepFrom([]);
+    archive.setRetentionCutoffs([]);
     archive.pause(60_000);
     await lookAfter(() => looks > 4);
     expect(fetched).to.deep.equal([]);
@@ -125,7 +125,7 @@ describe('archive repair', () => {
       const error = new OperatingError('transient', code, 'pg3 timed out');
       peer.listArchive = (name) => (name === 'pg3' ? Promise.reject(error) : holdingsOf(name));
       archive.setPeers(['pg3', 'pg2']);
-      archive.keepFrom([]);
+      archive.setRetentionCutoffs([]);
       const repair = (): Promise<string | null> =>
         archive.repair(new AbortController().signal).then(() => null, errorMessage);
       await repair();
@@ -143,7 +143,7 @@ describe('archive repair', () => {
   });
 
   it('replaces a truncated file that the scrub worker finds', async () => {
-    archive.keepFrom([]);
+    archive.setRetentionCutoffs([]);
     await lookAfter(isWhole);
     const { path } = [...(await archive.stored())!.files()][5]!;
     const intact = readFileSync(path);
@@ -159,10 +159,10 @@ describe('archive repair', () => {
   });
 
   it('does not fetch segments that retention deleted', async () => {
-    archive.keepFrom([]);
+    archive.setRetentionCutoffs([]);
     await lookAfter(isWhole);
     const floors = [{ timeline: 1, below: 6, because: 'a test' }];
-    archive.keepFrom(floors);
+    archive.setRetentionCutoffs(floors);
     const here = await archive.retained();
     if (here === null) throw new Error('the archive inventory is unavailable');
     const { signal } = new AbortController();
@@ -176,7 +176,7 @@ describe('archive repair', () => {
       if (path.includes(segment(8))) rmSync(join(lost, path));
     }
     archive.use(DATABASE);
-    archive.keepFrom(floors);
+    archive.setRetentionCutoffs(floors);
     await lookAfter(() => stored().includes(segment(8)));
     expect(fetched).to.deep.equal([segment(8)]);
     expect(stored()).to.deep.equal(from(6));

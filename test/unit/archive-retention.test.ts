@@ -24,16 +24,31 @@ interface World {
   readonly backups: readonly BaseBackup[];
   readonly histories?: TimelineHistoryFiles;
   readonly inUse?: readonly string[];
-  readonly young?: WalRetentionInput['young'];
+  readonly oldestUnexpired?: WalRetentionInput['oldestUnexpired'];
   readonly rules: Partial<RetentionRules>;
   /** The current time, in hours after `MORNING_MS`. */
   readonly hour?: number;
 }
 
 function decide(world: World): RetentionPlan {
-  const { inventory, backups, histories = {}, inUse = [], young = [], rules, hour = 24 } = world;
+  const {
+    inventory,
+    backups,
+    histories = {},
+    inUse = [],
+    oldestUnexpired = [],
+    rules,
+    hour = 24,
+  } = world;
   return planRetention(
-    { segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, inventory, backups, histories, inUse, young },
+    {
+      segmentBytes: DEFAULT_WAL_SEGMENT_BYTES,
+      inventory,
+      backups,
+      histories,
+      inUse,
+      oldestUnexpired,
+    },
     { keep: null, maxAgeMs: null, walWithoutBackup: 'keep', ...rules },
     MORNING_MS + hour * HOUR_MS,
   );
@@ -179,7 +194,7 @@ describe('retention', () => {
       name: 'keeps all WAL if there is no backup',
       inventory: ALL,
       backups: [],
-      young: [{ timeline: 1, number: 20 }],
+      oldestUnexpired: [{ timeline: 1, number: 20 }],
       rules: { maxAgeMs: HOUR_MS },
       keeps: [],
       below: { 1: 0 },
@@ -189,7 +204,7 @@ describe('retention', () => {
       inventory: archive([1, 0, 9], [2, 10, 30]),
       backups: [],
       histories: { 2: [timelineEnd(1, 10.5)] },
-      young: [{ timeline: 2, number: 20 }],
+      oldestUnexpired: [{ timeline: 2, number: 20 }],
       rules: { maxAgeMs: HOUR_MS, walWithoutBackup: 'expire' },
       keeps: [],
       below: { 1: 0, 2: 20 },

@@ -25,8 +25,11 @@ const look = ({ inventory, backups, histories = {}, timeline = 1 }: World): Reco
 /** Formats a replay range as `a to 8, 2/8-9 missing`, or returns why the backup is unusable. */
 function tell(reach: BackupReplayRange): string {
   if (reach.kind === 'unusable') return reach.because;
-  const { backup: of, untilLsn, hole } = reach;
-  const missing = hole === null ? '' : `, ${hole.timeline}/${hole.from}-${hole.to} missing`;
+  const { backup: of, untilLsn, missingSegments } = reach;
+  const missing =
+    missingSegments === null
+      ? ''
+      : `, ${missingSegments.timeline}/${missingSegments.from}-${missingSegments.to} missing`;
   return `${of.id} to ${inSegments(untilLsn)}${missing}`;
 }
 
@@ -260,8 +263,11 @@ describe('the recovery window', () => {
   }
 
   it('reports the missing segments after its end', () => {
-    const { hole } = look({ inventory: archive([1, 0, 5], [1, 8, 9]), backups: [backup('a', 2)] });
-    expect(hole).to.deep.equal({ timeline: 1, from: 6, to: 7 });
+    const { missingSegments } = look({
+      inventory: archive([1, 0, 5], [1, 8, 9]),
+      backups: [backup('a', 2)],
+    });
+    expect(missingSegments).to.deep.equal({ timeline: 1, from: 6, to: 7 });
   });
 
   it('matches a segment-by-segment simulation of replay', () => {

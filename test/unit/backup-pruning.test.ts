@@ -230,7 +230,7 @@ describe('pruning', () => {
       own: archive([1, 8, 10]),
       histories: {},
       peers: [{ ranges: archive([1, 0, 12]), histories: {} }],
-      floors: [{ timeline: 1, below: 7 }],
+      retentionCutoffs: [{ timeline: 1, below: 7 }],
     });
     expect(lacking.map((file) => file.kind === 'segment' && file.segment.slice(-2))).to.deep.equal([
       '07',

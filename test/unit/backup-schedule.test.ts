@@ -229,7 +229,7 @@ describe('scheduled backups', () => {
     const started = afterRecord(afterRecord(dueWith(DUMP)));
     const status = buildClusterStatus(buildClusterView(started, stateOf(started)), decide(started));
     const text = formatClusterStatus(
-      { status, silence: null },
+      { status, operatorError: null },
       new Date(started.now),
       plainTextStyler,
     );

@@ -233,7 +233,7 @@ describe('copying a data directory', () => {
     bytesPerSecondMax: null,
     signal: new AbortController().signal,
     onProgress: () => Promise.resolve(),
-    isControlWhole: () => Promise.resolve(true),
+    isControlFileIntact: () => Promise.resolve(true),
     ...changes,
   });
   const COPIED = ['PG_VERSION', 'base/1/1259', 'base/1/large', 'global/pg_control'];
@@ -314,14 +314,14 @@ describe('copying a data directory', () => {
 
   it('rereads the control file after a torn read', async () => {
     const answers = [false, false, true];
-    const isControlWhole = (): Promise<boolean> => Promise.resolve(answers.shift() ?? false);
-    await copyDataDirectory(options({ isControlWhole }));
+    const isControlFileIntact = (): Promise<boolean> => Promise.resolve(answers.shift() ?? false);
+    await copyDataDirectory(options({ isControlFileIntact }));
     expect(answers).to.deep.equal([]);
     expect(await contents()).to.deep.equal(COPIED);
 
     await rm(to, { recursive: true });
     await mkdir(to);
-    const { message } = await failure(copyDataDirectory(options({ isControlWhole })));
+    const { message } = await failure(copyDataDirectory(options({ isControlFileIntact })));
     expect(message).to.contain('changed during every attempt');
   });
 

@@ -40,12 +40,17 @@ class TestServer {
   constructor(peers: PeerClient) {
     const { volume, supervisor, discard } = this;
     const inventory = createSegmentInventory([]);
-    const here = { systemIdentifier, segmentBytes: 2 ** 24, inventory, everywhere: inventory };
+    const here = {
+      systemIdentifier,
+      segmentBytes: 2 ** 24,
+      inventory,
+      clusterInventory: inventory,
+    };
     const retained = () => Promise.resolve({ ...here, histories: {} });
     this.backups = new BackupManager({
       ...{ cluster: 'orders', machine: null as never, dataDirectory: '', binDirectory: '' },
       ...{ volume, supervisor, peers, log },
-      wal: { isPaused: false, retained, keepFrom: () => undefined, discard },
+      wal: { isPaused: false, retained, setRetentionCutoffs: () => undefined, discard },
     });
     const rules = { keep: 5, maxAgeMs: null };
     this.backups.setRetentionContext({ rules, timeline: 1, replayedLsn: null, leaderMs: null });

@@ -11,19 +11,19 @@ describe('fencing of processes that cannot exit', () => {
   it('gives the expired deadline to the watchdog only once', () => {
     const cluster = running({ failover: { ...spec().failover, mode: 'automatic' } });
     const assignment = findAssignment(buildClusterView(cluster, cluster.state!), 'pg1')!;
-    const hold = sinon.spy();
+    const setDeadline = sinon.spy();
     const keeper = new LeaseKeeper({
       identity: { cluster: 'orders', server: 'pg1', bootId: 'boot' },
       postgres: { mayWrite: true, fence: () => new Promise(() => undefined) },
-      watchdog: { isAlive: true, hold, release: sinon.spy(), close: sinon.spy() },
+      watchdog: { isAlive: true, setDeadline, release: sinon.spy(), close: sinon.spy() },
       peers: { prepare: sinon.spy(), requestPromises: sinon.stub() },
       log: createLogger({ silent: true }),
       onChange: sinon.spy(),
       onFence: sinon.spy(),
     });
     const response = { assignment, leaseMs: 5000, positions: {}, archivePauseMs: null };
-    keeper.answered(response, elapsedMs() - 6000);
+    keeper.handleResponse(response, elapsedMs() - 6000);
     keeper.refresh();
-    expect(hold.callCount).to.equal(1);
+    expect(setDeadline.callCount).to.equal(1);
   });
 });

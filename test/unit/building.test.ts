@@ -118,7 +118,7 @@ describe('runtime dependencies', () => {
   const placed = (installed: Readonly<Record<string, string>>): Record<string, string> => {
     const packageIn = (folder: string): NpmPackage => ({
       folder,
-      needs: installed[folder]!.split(' ').filter((name) => name !== ''),
+      dependencies: installed[folder]!.split(' ').filter((name) => name !== ''),
     });
     const find = (name: string, from: string): NpmPackage => {
       for (let at = from; ; at = at.slice(0, at.lastIndexOf('/'))) {

@@ -169,7 +169,9 @@ function recoveryLine(...windows: readonly RecoveryWindowReport[]): string {
   );
   const status = { ...READY, servers, lastChange: null };
   return (
-    formatClusterStatus({ status, silence: null }, NOW, plainTextStyler).split('\n\n').at(-1) ?? ''
+    formatClusterStatus({ status, operatorError: null }, NOW, plainTextStyler)
+      .split('\n\n')
+      .at(-1) ?? ''
   );
 }
 
@@ -180,14 +182,15 @@ function archivesLine(...behind: readonly (number | null)[]): string {
   );
   const status = { ...READY, servers, lastChange: null };
   return (
-    formatClusterStatus({ status, silence: null }, NOW, plainTextStyler).split('\n').at(-1) ?? ''
+    formatClusterStatus({ status, operatorError: null }, NOW, plainTextStyler).split('\n').at(-1) ??
+    ''
   );
 }
 
 const rows: readonly { name: string; text: () => string; expected: string }[] = [
   {
     name: 'a cluster that is ready',
-    text: () => formatClusterStatus({ status: READY, silence: null }, NOW, plainTextStyler),
+    text: () => formatClusterStatus({ status: READY, operatorError: null }, NOW, plainTextStyler),
     expected: `orders  Ready  primary pg1 · term 3 · timeline 3 · generation 4
 
 SERVER  ROLE     NODE  STATE      TL  LAG  ADDRESS
@@ -199,7 +202,7 @@ last change: switchover pg2 → pg1, 4 min ago, write downtime 87 ms, no data
   },
   {
     name: 'a blocked switchover and a long state wrapped at 80 columns',
-    text: () => formatClusterStatus({ status: REFUSED, silence: null }, NOW, plainTextStyler),
+    text: () => formatClusterStatus({ status: REFUSED, operatorError: null }, NOW, plainTextStyler),
     expected: `orders  Degraded  primary pg1 (declared pg2) · term 3 · timeline 3 ·
   generation 4
 
@@ -227,7 +230,7 @@ Warning: switchover is blocked (for 12 s)
     name: 'an unreachable operator',
     text: () =>
       formatClusterStatus(
-        { status: { ...READY, lastChange: null }, silence: 'No operator is running.' },
+        { status: { ...READY, lastChange: null }, operatorError: 'No operator is running.' },
         NOW,
         plainTextStyler,
       ),
@@ -242,7 +245,7 @@ No operator is running.`,
   {
     name: 'a failover, a pending promotion and the data loss history',
     text: () =>
-      formatClusterStatus({ status: AFTER_FAILOVER, silence: null }, NOW, plainTextStyler),
+      formatClusterStatus({ status: AFTER_FAILOVER, operatorError: null }, NOW, plainTextStyler),
     expected: `orders  Failover  primary pg1 · term 3 · timeline 3 · generation 4
 
 SERVER  ROLE     NODE  STATE      TL  LAG  ADDRESS
@@ -278,7 +281,7 @@ Runbook: docs/runbooks/DataLost.md`,
             lastChange: null,
             losses: [loss(1, { measured: { ...measured, transactions: 1 } })],
           },
-          silence: null,
+          operatorError: null,
         },
         NOW,
         plainTextStyler,
@@ -333,7 +336,7 @@ describe('status text', () => {
     };
     const told = (changes: Readonly<Record<string, number | string>>): string => {
       const status = { ...READY, subscriptions: [{ ...sales, ...changes }] };
-      return formatClusterStatus({ status, silence: null }, NOW, plainTextStyler);
+      return formatClusterStatus({ status, operatorError: null }, NOW, plainTextStyler);
     };
     expect(told({})).to.include(
       'subscription sales: 0 B behind, 1 of 2 tables copied (120.0 MB in progress)',
@@ -351,7 +354,7 @@ describe('status text', () => {
 
   it('keeps its tables within 80 characters', () => {
     const [, , ...table] = formatClusterStatus(
-      { status: REFUSED, silence: null },
+      { status: REFUSED, operatorError: null },
       NOW,
       plainTextStyler,
     ).split('\n');

@@ -26,7 +26,7 @@ describe('the identity of a deleted cluster', () => {
       cluster: 'orders',
       store,
       assertLeading: () => undefined,
-      onKnown: () => undefined,
+      onRecordsUpdated: () => undefined,
     };
     const records = new ClusterRecords(ports);
     for (const removeVolumes of deletions) {

@@ -34,7 +34,7 @@ describe('the records of a cluster', () => {
           throw new OperatingError('refused', 'NotLeading', 'another operator is the leader');
         }
       },
-      onKnown: () => undefined,
+      onRecordsUpdated: () => undefined,
     });
     await records.refresh();
   });
@@ -55,15 +55,15 @@ describe('the records of a cluster', () => {
 
   it('are known to be current after an acknowledged write', async () => {
     await records.write(after);
-    expect(records.isCertain).to.equal(true);
+    expect(records.areWritesConfirmed).to.equal(true);
     expect(records.state!.term).to.equal(7);
   });
 
   it('are uncertain after a lost response until they are rewritten', async () => {
     const version = (await losingTheAnswer()).version;
-    expect(records.isCertain).to.equal(false);
+    expect(records.areWritesConfirmed).to.equal(false);
     await records.refresh();
-    expect(records.isCertain).to.equal(true);
+    expect(records.areWritesConfirmed).to.equal(true);
     expect(records.state!.term).to.equal(7);
     const now = (await store.read(stateRecordName(CLUSTER)))!;
     expect(now.version, 'any in-flight write must refer to an outdated version').to.be.greaterThan(
@@ -76,7 +76,7 @@ describe('the records of a cluster', () => {
     isLeading = false;
     const failure = await records.refresh().catch((error: unknown) => error);
     expect(failure).to.be.instanceOf(OperatingError);
-    expect(records.isCertain).to.equal(false);
+    expect(records.areWritesConfirmed).to.equal(false);
   });
 
   it('are reloaded after a Docker event, except during an urgent refresh', async () => {

@@ -322,7 +322,7 @@ describe('the grace period', () => {
 describe('status text and metrics', () => {
   const text = (situation: ClusterSnapshot): string =>
     formatClusterStatus(
-      { status: status(situation), silence: null },
+      { status: status(situation), operatorError: null },
       new Date(situation.now),
       (_, words) => words,
     );

@@ -84,10 +84,10 @@ describe('the control client', () => {
   let operators: FakeOperator[] = [];
   let client: ControlClient;
   /** The timeout is long by default, to tolerate a busy machine. Tests of timeouts shorten it. */
-  let othersMs: number;
+  let broadcastDelayMs: number;
 
   beforeEach(() => {
-    othersMs = 10_000;
+    broadcastDelayMs = 10_000;
   });
 
   async function among(...behaviours: readonly Behaviour[]): Promise<readonly FakeOperator[]> {
@@ -99,13 +99,13 @@ describe('the control client', () => {
       key: KEY,
       operators: operators.map(({ endpoint }) => endpoint).join(','),
       operatorPort: 7700,
-      patience: { othersMs, allMs: 2 * othersMs },
+      timeouts: { broadcastDelayMs, totalMs: 2 * broadcastDelayMs },
     });
     return operators;
   }
-  const answeredBy = async (): Promise<unknown> => (await client.beat(REPORT)).assignment;
+  const answeredBy = async (): Promise<unknown> => (await client.sendHeartbeat(REPORT)).assignment;
   const failure = async (): Promise<string> =>
-    await client.beat(REPORT).then(
+    await client.sendHeartbeat(REPORT).then(
       () => 'none',
       (error: unknown) => (error as Error).message,
     );
@@ -125,13 +125,16 @@ describe('the control client', () => {
 
   it('sends later heartbeats only to the leader', async () => {
     const [other, leader] = await among(follow, lead);
-    for (let beat = 0; beat < 3; beat += 1) await client.beat(REPORT);
+    for (let beat = 0; beat < 3; beat += 1) await client.sendHeartbeat(REPORT);
     expect([other!.asked, leader!.asked]).to.deep.equal([1, 3]);
   });
 
   it('computes a stable digest of the assignment', async () => {
     await among(lead);
-    const [first, second] = [await client.beat(REPORT), await client.beat(REPORT)];
+    const [first, second] = [
+      await client.sendHeartbeat(REPORT),
+      await client.sendHeartbeat(REPORT),
+    ];
     expect(first.digest)
       .to.match(/^[0-9a-f]{64}$/)
       .and.to.equal(second.digest);
@@ -146,7 +149,7 @@ describe('the control client', () => {
 
   it('finds the new leader after the previous leader steps down', async () => {
     const [first, second] = await among(lead, follow);
-    await client.beat(REPORT);
+    await client.sendHeartbeat(REPORT);
     first!.behaviour = { kind: 'follow', leader: () => second!.endpoint };
     second!.behaviour = lead;
     expect(await answeredBy()).to.have.property('by', second!.endpoint);
@@ -154,7 +157,7 @@ describe('the control client', () => {
 
   it('does not follow a redirect loop', async () => {
     const [first, second] = await among(lead, follow);
-    await client.beat(REPORT);
+    await client.sendHeartbeat(REPORT);
     first!.behaviour = { kind: 'follow', leader: () => second!.endpoint };
     second!.behaviour = { kind: 'follow', leader: () => first!.endpoint };
     expect(await failure()).to.include('is not the operator leader');
@@ -162,18 +165,18 @@ describe('the control client', () => {
   });
 
   it('finds the new leader when the previous leader stops responding', async () => {
-    othersMs = 500;
+    broadcastDelayMs = 500;
     const [first, second] = await among(lead, follow);
-    await client.beat(REPORT);
+    await client.sendHeartbeat(REPORT);
     first!.behaviour = { kind: 'silent' };
     second!.behaviour = lead;
     expect(await answeredBy()).to.have.property('by', second!.endpoint);
   });
 
   it("accepts a slow leader's response after contacting other operators", async () => {
-    othersMs = 200;
+    broadcastDelayMs = 200;
     const [leader, other] = await among(lead, follow);
-    await client.beat(REPORT);
+    await client.sendHeartbeat(REPORT);
     const isOtherAsked = new Promise((resolve) => {
       other!.behaviour = { kind: 'follow', leader: () => (resolve(true), leader!.endpoint) };
     });
@@ -185,7 +188,7 @@ describe('the control client', () => {
 
   it('finds the new leader when the previous leader is down', async () => {
     const [first, second] = await among(lead, follow);
-    await client.beat(REPORT);
+    await client.sendHeartbeat(REPORT);
     first!.close();
     second!.behaviour = lead;
     expect(await answeredBy()).to.have.property('by', second!.endpoint);
@@ -195,7 +198,7 @@ describe('the control client', () => {
     const [, leader] = await among({ kind: 'silent' }, lead);
     const beganAtMs = performance.now();
     expect(await answeredBy()).to.have.property('by', leader!.endpoint);
-    expect(performance.now() - beganAtMs).to.be.lessThan(othersMs);
+    expect(performance.now() - beganAtMs).to.be.lessThan(broadcastDelayMs);
   });
 
   it('rejects a response signed with a different key', async () => {
@@ -204,7 +207,7 @@ describe('the control client', () => {
   });
 
   it("reports each operator's error if all requests fail", async () => {
-    othersMs = 500;
+    broadcastDelayMs = 500;
     await among({ kind: 'fail' }, { kind: 'silent' });
     expect(await failure()).to.match(/returned HTTP 500.*; .*(timeout|abort)/is);
   });
@@ -220,7 +223,7 @@ describe('the control client', () => {
 
   it('watches until the leader responds or the watch is aborted', async () => {
     const [leader] = await among(lead);
-    await client.beat(REPORT);
+    await client.sendHeartbeat(REPORT);
     const question = { cluster: 'orders', server: 'pg1', bootId: 'b', digest: 'd' };
     const news = await client.watch(question, new AbortController().signal);
     expect(news!.assignment).to.have.property('by', leader!.endpoint);

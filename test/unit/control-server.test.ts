@@ -38,23 +38,23 @@ const assignment = { cluster: 'orders', server: 'pg1', term: 3 };
 const elsewhere: NotLeaderResponse = { notLeader: true, leader: '10.0.0.9:7700' };
 
 const routes: readonly ApiRoute[] = [
-  { method: 'GET', path: '/v1/clusters/:cluster', answer: ({ cluster }) => ({ cluster }) },
+  { method: 'GET', path: '/v1/clusters/:cluster', handle: ({ cluster }) => ({ cluster }) },
   {
     method: 'POST',
     path: '/v1/clusters/:cluster/pause',
-    answer: ({ cluster }, body) => ({ cluster, body }),
+    handle: ({ cluster }, body) => ({ cluster, body }),
   },
   {
     method: 'GET',
     path: '/v1/refused',
-    answer: () => {
+    handle: () => {
       throw new OperatingError('refused', 'UnknownCluster', 'There is no such cluster.');
     },
   },
   {
     method: 'GET',
     path: '/v1/broken',
-    answer: () => {
+    handle: () => {
       throw new TypeError('secret detail');
     },
   },
@@ -118,7 +118,7 @@ describe("the operator's control API", () => {
   });
 
   it('responds to a report with a signed assignment', async () => {
-    const answer = await as('orders', ordersKey).ask(endpoint, ask('/v1/heartbeat', report));
+    const answer = await as('orders', ordersKey).request(endpoint, ask('/v1/heartbeat', report));
     expect(answer.status).to.equal(200);
     expect(JSON.parse(answer.body)).to.deep.equal(assignment);
     expect(reports).to.deep.equal([report]);
@@ -127,14 +127,14 @@ describe("the operator's control API", () => {
   it('redirects to the leader if this operator is a follower', async () => {
     isLeading = false;
     for (const path of ['/v1/heartbeat', '/v1/watch']) {
-      const answer = await as('orders', ordersKey).ask(endpoint, ask(path, report));
+      const answer = await as('orders', ordersKey).request(endpoint, ask(path, report));
       expect(answer).to.deep.equal({ status: 421, body: JSON.stringify(elsewhere) });
     }
   });
 
   it('holds a watch open until the assignment changes', async () => {
     const question = { ...report, digest: 'd' };
-    const asked = as('orders', ordersKey).ask(endpoint, ask('/v1/watch', question));
+    const asked = as('orders', ordersKey).request(endpoint, ask('/v1/watch', question));
     await until(() => watch !== null);
     expect(watch).to.include({ server: 'pg1', digest: 'd' });
     change();
@@ -143,7 +143,7 @@ describe("the operator's control API", () => {
 
   it('responds to a watch with the new assignment if available', async () => {
     const question = { ...report, digest: 'd' };
-    const asked = as('orders', ordersKey).ask(endpoint, ask('/v1/watch', question));
+    const asked = as('orders', ordersKey).request(endpoint, ask('/v1/watch', question));
     await until(() => watch !== null);
     change({ assignment: { term: 7 } } as never);
     expect(JSON.parse((await asked).body)).to.deep.equal({ assignment: { term: 7 } });
@@ -152,7 +152,7 @@ describe("the operator's control API", () => {
   it('cancels a watch when the instance manager disconnects', async () => {
     const gone = new AbortController();
     const question = { ...ask('/v1/watch', report), signal: gone.signal };
-    const asked = as('orders', ordersKey).ask(endpoint, question);
+    const asked = as('orders', ordersKey).request(endpoint, question);
     await until(() => watch !== null);
     gone.abort();
     await asked.catch(() => undefined);
@@ -160,7 +160,10 @@ describe("the operator's control API", () => {
   });
 
   it("rejects a report signed with a different cluster's key", async () => {
-    const answer = await as('invoices', invoicesKey).ask(endpoint, ask('/v1/heartbeat', report));
+    const answer = await as('invoices', invoicesKey).request(
+      endpoint,
+      ask('/v1/heartbeat', report),
+    );
     expect(answer.status).to.equal(400);
     expect(reports).to.deep.equal([]);
   });
@@ -253,7 +256,7 @@ describe("the operator's control API", () => {
     afterEach(() => line.close());
 
     const tell = async (exchange: SignedHttpClient) =>
-      await exchange.ask(line.endpoint, ask('/v1/heartbeat', report));
+      await exchange.request(line.endpoint, ask('/v1/heartbeat', report));
 
     it('covers traffic in both directions', async () => {
       const exchange = as('orders', ordersKey);
@@ -316,7 +319,7 @@ describe("the operator's control API", () => {
       const exchange = as('orders', ordersKey);
       const at = { host: '127.0.0.1', port };
       const answer = await exchange
-        .ask(at, ask('/v1/heartbeat', report))
+        .request(at, ask('/v1/heartbeat', report))
         .catch((error: unknown) => error);
       // The signature error proves that a response arrived, since this server does not sign
       // responses.
@@ -342,7 +345,7 @@ describe("the operator's control API", () => {
       sockets.filter(({ closed }) => !closed).map((socket) => once(socket, 'close')),
     );
     const exchange = as('orders', ordersKey);
-    const tell = () => exchange.ask(endpoint, ask('/v1/heartbeat', report)).catch(() => null);
+    const tell = () => exchange.request(endpoint, ask('/v1/heartbeat', report)).catch(() => null);
     // The server takes a moment to notice the closed connections.
     let answer = await tell();
     while (answer === null) answer = await tell();
@@ -351,9 +354,9 @@ describe("the operator's control API", () => {
 
   it('accepts forwarded requests from an operator but not from an instance manager', async () => {
     const question = ask('/v1/cli/v1/clusters/orders', { method: 'GET', body: null });
-    const answer = await as(OPERATOR_IDENTITY, operatorKey).ask(endpoint, question);
+    const answer = await as(OPERATOR_IDENTITY, operatorKey).request(endpoint, question);
     expect(answer).to.deep.equal({ status: 200, body: '{"cluster":"orders"}' });
-    const foreign = await as('orders', ordersKey).ask(endpoint, question);
+    const foreign = await as('orders', ordersKey).request(endpoint, question);
     expect(foreign.status).to.equal(404);
   });
 

@@ -47,7 +47,7 @@ const taskOf = (situation: ClusterSnapshot, name: string): AssignedTask => {
   return buildAssignment(seen, serverOf(seen, name)).task;
 };
 const isFit = (situation: ClusterSnapshot, name: string): boolean =>
-  evaluateFailoverCandidates(view(situation)).fit.some(({ server }) => server.name === name);
+  evaluateFailoverCandidates(view(situation)).eligible.some(({ server }) => server.name === name);
 const becauseOf = (situation: ClusterSnapshot, name: string): string | undefined =>
   evaluateFailoverCandidates(view(situation)).rejected.find(({ server }) => server === name)
     ?.because;

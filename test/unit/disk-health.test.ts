@@ -100,7 +100,7 @@ describe('the status during a disk fault', () => {
     expect(condition(status, 'Ready')).to.include({ status: 'True' });
     expect(condition(status, 'DataVolume')).to.include({ reason: 'DiskFailing', message: because });
     expect(
-      evaluateFailoverCandidates(buildClusterView(snapshot, snapshot.state!)).fit,
+      evaluateFailoverCandidates(buildClusterView(snapshot, snapshot.state!)).eligible,
     ).to.deep.equal([]);
   });
 

@@ -87,7 +87,7 @@ const healthySwarm: DiagnosticData = {
   tasks: operators,
   clusters: [],
   containers: [],
-  operator: { kind: 'answers', version: '1.0.0', versionHere: '1.0.0' },
+  operator: { kind: 'answers', version: '1.0.0', cliVersion: '1.0.0' },
   machine: { link: { name: 'eth0', mtu: 1500 }, disk: null },
 };
 
@@ -521,7 +521,7 @@ describe('doctor', () => {
       },
       {
         that: 'runs a different version than the CLI',
-        seen: { operator: { kind: 'answers', version: '0.9.0', versionHere: '1.0.0' } },
+        seen: { operator: { kind: 'answers', version: '0.9.0', cliVersion: '1.0.0' } },
         says: ['warning: The operator leader runs pgswarm 0.9.0, but this CLI is pgswarm 1.0.0.'],
       },
       {

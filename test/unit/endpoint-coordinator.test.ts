@@ -70,7 +70,7 @@ describe('the endpoint coordinator', () => {
   it('stops PostgreSQL once all endpoints have paused their clients', async () => {
     const [one, other] = [await follow('one'), await follow('other')];
     let isStopped = false;
-    const stopped = desk.hold(async () => {
+    const stopped = desk.drainAndRun(async () => {
       isStopped = true;
       await Promise.resolve();
     });
@@ -85,7 +85,7 @@ describe('the endpoint coordinator', () => {
 
   it('stops PostgreSQL immediately if there are no endpoints', async () => {
     const beganAtMs = performance.now();
-    await desk.hold(async () => {
+    await desk.drainAndRun(async () => {
       await Promise.resolve();
     });
     expect(performance.now() - beganAtMs).to.be.below(500);

@@ -852,7 +852,7 @@ describe('failover', () => {
       const alone = withReport(withReport(failedOver(['pg3'], false), 'pg1', null), 'pg3', null);
       const fitWhen = (primaryIsDead: boolean): readonly string[] => {
         const asked = withState(alone, { request: request({ acceptsLoss: true, primaryIsDead }) });
-        return evaluateFailoverCandidates(buildClusterView(asked, asked.state!)).fit.map(
+        return evaluateFailoverCandidates(buildClusterView(asked, asked.state!)).eligible.map(
           ({ server }) => server.name,
         );
       };
@@ -951,10 +951,10 @@ describe('failover', () => {
 
   it('explains why each server is ineligible', () => {
     const situation = withReport(withState(trio, { fenced: ['pg3'] }), 'pg2', { isLeaving: true });
-    const { fit, rejected } = evaluateFailoverCandidates(
+    const { eligible, rejected } = evaluateFailoverCandidates(
       buildClusterView(situation, situation.state!),
     );
-    expect(fit).to.deep.equal([]);
+    expect(eligible).to.deep.equal([]);
     expect(rejected.map(({ server, because }) => `${server}: ${because}`)).to.deep.equal([
       "pg2: the server's container is shutting down",
       'pg3: the server was fenced with `pgswarm fence`',
@@ -963,10 +963,10 @@ describe('failover', () => {
 
   it('never promotes a standby with stray WAL, regardless of its LSN', () => {
     const furthest = withReport(answering(answered, 'pg2', far), 'pg2', { strayLsn: '0/3000060' });
-    const { fit, rejected } = evaluateFailoverCandidates(
+    const { eligible, rejected } = evaluateFailoverCandidates(
       buildClusterView(furthest, furthest.state!),
     );
-    expect(fit.map(({ server }) => server.name)).to.deep.equal(['pg3']);
+    expect(eligible.map(({ server }) => server.name)).to.deep.equal(['pg3']);
     expect(rejected[0]?.because).to.equal(
       'the standby replayed WAL that its primary never wrote, starting at 0/3000060',
     );

@@ -3,7 +3,7 @@ import { createLogger } from 'winston';
 import { GitPoller, pollDelayMs } from '../../src/operator/git/poller';
 import { type GitSyncResult } from '../../src/operator/git/sync';
 
-const ROUND = { commit: { id: 'a'.repeat(40) }, fates: [], files: [], records: [] };
+const ROUND = { commit: { id: 'a'.repeat(40) }, fileOutcomes: [], files: [], records: [] };
 
 describe('the Git poller', () => {
   it('polls on request, subject to a rate limit', async () => {
@@ -12,14 +12,14 @@ describe('the Git poller', () => {
     const follower = new GitPoller({
       log: createLogger({ silent: true }),
       pollMs: 600_000,
-      look: () => {
+      sync: () => {
         looks += 1;
         onLook();
         return Promise.resolve(ROUND as unknown as GitSyncResult);
       },
-      adopt: () => Promise.resolve({ isMoved: false, troubles: new Map() }),
-      troubled: () => undefined,
-      seen: () => undefined,
+      adopt: () => Promise.resolve({ hasBranchAdvanced: false, problems: new Map() }),
+      onProblem: () => undefined,
+      onPolled: () => undefined,
       report: () => undefined,
     });
     const begunMs = performance.now();
@@ -30,7 +30,7 @@ describe('the Git poller', () => {
           if (looks === 3) resolve();
         };
         const ask = (): void => {
-          follower.look();
+          follower.requestPoll();
           if (looks < 3) setImmediate(ask);
         };
         ask();

@@ -31,7 +31,7 @@ const fileOf = (cluster: string): ParsedGitFile => ({
 function portsOf(refusal: OperatingError): GitSyncPorts {
   const repository = {
     fetch: () => Promise.resolve(COMMIT),
-    descends: () => Promise.resolve(true),
+    isDescendant: () => Promise.resolve(true),
     lastChange: () => Promise.resolve(COMMIT),
   };
   return {
@@ -47,7 +47,7 @@ function portsOf(refusal: OperatingError): GitSyncPorts {
         ? Promise.reject(refusal)
         : Promise.resolve({ outcome: 'created', generation: 1 }),
     remove: () => Promise.resolve(),
-    note: () => Promise.resolve(),
+    recordEvent: () => Promise.resolve(),
   };
 }
 
@@ -56,14 +56,14 @@ const look = async (refusal: OperatingError): ReturnType<typeof syncRepository> 
 
 describe('a Git sync', () => {
   it('applies the other files when the store rejects one', async () => {
-    const { fates } = await look(
+    const { fileOutcomes } = await look(
       new OperatingError('refused', 'RecordTooLarge', 'it is too large'),
     );
-    expect(fates.map(({ path, outcome }) => `${path} ${outcome}`)).to.deep.equal([
+    expect(fileOutcomes.map(({ path, outcome }) => `${path} ${outcome}`)).to.deep.equal([
       'large.yaml refused',
       'small.yaml applied',
     ]);
-    expect(fates[0]?.message).to.match(/too large/);
+    expect(fileOutcomes[0]?.message).to.match(/too large/);
   });
 
   it('lists a limited number of invalid files that belong to no cluster', () => {
@@ -73,7 +73,7 @@ describe('a Git sync', () => {
       outcome: 'refused',
       generation: null,
       message: `junk ${index}`,
-      trouble: null,
+      problem: null,
     });
     expect(summarizeUnmatchedFiles([stray(1)], [])?.message).to.equal('junk 1');
     const many = Array.from({ length: 10_000 }, (_, index) => stray(index));

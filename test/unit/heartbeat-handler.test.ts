@@ -16,19 +16,19 @@ function leaderOf(situation: ClusterSnapshot, isCertain = true) {
   const clock = { monotonicMs: () => (nowMs += 1), now: () => new Date(0) };
   const memory = new ClusterObservationTracker({
     ...{ clock, newUid: () => 'uid', image: 'pgswarm:test', fingerprints: () => null },
-    ...{ leaderEpoch: 1, onLeasesOver: () => undefined, recorder: new DecisionRecorder() },
+    ...{ leaderEpoch: 1, onLeasesExpired: () => undefined, recorder: new DecisionRecorder() },
   });
   const { record, state, observation } = situation;
-  memory.note({ kind: 'records', record, state });
-  memory.note({ kind: 'taken-over', leasesForMs: 0 });
-  memory.note({ kind: 'swarm', seen: observation.swarm! });
+  memory.applyEvent({ kind: 'records', record, state });
+  memory.applyEvent({ kind: 'taken-over', leasesForMs: 0 });
+  memory.applyEvent({ kind: 'swarm', seen: observation.swarm! });
   for (const { report } of Object.values(observation.reports)) {
-    memory.note({ kind: 'report', report: { ...report, sequence: 1 } });
+    memory.applyEvent({ kind: 'report', report: { ...report, sequence: 1 } });
   }
   const answers = new HeartbeatHandler({
     ...{ cluster: 'orders', memory, clock, log: createLogger({ silent: true }) },
-    ...{ isCertain: () => isCertain, leadingLeftMs: () => 60_000 },
-    ...{ onNews: () => undefined, onHangUp: () => undefined },
+    ...{ areWritesConfirmed: () => isCertain, leadingLeftMs: () => 60_000 },
+    ...{ onSignificantReport: () => undefined, onDisconnect: () => undefined },
   });
   const ask = (server: string, bootId = bootOf(server)) =>
     answers.changedAssignment({ server, bootId, digest: 'what it was told before' });
@@ -78,9 +78,9 @@ describe('the response to an assignment watch', () => {
     expect(news!.assignment.task.kind).to.equal('primary');
     expect(news!.leaseMs).to.equal(TTL_MS);
     const { taskId } = reportOf(situation, 'pg2');
-    expect(memory.now.leases.find((lease) => lease.taskId === taskId)?.endsAtMs).to.be.greaterThan(
-      TTL_MS,
-    );
+    expect(
+      memory.current.leases.find((lease) => lease.taskId === taskId)?.endsAtMs,
+    ).to.be.greaterThan(TTL_MS);
   });
 
   it('includes no lease while a write by the leader may be in flight', () => {
@@ -99,6 +99,6 @@ describe('the response to an assignment watch', () => {
     expect(answers.changedAssignment({ server: 'pg2', bootId: bootOf('pg2'), digest })).to.equal(
       null,
     );
-    expect(memory.now.leases.filter(({ taskId }) => taskId !== null)).to.deep.equal([]);
+    expect(memory.current.leases.filter(({ taskId }) => taskId !== null)).to.deep.equal([]);
   });
 });

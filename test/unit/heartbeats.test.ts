@@ -33,7 +33,7 @@ describe('heartbeats', () => {
         return 1000;
       },
       control: {
-        beat: () => new Promise((resolve) => reports.push(resolve)),
+        sendHeartbeat: () => new Promise((resolve) => reports.push(resolve)),
         watch: ({ digest }, signal) =>
           new Promise((answer, reject) => {
             watches.push({ digest, answer });
@@ -68,7 +68,7 @@ describe('heartbeats', () => {
   it('ignore an older response that arrives out of order', async () => {
     reports[0]!(response('first', 1));
     await until(() => watches.length === 1);
-    heart.beatNow();
+    heart.sendNow();
     await until(() => reports.length === 2);
     watches[0]!.answer(response('third', 3));
     await until(() => watches.length === 2);

@@ -159,7 +159,7 @@ describe("the operator's event journal", () => {
     for (const name of [...quiet, 'late.jsonl']) writeFileSync(join(folder, name), '');
     const longAgo = Date.now() / 1000 - 31 * 86_400;
     for (const name of quiet) utimesSync(join(folder, name), longAgo, longAgo);
-    journal.tidy(['quiet']);
+    journal.removeExpired(['quiet']);
     await journal.read('quiet', '');
     expect(readdirSync(folder).toSorted()).to.deep.equal([
       'late.jsonl',

@@ -4,10 +4,10 @@ import { findUnresolvedTaskError, type OperatorTask } from '../../src/core/insta
 const ERROR = 'host-mode port already in use on 1 node';
 
 const task = (changes: Partial<OperatorTask>): OperatorTask => ({
-  ...{ id: 'old', node: 'n1', state: 'running', isWanted: false, error: '' },
+  ...{ id: 'old', node: 'n1', state: 'running', shouldRun: false, error: '' },
   ...changes,
 });
-const next = task({ id: 'new', state: 'pending', isWanted: true, error: ERROR });
+const next = task({ id: 'new', state: 'pending', shouldRun: true, error: ERROR });
 
 describe('an operator whose port is in use', () => {
   it('has no error while the previous operator is stopping', () => {

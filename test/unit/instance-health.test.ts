@@ -68,7 +68,7 @@ const health = (
   },
   task,
   contactAgeMs: 0,
-  heartAgeMs: 0,
+  heartbeatLoopAgeMs: 0,
   leaseLeftMs: null,
   ...changes,
 });
@@ -89,7 +89,7 @@ describe('health', () => {
     { name: 'is not required to run', of: checkInstanceHealth(health(starting, wait)), ok: true },
     {
       name: 'has a stuck heartbeat loop',
-      of: checkInstanceHealth(health(primary, asPrimary, { heartAgeMs: 60_000 })),
+      of: checkInstanceHealth(health(primary, asPrimary, { heartbeatLoopAgeMs: 60_000 })),
       ok: false,
     },
     { name: 'is the primary', of: checkPrimaryHealth(health(primary, asPrimary)), ok: true },

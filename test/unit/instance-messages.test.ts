@@ -72,14 +72,17 @@ describe('a PostgreSQL error', () => {
   for (const { words, reason } of rows) {
     it(`is ${reason}: ${words}`, () => {
       const error = new OperatingError('transient', 'ProgramFailed', words);
-      const explained = explainPostgresFailure(error, { attempted: 'x', otherwise: 'StartFailed' });
+      const explained = explainPostgresFailure(error, {
+        attempted: 'x',
+        fallbackReason: 'StartFailed',
+      });
       expect(explained).to.have.property('code', reason);
     });
   }
 
   it('is returned unchanged if it is an abort', () => {
     const error = new DOMException('aborted', 'AbortError');
-    expect(explainPostgresFailure(error, { attempted: 'x', otherwise: 'y' })).to.equal(error);
+    expect(explainPostgresFailure(error, { attempted: 'x', fallbackReason: 'y' })).to.equal(error);
   });
 });
 

@@ -37,10 +37,16 @@ describe('an instance', () => {
       ...{ atMs: 1, digest: 'x' },
     };
     const postgres = {
-      ...{ report: STREAMING, announced: STREAMING, rare: null, hasSeenReload: true },
-      ...{ silence: null, streamProblem: null, mayWrite: false, hasRun: true, pollEveryMs: 0 },
+      ...{ report: STREAMING, externalReport: STREAMING, details: null, hasSeenReload: true },
+      ...{
+        queryProblem: null,
+        streamProblem: null,
+        mayWrite: false,
+        hasRun: true,
+        pollIntervalMs: 0,
+      },
       inspect: async () => await Promise.resolve(),
-      look: async () => await Promise.resolve(),
+      refreshStatus: async () => await Promise.resolve(),
       stop: async () => await Promise.resolve(),
     } as unknown as PostgresPort;
     const instance = new Instance({
@@ -50,7 +56,7 @@ describe('an instance', () => {
       ownAddress: () => null,
       peers: { prepare: () => undefined, requestPromises: () => new Promise(() => undefined) },
       control: {
-        beat: async () => await Promise.resolve(answer),
+        sendHeartbeat: async () => await Promise.resolve(answer),
         watch: (_, signal) =>
           new Promise((__, reject) => {
             signal.addEventListener('abort', () => reject(new Error('ended')));
@@ -59,13 +65,13 @@ describe('an instance', () => {
       },
       assemble: (state, onChange) => ({
         postgres,
-        watchdog: { hold() {}, release() {}, isAlive: true, close() {} },
+        watchdog: { setDeadline() {}, release() {}, isAlive: true, close() {} },
         // This component signals a change synchronously when it receives an assignment.
         others: [{ report: () => ({}), follow: onChange }],
         perform: async ({ kind }, signal) => {
           begun.push({ kind, signal });
           await new Promise(setImmediate);
-          if (kind === 'leave-upstream') state.set({ hasLeft: true });
+          if (kind === 'leave-upstream') state.set({ isDetached: true });
           else instance.terminate();
         },
       }),

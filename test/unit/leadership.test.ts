@@ -98,8 +98,8 @@ describe('leadership', () => {
   it('treats the leases that it granted as valid after resigning early', () => {
     const areLeasesOver = (nowMs: number): unknown =>
       decideLeadership(viewWith({ record: byA, ownLeasesEndMs: 5_000, nowMs }));
-    expect(areLeasesOver(4_999)).to.include({ kind: 'takeOver', areLeasesOver: false });
-    expect(areLeasesOver(5_000)).to.include({ kind: 'takeOver', areLeasesOver: true });
+    expect(areLeasesOver(4_999)).to.include({ kind: 'takeOver', haveLeasesExpired: false });
+    expect(areLeasesOver(5_000)).to.include({ kind: 'takeOver', haveLeasesExpired: true });
   });
 
   it('never has two leaders despite clock drift, delays and pauses', () => {
@@ -132,14 +132,14 @@ describe('leadership', () => {
 });
 
 function leads(reign: Partial<LeadershipPeriod>, nowMs: number): Partial<LeadershipView> {
-  return { record: byA, reign: { epoch: 3, renewedAtMs: 0, ...reign }, nowMs };
+  return { record: byA, leadershipPeriod: { epoch: 3, renewedAtMs: 0, ...reign }, nowMs };
 }
 
 const viewWith = (view: Partial<LeadershipView>): LeadershipView => ({
   self: { holder: 'a', node: 'node-a' },
   record: byB,
   firstSeenMs: 0,
-  reign: null,
+  leadershipPeriod: null,
   ownLeasesEndMs: 0,
   nowMs: 0,
   ...view,
@@ -179,7 +179,7 @@ class Candidate {
   readonly name: string;
   readonly rate: number;
   seen: { record: LeaderRecord | null; version: number; firstSeenMs: number } | null = null;
-  reign: LeadershipPeriod | null = null;
+  leadershipPeriod: LeadershipPeriod | null = null;
   busyUntilMs = 0;
 
   constructor(name: string, rate: number) {
@@ -192,7 +192,10 @@ class Candidate {
   }
 
   believesToLead(nowMs: number): boolean {
-    return this.reign !== null && remainingLeadershipMs(this.reign, this.clock(nowMs)) > 0;
+    return (
+      this.leadershipPeriod !== null &&
+      remainingLeadershipMs(this.leadershipPeriod, this.clock(nowMs)) > 0
+    );
   }
 
   see(record: LeaderRecord | null, version: number, nowMs: number): void {
@@ -230,18 +233,24 @@ class World {
   /** Reads, decides and possibly writes. As in production, only one call is in flight at a time. */
   #turn(me: Candidate, { requestMs, answerMs, handsOver }: FaultPeriod): void {
     if (this.nowMs < me.busyUntilMs) return;
-    if (me.reign === null) me.see(this.record, this.version, this.nowMs);
+    if (me.leadershipPeriod === null) me.see(this.record, this.version, this.nowMs);
     if (me.seen === null) return;
     const { record, version, firstSeenMs } = me.seen;
     const startedMs = me.clock(this.nowMs);
     const self = { holder: me.name, address: `${me.name}:1`, node: me.name };
-    const view = { self, record, firstSeenMs, reign: me.reign, nowMs: startedMs };
+    const view = {
+      self,
+      record,
+      firstSeenMs,
+      leadershipPeriod: me.leadershipPeriod,
+      nowMs: startedMs,
+    };
     const move = decideLeadership({ ...view, ownLeasesEndMs: 0 });
-    if (move.kind === 'standDown') me.reign = null;
+    if (move.kind === 'standDown') me.leadershipPeriod = null;
     if (move.kind !== 'renew' && move.kind !== 'takeOver') return;
     const isLeaving = handsOver && move.kind === 'renew';
     // The leader stops acting before it releases the record.
-    if (isLeaving) me.reign = null;
+    if (isLeaving) me.leadershipPeriod = null;
     const renewal = (): LeaderRecord =>
       isLeaving ? releaseLeaderRecord(record!, 'b') : renewLeaderRecord(record!);
     const next = move.kind === 'renew' ? renewal() : claimLeaderRecord(record, self);
@@ -255,10 +264,10 @@ class World {
       this.#after(answerMs, () => {
         if (this.nowMs > deadlineMs) return;
         me.busyUntilMs = this.nowMs;
-        if (!fits) me.reign = null;
+        if (!fits) me.leadershipPeriod = null;
         if (!fits) return;
         me.see(next, version + 1, this.nowMs);
-        me.reign = next.released ? null : { epoch: next.epoch, renewedAtMs: startedMs };
+        me.leadershipPeriod = next.released ? null : { epoch: next.epoch, renewedAtMs: startedMs };
       });
     });
   }

@@ -42,7 +42,7 @@ describe('lease', () => {
       stopAtMs: 4000,
       quitAtMs: 4400,
       killAtMs: 4650,
-      goneAtMs: 4900,
+      exitDeadlineMs: 4900,
       endMs: 5000,
     });
   });
@@ -57,8 +57,8 @@ describe('lease', () => {
         expect(times.stopAtMs).to.be.at.least(MAX_MISSED_HEARTBEATS * HEARTBEAT_INTERVAL_MS);
         expect(times.quitAtMs - times.stopAtMs).to.equal(FENCING_SHUTDOWN_BUDGET_MS);
         expect(times.quitAtMs).to.be.below(times.killAtMs);
-        expect(times.killAtMs).to.be.below(times.goneAtMs);
-        expect(times.goneAtMs / slow).to.be.below(times.endMs);
+        expect(times.killAtMs).to.be.below(times.exitDeadlineMs);
+        expect(times.exitDeadlineMs / slow).to.be.below(times.endMs);
       }),
     );
   });

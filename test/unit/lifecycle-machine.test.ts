@@ -32,7 +32,7 @@ class FakeLifecyclePorts implements LifecyclePorts {
     });
   }
 
-  async stopForGood(): Promise<void> {
+  async shutDown(): Promise<void> {
     this.stopped += 1;
     await Promise.resolve();
   }
@@ -41,7 +41,7 @@ class FakeLifecyclePorts implements LifecyclePorts {
     return this.superseded;
   }
 
-  tell(problem: ServerProblem | null): void {
+  reportProblem(problem: ServerProblem | null): void {
     this.problem = problem;
   }
 

@@ -19,7 +19,7 @@ async function read(stream: PassThrough): Promise<{ lines: string[]; notes: stri
     signal: new AbortController().signal,
     output: { note: (text: string) => void notes.push(text) },
   } as unknown as CliPorts;
-  const options = { isFollowed: false, tail: 10, silentMs: 50 };
+  const options = { isFollowed: false, tail: 10, idleTimeoutMs: 50 };
   await streamServiceLog(ports, 'pgswarm-orders-pg1', options, (line) => void lines.push(line));
   return { lines, notes };
 }

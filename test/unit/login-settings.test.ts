@@ -16,11 +16,11 @@ function statementsFor(
   base: readonly string[],
   second: readonly string[],
 ): readonly string[] {
-  const seen = [
+  const observed = [
     role('web', ['pgswarm.login_number=2', ...base]),
     role('web_2', ['role=web', 'pgswarm.login_of=web', 'pgswarm.login_number=1', ...second]),
   ];
-  return planLoginChange('web', login, { seen, verifier: () => 'unused' }).statements;
+  return planLoginChange('web', login, { observed, verifier: () => 'unused' }).statements;
 }
 
 for (const [title, login] of Object.entries({

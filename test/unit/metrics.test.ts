@@ -482,7 +482,7 @@ describe('operator instrumentation', () => {
         failed: () => 'stale',
       },
       { monotonicMs: () => nowMs },
-      { round: (...told) => rounds.push(told) },
+      { recordIteration: (...told) => rounds.push(told) },
     );
     await loop.observe();
     loop.decide();
@@ -514,8 +514,8 @@ describe('operator instrumentation', () => {
 });
 
 describe('instance manager instrumentation', () => {
-  const control = (beat: ControlClientPort['beat']): ControlClientPort => ({
-    beat,
+  const control = (sendHeartbeat: ControlClientPort['sendHeartbeat']): ControlClientPort => ({
+    sendHeartbeat,
     watch: () => Promise.resolve(null),
     close: () => undefined,
   });
@@ -542,12 +542,12 @@ describe('instance manager instrumentation', () => {
 
   it('counts successful and failed heartbeats', async () => {
     const answer = {} as ControlResponse;
-    expect(await metrics.timed(control(() => Promise.resolve(answer))).beat({} as Report)).to.equal(
-      answer,
-    );
+    expect(
+      await metrics.timed(control(() => Promise.resolve(answer))).sendHeartbeat({} as Report),
+    ).to.equal(answer);
     const noLeader = new OperatingError('transient', 'NoLeader', 'no operator is leading');
     const silent = metrics.timed(control(() => Promise.reject(noLeader)));
-    expect(await failureOf(silent.beat({} as Report))).to.equal(noLeader);
+    expect(await failureOf(silent.sendHeartbeat({} as Report))).to.equal(noLeader);
     await shows('operator_request_duration_seconds_count', 1);
     await shows('operator_request_failures_total', 1);
   });

@@ -57,9 +57,9 @@ const STREAMING = { status: 'streaming', host: 'pg2' };
 const DIVERGED: UpstreamComparison = { kind: 'diverged', fork: { timeline: 1, endLsn: '0/60' } };
 const standing = (seen: UpstreamComparison | null) => ({
   upstream: UPSTREAM,
-  standing: seen,
-  suspicion: null,
-  isAcquitted: false,
+  comparison: seen,
+  replicationError: null,
+  isDivergenceRuledOut: false,
   failed: {},
 });
 
@@ -94,7 +94,7 @@ const SILENCE = { reason: 'NotAnswering', message: 'role "postgres" is not permi
 const facts = (changes: Partial<LocalServerState>): LocalServerState => ({
   task: null,
   term: 4,
-  marks: { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4 },
+  markers: { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4 },
   rejoin: null,
   volume: {
     kind: 'tagged',
@@ -102,27 +102,27 @@ const facts = (changes: Partial<LocalServerState>): LocalServerState => ({
   },
   postgres: stopped(false),
   upstream: UPSTREAM,
-  isToLeave: false,
-  hasLeft: false,
-  isReadyToChange: false,
+  mustDetach: false,
+  isDetached: false,
+  isPreparedForSwitchover: false,
   hasSettings: true,
   hasRoles: true,
-  mayBegin: true,
+  mayStartPrimary: true,
   mayPromote: true,
   syncApplied: '',
   restartedFor: null,
   positions: {},
   slots: [],
   logicalSlots: [],
-  awaited: null,
+  synchronizedSlots: null,
   checkpointedFor: null,
-  silence: null,
+  queryProblem: null,
   streamProblem: null,
-  isOutOfReach: false,
-  misledBy: null,
-  isSecluded: false,
+  isUpstreamUnreachable: false,
+  unreachableAddress: null,
+  isClientAccessDisabled: false,
   isUnreadable: false,
-  missed: null,
+  unreachedRestoreId: null,
   ...changes,
 });
 const empty = { volume: { kind: 'empty' }, postgres: nothing } as const;
@@ -182,12 +182,12 @@ const rows: readonly Row[] = [
       task: primary(),
       postgres: runsPrimary,
       logicalSlots: [feed],
-      awaited: ['pgswarm_pg2'],
+      synchronizedSlots: ['pgswarm_pg2'],
     },
   },
   {
     name: 'slot settings are cleared when the last failover slot is dropped',
-    facts: { task: primary(), postgres: runsPrimary, awaited: ['pgswarm_pg2'] },
+    facts: { task: primary(), postgres: runsPrimary, synchronizedSlots: ['pgswarm_pg2'] },
     action: { kind: 'set-awaited', slots: null },
   },
   {
@@ -195,7 +195,7 @@ const rows: readonly Row[] = [
     facts: {
       task: { ...standby, subscribersAwait: [], outdatedSlots: ['feed'] },
       postgres: { ...runsStandby, receiver: STREAMING },
-      awaited: [],
+      synchronizedSlots: [],
       logicalSlots: [feed, { ...feed, name: 'other' }],
     },
     action: { kind: 'drop-outdated-slots', slots: ['feed'] },
@@ -205,7 +205,7 @@ const rows: readonly Row[] = [
     facts: {
       task: { ...standby, subscribersAwait: [], outdatedSlots: ['feed'] },
       postgres: { ...runsStandby, receiver: STREAMING },
-      awaited: [],
+      synchronizedSlots: [],
       logicalSlots: [{ ...feed, synced: true }],
     },
   },
@@ -233,7 +233,7 @@ const rows: readonly Row[] = [
       task: { ...standby, upstream: { ...UPSTREAM, slot: null } },
       upstream: { ...UPSTREAM, slot: null },
       postgres: runsStandby,
-      marks: { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4, hasOldCopy: true },
+      markers: { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4, hasOldCopy: true },
     },
     action: { kind: 'settle' },
   },
@@ -255,7 +255,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'a restored copy starts isolated from clients',
-    facts: { task: restored, postgres: stopped(false), marks: withCopy },
+    facts: { task: restored, postgres: stopped(false), markers: withCopy },
     action: { kind: 'start-restored', id: 'r1' },
   },
   {
@@ -263,23 +263,23 @@ const rows: readonly Row[] = [
     facts: {
       task: { kind: 'restored', order: { ...order, id: 'r2' } },
       postgres: stopped(false),
-      marks: withCopy,
+      markers: withCopy,
     },
     action: { kind: 'restore', order: { ...order, id: 'r2' } },
   },
   {
     name: 'an unaccepted restore is rolled back before the server becomes primary',
-    facts: { task: primary(), postgres: stopped(true), marks: withCopy },
+    facts: { task: primary(), postgres: stopped(true), markers: withCopy },
     action: { kind: 'leave-restored' },
   },
   {
     name: 'a running restored copy is stopped before the rollback',
-    facts: { task: primary(), postgres: runsStandby, marks: withCopy },
+    facts: { task: primary(), postgres: runsStandby, markers: withCopy },
     action: { kind: 'stop' },
   },
   {
     name: 'a restore is rolled back before the server becomes a standby',
-    facts: { task: standby, postgres: stopped(true), marks: withCopy },
+    facts: { task: standby, postgres: stopped(true), markers: withCopy },
     action: { kind: 'leave-restored' },
   },
   {
@@ -287,8 +287,8 @@ const rows: readonly Row[] = [
     facts: {
       task: primary({ accepted: 'r1' }),
       postgres: runsPrimary,
-      isSecluded: true,
-      marks: withCopy,
+      isClientAccessDisabled: true,
+      markers: withCopy,
     },
     action: { kind: 'stop' },
   },
@@ -297,18 +297,18 @@ const rows: readonly Row[] = [
     facts: {
       task: primary({ accepted: 'r1' }),
       postgres: stopped(false),
-      marks: withCopy,
-      mayBegin: false,
+      markers: withCopy,
+      mayStartPrimary: false,
     },
   },
   {
     name: 'an accepted copy starts as primary with a lease',
-    facts: { task: primary({ accepted: 'r1' }), postgres: stopped(false), marks: withCopy },
+    facts: { task: primary({ accepted: 'r1' }), postgres: stopped(false), markers: withCopy },
     action: { kind: 'start-primary' },
   },
   {
     name: 'the original data is deleted once the accepted copy is primary',
-    facts: { task: primary({ accepted: 'r1' }), postgres: runsPrimary, marks: withCopy },
+    facts: { task: primary({ accepted: 'r1' }), postgres: runsPrimary, markers: withCopy },
     action: { kind: 'keep-restored' },
   },
   // Without an assignment.
@@ -405,13 +405,13 @@ const rows: readonly Row[] = [
   },
   ...[primary(), standby].map((task): Row => ({
     name: `a ${task.kind} that rejects connections still receives new settings`,
-    facts: { task, postgres: { state: 'unknown' }, hasSettings: false, silence: SILENCE },
+    facts: { task, postgres: { state: 'unknown' }, hasSettings: false, queryProblem: SILENCE },
     action: { kind: 'reconfigure' },
     problem: 'NotAnswering',
   })),
   ...[primary({ restartFor: 'r1' }), { ...standby, restartFor: 'r1' }].map((task): Row => ({
     name: `a ${task.kind} that rejects connections is restarted on request`,
-    facts: { task, postgres: { state: 'unknown' }, silence: SILENCE },
+    facts: { task, postgres: { state: 'unknown' }, queryProblem: SILENCE },
     action: { kind: 'restart', requestId: 'r1' },
     problem: 'NotAnswering',
   })),
@@ -431,13 +431,13 @@ const rows: readonly Row[] = [
       task: primary({ checkpointFor: '4-1', isAboutToStop: true }),
       postgres: runsPrimary,
     },
-    action: { kind: 'get-ready', isAboutToChange: true },
+    action: { kind: 'get-ready', isRoleChangeImminent: true },
   },
   {
     name: 'the final CHECKPOINT is marked as preceding a shutdown',
     facts: {
       task: primary({ checkpointFor: '4-1', isAboutToStop: true }),
-      ...{ postgres: runsPrimary, isReadyToChange: true },
+      ...{ postgres: runsPrimary, isPreparedForSwitchover: true },
     },
     action: { kind: 'checkpoint', changeId: '4-1', isAboutToStop: true },
   },
@@ -506,7 +506,7 @@ const rows: readonly Row[] = [
   {
     name: 'a former primary is compared with its successor first',
     facts: { task: standby },
-    action: { kind: 'compare', upstream: UPSTREAM, suspicion: null },
+    action: { kind: 'compare', upstream: UPSTREAM, replicationError: null },
   },
   {
     name: 'a former primary skips the comparison if its successor took over at its final LSN',
@@ -516,15 +516,15 @@ const rows: readonly Row[] = [
   {
     name: 'a former primary with WAL past the switchover LSN is compared',
     facts: { task: { ...standby, endsAt: '0/50' } },
-    action: { kind: 'compare', upstream: UPSTREAM, suspicion: null },
+    action: { kind: 'compare', upstream: UPSTREAM, replicationError: null },
   },
   {
     name: 'a former primary is compared after it fails to follow its successor',
     facts: {
       task: { ...standby, endsAt: '0/A0' },
-      rejoin: { ...standing(null), suspicion: 'forked off' },
+      rejoin: { ...standing(null), replicationError: 'forked off' },
     },
-    action: { kind: 'compare', upstream: UPSTREAM, suspicion: 'forked off' },
+    action: { kind: 'compare', upstream: UPSTREAM, replicationError: 'forked off' },
   },
   {
     name: 'a former primary starts as a standby if it has not diverged',
@@ -537,7 +537,7 @@ const rows: readonly Row[] = [
       task: standby,
       rejoin: { ...standing({ kind: 'aligned' }), upstream: OTHER_UPSTREAM },
     },
-    action: { kind: 'compare', upstream: UPSTREAM, suspicion: null },
+    action: { kind: 'compare', upstream: UPSTREAM, replicationError: null },
   },
   {
     name: 'a standby starts without a comparison',
@@ -549,12 +549,12 @@ const rows: readonly Row[] = [
     facts: {
       task: standby,
       postgres: stopped(true),
-      rejoin: { ...standing(null), suspicion: 'requested timeline 2 is not a child' },
+      rejoin: { ...standing(null), replicationError: 'requested timeline 2 is not a child' },
     },
     action: {
       kind: 'compare',
       upstream: UPSTREAM,
-      suspicion: 'requested timeline 2 is not a child',
+      replicationError: 'requested timeline 2 is not a child',
     },
   },
   {
@@ -564,7 +564,7 @@ const rows: readonly Row[] = [
       postgres: runsStandby,
       streamProblem: { reason: 'TimelineDiverged', message: 'forked off' },
     },
-    action: { kind: 'compare', upstream: UPSTREAM, suspicion: 'forked off' },
+    action: { kind: 'compare', upstream: UPSTREAM, replicationError: 'forked off' },
   },
   {
     name: 'a standby that never becomes consistent is compared while it starts',
@@ -573,7 +573,7 @@ const rows: readonly Row[] = [
       postgres: { state: 'starting', recoveryBytes: null },
       streamProblem: { reason: 'WalRemoved', message: 'removed' },
     },
-    action: { kind: 'compare', upstream: UPSTREAM, suspicion: 'removed' },
+    action: { kind: 'compare', upstream: UPSTREAM, replicationError: 'removed' },
   },
   {
     name: 'errors from the previous upstream are ignored when the upstream changes',
@@ -596,7 +596,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'a partially rewound server is recloned without a comparison',
-    facts: { task: standby, marks: { ...EMPTY_VOLUME_MARKERS, isHalfRewound: true } },
+    facts: { task: standby, markers: { ...EMPTY_VOLUME_MARKERS, isRewindInterrupted: true } },
     action: {
       kind: 'reclone',
       upstream: UPSTREAM,
@@ -610,7 +610,7 @@ const rows: readonly Row[] = [
     facts: {
       task: { ...standby, recloneFor: 'r7' },
       postgres: { ...runsStandby, receiver: STREAMING },
-      marks: { ...EMPTY_VOLUME_MARKERS, reclonedFor: 'r6' },
+      markers: { ...EMPTY_VOLUME_MARKERS, reclonedFor: 'r6' },
     },
     action: {
       kind: 'reclone',
@@ -633,7 +633,7 @@ const rows: readonly Row[] = [
     facts: {
       task: { ...standby, recloneFor: 'r7' },
       postgres: { ...runsStandby, receiver: STREAMING },
-      marks: { ...EMPTY_VOLUME_MARKERS, reclonedFor: 'r7' },
+      markers: { ...EMPTY_VOLUME_MARKERS, reclonedFor: 'r7' },
     },
   },
   {
@@ -665,7 +665,7 @@ const rows: readonly Row[] = [
     facts: {
       task: standby,
       postgres: { ...runsStandby, receiver: STREAMING },
-      marks: { ...EMPTY_VOLUME_MARKERS, strayLsn: '0/60' },
+      markers: { ...EMPTY_VOLUME_MARKERS, strayLsn: '0/60' },
     },
     action: {
       kind: 'reclone',
@@ -676,15 +676,18 @@ const rows: readonly Row[] = [
   },
   {
     name: 'a standby that replayed stray WAL does not start without an assignment',
-    facts: { postgres: stopped(true), marks: { ...EMPTY_VOLUME_MARKERS, strayLsn: '0/60' } },
+    facts: { postgres: stopped(true), markers: { ...EMPTY_VOLUME_MARKERS, strayLsn: '0/60' } },
   },
   {
     name: 'a partially rewound server does not start without an assignment',
-    facts: { postgres: stopped(true), marks: { ...EMPTY_VOLUME_MARKERS, isHalfRewound: true } },
+    facts: {
+      postgres: stopped(true),
+      markers: { ...EMPTY_VOLUME_MARKERS, isRewindInterrupted: true },
+    },
   },
   {
     name: 'a partially rewound server does not become primary',
-    facts: { task: primary(), marks: { ...EMPTY_VOLUME_MARKERS, isHalfRewound: true } },
+    facts: { task: primary(), markers: { ...EMPTY_VOLUME_MARKERS, isRewindInterrupted: true } },
     problem: 'RewindCutShort',
   },
   {
@@ -692,7 +695,7 @@ const rows: readonly Row[] = [
     facts: {
       task: standby,
       postgres: { ...runsStandby, receiver: STREAMING },
-      marks: { ...EMPTY_VOLUME_MARKERS, hasOldCopy: true },
+      markers: { ...EMPTY_VOLUME_MARKERS, hasOldCopy: true },
     },
   },
   {
@@ -700,17 +703,17 @@ const rows: readonly Row[] = [
     facts: {
       task: standby,
       postgres: { ...runsStandby, receiver: STREAMING, upstreamLsn: '0/A0' },
-      marks: { ...EMPTY_VOLUME_MARKERS, hasOldCopy: true },
+      markers: { ...EMPTY_VOLUME_MARKERS, hasOldCopy: true },
     },
     action: { kind: 'settle' },
   },
   {
     name: 'a restored copy is kept during a wait task',
-    facts: { task: wait, postgres: stopped(false), marks: withCopy },
+    facts: { task: wait, postgres: stopped(false), markers: withCopy },
   },
   {
     name: 'a restore is rolled back if the cluster state has been recreated',
-    facts: { task: wait, term: 0, postgres: stopped(false), marks: withCopy },
+    facts: { task: wait, term: 0, postgres: stopped(false), markers: withCopy },
     action: { kind: 'leave-restored' },
   },
   {
@@ -718,7 +721,7 @@ const rows: readonly Row[] = [
     facts: {
       task: primary(),
       postgres: runsPrimary,
-      marks: { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4, hasOldCopy: true },
+      markers: { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4, hasOldCopy: true },
     },
   },
   {
@@ -748,33 +751,33 @@ const rows: readonly Row[] = [
   {
     name: 'a standby prepares for its promotion',
     facts: { task: { ...standby, isRoleChanging: true }, postgres: runsStandby },
-    action: { kind: 'get-ready', isAboutToChange: true },
+    action: { kind: 'get-ready', isRoleChangeImminent: true },
   },
   {
     name: 'a standby undoes its preparation if the promotion is cancelled',
-    facts: { task: standby, postgres: runsStandby, isReadyToChange: true },
-    action: { kind: 'get-ready', isAboutToChange: false },
+    facts: { task: standby, postgres: runsStandby, isPreparedForSwitchover: true },
+    action: { kind: 'get-ready', isRoleChangeImminent: false },
   },
   {
     name: 'a standby detaches from its upstream before answering a roll call',
-    facts: { task: standby, postgres: runsStandby, isToLeave: true },
+    facts: { task: standby, postgres: runsStandby, mustDetach: true },
     action: { kind: 'leave-upstream' },
   },
   {
     name: 'a detached standby does not reconnect',
     facts: {
       ...{ task: standbyAt('10.0.0.7'), postgres: runsStandby, upstream: null },
-      ...{ isToLeave: true, hasLeft: true },
+      ...{ mustDetach: true, isDetached: true },
     },
   },
   {
     name: 'a detached standby restarts without an upstream',
-    facts: { task: standby, postgres: stopped(true), upstream: null, isToLeave: true },
+    facts: { task: standby, postgres: stopped(true), upstream: null, mustDetach: true },
     action: { kind: 'start-standby', upstream: null },
   },
   {
     name: 'a detached standby reconnects when the roll call is cancelled',
-    facts: { task: standby, postgres: runsStandby, upstream: null, hasLeft: true },
+    facts: { task: standby, postgres: runsStandby, upstream: null, isDetached: true },
     action: { kind: 'follow', upstream: UPSTREAM },
   },
   {
@@ -829,17 +832,17 @@ const rows: readonly Row[] = [
       task: standbyAt('10.0.0.7'),
       postgres: runsStandby,
       upstream: at('10.0.0.7'),
-      isOutOfReach: true,
+      isUpstreamUnreachable: true,
     },
-    action: { kind: 'follow', upstream: UPSTREAM, misledBy: '10.0.0.7' },
+    action: { kind: 'follow', upstream: UPSTREAM, unreachableAddress: '10.0.0.7' },
   },
   {
     name: 'a standby does not return to an unreachable address',
-    facts: { task: standbyAt('10.0.0.7'), postgres: runsStandby, misledBy: '10.0.0.7' },
+    facts: { task: standbyAt('10.0.0.7'), postgres: runsStandby, unreachableAddress: '10.0.0.7' },
   },
   {
     name: 'a standby accepts a new address after an unreachable address',
-    facts: { task: standbyAt('10.0.0.8'), postgres: runsStandby, misledBy: '10.0.0.7' },
+    facts: { task: standbyAt('10.0.0.8'), postgres: runsStandby, unreachableAddress: '10.0.0.7' },
     action: { kind: 'follow', upstream: at('10.0.0.8') },
   },
   {
@@ -1018,13 +1021,13 @@ describe('an action in progress', () => {
     },
     {
       name: 'a comparison is aborted when the upstream address changes',
-      action: { kind: 'compare', upstream: at('10.0.0.7'), suspicion: null },
+      action: { kind: 'compare', upstream: at('10.0.0.7'), replicationError: null },
       task: standbyAt('10.0.0.8'),
       superseded: true,
     },
     {
       name: 'a comparison continues if the new task has no upstream address',
-      action: { kind: 'compare', upstream: at('10.0.0.7'), suspicion: null },
+      action: { kind: 'compare', upstream: at('10.0.0.7'), replicationError: null },
       task: standby,
       superseded: false,
     },

@@ -29,8 +29,8 @@ describe('off-site uploads', () => {
     const remote = new OffSiteRepository(store, keys);
     const found: Record<string, string> = {};
     for (const [item, seen] of await remote.items(BASE, signal)) {
-      if (seen.whole === null || item.startsWith('owner/')) continue;
-      const parts = listUploadParts(item, seen.whole).map(
+      if (seen.completeUpload === null || item.startsWith('owner/')) continue;
+      const parts = listUploadParts(item, seen.completeUpload).map(
         async (part) => await remote.getPart(BASE, part, signal),
       );
       found[item] = Buffer.concat(await Promise.all(parts)).toString('latin1');
@@ -211,7 +211,7 @@ describe('off-site uploads', () => {
       await server.until(({ backups }) => backups === 2);
       const name = damage(new RegExp(`backups/${id}`), changes.overwritten);
       store.refuse('put');
-      server.scrubEveryMs = 0;
+      server.scrubIntervalMs = 0;
       server.start(store, [KEY]);
       const report = await server.until(({ backups }) => backups === 1);
       expect(report.store?.warnings.join()).to.include(name);
@@ -285,7 +285,7 @@ describe('off-site uploads', () => {
       it(`replaces deleted part ${part} of the open segment without a full listing`, async () => {
         server.stop();
         store.expire(/\/open\//);
-        server.confirmEveryMs = 20;
+        server.confirmIntervalMs = 20;
         server.start(store, [KEY], HOUR_MS);
         await server.untilCurrent();
         for (const content of ['two', 'three']) {

@@ -45,8 +45,8 @@ describe('open segment archiving', () => {
       pausedForMs: null,
       bytesPerSecond: null,
     };
-    const archiver = { state, isQuiet: false, goAhead: () => Promise.resolve() };
-    const histories = { learnIfPossible: () => Promise.resolve() };
+    const archiver = { state, isQuiet: false, archiveReadyFiles: () => Promise.resolve() };
+    const histories = { tryLoad: () => Promise.resolve() };
     following = new OpenSegmentArchiver({ store, archiver, histories, walDirectory, segmentBytes });
     clock = sinon.useFakeTimers({ toFake: ['performance'] });
   });

@@ -57,7 +57,7 @@ describe('an operator with multiple clusters', () => {
       },
     });
   });
-  afterEach(() => operator.lose());
+  afterEach(() => operator.stopLeading());
 
   const pairOf = (cluster: string): Pair => pairs.find(({ name }) => name === cluster)!;
 
@@ -91,7 +91,7 @@ describe('an operator with multiple clusters', () => {
   for (const [what, event, concerned] of CASES) {
     it(`refreshes ${concerned.join(', ')} after a Docker event for ${what}`, async () => {
       await declare(NAMED);
-      await operator.lead(1, true);
+      await operator.startLeading(1, true);
       await atRest();
       looks = [];
       operator.changed(event);
@@ -103,7 +103,7 @@ describe('an operator with multiple clusters', () => {
 
   it('keeps reporting a rejected file in the folder after a successful Git poll', async () => {
     await declare(['orders']);
-    await operator.lead(1, true);
+    await operator.startLeading(1, true);
     await atRest();
     const specValid = (): unknown =>
       operator
@@ -121,7 +121,7 @@ describe('an operator with multiple clusters', () => {
 
   it('reports a cluster as unknown only after listing the store', async () => {
     await declare(NAMED);
-    const begun = operator.lead(1, true);
+    const begun = operator.startLeading(1, true);
     expect(() => operator.controller('audit'))
       .to.throw()
       .with.property('kind', 'transient');
@@ -135,7 +135,7 @@ describe('an operator with multiple clusters', () => {
   // Regression: a number in a report's `archive` field crashed each operator leader in turn.
   it('keeps running when a server sends malformed reports', async () => {
     await declare(['orders']);
-    await operator.lead(1, true);
+    await operator.startLeading(1, true);
     await atRest();
     const controller = operator.controller('orders');
     const [first, second] = pairOf('orders').reports;
@@ -161,7 +161,7 @@ describe('an operator with multiple clusters', () => {
 
   it("renews the primary's lease if its malformed report affects only the status", async () => {
     await declare(['orders']);
-    await operator.lead(1, true);
+    await operator.startLeading(1, true);
     await atRest();
     const [first, second] = pairOf('orders').reports;
     for (const each of [first!, second!]) operator.report(each);
@@ -188,7 +188,7 @@ describe('an operator with multiple clusters', () => {
     const stored = (await store.read<typeof record>(specRecordName('orders')))!;
     await store.update(stored, { ...record, deletion: { removeVolumes: false } });
     applied = new Promise(() => undefined);
-    await operator.lead(1, true);
+    await operator.startLeading(1, true);
     const primary = pairOf('orders').state.primary;
     const report = pairOf('orders').reports.find(({ server }) => server === primary)!;
     const answer = operator.report(report);
@@ -208,7 +208,7 @@ describe('an operator with multiple clusters', () => {
       atOnce -= 1;
       return await update(record, value);
     };
-    await operator.lead(2, true);
+    await operator.startLeading(2, true);
     expect(operator.clusters()).to.have.length(20);
     expect(most).to.be.within(4, 8);
   });

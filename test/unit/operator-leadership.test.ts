@@ -14,7 +14,7 @@ interface Operator {
   readonly connection: Connection;
   readonly told: string[];
   /** Whether the predecessor's leases had expired, for each takeover. */
-  readonly areLeasesOver: boolean[];
+  readonly haveLeasesExpired: boolean[];
 }
 
 describe('operator leadership', () => {
@@ -40,20 +40,20 @@ describe('operator leadership', () => {
   function start(name: string, own?: Store): Operator {
     const connection: Connection = { state: 'open' };
     const told: string[] = [];
-    const areLeasesOver: boolean[] = [];
+    const haveLeasesExpired: boolean[] = [];
     const leadership = new LeaderElection({
       store: own ?? through(store, connection),
       clock: { monotonicMs: () => performance.now(), now: () => new Date(0) },
       log: createLogger({ silent: true }),
       self: { holder: name, address: `${name}:7700`, node: `node-${name}` },
-      onLead: (epoch, areOver) => {
+      onElected: (epoch, areOver) => {
         told.push(`leads ${epoch}`);
-        areLeasesOver.push(areOver);
+        haveLeasesExpired.push(areOver);
       },
-      onLose: () => told.push('loses'),
+      onLeadershipLost: () => told.push('loses'),
     });
     leadership.start();
-    const operator = { leadership, connection, told, areLeasesOver };
+    const operator = { leadership, connection, told, haveLeasesExpired };
     operators.push(operator);
     return operator;
   }
@@ -129,7 +129,7 @@ describe('operator leadership', () => {
     await a.leadership.release();
     await time.tickAsync(3_000);
     expect(b.told).to.deep.equal(['leads 3']);
-    expect(b.areLeasesOver).to.deep.equal([false]);
+    expect(b.haveLeasesExpired).to.deep.equal([false]);
   });
 
   it('is reacquired if the designated successor does not exist', async () => {

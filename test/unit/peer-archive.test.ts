@@ -27,7 +27,7 @@ const wanted = { file: '000000010000000000000003', systemIdentifier: '7' };
 const holdings: ArchivedWalInventory = { systemIdentifier: '7', ranges: [], histories: {} };
 
 const whole: ArchiveReaderPort = {
-  holdings: () => holdings,
+  walInventory: () => holdings,
   open: (file, systemIdentifier) => {
     const isThere = file === wanted.file && systemIdentifier === wanted.systemIdentifier;
     const found = { stored, bytes: bytes.length, stream: Readable.from([bytes]) };

@@ -33,7 +33,10 @@ const NO_BACKUPS: BackupReaderPort = {
   files: () => Promise.reject(new Error('none')),
   openFile: () => Promise.resolve(null),
 };
-const NO_ARCHIVE: ArchiveReaderPort = { holdings: () => null, open: () => Promise.resolve(null) };
+const NO_ARCHIVE: ArchiveReaderPort = {
+  walInventory: () => null,
+  open: () => Promise.resolve(null),
+};
 const never = new Promise<never>(() => undefined);
 
 describe('requesting promises from peers', () => {
@@ -403,7 +406,7 @@ describe('requesting promises from peers', () => {
         const exchange = new SignedHttpClient('orders', ours);
         const body = JSON.stringify({ ...question, to: 'pg2' });
         for (let count = 0; count < 2; count += 1) {
-          const answer = await exchange.ask(
+          const answer = await exchange.request(
             { host: '127.0.0.2', port },
             { path: '/v1/promise', body, timeoutMs: 2000 },
           );
@@ -422,7 +425,7 @@ describe('requesting promises from peers', () => {
       const exchange = new SignedHttpClient(cluster, own);
       const text = JSON.stringify(body);
       return await exchange
-        .ask({ host: '127.0.0.2', port }, { path, body: text, timeoutMs: 2000 })
+        .request({ host: '127.0.0.2', port }, { path, body: text, timeoutMs: 2000 })
         .finally(() => exchange.close());
     }
   });

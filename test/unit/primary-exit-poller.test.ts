@@ -5,13 +5,13 @@ describe('polling Swarm after the primary disconnects', () => {
   /** Runs the poller against the given sequence of Swarm responses. The last response repeats. */
   async function suspected(
     answers: readonly (boolean | Error)[],
-    heardAtMs: () => number | null = () => null,
+    lastReportAtMs: () => number | null = () => null,
   ): Promise<{ readonly asked: number; readonly looks: number }> {
     let [asked, looks] = [0, 0];
     await new Promise<void>((resolve) => {
       const suspicion = new PrimaryExitPoller({
         clock: { monotonicMs: () => performance.now() },
-        heardAtMs,
+        lastReportAtMs,
         isPrimary: (server) => server === 'pg1' && looks === 0,
         hasEnded: (server) => {
           expect(server).to.equal('pg1');
@@ -50,7 +50,7 @@ describe('polling Swarm after the primary disconnects', () => {
     let asked = 0;
     const suspicion = new PrimaryExitPoller({
       clock: { monotonicMs: () => performance.now() },
-      heardAtMs: () => null,
+      lastReportAtMs: () => null,
       isPrimary: () => false,
       hasEnded: () => Promise.resolve((asked += 1) > 1),
       onEnded: () => undefined,

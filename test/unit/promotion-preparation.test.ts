@@ -38,7 +38,7 @@ describe('promotion preparation', () => {
     afterEach(() => sandbox.restore());
 
     it('is woken repeatedly until the promotion completes', async () => {
-      await summaries.stayAwake(true);
+      await summaries.setKeepAwake(true);
       clock.tick(1000);
       expect(woken).to.equal(10);
       await summaries.whilePromoting(promote);
@@ -48,7 +48,7 @@ describe('promotion preparation', () => {
     });
 
     it('is no longer signalled after a timeout, because its PID may be reused', async () => {
-      await summaries.stayAwake(true);
+      await summaries.setKeepAwake(true);
       clock.tick(10_500);
       woken = 0;
       clock.tick(9000);

@@ -47,14 +47,14 @@ const CONTENTS = 'table "public"."orders", "v1.0"."Order Lines"';
 const PUBLICATIONS: readonly {
   readonly what: string;
   readonly wanted?: Partial<PublicationSpec> | null;
-  readonly seen?: Partial<ObservedPublication> | null;
-  readonly given?: readonly string[];
+  readonly observed?: Partial<ObservedPublication> | null;
+  readonly ownedNames?: readonly string[];
   readonly statements: readonly string[];
 }[] = [
   {
     what: 'is created and recorded as managed',
-    seen: null,
-    given: [],
+    observed: null,
+    ownedNames: [],
     statements: [
       `create publication "sales" for ${CONTENTS} with (publish = 'insert, update, delete, truncate')`,
       NOTED,
@@ -64,12 +64,12 @@ const PUBLICATIONS: readonly {
   {
     what: 'includes all tables if none are listed',
     wanted: { tables: [], publish: ['insert'] },
-    seen: null,
+    observed: null,
     statements: [`create publication "sales" for all tables with (publish = 'insert')`],
   },
   {
     what: 'is recreated if it was FOR ALL TABLES',
-    seen: { hasAllTables: true, tables: [] },
+    observed: { hasAllTables: true, tables: [] },
     statements: [
       'drop publication "sales"',
       `create publication "sales" for ${CONTENTS} with (publish = 'insert, update, delete, truncate')`,
@@ -77,12 +77,12 @@ const PUBLICATIONS: readonly {
   },
   {
     what: 'regains a manually removed table',
-    seen: { tables: PUBLISHED.tables.slice(1) },
+    observed: { tables: PUBLISHED.tables.slice(1) },
     statements: [`alter publication "sales" set ${CONTENTS}`],
   },
   {
     what: 'keeps an implicitly added child table',
-    seen: { tables: [...PUBLISHED.tables, { ...orders, table: 'old', isInherited: true }] },
+    observed: { tables: [...PUBLISHED.tables, { ...orders, table: 'old', isInherited: true }] },
     statements: [],
   },
   {
@@ -128,7 +128,7 @@ const create = (options: string): string =>
 
 const SUBSCRIPTIONS: readonly {
   readonly what: string;
-  readonly seen?: Partial<ObservedSubscription>;
+  readonly observed?: Partial<ObservedSubscription>;
   readonly publisher?: Partial<ObservedPublisher>;
   readonly tables?: SubscriberTableState;
   readonly majorVersion?: number;
@@ -192,10 +192,10 @@ const SUBSCRIPTIONS: readonly {
     statements: [],
     problem: /^table "public"."orders" in database reports is not empty and has no primary key/,
   },
-  { what: 'that matches the spec is unchanged', seen: {}, statements: [] },
+  { what: 'that matches the spec is unchanged', observed: {}, statements: [] },
   {
     what: 'gets a new connection, publication and table',
-    seen: { connection: 'host=b', publications: ['old'], synchronousCommit: 'off' },
+    observed: { connection: 'host=b', publications: ['old'], synchronousCommit: 'off' },
     tables: BEGIN,
     statements: [
       `alter subscription "sales" connection 'host=a'`,
@@ -206,7 +206,7 @@ const SUBSCRIPTIONS: readonly {
   },
   {
     what: 'that is disabled is not refreshed',
-    seen: { isEnabled: false },
+    observed: { isEnabled: false },
     tables: BEGIN,
     statements: [],
   },
@@ -214,16 +214,16 @@ const SUBSCRIPTIONS: readonly {
 
 const STANDSTILLS: readonly {
   readonly what: string;
-  readonly seen?: Partial<ObservedSubscription>;
+  readonly observed?: Partial<ObservedSubscription>;
   readonly slot?: ObservedPublisher['slot'];
-  readonly words?: string;
+  readonly recentError?: string;
   readonly problem: RegExp | null;
-  readonly mayPass?: boolean;
+  readonly mayBeTransient?: boolean;
 }[] = [
   { what: 'nothing', problem: null },
   {
     what: 'that it is disabled',
-    seen: { isEnabled: false },
+    observed: { isEnabled: false },
     problem: /ALTER SUBSCRIPTION "sales" ENABLE/,
   },
   {
@@ -238,15 +238,15 @@ const STANDSTILLS: readonly {
   },
   {
     what: "PostgreSQL's error message",
-    words: 'duplicate key',
+    recentError: 'duplicate key',
     problem: /^duplicate key$/,
-    mayPass: true,
+    mayBeTransient: true,
   },
   {
     what: 'that no worker runs',
-    seen: { hasWorker: false },
+    observed: { hasWorker: false },
     problem: /^no apply worker/,
-    mayPass: true,
+    mayBeTransient: true,
   },
 ];
 
@@ -254,24 +254,30 @@ const checked = (spec: SpecDraft): readonly string[] =>
   checkLogicalReplication(spec).map(({ path, message }) => `${path}: ${message}`);
 
 describe('logical replication', () => {
-  for (const { what, wanted = {}, seen = {}, given = ['sales'], statements } of PUBLICATIONS) {
+  for (const {
+    what,
+    wanted = {},
+    observed = {},
+    ownedNames = ['sales'],
+    statements,
+  } of PUBLICATIONS) {
     it(`a publication ${what}`, () => {
       const change = planPublicationChange(
         PUBLICATION,
         wanted === null ? undefined : { ...PUBLICATION, ...wanted },
-        { seen: seen === null ? undefined : { ...PUBLISHED, ...seen }, given },
+        { observed: observed === null ? undefined : { ...PUBLISHED, ...observed }, ownedNames },
       );
       expect(change.statements).to.deep.equal(statements);
-      expect(change.given).to.deep.equal(wanted === null ? [] : ['sales']);
+      expect(change.ownedNames).to.deep.equal(wanted === null ? [] : ['sales']);
     });
   }
 
   it('a manually created publication is not recorded as managed', () => {
-    const { given } = planPublicationChange(PUBLICATION, PUBLICATION, {
-      seen: PUBLISHED,
-      given: [],
+    const { ownedNames } = planPublicationChange(PUBLICATION, PUBLICATION, {
+      observed: PUBLISHED,
+      ownedNames: [],
     });
-    expect(given).to.deep.equal([]);
+    expect(ownedNames).to.deep.equal([]);
     expect(parseManagedPublications('["sales", 5]')).to.deep.equal(['sales']);
     expect(parseManagedPublications('a user comment')).to.deep.equal([]);
   });
@@ -287,14 +293,21 @@ describe('logical replication', () => {
     }
   });
 
-  for (const { what, seen, publisher, tables, majorVersion = 17, ...expected } of SUBSCRIPTIONS) {
+  for (const {
+    what,
+    observed,
+    publisher,
+    tables,
+    majorVersion = 17,
+    ...expected
+  } of SUBSCRIPTIONS) {
     it(`a subscription ${what}`, () => {
       const { statements, problem } = planSubscriptionChange(
         WANTED,
-        seen === undefined ? undefined : { ...SEEN, ...seen },
+        observed === undefined ? undefined : { ...SEEN, ...observed },
         {
           publisher: { ...PUBLISHER, ...publisher },
-          tables: tables ?? (seen === undefined ? BEGIN : COPIED),
+          tables: tables ?? (observed === undefined ? BEGIN : COPIED),
           majorVersion,
         },
       );
@@ -304,12 +317,22 @@ describe('logical replication', () => {
     });
   }
 
-  for (const { what, seen, slot = SLOT, words = null, problem, mayPass = false } of STANDSTILLS) {
+  for (const {
+    what,
+    observed,
+    slot = SLOT,
+    recentError = null,
+    problem,
+    mayBeTransient = false,
+  } of STANDSTILLS) {
     it(`a subscription reports ${what}`, () => {
-      const trouble = detectSubscriptionStall({ ...SEEN, ...seen }, { publisher: { slot }, words });
+      const trouble = detectSubscriptionStall(
+        { ...SEEN, ...observed },
+        { publisher: { slot }, recentError },
+      );
       if (problem === null) return expect(trouble).to.equal(null);
       expect(trouble?.problem).to.match(problem);
-      return expect(trouble?.mayPass).to.equal(mayPass);
+      return expect(trouble?.mayBeTransient).to.equal(mayBeTransient);
     });
   }
 
@@ -363,12 +386,12 @@ describe('logical replication', () => {
     ];
     say(backend, 'LOG', started);
     say('client backend', 'ERROR', 'a typing error');
-    expect(words.of('sales', 1000)).to.equal(null);
+    expect(words.getRecentError('sales', 1000)).to.equal(null);
     say(backend, 'ERROR', 'duplicate key');
     say(backend, 'ERROR', 'from an unknown process', '8');
-    expect(words.of('sales', 2000)).to.equal('duplicate key');
-    expect(words.of('other', 2000)).to.equal(null);
-    expect(words.of('sales', 60_000)).to.equal(null);
+    expect(words.getRecentError('sales', 2000)).to.equal('duplicate key');
+    expect(words.getRecentError('other', 2000)).to.equal(null);
+    expect(words.getRecentError('sales', 60_000)).to.equal(null);
   });
 
   it('accepts publications regardless of the case of the wal_level value', () => {

@@ -22,7 +22,7 @@ const UPSTREAM: Upstream = {
 };
 
 const facts = (changes: Partial<RejoinContext>): RejoinContext => ({
-  ...{ upstream: 'pg2', isHalfRewound: false, standing: { kind: 'aligned' }, failed: {} },
+  ...{ upstream: 'pg2', isRewindInterrupted: false, comparison: { kind: 'aligned' }, failed: {} },
   ...changes,
 });
 
@@ -35,20 +35,20 @@ const rows: readonly {
   { name: 'starts a server that has not diverged', facts: {}, rung: 'start', because: '' },
   {
     name: 'rewinds a diverged server',
-    facts: { standing: DIVERGED },
+    facts: { comparison: DIVERGED },
     rung: 'rewind',
     because: 'the local WAL extends past 0/3000060, where pg2 forked from timeline 1',
   },
   {
     name: 'reclones a diverged server after a failed rewind, and gives both reasons',
-    facts: { standing: DIVERGED, failed: { rewind: 'pg_rewind: no' } },
+    facts: { comparison: DIVERGED, failed: { rewind: 'pg_rewind: no' } },
     rung: 'reclone',
     because:
       'the local WAL extends past 0/3000060, where pg2 forked from timeline 1; pg_rewind: no',
   },
   {
     name: 'always reclones a partially rewound server',
-    facts: { isHalfRewound: true, standing: DIVERGED },
+    facts: { isRewindInterrupted: true, comparison: DIVERGED },
     rung: 'reclone',
     because:
       'an interrupted rewind left the data directory unusable; ' +
@@ -56,7 +56,7 @@ const rows: readonly {
   },
   {
     name: 'reclones if the upstream has removed required WAL',
-    facts: { standing: OUTRUN },
+    facts: { comparison: OUTRUN },
     rung: 'reclone',
     because:
       'pg2 has already removed WAL segment 000000010000000000000003; ' +
@@ -88,12 +88,14 @@ describe('rejoin method selection', () => {
     const failures: readonly RejoinState['failed'][] = [
       ...[{}, { start: 's' }, { rewind: 'r' }, { start: 's', rewind: 'r' }],
     ];
-    for (const standing of standings) {
+    for (const comparison of standings) {
       for (const failed of failures) {
-        for (const isHalfRewound of [false, true]) {
-          const { name } = chooseRejoinMethod(facts({ standing, failed, isHalfRewound }));
-          if (name === 'start') expect([standing.kind, isHalfRewound]).to.eql(['aligned', false]);
-          if (name === 'rewind') expect([standing.kind, isHalfRewound]).to.eql(['diverged', false]);
+        for (const isRewindInterrupted of [false, true]) {
+          const { name } = chooseRejoinMethod(facts({ comparison, failed, isRewindInterrupted }));
+          if (name === 'start')
+            expect([comparison.kind, isRewindInterrupted]).to.eql(['aligned', false]);
+          if (name === 'rewind')
+            expect([comparison.kind, isRewindInterrupted]).to.eql(['diverged', false]);
           if (name !== 'reclone') expect(failed[name]).to.equal(undefined);
         }
       }
@@ -103,27 +105,39 @@ describe('rejoin method selection', () => {
 
 describe('the rejoin state', () => {
   const known: RejoinState = {
-    ...{ upstream: UPSTREAM, standing: null, suspicion: 'removed', isAcquitted: false },
+    ...{
+      upstream: UPSTREAM,
+      comparison: null,
+      replicationError: 'removed',
+      isDivergenceRuledOut: false,
+    },
     failed: { rewind: 'no' },
   };
 
   it('is reset when the upstream changes', () => {
     expect(getRejoinState(known, { ...UPSTREAM, slot: 'another' })).to.equal(known);
     expect(getRejoinState(known, { ...UPSTREAM, server: 'pg3' })).to.deep.include({
-      ...{ suspicion: null, failed: {} },
+      ...{ replicationError: null, failed: {} },
     });
-    expect(getRejoinState(null, UPSTREAM).standing).to.equal(null);
+    expect(getRejoinState(null, UPSTREAM).comparison).to.equal(null);
   });
 
   it('rules out a plain start after the second unexplained failure', () => {
     const once = applyComparisonResult(known, { kind: 'aligned' });
-    expect(once).to.deep.include({ suspicion: null, isAcquitted: true, failed: known.failed });
-    const twice = applyComparisonResult({ ...once, suspicion: 'again' }, { kind: 'aligned' });
+    expect(once).to.deep.include({
+      replicationError: null,
+      isDivergenceRuledOut: true,
+      failed: known.failed,
+    });
+    const twice = applyComparisonResult(
+      { ...once, replicationError: 'again' },
+      { kind: 'aligned' },
+    );
     expect(twice.failed).to.deep.equal({ rewind: 'no', start: 'again' });
   });
 
   it('records a comparison result that explains the failure', () => {
-    expect(applyComparisonResult(known, OUTRUN)).to.deep.equal({ ...known, standing: OUTRUN });
+    expect(applyComparisonResult(known, OUTRUN)).to.deep.equal({ ...known, comparison: OUTRUN });
   });
 
   it('has no findings at the first start', () => {

@@ -139,7 +139,7 @@ describe('parsing pg_waldump output', () => {
     lines.reduce<DivergedWalSummary>(
       (before, line) => addWalRecordToSummary(before, line, stretch, SEGMENT_BYTES),
       {
-        ...{ isWhole: true, ends: [], commits: 0, prepared: 0 },
+        ...{ isComplete: true, ends: [], commits: 0, prepared: 0 },
         ...{ firstCommitAt: null, lastCommitAt: null },
       },
     );
@@ -153,7 +153,7 @@ describe('parsing pg_waldump output', () => {
       record('Transaction', '0/03000118', 'COMMIT_PREPARED 747: 2026-11-21 14:28:28 UTC'),
     );
     expect(seen).to.deep.equal({
-      isWhole: true,
+      isComplete: true,
       ends: [{ timeline: 2, fromLsn: '0/3000060', endLsn: '0/3000140' }],
       commits: 2,
       prepared: 1,

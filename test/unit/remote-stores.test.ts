@@ -68,7 +68,9 @@ describe('a stored item', () => {
       ...[`wal/x/${run}/000000`, `wal/x/${run}/000001.end`],
       ...[`wal/y/${run}/000001.end`, `wal/z/${run}/000000`, 'a/person’s/notes.txt'],
     ]);
-    expect([...items].map(([item, { whole }]) => [item, whole?.parts ?? null])).to.deep.equal([
+    expect(
+      [...items].map(([item, { completeUpload }]) => [item, completeUpload?.parts ?? null]),
+    ).to.deep.equal([
       ['wal/x', 2],
       ['wal/y', null],
       ['wal/z', null],

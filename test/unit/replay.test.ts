@@ -12,8 +12,8 @@ import { readRecordings } from '../replay/read';
 const FOLDER = join(__dirname, '../replay/recordings');
 
 /** The recordings predate this rule, which acts only where the recorded operator did nothing. */
-const isNewBookkeeping = ({ rule, noted }: ReplayedDecision): boolean =>
-  rule === 'primary-position-store' && noted.steps === 0;
+const isNewBookkeeping = ({ rule, recorded }: ReplayedDecision): boolean =>
+  rule === 'primary-position-store' && recorded.steps === 0;
 
 describe('operator recordings', () => {
   for (const file of readdirSync(FOLDER)) {

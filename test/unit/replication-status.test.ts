@@ -79,7 +79,7 @@ describe('replication in the status', () => {
     const status = statusWith(MEASURED, { heldBy: HELD });
     const line = `WAL replay on pg2 is blocked: ${HELD}`;
     expect(formatReplicationStatus(status, plainTextStyler)).to.include(line);
-    const whole = formatClusterStatus({ status, silence: null }, new Date(), plainTextStyler);
+    const whole = formatClusterStatus({ status, operatorError: null }, new Date(), plainTextStyler);
     expect(whole).to.include(line);
     expect(status.servers[1]).to.include({ eligible: false, because: line });
   });

@@ -33,7 +33,7 @@ const MARKS: readonly WalEvent[] = [
 ].toSorted((a, b) => compareLsn(a.lsn, b.lsn)) as readonly WalEvent[];
 
 const reader: WalReader = {
-  marks: async (_, { from, to }) => {
+  readEvents: async (_, { from, to }) => {
     const isIn = ({ lsn }: WalEvent): boolean => {
       const number = segmentNumberAtLsn(lsn, DEFAULT_WAL_SEGMENT_BYTES);
       return from <= number && number <= to;

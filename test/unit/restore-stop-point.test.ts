@@ -28,7 +28,7 @@ const marksOf = (text: string): readonly WalEvent[] =>
 
 const before = (lsn: string): RecoveryStopPoint => ({ lsn, isIncluded: false });
 const behind = (lsn: string): RecoveryStopPoint => ({ lsn, isIncluded: true });
-const HALF_DONE = { kind: 'half done', what: 'DROP DATABASE', beforeLsn: '0/2000028' };
+const HALF_DONE = { kind: 'half done', operation: 'DROP DATABASE', beforeLsn: '0/2000028' };
 
 describe('a recovery stop point', () => {
   for (const { version, text } of [

@@ -109,10 +109,10 @@ class Volume implements WalRetentionPort {
     );
     const { histories } = this;
     const here = { systemIdentifier: SYSTEM, segmentBytes, inventory, histories };
-    return Promise.resolve({ ...here, everywhere: inventory });
+    return Promise.resolve({ ...here, clusterInventory: inventory });
   }
 
-  keepFrom(floors: readonly WalRetentionDecision[]): void {
+  setRetentionCutoffs(floors: readonly WalRetentionDecision[]): void {
     this.floors = floors;
   }
 
@@ -185,10 +185,10 @@ describe('retention on an archive volume', () => {
 
   it('explains why each backup is kept or deleted', async () => {
     const made = await four();
-    const { words } = await made.retention.apply(made.catalogue, []);
-    expect(words.get('d')).to.equal('kept: newest usable backup');
-    expect(words.get('c')).to.equal('kept: required by incremental backup d');
-    expect(words.get('b')).to.match(
+    const { reasons } = await made.retention.apply(made.catalogue, []);
+    expect(reasons.get('d')).to.equal('kept: newest usable backup');
+    expect(reasons.get('c')).to.equal('kept: required by incremental backup d');
+    expect(reasons.get('b')).to.match(
       /^will be deleted: the backup exceeds the retention count of 1/,
     );
   });
@@ -258,10 +258,10 @@ describe('retention on an archive volume', () => {
       const made = await four();
       const before = names(made);
       happen(made);
-      const { words } = await made.retention.apply(made.catalogue, []);
+      const { reasons } = await made.retention.apply(made.catalogue, []);
       expect(made.folders).to.include.members(['a', 'b', 'c', 'd']);
       expect(names(made)).to.deep.equal(before);
-      expect(words.get('a')).to.match(because);
+      expect(reasons.get('a')).to.match(because);
     });
   }
 

@@ -349,7 +349,7 @@ describe('an archive with a discarded history', () => {
     const cache = new TimelineHistoryCache({
       socket,
       spoolDirectory: root,
-      peers: { holdings: [] },
+      peers: { walInventories: [] },
       log,
     });
     await cache.load({ kind: 'history', timeline: 2 }, join(root, 'history'));
@@ -362,7 +362,7 @@ describe('an archive with a discarded history', () => {
         2 ** 24,
       );
     expect([1, 2].map(mayReplay)).to.deep.equal([true, false]);
-    await cache.whileUnlimited(() => {
+    await cache.withoutTimelineLimit(() => {
       expect(readdirSync(directory)).to.deep.equal(['00000002.history']);
       return Promise.resolve();
     });

@@ -21,7 +21,7 @@ describe('a leader without the root key', () => {
         info: (message: string) => void said.push(message),
         warn: (message: string) => void said.push(message),
       } as never,
-      everyMs: 1,
+      intervalMs: 1,
     });
     expect(said).to.deep.equal([
       'Could not mount the root key; retrying',

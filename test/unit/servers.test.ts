@@ -51,7 +51,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'page',
-    open: (log) => createWebUiServer({ token: 't', ask: broken, now: broken, log }),
+    open: (log) => createWebUiServer({ token: 't', sendRequest: broken, now: broken, log }),
     ...{ method: 'GET', path: '/', status: 500 },
   },
   {
@@ -65,8 +65,8 @@ const ROWS: readonly Row[] = [
       createSignedServer({
         keyOf: broken,
         knownKeyOf: broken,
-        answer: broken,
-        who: 'operator',
+        handle: broken,
+        componentName: 'operator',
         log,
       }),
     ...{ method: 'POST', path: '/v1/heartbeat', status: 400 },

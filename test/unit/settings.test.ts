@@ -170,7 +170,7 @@ primary_slot_name = 'pgswarm_pg1'
 
   it('disables zero-filling only just before a switchover', () => {
     for (const isPrimary of [true, false]) {
-      const near = renderRecoveryConfig({ isPrimary, isAboutToChange: true });
+      const near = renderRecoveryConfig({ isPrimary, isRoleChangeImminent: true });
       expect(valueOf(near, 'wal_init_zero')).to.equal("'off'");
       expect(valueOf(renderRecoveryConfig({ isPrimary }), 'wal_init_zero')).to.equal(undefined);
     }

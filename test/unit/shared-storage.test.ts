@@ -72,10 +72,13 @@ describe('shared storage', () => {
         ...report,
         ...(shared === undefined ? {} : { shared }),
       });
-      const { fit, rejected } = evaluateFailoverCandidates(
+      const { eligible, rejected } = evaluateFailoverCandidates(
         buildClusterView(situation, situation.state!),
       );
-      return [...fit.map(({ server }) => server.name), ...rejected.map(({ because }) => because)];
+      return [
+        ...eligible.map(({ server }) => server.name),
+        ...rejected.map(({ because }) => because),
+      ];
     };
     expect(judged(seen)).to.deep.equal(['pg2']);
     expect(judged({ ...seen, volumeId: 'other' }).join()).to.match(

@@ -33,7 +33,7 @@ describe('logical slot synchronization', () => {
   ): Promise<number> => {
     logged = 0;
     const receiver = { status: 'streaming', host: 'pg1' };
-    copies.accelerate(
+    copies.triggerSync(
       { state, receiver } as RunningServerReport,
       { logicalSlots: [], ...rare } as ServerDetails,
     );
@@ -69,7 +69,7 @@ describe('logical slot synchronization', () => {
     await hurried(copies, 'standby', { lacksSlotCopier: true });
     expect(connected).to.equal(1);
     // Without an upstream, a restarted worker would exit again.
-    copies.accelerate({ state: 'standby', receiver: null } as RunningServerReport, {
+    copies.triggerSync({ state: 'standby', receiver: null } as RunningServerReport, {
       ...({ logicalSlots: [], lacksSlotCopier: true } as unknown as ServerDetails),
     });
     expect(connected).to.equal(1);

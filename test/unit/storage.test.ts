@@ -245,9 +245,9 @@ describe('storage locations', () => {
       const updated = decide(after).steps.reduce(simulateStep, after);
       const stale = settled(withReport(updated, 'pg2', pair.observation.reports['pg2']!.report));
       expect(decide(stale).because).to.include('must be empty');
-      expect(evaluateFailoverCandidates(buildClusterView(stale, stale.state!)).fit).to.deep.equal(
-        [],
-      );
+      expect(
+        evaluateFailoverCandidates(buildClusterView(stale, stale.state!)).eligible,
+      ).to.deep.equal([]);
       expect(decide(withSpec(stale, { primary: 'pg2' })).steps).to.deep.equal([]);
       const cancelled = settled((await reclone(stale, 'pg2', '--cancel')).after);
       expect(sourcesOf(cancelled)).to.deep.equal(DEFAULT);

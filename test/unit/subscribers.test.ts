@@ -124,7 +124,7 @@ describe('logical subscribers', () => {
   it('prevent failover to a standby that they had stopped waiting for', () => {
     const lost = (awaited?: readonly string[]): readonly string[] => {
       const said = awaited === undefined ? {} : { subscribersAwait: awaited };
-      return evaluateFailoverCandidates(viewIn(withReport(subscribed, 'pg1', said))).fit.map(
+      return evaluateFailoverCandidates(viewIn(withReport(subscribed, 'pg1', said))).eligible.map(
         ({ server }) => server.name,
       );
     };
@@ -135,14 +135,14 @@ describe('logical subscribers', () => {
       request: { to: 'pg2', at: '', by: '', acceptsLoss: true, primaryIsDead: false },
     });
     expect(
-      evaluateFailoverCandidates(viewIn(accepted)).fit.map(({ server }) => server.name),
+      evaluateFailoverCandidates(viewIn(accepted)).eligible.map(({ server }) => server.name),
     ).to.deep.equal(['pg2']);
   });
 
   it('break a tie between standbys with the same LSN', () => {
     const without = withReport(subscribed, 'pg2', { logicalSlots: [] });
     expect(
-      evaluateFailoverCandidates(viewIn(without)).fit.map(({ server }) => server.name),
+      evaluateFailoverCandidates(viewIn(without)).eligible.map(({ server }) => server.name),
     ).to.deep.equal(['pg3', 'pg2']);
   });
 });

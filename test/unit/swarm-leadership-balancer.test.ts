@@ -51,8 +51,8 @@ describe('Swarm leader placement', () => {
     });
   }
 
-  const kindOf = (nodes: readonly ObservedNode[], mayBegin: boolean): string | null =>
-    planSwarmLeadershipTransfer(nodes, on(1), { mayBegin, now: NOW })?.kind ?? null;
+  const kindOf = (nodes: readonly ObservedNode[], mayStartTransfer: boolean): string | null =>
+    planSwarmLeadershipTransfer(nodes, on(1), { mayStartTransfer, now: NOW })?.kind ?? null;
 
   it('moves the leader only when allowed, and not twice within a few minutes', () => {
     expect(kindOf(THREE, true)).to.equal('begin');
@@ -76,7 +76,7 @@ describe('Swarm leader placement', () => {
     const calls: string[] = [];
     let fail: (error: Error) => void = () => undefined;
     const lead = new SwarmLeadershipBalancer({
-      isWanted: true,
+      isEnabled: true,
       move: async (id) => {
         calls.push(`move ${id}`);
         await new Promise<void>((_, reject) => (fail = reject));
@@ -87,13 +87,13 @@ describe('Swarm leader placement', () => {
       },
       log: logger((message) => calls.push(message)),
     });
-    const first = lead.consider(THREE, on(1), true);
-    await lead.consider(THREE, on(1), true);
+    const first = lead.transferIfNeeded(THREE, on(1), true);
+    await lead.transferIfNeeded(THREE, on(1), true);
     expect(calls).to.deep.equal(['move id1']);
     fail(new Error('the connection broke'));
     await first;
     const left = node(1, { isManager: false, ...labelled(formatTransferStartedLabel(NOW)) });
-    await lead.consider([left, node(2), node(3)], on(1), false);
+    await lead.transferIfNeeded([left, node(2), node(3)], on(1), false);
     expect(calls.slice(1)).to.deep.equal(['Could not transfer Swarm leadership', 'finish id1']);
   });
 });

@@ -14,9 +14,9 @@ describe('observing Swarm', () => {
         observe: () => new Promise((resolve, reject) => requests.push({ resolve, reject })),
       },
       clock: { monotonicMs: () => 0, now: () => new Date(0) },
-      onSeen: () => undefined,
+      onObserved: () => undefined,
       onFailure: (message) => logged.push(message),
-      onLate: () => undefined,
+      onLateResponse: () => undefined,
     });
     expect(await view.refresh(0)).to.equal(null);
     requests[0]!.reject(new Error('timed out'));

@@ -104,14 +104,14 @@ describe('the quorum of a failover', () => {
     const name = `${describeSyncSet(guaranteed)}, with responses from ${answered.join(', ') || 'no standby'}`;
     it(`${name}: ${missing || 'enough'}`, () => {
       expect(checkFailoverQuorum(guaranteed, answered)).to.deep.equal({
-        isEnough: missing === '',
+        isMet: missing === '',
         missing,
       });
     });
   }
 
   it('requires at least one response, even for an unsatisfiable set', () => {
-    expect(checkFailoverQuorum(set('3 of pg2'), []).isEnough).to.equal(false);
+    expect(checkFailoverQuorum(set('3 of pg2'), []).isMet).to.equal(false);
   });
 });
 
@@ -127,7 +127,7 @@ function candidates(text: string): SyncCandidate[] {
       name,
       priority: Number(priority),
       isStreaming,
-      isClose: mark === '',
+      isCaughtUp: mark === '',
       isRunning: mark !== '-',
     };
   });

@@ -34,7 +34,7 @@ describe('an operator takeover', () => {
   async function lead(epoch: number): Promise<ClusterController> {
     const controller = new ClusterController(
       CLUSTER,
-      { epoch, areLeasesOver: false },
+      { epoch, haveLeasesExpired: false },
       {
         store,
         swarm: {
@@ -51,7 +51,7 @@ describe('an operator takeover', () => {
         fingerprints: () => ({ control: 'new', replication: 'new', owner: 'new', endpoint: 'new' }),
         leadingLeftMs: () => 6000,
         isLeading: () => true,
-        onForgotten: () => undefined,
+        onDeleted: () => undefined,
       },
     );
     await controller.start();

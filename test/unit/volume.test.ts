@@ -276,8 +276,8 @@ describe('a data volume', () => {
           const copy = isCommitted ? 'clone' : directories['pgdata'];
           expect(await copyIn('pgdata'), `${first}, ${second}`).to.equal(copy);
           const hasOldCopy = isCommitted || 'pgdata.old' in directories;
-          const isHalfRewound = !isCommitted;
-          const marks = { ...EMPTY_VOLUME_MARKERS, ...noted, hasOldCopy, isHalfRewound };
+          const isRewindInterrupted = !isCommitted;
+          const marks = { ...EMPTY_VOLUME_MARKERS, ...noted, hasOldCopy, isRewindInterrupted };
           expect(await readVolumeMarkers(volume)).to.deep.equal(marks);
           if (hasOldCopy) expect(await copyIn('pgdata.old')).to.equal(oldCopy);
           expect(await readdir(volume)).not.to.include.members(['pgdata.new']);
@@ -367,7 +367,7 @@ describe('a data volume', () => {
     await writeRewindMarker(volume, 'to pg2');
     await createStagingDirectory(volume);
     await commitStagingDirectory(volume, TAG);
-    expect((await readVolumeMarkers(volume)).isHalfRewound).to.equal(false);
+    expect((await readVolumeMarkers(volume)).isRewindInterrupted).to.equal(false);
   });
 
   it('is read without being changed', async () => {

@@ -330,7 +330,7 @@ describe('archive_command and restore_command', () => {
         },
         spoolDirectory: join(place, 'spool'),
         segmentBytes: SEGMENT_BYTES,
-        belongs: (wanted) => wanted.timeline === 1 || wanted.kind === 'history',
+        isInHistory: (wanted) => wanted.timeline === 1 || wanted.kind === 'history',
         mayAskPeers: () => isPeerWorth,
         fetchFromPeer: async (wanted, destination) => {
           const name = formatWalFileName(wanted);

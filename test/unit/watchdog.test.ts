@@ -57,8 +57,8 @@ describe('watchdog', () => {
   it('kills only processes in the data directory, at the most recent deadline', async () => {
     const [inside, elsewhere] = [start(directory), start(tmpdir())];
     const deadlineMs = performance.now() + 400;
-    watchdog.hold(performance.now() + 100);
-    watchdog.hold(deadlineMs);
+    watchdog.setDeadline(performance.now() + 100);
+    watchdog.setDeadline(deadlineMs);
     expect(await killed(inside)).to.be.at.least(deadlineMs);
     expect(elsewhere.signalCode).to.equal(null);
   });
@@ -66,14 +66,14 @@ describe('watchdog', () => {
   it('kills while a read of postmaster.pid would block', async () => {
     execFileSync('mkfifo', [join(directory, 'postmaster.pid')]);
     const child = start(directory);
-    watchdog.hold(0);
+    watchdog.setDeadline(0);
     await killed(child);
   });
 
   it('kills if the data directory can no longer be resolved', async () => {
     const child = start(directory);
     rmdirSync(directory);
-    watchdog.hold(0);
+    watchdog.setDeadline(0);
     await killed(child);
   });
 
@@ -88,7 +88,7 @@ describe('watchdog', () => {
     writeFileSync(join(directory, 'postgres'), script, { mode: 0o700 });
     const onLog = (): void => {
       rmSync(link);
-      watchdog.hold(0);
+      watchdog.setDeadline(0);
     };
     const postmaster = new Postmaster({ directory: link, binDirectory: directory, onLog });
     expect(await postmaster.exited).to.deep.equal({ code: null, signal: 'SIGKILL' });
@@ -96,19 +96,19 @@ describe('watchdog', () => {
 
   it('cancels the deadline on release', async () => {
     const child = start(directory);
-    watchdog.hold(performance.now() + 100);
+    watchdog.setDeadline(performance.now() + 100);
     watchdog.release();
     const deadlineMs = performance.now() + 400;
     // Commands are processed in order, so the first deadline no longer applies.
-    setTimeout(() => watchdog.hold(deadlineMs), 200);
+    setTimeout(() => watchdog.setDeadline(deadlineMs), 200);
     expect(await killed(child)).to.be.at.least(deadlineMs);
   });
 
   it('ignores an infinite deadline', async () => {
     const child = start(directory);
-    watchdog.hold(Infinity);
+    watchdog.setDeadline(Infinity);
     const deadlineMs = performance.now() + 200;
-    setTimeout(() => watchdog.hold(deadlineMs), 100);
+    setTimeout(() => watchdog.setDeadline(deadlineMs), 100);
     expect(await killed(child)).to.be.at.least(deadlineMs);
   });
 
@@ -128,7 +128,7 @@ describe('watchdog', () => {
   it('kills immediately each time it receives an expired deadline', async () => {
     for (const deadlineMs of [0, 0, -Infinity]) {
       const child = start(directory);
-      watchdog.hold(deadlineMs);
+      watchdog.setDeadline(deadlineMs);
       await killed(child);
       watchdog.release();
     }

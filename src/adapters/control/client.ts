@@ -39,7 +39,7 @@ export interface AssignmentWatchRequest {
 /** The interface used by the heartbeat loop. Tests implement it with a fake leader. */
 export interface ControlClientPort {
   /** Sends a heartbeat. Rejects if no operator leader responds. */
-  beat(report: Report): Promise<ControlResponse>;
+  sendHeartbeat(report: Report): Promise<ControlResponse>;
   /**
    * Resolves when the assignment may have changed. The result is the new assignment, or null if the
    * caller must send a heartbeat to fetch the assignment. Rejects if the leader is unknown or the
@@ -52,8 +52,8 @@ export interface ControlClientPort {
 /** Controls how long the client waits for the operator leader to respond. */
 export interface LeaderRequestTimeouts {
   /** Delay before the request is also sent to the other operators. */
-  readonly othersMs: number;
-  readonly allMs: number;
+  readonly broadcastDelayMs: number;
+  readonly totalMs: number;
 }
 
 export interface ControlClientOptions {
@@ -62,14 +62,14 @@ export interface ControlClientOptions {
   /** A host name that resolves to all operators, or a list of `host:port` pairs. */
   readonly operators: string;
   readonly operatorPort: number;
-  readonly patience?: LeaderRequestTimeouts;
+  readonly timeouts?: LeaderRequestTimeouts;
 }
 
 const HEARTBEAT_PATH = '/v1/heartbeat';
 const WATCH_PATH = '/v1/watch';
 const DEFAULT_TIMEOUTS: LeaderRequestTimeouts = {
-  othersMs: HEARTBEAT_TIMEOUT_MS,
-  allMs: HEARTBEAT_RESPONSE_MAX_AGE_MS,
+  broadcastDelayMs: HEARTBEAT_TIMEOUT_MS,
+  totalMs: HEARTBEAT_RESPONSE_MAX_AGE_MS,
 };
 const OK = 200;
 const NOT_LEADER = 421;
@@ -87,16 +87,16 @@ export class ControlClient implements ControlClientPort {
 
   constructor(options: ControlClientOptions) {
     this.#options = options;
-    this.#timeouts = options.patience ?? DEFAULT_TIMEOUTS;
+    this.#timeouts = options.timeouts ?? DEFAULT_TIMEOUTS;
     this.#exchange = new SignedHttpClient(options.cluster, options.key);
     this.#directory = new OperatorDirectory(options.operators, options.operatorPort);
   }
 
-  async beat(report: Report): Promise<ControlResponse> {
-    const body = await this.#askLeader({
+  async sendHeartbeat(report: Report): Promise<ControlResponse> {
+    const body = await this.#requestLeader({
       path: HEARTBEAT_PATH,
       body: JSON.stringify(report),
-      timeoutMs: this.#timeouts.allMs,
+      timeoutMs: this.#timeouts.totalMs,
     });
     return withDigest(JSON.parse(body) as HeartbeatResponse);
   }
@@ -113,7 +113,7 @@ export class ControlClient implements ControlClientPort {
         'the address of the operator leader is not known',
       );
     }
-    const answer = await this.#exchange.ask(leader, {
+    const answer = await this.#exchange.request(leader, {
       path: WATCH_PATH,
       body: JSON.stringify(request),
       timeoutMs: ASSIGNMENT_POLL_TIMEOUT_MS + WATCH_MARGIN_MS,
@@ -132,35 +132,35 @@ export class ControlClient implements ControlClientPort {
     this.#exchange.close();
   }
 
-  async #askLeader(request: SignedRequestOptions): Promise<string> {
+  async #requestLeader(request: SignedRequestOptions): Promise<string> {
     const tried: HostPort[] = [];
     for (let next = this.#leader; next !== null && !includesEndpoint(tried, next);) {
       tried.push(next);
-      const asked = this.#exchange.ask(next, request);
+      const asked = this.#exchange.request(next, request);
       const found: SignedResponse | 'late' | null = await awaitResponse(
         asked,
-        this.#timeouts.othersMs,
+        this.#timeouts.broadcastDelayMs,
       );
-      if (found === 'late') return await this.#askOthers(request, next, asked);
+      if (found === 'late') return await this.#requestOthers(request, next, asked);
       if (found?.status === OK) return this.#accept(next, found);
       this.#forget(next);
       next = found === null ? null : parseLeaderRedirect(found);
     }
-    return await this.#askAll(request, tried);
+    return await this.#requestAll(request, tried);
   }
 
   /**
    * Sends the request to the other operators and returns the first successful response. The pending
    * request to the leader stays open, because the leader may just be slow.
    */
-  async #askOthers(
+  async #requestOthers(
     request: SignedRequestOptions,
     leader: HostPort,
     asked: Promise<SignedResponse>,
   ): Promise<string> {
     this.#forget(leader);
-    const { othersMs, allMs } = this.#timeouts;
-    const requestWithRemainingTime = { ...request, timeoutMs: allMs - othersMs };
+    const { broadcastDelayMs, totalMs } = this.#timeouts;
+    const requestWithRemainingTime = { ...request, timeoutMs: totalMs - broadcastDelayMs };
     const late = asked.then((answer) => {
       if (answer.status !== OK) throw responseError(leader, answer);
       // Do not overwrite the address if a different leader has responded in the meantime.
@@ -170,7 +170,7 @@ export class ControlClient implements ControlClientPort {
     const others = this.#directory.endpoints().then((all) => {
       const rest = all.filter((endpoint) => !isSameHostPort(endpoint, leader));
       return firstSuccessful(
-        rest.map((endpoint) => this.#askOne(endpoint, requestWithRemainingTime, leader)),
+        rest.map((endpoint) => this.#requestOne(endpoint, requestWithRemainingTime, leader)),
       );
     });
     return await firstSuccessful([late, others]);
@@ -180,7 +180,7 @@ export class ControlClient implements ControlClientPort {
    * Sends the request to all operators not yet tried and returns the first successful response.
    * Broadcasting is safe because only the leader acts on a request.
    */
-  async #askAll(request: SignedRequestOptions, tried: readonly HostPort[]): Promise<string> {
+  async #requestAll(request: SignedRequestOptions, tried: readonly HostPort[]): Promise<string> {
     const all = await this.#directory.endpoints();
     const others = all.filter((endpoint) => !includesEndpoint(tried, endpoint));
     // If every operator has already failed, retry them: the cause may be a stale connection.
@@ -189,26 +189,26 @@ export class ControlClient implements ControlClientPort {
       const message = `could not find any operator at ${this.#options.operators}`;
       throw new OperatingError('transient', 'OperatorsUnknown', message);
     }
-    return await firstSuccessful(asked.map((endpoint) => this.#askOne(endpoint, request)));
+    return await firstSuccessful(asked.map((endpoint) => this.#requestOne(endpoint, request)));
   }
 
   /**
    * Sends the request to one operator and follows at most one redirect. A redirect to `awaited` is
    * not followed, because a request to that address is already pending.
    */
-  async #askOne(
+  async #requestOne(
     endpoint: HostPort,
     request: SignedRequestOptions,
     awaited?: HostPort,
   ): Promise<string> {
-    const answer = await this.#exchange.ask(endpoint, request);
+    const answer = await this.#exchange.request(endpoint, request);
     if (answer.status === OK) return this.#accept(endpoint, answer);
     const redirectTarget = parseLeaderRedirect(answer);
     const isOther = redirectTarget !== null && !isSameHostPort(redirectTarget, endpoint);
     if (!isOther || (awaited !== undefined && isSameHostPort(redirectTarget, awaited))) {
       throw responseError(endpoint, answer);
     }
-    const second = await this.#exchange.ask(redirectTarget, request);
+    const second = await this.#exchange.request(redirectTarget, request);
     if (second.status !== OK) throw responseError(redirectTarget, second);
     return this.#accept(redirectTarget, second);
   }

@@ -10,14 +10,14 @@ export interface ConnectionLimits {
    * The maximum number of connections per client address. Set this to the same value as `all` if
    * the server is behind a proxy.
    */
-  readonly fromOne: number;
+  readonly perAddress: number;
 }
 
 const HEADERS_MS = 10_000;
 const REQUEST_MS = 30_000;
 
 /** Applies the limits to `server` and returns the server. */
-export function limitConnections(server: Server, { all, fromOne }: ConnectionLimits): Server {
+export function limitConnections(server: Server, { all, perAddress }: ConnectionLimits): Server {
   const open = new Map<string, number>();
   server.maxConnections = all;
   server.headersTimeout = HEADERS_MS;
@@ -31,7 +31,7 @@ export function limitConnections(server: Server, { all, fromOne }: ConnectionLim
       if (left === 0) open.delete(address);
       else open.set(address, left);
     });
-    if (count > fromOne) socket.destroy();
+    if (count > perAddress) socket.destroy();
   });
   return server;
 }

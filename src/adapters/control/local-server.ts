@@ -93,7 +93,7 @@ async function forwardToLeader(
   if (leader === null || key === null) return NO_LEADER_RESPONSE;
   const exchange = new SignedHttpClient(OPERATOR_IDENTITY, key);
   try {
-    const answer = await exchange.ask(parseHostPort(leader, 0), {
+    const answer = await exchange.request(parseHostPort(leader, 0), {
       path: `${FORWARDED_PATH_PREFIX}${path}`,
       body: JSON.stringify({ method, body }),
       timeoutMs: FORWARD_TIMEOUT_MS,

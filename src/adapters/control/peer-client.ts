@@ -122,7 +122,7 @@ export class PeerClient {
     return await new Promise((resolve) => {
       let promised = 0;
       const ask = async (peer: string): Promise<void> => {
-        const answer = await this.#ask({ ...request, to: peer });
+        const answer = await this.#sendRequest({ ...request, to: peer });
         if (answer.promised) promised += 1;
         else {
           const { promised: _, ...refusal } = answer;
@@ -165,7 +165,7 @@ export class PeerClient {
     const causes: string[] = [];
     for (const host of await this.#resolveAddresses(peer)) {
       try {
-        const answer = await this.#exchange.ask({ host, port: this.#port }, query);
+        const answer = await this.#exchange.request({ host, port: this.#port }, query);
         if (answer.status === OK) return JSON.parse(answer.body) as ArchivedWalInventory | null;
         causes.push(`${host} returned HTTP ${answer.status}`);
       } catch (error) {
@@ -191,7 +191,7 @@ export class PeerClient {
     // `listArchive` reports why a peer is unreachable.
     for (const host of await this.#resolveAddresses(peer).catch(() => [])) {
       const answer = await this.#exchange
-        .askForFile({ host, port: this.#port }, query)
+        .requestFile({ host, port: this.#port }, query)
         .catch(() => null);
       if (answer?.status === NOT_FOUND) return 'absent';
       if (answer?.status !== OK || answer.content === null) continue;
@@ -209,7 +209,7 @@ export class PeerClient {
     systemIdentifier: string,
     signal?: AbortSignal,
   ): Promise<readonly string[]> {
-    const answer = await this.#askOne(peer, BACKUP_LIST_API_PATH, { systemIdentifier }, signal);
+    const answer = await this.#requestOne(peer, BACKUP_LIST_API_PATH, { systemIdentifier }, signal);
     if (answer.status === OK) return JSON.parse(answer.body) as readonly string[];
     throw new OperatingError(
       'transient',
@@ -223,7 +223,7 @@ export class PeerClient {
    * file in the backup. The caller must validate the result.
    */
   async listBackupFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown> {
-    const answer = await this.#askOne(
+    const answer = await this.#requestOne(
       peer,
       BACKUP_FILE_LIST_API_PATH,
       { id, scope: 'metadata' },
@@ -247,7 +247,7 @@ export class PeerClient {
     const query = { path: BACKUP_FILE_API_PATH, body, timeoutMs: BACKUP_FILE_TIMEOUT_MS, signal };
     const [host] = await this.#resolveAddresses(peer);
     if (host === undefined) throw unknownPeerError(peer);
-    const answer = await this.#exchange.askForFile({ host, port: this.#port }, query);
+    const answer = await this.#exchange.requestFile({ host, port: this.#port }, query);
     if (answer.content !== null) return answer.content;
     throw new OperatingError(
       'transient',
@@ -256,7 +256,7 @@ export class PeerClient {
     );
   }
 
-  async #askOne(
+  async #requestOne(
     peer: string,
     path: string,
     query: Readonly<Record<string, string>>,
@@ -264,7 +264,7 @@ export class PeerClient {
   ): Promise<SignedResponse> {
     const [host] = await this.#resolveAddresses(peer);
     if (host === undefined) throw unknownPeerError(peer);
-    return await this.#exchange.ask(
+    return await this.#exchange.request(
       { host, port: this.#port },
       {
         path,
@@ -294,7 +294,7 @@ export class PeerClient {
     this.#exchange.close();
   }
 
-  async #ask(request: LeaseExtensionRequest): Promise<LeaseExtensionResponse> {
+  async #sendRequest(request: LeaseExtensionRequest): Promise<LeaseExtensionResponse> {
     const ended = new AbortController();
     const timeoutError = new Error(`the request timed out after ${PEER_TIMEOUT_MS} ms`);
     const timer = setTimeout(() => ended.abort(timeoutError), PEER_TIMEOUT_MS);
@@ -313,7 +313,8 @@ export class PeerClient {
 
   #attempts(request: LeaseExtensionRequest, signal: AbortSignal): readonly Promise<PeerResponse>[] {
     const body = JSON.stringify(request);
-    const askAt = (address: string): Promise<PeerResponse> => this.#askAt(address, body, signal);
+    const askAt = (address: string): Promise<PeerResponse> =>
+      this.#requestAt(address, body, signal);
     const known = this.#cachedAddresses.get(request.to) ?? [];
     const cachedAttempts = new Map(known.map((address) => [address, askAt(address)]));
     const lookedUp = unlessAborted(signal, this.#lookUp(request.to)).then((addresses) =>
@@ -322,13 +323,13 @@ export class PeerClient {
     return [...cachedAttempts.values(), lookedUp];
   }
 
-  async #askAt(address: string, body: string, signal: AbortSignal): Promise<PeerResponse> {
+  async #requestAt(address: string, body: string, signal: AbortSignal): Promise<PeerResponse> {
     const endpoint = { host: address, port: this.#port };
     const query = { path: LEASE_EXTENSION_API_PATH, body, timeoutMs: PEER_TIMEOUT_MS, signal };
-    const exchanged = this.#exchange.ask(endpoint, query).catch((error: unknown) => {
+    const exchanged = this.#exchange.request(endpoint, query).catch((error: unknown) => {
       if (signal.aborted) throw error;
       // A keep-alive connection may have gone stale. Retry once on a new connection.
-      return this.#exchange.ask(endpoint, query);
+      return this.#exchange.request(endpoint, query);
     });
     const answer = await unlessAborted(signal, exchanged);
     if (answer.status === OK) {

@@ -115,7 +115,7 @@ export interface ArchiveReaderPort {
    * Lists the archived WAL. Returns null if there is no archive, because the data directory does
    * not exist yet or the volume is unusable.
    */
-  holdings(): ArchivedWalInventory | null;
+  walInventory(): ArchivedWalInventory | null;
   /**
    * Opens an archived file. Returns null if the archive has no such file for the given system
    * identifier.
@@ -135,11 +135,11 @@ export function createPeerServer(ports: PeerServerPorts): Server {
   return createSignedServer({
     keyOf: (who) => Promise.resolve(findSigningKeys(ports, who)),
     knownKeyOf: (who) => findSigningKeys(ports, who),
-    answer: async (request) =>
+    handle: async (request) =>
       request.cluster === ports.cluster
         ? await handlePeerRequest(ports, request)
         : await handleEndpointRequest(ports, request),
-    who: 'instance manager',
+    componentName: 'instance manager',
     log: ports.log,
   });
 }
@@ -200,7 +200,7 @@ async function handlePeerRequest(
     case LEASE_EXTENSION_API_PATH:
       return jsonResponse(onPromise(parsePromiseRequest(payload)));
     case ARCHIVE_LIST_API_PATH:
-      return jsonResponse(archive.holdings());
+      return jsonResponse(archive.walInventory());
     case ARCHIVED_FILE_API_PATH:
       return await serveArchivedFile(archive, payload);
     case BACKUP_LIST_API_PATH:

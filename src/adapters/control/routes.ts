@@ -13,7 +13,7 @@ export interface ApiRoute {
   readonly method: 'GET' | 'POST';
   /** A pattern such as `/v1/clusters/:cluster`, where `:name` matches any one path segment. */
   readonly path: string;
-  readonly answer: (params: Readonly<Record<string, string>>, body: unknown) => unknown;
+  readonly handle: (params: Readonly<Record<string, string>>, body: unknown) => unknown;
 }
 
 /**
@@ -32,7 +32,7 @@ export async function dispatchRequest(
     });
     const found = matching.find(({ route }) => route.method === request.method);
     if (found === undefined) return unknownRouteResponse(request, matching.length > 0);
-    return jsonResponse((await found.route.answer(found.params, request.body)) ?? {});
+    return jsonResponse((await found.route.handle(found.params, request.body)) ?? {});
   } catch (error) {
     failed(error);
     return errorToResponse(error);

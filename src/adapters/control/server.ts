@@ -70,8 +70,8 @@ export function createControlServer(ports: ControlServerPorts): Server {
   return createSignedServer({
     keyOf: ports.keyOf,
     knownKeyOf: ports.knownKeyOf,
-    answer: (request) => handleSignedRequest(ports, request),
-    who: 'operator',
+    handle: (request) => handleSignedRequest(ports, request),
+    componentName: 'operator',
     log: ports.log,
   });
 }

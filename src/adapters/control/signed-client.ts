@@ -50,7 +50,7 @@ interface Transport {
 }
 
 interface LastTransport {
-  readonly way: Transport;
+  readonly transport: Transport;
   /** Monotonic time of the last encrypted response, or of the last fallback to plaintext. */
   readonly atMs: number;
 }
@@ -103,7 +103,7 @@ export class SignedHttpClient {
    * Sends a signed request. Rejects on a timeout, a connection error or an invalid response
    * signature.
    */
-  async ask(endpoint: HostPort, options: SignedRequestOptions): Promise<SignedResponse> {
+  async request(endpoint: HostPort, options: SignedRequestOptions): Promise<SignedResponse> {
     const read: ResponseReader<SignedResponse> = async (response, nonce, key) => {
       const body = await readBody(response, options.answerBytesMax);
       return verifyResponse(response, { endpoint, nonce, body, key });
@@ -117,7 +117,7 @@ export class SignedHttpClient {
    * Requests a file. Only the metadata is signed, so the caller must read the content to the end
    * and verify it against the hash in the metadata. `content` is null if the request was refused.
    */
-  async askForFile(
+  async requestFile(
     endpoint: HostPort,
     options: SignedRequestOptions,
   ): Promise<SignedResponse & { readonly content: Readable | null }> {
@@ -167,12 +167,12 @@ export class SignedHttpClient {
     throw new Error('could not sign the request: no key is available');
   }
 
-  #rememberTransport(name: string, way: Transport): void {
+  #rememberTransport(name: string, transport: Transport): void {
     const before = this.#lastTransports.get(name);
-    const isStillPlaintext = !way.isEncrypted && before?.way === way;
+    const isStillPlaintext = !transport.isEncrypted && before?.transport === transport;
     const isRetried = isStillPlaintext && performance.now() - before.atMs >= TLS_RETRY_MS;
     if (!isStillPlaintext || isRetried) {
-      this.#lastTransports.set(name, { way, atMs: performance.now() });
+      this.#lastTransports.set(name, { transport, atMs: performance.now() });
     }
   }
 
@@ -186,14 +186,14 @@ export class SignedHttpClient {
     const last = this.#lastTransports.get(name);
     if (last === undefined) return this.#transports;
     const ageMs = performance.now() - last.atMs;
-    const [skipsTls, requiresTls] = last.way.isEncrypted
+    const [skipsTls, requiresTls] = last.transport.isEncrypted
       ? [false, ageMs < TLS_ONLY_MS]
       : [ageMs < TLS_RETRY_MS, false];
     const transports = this.#transports.filter(
       ({ isEncrypted }) => !(skipsTls && isEncrypted) && !(requiresTls && !isEncrypted),
     );
     const rank = ({ key, isEncrypted }: Transport): number =>
-      Number(!isEncrypted) * 2 + Number(key !== last.way.key);
+      Number(!isEncrypted) * 2 + Number(key !== last.transport.key);
     return transports.toSorted((a, b) => rank(a) - rank(b));
   }
 

@@ -48,11 +48,11 @@ export interface SignedServerPorts {
    * Handles an authenticated request. If the handler throws an OperatingError, its message is sent
    * to the client. Other errors are only logged.
    */
-  readonly answer: (
+  readonly handle: (
     request: AuthenticatedRequest,
   ) => JsonResponse | FileResponse | Promise<JsonResponse | FileResponse>;
   /** Component name for error messages: `operator` or `instance manager`. */
-  readonly who: string;
+  readonly componentName: string;
   readonly log: Log;
 }
 
@@ -66,7 +66,7 @@ const KEEP_ALIVE_MS = 60_000;
  * The connection limits are sized for hundreds of clusters, with two or three connections per
  * server.
  */
-const LIMITS: ConnectionLimits = { all: 10_000, fromOne: 128 };
+const LIMITS: ConnectionLimits = { all: 10_000, perAddress: 128 };
 
 /** Creates the server. The caller must call `listen`. */
 export function createSignedServer(ports: SignedServerPorts): Server {
@@ -152,9 +152,9 @@ async function handleAuthenticated(
   request: AuthenticatedRequest,
 ): Promise<JsonResponse | FileResponse> {
   try {
-    return await ports.answer(request);
+    return await ports.handle(request);
   } catch (error) {
     logRequestFailure(ports.log, request.path, error);
-    return errorToResponse(error, ports.who);
+    return errorToResponse(error, ports.componentName);
   }
 }

@@ -28,7 +28,7 @@ interface GitResult {
   readonly status: number | string;
   readonly output: string;
   /** The tail of git's standard error output. */
-  readonly complaint: string;
+  readonly stderr: string;
 }
 
 /**
@@ -54,10 +54,10 @@ export async function runGitPredicate(
   return ended.status === 0;
 }
 
-const failure = (args: readonly string[], { status, complaint }: GitResult): OperatingError =>
+const failure = (args: readonly string[], { status, stderr }: GitResult): OperatingError =>
   classifyGitError(
     findSubcommand(args),
-    complaint.trim() || `the process exited with status ${status}`,
+    stderr.trim() || `the process exited with status ${status}`,
   );
 
 const findSubcommand = (args: readonly string[]): string =>
@@ -74,7 +74,7 @@ async function run(args: readonly string[], options: GitOptions): Promise<GitRes
   });
   const output: Buffer[] = [];
   let bytes = 0;
-  let complaint = '';
+  let stderr = '';
   const end = (): void => killProcessGroup(child.pid);
   const signal = AbortSignal.any([options.signal, timeout]);
   signal.addEventListener('abort', end, { once: true });
@@ -85,7 +85,7 @@ async function run(args: readonly string[], options: GitOptions): Promise<GitRes
     else end();
   });
   child.stderr.setEncoding('utf8').on('data', (part: string) => {
-    complaint = `${complaint}${part}`.slice(-ERROR_BYTES_MAX);
+    stderr = `${stderr}${part}`.slice(-ERROR_BYTES_MAX);
   });
   // Ignore write errors, because git may exit before reading all its input.
   child.stdin.on('error', () => undefined);
@@ -108,7 +108,7 @@ async function run(args: readonly string[], options: GitOptions): Promise<GitRes
       'the output exceeded 64 MB because the repository is too large',
     );
   }
-  return { status, output: Buffer.concat(output).toString('utf8'), complaint };
+  return { status, output: Buffer.concat(output).toString('utf8'), stderr };
 }
 
 const timeoutError = (command: string, ms: number): OperatingError =>

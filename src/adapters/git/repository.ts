@@ -92,7 +92,7 @@ export class GitRepository {
    * Whether `head` equals or descends from `ancestor`. A negative result from a shallow clone is
    * rechecked against the full history.
    */
-  async descends(head: string, ancestor: string, signal: AbortSignal): Promise<boolean> {
+  async isDescendant(head: string, ancestor: string, signal: AbortSignal): Promise<boolean> {
     if (await this.#isAncestor(ancestor, head, signal)) return true;
     const shallow = await this.#git(['rev-parse', '--is-shallow-repository'], signal);
     if (shallow.trim() !== 'true') return false;

@@ -48,7 +48,7 @@ export function createWebhookServer(ports: WebhookPorts): Server {
         ),
     ),
   );
-  return limitConnections(server, { all: CONNECTIONS_MAX, fromOne: CONNECTIONS_MAX });
+  return limitConnections(server, { all: CONNECTIONS_MAX, perAddress: CONNECTIONS_MAX });
 }
 
 async function answer(ports: WebhookPorts, request: IncomingMessage): Promise<JsonResponse> {

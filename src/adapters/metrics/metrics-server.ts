@@ -15,7 +15,7 @@ export const METRICS_PATH = '/metrics';
  * The per-address limit equals the overall limit, because all connections through a published port
  * have the same source address.
  */
-export const METRICS_CONNECTION_LIMITS: ConnectionLimits = { all: 256, fromOne: 256 };
+export const METRICS_CONNECTION_LIMITS: ConnectionLimits = { all: 256, perAddress: 256 };
 
 /**
  * Starts the metrics server and resolves once it is listening. The caller must close the server.

@@ -19,7 +19,7 @@ function readPackage(folder: string): NpmPackage {
   const text = readFileSync(join(folder, 'package.json'), 'utf8');
   const { dependencies = {}, optionalDependencies = {} } = JSON.parse(text) as PackageFile;
   const needs = Object.keys(dependencies).filter((name) => !(name in optionalDependencies));
-  return { folder, needs };
+  return { folder, dependencies: needs };
 }
 
 interface PackageFile {

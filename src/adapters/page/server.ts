@@ -13,7 +13,7 @@ export interface WebUiServerPorts {
   /**
    * Sends a request to the operator leader, or handles it locally if this operator is the leader.
    */
-  readonly ask: ApiRequestHandler;
+  readonly sendRequest: ApiRequestHandler;
   readonly log: Log;
   /** Wall clock, used for session expiry. */
   readonly now?: () => number;
@@ -43,20 +43,20 @@ export function createWebUiServer(ports: WebUiServerPorts): Server {
   const server = createServer(
     withErrorHandling(ports.log, (request, response) => handler.serve(request, response)),
   );
-  return limitConnections(server, { all: CONNECTIONS_MAX, fromOne: CONNECTIONS_MAX });
+  return limitConnections(server, { all: CONNECTIONS_MAX, perAddress: CONNECTIONS_MAX });
 }
 
 class PageHandler {
   readonly #ports: WebUiServerPorts;
   readonly #assets = readStaticAssets();
   readonly #sessions: WebSessionManager;
-  readonly #ask: ApiRequestHandler;
+  readonly #sendRequest: ApiRequestHandler;
   #streams = 0;
 
   constructor(ports: WebUiServerPorts) {
     this.#ports = ports;
     this.#sessions = new WebSessionManager(ports.token);
-    this.#ask = coalesceRequests(ports.ask);
+    this.#sendRequest = coalesceRequests(ports.sendRequest);
   }
 
   async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -73,7 +73,7 @@ class PageHandler {
     const isLoggedIn = this.#sessions.isOpen(request.headers.cookie, this.#nowMs());
     if (pathname === '/') {
       if (isLoggedIn) this.#sendAsset(request, response, '/index.html');
-      else this.#askForToken(response, false);
+      else this.#sendLoginPage(response, false);
     } else if (pathname === '/events') {
       if (isLoggedIn) await this.#stream(response, searchParams.get('cluster') ?? '');
       else {
@@ -91,7 +91,7 @@ class PageHandler {
       this.#ports.log.info('Rejected a web UI login with an invalid token', {
         address: request.socket.remoteAddress,
       });
-      this.#askForToken(response, true);
+      this.#sendLoginPage(response, true);
       return;
     }
     const isEncrypted = request.headers['x-forwarded-proto'] === 'https';
@@ -99,7 +99,7 @@ class PageHandler {
     response.writeHead(303, { location: '/', 'set-cookie': cookie }).end();
   }
 
-  #askForToken(response: ServerResponse, wasWrong: boolean): void {
+  #sendLoginPage(response: ServerResponse, wasWrong: boolean): void {
     const page = this.#assets.get('/login.html')?.bytes.toString() ?? '';
     const text = wasWrong ? page.replace('id="wrong" hidden', 'id="wrong"') : page;
     response.writeHead(401, { 'content-type': 'text/html; charset=utf-8', ...UNCACHED }).end(text);
@@ -135,7 +135,7 @@ class PageHandler {
     this.#streams += 1;
     try {
       await streamDashboardUpdates(response, {
-        ask: this.#ask,
+        sendRequest: this.#sendRequest,
         cluster,
         signal: disconnected.signal,
       });

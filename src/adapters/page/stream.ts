@@ -9,14 +9,14 @@ import { type ApiRequestHandler } from './request-coalescing';
 import { ignoreAbortError } from '../abort';
 
 export interface DashboardStreamOptions {
-  readonly ask: ApiRequestHandler;
+  readonly sendRequest: ApiRequestHandler;
   /**
    * The name of the cluster to show. If the name is empty and only one cluster exists, that cluster
    * is shown.
    */
   readonly cluster: string;
   readonly signal: AbortSignal;
-  readonly everyMs?: number;
+  readonly intervalMs?: number;
 }
 
 const POLL_INTERVAL_MS = 400;
@@ -24,12 +24,12 @@ const POLL_INTERVAL_MS = 400;
 /** Streams overview updates to the browser until `signal` is aborted. */
 export async function streamDashboardUpdates(
   response: ServerResponse,
-  { ask, cluster, signal, everyMs = POLL_INTERVAL_MS }: DashboardStreamOptions,
+  { sendRequest, cluster, signal, intervalMs = POLL_INTERVAL_MS }: DashboardStreamOptions,
 ): Promise<void> {
   const path = `/v1/overview/${encodeURIComponent(cluster)}`;
   let sent: DashboardData | null = null;
   while (!signal.aborted) {
-    const { status, body } = await ask({ method: 'GET', path, body: null });
+    const { status, body } = await sendRequest({ method: 'GET', path, body: null });
     // Skip this update if the client is reading too slowly. The next update will include the
     // skipped changes.
     if (!response.writableNeedDrain) {
@@ -41,6 +41,6 @@ export async function streamDashboardUpdates(
       );
       sent = overview;
     }
-    await pause(everyMs, undefined, { signal }).catch(ignoreAbortError);
+    await pause(intervalMs, undefined, { signal }).catch(ignoreAbortError);
   }
 }

@@ -78,7 +78,7 @@ export async function reconcileDeclaredObjects(
       const isSetByUser = await ensurePassword(changes, observed, {
         kind: role.password,
         password: passwordOf(role.name),
-        isKept: keepsPasswords && isInherited(role, observed),
+        keepsPassword: keepsPasswords && isInherited(role, observed),
       });
       if (keepsPasswords) await changes.runEach(markSecretStatements(role, observed));
       if (isSetByUser) passwordsChanged.push(role.name);
@@ -134,7 +134,7 @@ async function ensureExtensions(
     // Set the search path so that extensions without an explicit schema are installed in `public`.
     // pgswarm's sessions normally search only `pg_catalog`.
     await queryRows(connection, 'set search_path = public');
-    await changes.on(connection).runEach(buildExtensionStatements(database, present));
+    await changes.withConnection(connection).runEach(buildExtensionStatements(database, present));
   } catch (error) {
     changes.problems.push(`could not connect to database ${database.name}: ${errorMessage(error)}`);
   } finally {
@@ -143,20 +143,20 @@ async function ensureExtensions(
 }
 
 /** Caches the results of SCRAM password checks, because each check takes several milliseconds. */
-const verifierCache = new Map<string, { readonly password: string; readonly isOurs: boolean }>();
+const verifierCache = new Map<string, { readonly password: string; readonly matches: boolean }>();
 
 function isOurs(verifier: string | null, password: string): boolean {
   if (verifier === null) return false;
   const known = verifierCache.get(verifier);
-  if (known?.password === password) return known.isOurs;
+  if (known?.password === password) return known.matches;
   const found = verifierMatchesPassword(verifier, password);
-  verifierCache.set(verifier, { password, isOurs: found });
+  verifierCache.set(verifier, { password, matches: found });
   return found;
 }
 
 /**
- * Sets the role's password, unless a user has changed or removed it or `isKept` is set. Returns
- * true if the password was left unchanged for either of these reasons.
+ * Sets the role's password, unless a user has changed or removed it or `keepsPassword` is set.
+ * Returns true if the password was left unchanged for either of these reasons.
  *
  * A password that pgswarm derived from other keys does not count as a user's change. Such passwords
  * occur, for example, in data that was restored from a different cluster.
@@ -167,8 +167,12 @@ async function ensurePassword(
   {
     kind,
     password,
-    isKept,
-  }: { readonly kind: RoleSpec['password']; readonly password: string; readonly isKept: boolean },
+    keepsPassword,
+  }: {
+    readonly kind: RoleSpec['password'];
+    readonly password: string;
+    readonly keepsPassword: boolean;
+  },
 ): Promise<boolean> {
   if (kind === 'none') return false;
   if (isOurs(present, password)) return false;
@@ -178,7 +182,7 @@ async function ensurePassword(
   const isSetByUser =
     recordedDigest !== LOGIN_DISABLED_MARKER &&
     (present === null ? recordedDigest !== undefined : digest(present) !== recordedDigest);
-  if (isSetByUser || isKept) return true;
+  if (isSetByUser || keepsPassword) return true;
   const verifier = buildScramVerifier(password);
   const role = quotePgIdentifier(name);
   await changes.runInTransaction(

@@ -18,7 +18,7 @@ import { runPgWaldump } from './waldump';
 
 export interface DivergedWalSummary {
   /** False if some segments are missing, in which case the results are lower bounds. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
   /** The end position of each non-empty WAL range, in order. */
   readonly ends: readonly TimelineWalRange[];
   /** Number of committed transactions, including COMMIT PREPARED. */
@@ -52,7 +52,7 @@ export interface WalDumpSource {
 }
 
 const EMPTY_SUMMARY: DivergedWalSummary = {
-  isWhole: true,
+  isComplete: true,
   ends: [],
   commits: 0,
   prepared: 0,
@@ -85,13 +85,13 @@ export async function summarizeDivergedWal(
   for (const range of ranges) {
     const numbers = await writtenSegments(range, source);
     const fromLsn = firstReadable(range, numbers, source.segmentBytes);
-    if (fromLsn !== range.fromLsn) summary = { ...summary, isWhole: false };
+    if (fromLsn !== range.fromLsn) summary = { ...summary, isComplete: false };
     const last = numbers.at(-1);
     if (fromLsn === null || last === undefined) continue;
     const end =
       range.endLsn === null ? last : segmentNumberBeforeLsn(range.endLsn, source.segmentBytes);
     if (end - segmentNumberAtLsn(fromLsn, source.segmentBytes) >= numbers.length) {
-      summary = { ...summary, isWhole: false };
+      summary = { ...summary, isComplete: false };
     }
     const readable = { ...range, fromLsn };
     await runPgWaldump(waldumpArguments(readable, last, source), source, (line) => {

@@ -5,7 +5,7 @@ import { type ServerProblem } from '../../core/protocol';
 interface KnownFailure {
   readonly pattern: RegExp;
   readonly reason: string;
-  readonly advice: string;
+  readonly hint: string;
 }
 
 /**
@@ -16,128 +16,118 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     pattern: /(^|; )directory "[^"]*" does not exist/,
     reason: 'TablespaceMissing',
-    advice:
+    hint:
       'this tablespace directory is missing on the server. Create it and set its owner to postgres. ' +
       'Only directories inside the data volume are created automatically',
   },
   {
     pattern: /shared memory segment/,
     reason: 'SharedMemoryRefused',
-    advice:
-      "PostgreSQL may have run out of space in the container's /dev/shm, which is limited to 64 MB by default",
+    hint: "PostgreSQL may have run out of space in the container's /dev/shm, which is limited to 64 MB by default",
   },
   {
     pattern: /replication slot "[^"]*" does not exist/,
     reason: 'SlotMissing',
-    advice:
-      'the replication slot will be created automatically if the upstream is the primary and this server is listed in the spec',
+    hint: 'the replication slot will be created automatically if the upstream is the primary and this server is listed in the spec',
   },
   {
     pattern: /requested WAL segment .* has already been removed/,
     reason: 'WalRemoved',
-    advice:
-      'the upstream no longer has the WAL that this server needs, so this server will be cloned again',
+    hint: 'the upstream no longer has the WAL that this server needs, so this server will be cloned again',
   },
   {
     pattern: /can no longer (get changes|access)|invalidat/,
     reason: 'SlotLost',
-    advice: 'the replication slot will be recreated automatically if the upstream is the primary',
+    hint: 'the replication slot will be recreated automatically if the upstream is the primary',
   },
   {
     pattern:
       /in this server's history|child of (this server's history|database system)|forked off|no more WAL on requested timeline|highest timeline .* is behind|does not contain minimum recovery point|unexpected (previous )?timeline ID/,
     reason: 'TimelineDiverged',
-    advice:
-      "this server's WAL has diverged from the upstream, so this server will be rewound or cloned again",
+    hint: "this server's WAL has diverged from the upstream, so this server will be rewound or cloned again",
   },
   {
     pattern: /could not (locate|find) (a valid|required|the database|redo)|WAL ends before/,
     reason: 'RecoveryImpossible',
-    advice:
-      'required WAL is missing from the data directory; if this server is a standby, it will be cloned again',
+    hint: 'required WAL is missing from the data directory; if this server is a standby, it will be cloned again',
   },
   {
     pattern: /could not load .*pg_hba\.conf/,
     reason: 'HbaRefused',
-    advice: 'fix spec.postgres.hba',
+    hint: 'fix spec.postgres.hba',
   },
   {
     pattern: /No space left on device|disk full/i,
     reason: 'DataVolumeFull',
-    advice: 'the volume is full; free up disk space',
+    hint: 'the volume is full; free up disk space',
   },
   {
     pattern: /Address already in use/,
     reason: 'PortInUse',
-    advice:
-      'another program is listening on this port; stop that program or assign a different port to the server',
+    hint: 'another program is listening on this port; stop that program or assign a different port to the server',
   },
   {
     pattern: /password authentication failed|no password supplied/,
     reason: 'PasswordRefused',
-    advice:
-      'the upstream rejected the replication password; pgswarm will reset the password automatically if the upstream is the primary',
+    hint: 'the upstream rejected the replication password; pgswarm will reset the password automatically if the upstream is the primary',
   },
   {
     pattern: /no pg_hba\.conf entry|pg_hba\.conf rejects/,
     reason: 'AccessRefused',
-    advice: 'the upstream does not allow connections from this address; check spec.network.subnet',
+    hint: 'the upstream does not allow connections from this address; check spec.network.subnet',
   },
   {
     pattern: /could not translate host name|ENOTFOUND|EAI_AGAIN/,
     reason: 'UpstreamUnknown',
-    advice: "the host name could not be resolved; check that the upstream's service is running",
+    hint: "the host name could not be resolved; check that the upstream's service is running",
   },
   {
     pattern:
       /the database system is (shutting down|starting up|not (yet )?accepting connections|in recovery mode)|server closed the connection|terminating connection/,
     reason: 'UpstreamRestarting',
-    advice: 'the upstream is starting up or shutting down; pgswarm will retry',
+    hint: 'the upstream is starting up or shutting down; pgswarm will retry',
   },
   {
     pattern:
       /Connection refused|ECONNREFUSED|could not connect|timeout expired|ETIMEDOUT|No route to host|EHOSTUNREACH|timeout/i,
     reason: 'UpstreamUnreachable',
-    advice:
-      'the server is not responding; check that it is running, that the network is working, and that the node is not overloaded',
+    hint: 'the server is not responding; check that it is running, that the network is working, and that the node is not overloaded',
   },
   {
     pattern:
       /unrecognized configuration parameter|invalid value for parameter|configuration file .* contains errors|syntax error in file/,
     reason: 'ParameterRefused',
-    advice: 'fix spec.postgres.parameters',
+    hint: 'fix spec.postgres.parameters',
   },
   {
     pattern: /recovery aborted because of insufficient parameter settings/,
     reason: 'ParameterTooLow',
-    advice:
-      'this parameter must be at least as high as on the primary; increase it in spec.postgres.parameters',
+    hint: 'this parameter must be at least as high as on the primary; increase it in spec.postgres.parameters',
   },
   {
     pattern: /could not map anonymous shared memory|Cannot allocate memory|out of memory/i,
     reason: 'OutOfMemory',
-    advice: 'reduce shared_buffers or add memory to the node',
+    hint: 'reduce shared_buffers or add memory to the node',
   },
   {
     pattern: /database files are incompatible|was initialized by PostgreSQL version/,
     reason: 'VersionMismatch',
-    advice:
-      'the data directory was created by a different PostgreSQL version; use an image with that version',
+    hint: 'the data directory was created by a different PostgreSQL version; use an image with that version',
   },
   {
     pattern: /has (invalid|wrong) (permissions|ownership)|Permission denied/,
     reason: 'PermissionDenied',
-    advice: 'the data volume must be owned by the postgres user and have mode 0700',
+    hint: 'the data volume must be owned by the postgres user and have mode 0700',
   },
   {
     pattern: /Read-only file system|Input\/output error/,
     reason: 'VolumeBroken',
-    advice: "the disk is reporting errors; check the node's kernel log",
+    hint: "the disk is reporting errors; check the node's kernel log",
   },
   {
     pattern: /ENOENT|spawn/,
     reason: 'ProgramsMissing',
-    advice: 'the PostgreSQL programs were not found in the image; check PATH or PGSWARM_PG_BIN',
+    hint: 'the PostgreSQL programs were not found in the image; check PATH or PGSWARM_PG_BIN',
   },
 ];
 
@@ -157,7 +147,7 @@ export interface PostgresFailureContext {
   /** The operation and its target, used as the message prefix. */
   readonly attempted: string;
   /** Fallback reason code if no known failure matches. */
-  readonly otherwise: string;
+  readonly fallbackReason: string;
 }
 
 /**
@@ -166,13 +156,13 @@ export interface PostgresFailureContext {
  */
 export function explainPostgresFailure(
   error: unknown,
-  { attempted, otherwise }: PostgresFailureContext,
+  { attempted, fallbackReason }: PostgresFailureContext,
 ): unknown {
   if (error instanceof Error && error.name === 'AbortError') return error;
   if (error instanceof OperatingError && error.code !== 'ProgramFailed') return error;
   const cause = errorMessage(error).trim();
   const known = KNOWN_FAILURES.find(({ pattern }) => pattern.test(cause));
-  const advice = known === undefined ? '' : ` (${known.advice})`;
+  const advice = known === undefined ? '' : ` (${known.hint})`;
   const message = `${attempted}: ${cause}${advice}`;
-  return new OperatingError('transient', known?.reason ?? otherwise, message, error);
+  return new OperatingError('transient', known?.reason ?? fallbackReason, message, error);
 }

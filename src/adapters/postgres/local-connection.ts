@@ -95,7 +95,7 @@ export class LocalConnection {
     const factory = {
       open: async (target: ConnectionTarget): Promise<Session> =>
         await this.#begin(target, timeoutMs),
-      leave: ({ socket }: Session): void => void socket.destroy(),
+      close: ({ socket }: Session): void => void socket.destroy(),
     };
     this.#session = await (database === undefined
       ? connectWithFallback('superuser', factory)

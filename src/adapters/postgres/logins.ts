@@ -51,10 +51,10 @@ export async function ensureLoginRoles(
   let problem: string | null = null;
   try {
     for (const [role, login] of Object.entries(logins)) {
-      const seen = await ask<RoleWithVerifier>(LIST_ROLES_SQL);
+      const observed = await ask<RoleWithVerifier>(LIST_ROLES_SQL);
       const password = passwordOf(role, login.number);
       const change = planLoginChange(role, login, {
-        seen,
+        observed,
         verifier: () => buildScramVerifier(password),
       });
       problem ??= change.problem;
@@ -64,7 +64,7 @@ export async function ensureLoginRoles(
         await ask('commit');
       }
       const after =
-        change.statements.length > 0 ? await ask<RoleWithVerifier>(LIST_ROLES_SQL) : seen;
+        change.statements.length > 0 ? await ask<RoleWithVerifier>(LIST_ROLES_SQL) : observed;
       const { verifier = null } = after.find(({ name }) => name === loginName(role, login)) ?? {};
       if (verifierMatchesPassword(verifier, password)) unconfirmed.delete(role);
     }

@@ -41,7 +41,7 @@ export async function initDataDirectory(options: NewDataDirectoryOptions): Promi
   } catch (error) {
     throw explainPostgresFailure(error, {
       attempted: 'initdb failed',
-      otherwise: 'InitialiseFailed',
+      fallbackReason: 'InitialiseFailed',
     });
   }
 }
@@ -81,11 +81,11 @@ export async function cloneDataDirectory(
         },
       },
     );
-    await mapping.settle();
+    await mapping.moveIntoPlace();
   } catch (error) {
     throw explainPostgresFailure(error, {
       attempted: `could not clone from ${from.server} (${from.host}:${from.port})`,
-      otherwise: 'CloneFailed',
+      fallbackReason: 'CloneFailed',
     });
   }
 }
@@ -104,7 +104,7 @@ export async function detectPostgresMajorVersion(binDirectory: string): Promise<
   } catch (error) {
     throw explainPostgresFailure(error, {
       attempted: 'could not run postgres --version',
-      otherwise: 'ProgramsMissing',
+      fallbackReason: 'ProgramsMissing',
     });
   }
 }

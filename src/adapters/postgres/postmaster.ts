@@ -20,7 +20,7 @@ export interface PostmasterOptions {
   /** Like `onLog`, but called immediately, without waiting for DETAIL and other parts. */
   readonly onMessage?: (entry: LogEntry) => void;
   /** Run at the lowest CPU priority. */
-  readonly isNice?: boolean;
+  readonly isLowPriority?: boolean;
 }
 
 export interface PostmasterExit {
@@ -62,10 +62,10 @@ export class Postmaster {
   #isConsistent = false;
 
   constructor(options: PostmasterOptions) {
-    const { directory, binDirectory, isNice = false } = options;
+    const { directory, binDirectory, isLowPriority = false } = options;
     this.#directory = directory;
     const path = resolveProgramPath(binDirectory, 'postgres');
-    const command = [...(isNice ? buildLowPriorityCommand(path) : [path]), '-D', directory];
+    const command = [...(isLowPriority ? buildLowPriorityCommand(path) : [path]), '-D', directory];
     this.#child = spawn('/bin/sh', ['-c', LAUNCH_SCRIPT, 'sh', directory, ...command], {
       // Use a separate process group so that Ctrl-C reaches only the instance manager, which then
       // shuts down PostgreSQL.

@@ -7,7 +7,7 @@ export interface ProgramOptions {
   /** Directory of the PostgreSQL binaries. If empty, PATH is searched. */
   readonly binDirectory: string;
   /** Run at the lowest CPU priority. */
-  readonly isNice?: boolean;
+  readonly isLowPriority?: boolean;
   /** Aborting kills the program and its child processes. */
   readonly signal?: AbortSignal;
   /** Environment variables added to `buildProgramEnvironment()`. */
@@ -60,7 +60,8 @@ export async function runProgram(
 ): Promise<string> {
   options.signal?.throwIfAborted();
   const path = resolveProgramPath(options.binDirectory, name);
-  const [program, ...rest] = options.isNice === true ? buildLowPriorityCommand(path) : [path];
+  const [program, ...rest] =
+    options.isLowPriority === true ? buildLowPriorityCommand(path) : [path];
   const child = spawnChild(program, [...rest, ...programArguments], {
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...buildProgramEnvironment(), ...options.variables },

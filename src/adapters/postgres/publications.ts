@@ -79,7 +79,7 @@ export async function ensurePublications(
     for (const database of databases) {
       const tables = await reconcileDatabase({ ...address, database }, changes, {
         wanted: wanted.filter((each) => each.database === database),
-        given: parseManagedPublications(
+        ownedNames: parseManagedPublications(
           notes.find((each) => each.database === database)?.note ?? '[]',
         ),
       });
@@ -100,22 +100,22 @@ async function reconcileDatabase(
   all: StatementRunner,
   {
     wanted,
-    given,
-  }: { readonly wanted: readonly PublicationSpec[]; readonly given: readonly string[] },
+    ownedNames,
+  }: { readonly wanted: readonly PublicationSpec[]; readonly ownedNames: readonly string[] },
 ): Promise<readonly string[]> {
   const { database } = address;
   const connection = new LocalConnection(address);
-  const changes = all.on(connection);
+  const changes = all.withConnection(connection);
   try {
     const present = await queryRows<ObservedPublication>(connection, PUBLICATIONS);
-    let managedNames = given;
-    for (const name of new Set([...wanted.map((each) => each.name), ...given])) {
+    let managedNames = ownedNames;
+    for (const name of new Set([...wanted.map((each) => each.name), ...ownedNames])) {
       const change = planPublicationChange(
         { name, database },
         wanted.find((each) => each.name === name),
-        { seen: present.find((each) => each.name === name), given: managedNames },
+        { observed: present.find((each) => each.name === name), ownedNames: managedNames },
       );
-      if (await changes.runInTransaction(change.statements)) managedNames = change.given;
+      if (await changes.runInTransaction(change.statements)) managedNames = change.ownedNames;
     }
     const names = JSON.stringify(wanted.map(({ name }) => name));
     const tables = await queryRows<{ name: string }>(connection, WITHOUT_IDENTITY, [names]);

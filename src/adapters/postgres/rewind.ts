@@ -24,11 +24,11 @@ export class RewindError extends OperatingError {
    * Whether pg_rewind failed after it began modifying the data directory, which leaves the
    * directory unusable.
    */
-  readonly isHalfDone: boolean;
+  readonly hasModifiedData: boolean;
 
-  constructor(explained: OperatingError, isHalfDone: boolean) {
+  constructor(explained: OperatingError, hasModifiedData: boolean) {
     super(explained.kind, explained.code, explained.message, explained.cause);
-    this.isHalfDone = isHalfDone;
+    this.hasModifiedData = hasModifiedData;
   }
 }
 
@@ -68,7 +68,7 @@ export async function recoverInSingleUserMode(
   } catch (error) {
     throw explainPostgresFailure(error, {
       attempted: 'could not complete crash recovery before running pg_rewind',
-      otherwise: 'RecoveryFailed',
+      fallbackReason: 'RecoveryFailed',
     });
   }
 }
@@ -94,8 +94,8 @@ export async function rewindDataDirectory(to: Upstream, options: RewindOptions):
       { binDirectory, onLine },
     );
   } catch (error) {
-    const isHalfDone = outputLines.some((line) => POINT_OF_NO_RETURN.test(line));
-    throw new RewindError(explained(outputLines, error, to), isHalfDone);
+    const hasModifiedData = outputLines.some((line) => POINT_OF_NO_RETURN.test(line));
+    throw new RewindError(explained(outputLines, error, to), hasModifiedData);
   }
   if (!outputLines.some((line) => NOTHING_TO_DO.test(line))) return;
   const message = `pg_rewind reported that no rewind is required, although this server's WAL has diverged from ${to.server}`;
@@ -122,6 +122,6 @@ function explained(outputLines: readonly string[], error: unknown, to: Upstream)
   const failure = new OperatingError('transient', 'ProgramFailed', detail, error);
   return explainPostgresFailure(failure, {
     attempted,
-    otherwise: 'RewindFailed',
+    fallbackReason: 'RewindFailed',
   }) as OperatingError;
 }

@@ -89,20 +89,21 @@ export async function ensureRoles(
   // Older pgswarm versions stored no digest, but always set the owner and replication passwords
   // together. If the replication password is current, any unexpected owner password must therefore
   // have been set by a user.
-  const given = getRoleSetting(replication, OWNER_VERIFIER_SETTING) ?? (isOurs ? NONE : null);
+  const lastVerifierDigest =
+    getRoleSetting(replication, OWNER_VERIFIER_SETTING) ?? (isOurs ? NONE : null);
   const verifier =
     passwords.owner === null
       ? null
       : await ensureOwner(connection, {
           owner,
           password: passwords.owner,
-          given,
-          isKept: keepsPasswords === true,
+          lastVerifierDigest,
+          keepsPassword: keepsPasswords === true,
         });
   await ensureReplicationRole(connection, replication, isOurs ? null : passwords.replication);
   await ensureSettings(connection, replication, {
     ...REPLICATION_SETTINGS,
-    [OWNER_VERIFIER_SETTING]: nextVerifierDigest(passwords.owner, verifier, given),
+    [OWNER_VERIFIER_SETTING]: nextVerifierDigest(passwords.owner, verifier, lastVerifierDigest),
   });
   if (isLoading?.() !== true) await ensureDatabase(connection, database, owner);
   if (endpoints !== undefined) await ensureEndpointRoles(connection, database, endpoints);
@@ -130,26 +131,27 @@ interface DesiredOwner {
    * A digest of the password verifier that pgswarm last set, or null if this cluster has not yet
    * set the owner's password.
    */
-  readonly given: string | null;
-  readonly isKept: boolean;
+  readonly lastVerifierDigest: string | null;
+  readonly keepsPassword: boolean;
 }
 
 /**
  * Creates or updates the owner role. Returns the password verifier set by pgswarm, or null if the
- * existing password was left in place because a user changed it or `isKept` is set.
+ * existing password was left in place because a user changed it or `keepsPassword` is set.
  */
 async function ensureOwner(
   connection: LocalConnection,
-  { owner, password, given, isKept }: DesiredOwner,
+  { owner, password, lastVerifierDigest, keepsPassword }: DesiredOwner,
 ): Promise<string | null> {
   const role = await find(connection, owner);
   const present = role?.rolpassword ?? null;
   if (verifierMatchesPassword(present, password)) return present;
-  if (role !== undefined && (isKept || isSetByUser(present, given))) return null;
+  if (role !== undefined && (keepsPassword || isSetByUser(present, lastVerifierDigest)))
+    return null;
   const verifier = buildScramVerifier(password);
   const verb = role === undefined ? 'create' : 'alter';
   // Grant LOGIN only during initial setup, to avoid overriding a user who revokes it later.
-  const login = given === null || role === undefined ? ' login' : '';
+  const login = lastVerifierDigest === null || role === undefined ? ' login' : '';
   await run(connection, `${verb} role ${quotePgIdentifier(owner)}${login} password '${verifier}'`);
   return verifier;
 }

@@ -14,7 +14,7 @@ export interface ConnectionTarget {
 
 interface SessionFactory<Session> {
   readonly open: (target: ConnectionTarget) => Promise<Session>;
-  readonly leave: (session: Session) => void;
+  readonly close: (session: Session) => void;
 }
 
 const DEFAULT_DATABASE = 'postgres';
@@ -59,7 +59,7 @@ export async function connectWithFallback<Session extends { readonly client: Cli
     if (other === undefined) return templateSession;
     // Disconnect from the template database, because an open session there would block CREATE
     // DATABASE.
-    factory.leave(templateSession);
+    factory.close(templateSession);
     return await connectTo(other.name);
   }
 }

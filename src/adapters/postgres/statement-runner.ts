@@ -20,7 +20,7 @@ export class StatementRunner {
   }
 
   /** Returns an instance that uses a different connection but shares `done` and `problems`. */
-  on(connection: LocalConnection): StatementRunner {
+  withConnection(connection: LocalConnection): StatementRunner {
     return new StatementRunner(connection, this);
   }
 

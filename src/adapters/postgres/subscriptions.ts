@@ -84,12 +84,12 @@ export interface DesiredSubscriptions {
   /** Returns the password in a Docker secret, or null if the secret is not mounted yet. */
   readonly passwordOf: (secret: string) => string | null;
   /** Returns a recent error logged by the subscription's workers, or null if there is none. */
-  readonly wordsOf: (subscription: string) => string | null;
+  readonly getRecentError: (subscription: string) => string | null;
 }
 
 export interface SubscriptionCheckResult extends SubscriptionReport {
   /** Whether the problem may be transient and should be reported only if it persists. */
-  readonly mayPass: boolean;
+  readonly mayBeTransient: boolean;
 }
 
 export interface EnsureSubscriptionsResult {
@@ -110,9 +110,13 @@ export async function ensureSubscriptions(
     const present = await queryRows<ObservedSubscription>(connection, SUBSCRIPTIONS);
     const subscriptions: SubscriptionCheckResult[] = [];
     for (const spec of wanted.subscriptions) {
-      const seen = present.find((each) => isSameSubscription(each, spec));
+      const observed = present.find((each) => isSameSubscription(each, spec));
       subscriptions.push(
-        buildReport(spec, seen, await reconcileSubscription(context, wanted, { spec, seen, done })),
+        buildReport(
+          spec,
+          observed,
+          await reconcileSubscription(context, wanted, { spec, observed, done }),
+        ),
       );
     }
     const problems: string[] = [];
@@ -180,7 +184,7 @@ const passwordLine = (password: string): string =>
 
 interface ReconcileResult {
   readonly problem: string | null;
-  readonly mayPass?: boolean;
+  readonly mayBeTransient?: boolean;
   readonly tables?: SubscriberTableState;
   readonly lagBytes?: number | null;
 }
@@ -188,7 +192,7 @@ interface ReconcileResult {
 function buildReport(
   { name, database }: SubscriptionSpec,
   seen: ObservedSubscription | undefined,
-  { problem, mayPass = false, tables, lagBytes = null }: ReconcileResult,
+  { problem, mayBeTransient = false, tables, lagBytes = null }: ReconcileResult,
 ): SubscriptionCheckResult {
   const followed = tables?.followed ?? [];
   return {
@@ -201,13 +205,13 @@ function buildReport(
     lagBytes,
     errors: seen?.errors ?? 0,
     problem,
-    mayPass,
+    mayBeTransient,
   };
 }
 
 interface ReconcileInput {
   readonly spec: SubscriptionSpec;
-  readonly seen: ObservedSubscription | undefined;
+  readonly observed: ObservedSubscription | undefined;
   /** Successful statements are appended to this list. */
   readonly done: string[];
 }
@@ -215,12 +219,12 @@ interface ReconcileInput {
 /** Reconciles one subscription and checks that it is replicating. */
 async function reconcileSubscription(
   context: SubscriberContext,
-  { isSynchronous, passwordOf, wordsOf }: DesiredSubscriptions,
-  { spec, seen, done }: ReconcileInput,
+  { isSynchronous, passwordOf, getRecentError }: DesiredSubscriptions,
+  { spec, observed, done }: ReconcileInput,
 ): Promise<ReconcileResult> {
   const { name, database, publications, from } = spec;
   const slot = subscriptionSlotName(context, spec);
-  const foreign = describeUnmanagedSubscription({ slot }, seen);
+  const foreign = describeUnmanagedSubscription({ slot }, observed);
   if (foreign !== null) return { problem: foreign };
   if (passwordOf(from.passwordSecret) === null) {
     return {
@@ -233,15 +237,15 @@ async function reconcileSubscription(
   try {
     const publisher = await queryPublisher(wanted, context.binDirectory);
     return await applySubscriptionChange(context, wanted, {
-      seen,
+      observed,
       done,
       publisher,
-      words: wordsOf(name),
+      recentError: getRecentError(name),
     });
   } catch (error) {
     // For an existing subscription, treat the error as possibly transient, because the publisher
     // may be only briefly unavailable.
-    return { problem: errorMessage(error), mayPass: seen !== undefined };
+    return { problem: errorMessage(error), mayBeTransient: observed !== undefined };
   }
 }
 
@@ -249,22 +253,23 @@ async function applySubscriptionChange(
   { address, majorVersion }: SubscriberContext,
   wanted: DesiredSubscription,
   {
-    seen,
+    observed,
     done,
     publisher,
-    words,
+    recentError,
   }: Omit<ReconcileInput, 'spec'> & {
     readonly publisher: ObservedPublisher;
-    readonly words: string | null;
+    readonly recentError: string | null;
   },
 ): Promise<ReconcileResult> {
   const connection = new LocalConnection({ ...address, database: wanted.database });
   try {
     const values = [wanted.name, JSON.stringify(publisher.tables)];
     const [tables = NO_TABLES] = await queryRows<SubscriberTableState>(connection, TABLES, values);
-    const change = planSubscriptionChange(wanted, seen, { publisher, tables, majorVersion });
+    const change = planSubscriptionChange(wanted, observed, { publisher, tables, majorVersion });
     await runStatements(connection, change.statements, done);
-    const stall = seen === undefined ? null : detectSubscriptionStall(seen, { publisher, words });
+    const stall =
+      observed === undefined ? null : detectSubscriptionStall(observed, { publisher, recentError });
     const lag = publisher.slot === null ? {} : { lagBytes: publisher.slot.lagBytes };
     return { ...(stall ?? { problem: change.problem }), tables, ...lag };
   } finally {

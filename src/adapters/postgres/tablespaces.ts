@@ -92,13 +92,13 @@ export async function moveTablespacesToLocations(dataDirectory: string): Promise
 
 /**
  * Returns pg_basebackup options that copy each tablespace into the new data directory, so that the
- * copy cannot collide with the existing tablespace. Call `settle` afterward to move the copies into
- * `pg_tblspc`.
+ * copy cannot collide with the existing tablespace. Call `moveIntoPlace` afterward to move the
+ * copies into `pg_tblspc`.
  */
 export function buildTablespaceMappings(
   dataDirectory: string,
   locations: readonly string[],
-): { readonly options: readonly string[]; readonly settle: () => Promise<void> } {
+): { readonly options: readonly string[]; readonly moveIntoPlace: () => Promise<void> } {
   const incoming = join(dataDirectory, INCOMING);
   const mapped = locations.map(
     (location, index) => [join(incoming, `${index}`), location] as const,
@@ -108,7 +108,7 @@ export function buildTablespaceMappings(
     options: mapped.map(
       ([to, location]) => `--tablespace-mapping=${escaped(location)}=${escaped(to)}`,
     ),
-    settle: async () => {
+    moveIntoPlace: async () => {
       const places = (await listLinkedTablespaces(dataDirectory)).flatMap(
         ({ oid, location: from }) => {
           const location = originals.get(from);

@@ -272,7 +272,7 @@ async function withConnection<T>(
 ): Promise<T> {
   const { client } = await connectWithFallback('replication', {
     open: async (target) => ({ client: await connect({ ...config, ...target }) }),
-    leave: (session) => disconnect(session.client),
+    close: (session) => disconnect(session.client),
   });
   try {
     return await work(client);

@@ -22,9 +22,10 @@ export class BatchedSwarmObserver {
    */
   #pendingBatch: {
     readonly clusters: Set<string>;
-    readonly sight: Promise<SwarmSnapshotLookup>;
+    readonly snapshots: Promise<SwarmSnapshotLookup>;
   } | null = null;
-  #last: { readonly sinceMs: number; readonly sight: Promise<SwarmSnapshotLookup> } | null = null;
+  #last: { readonly sinceMs: number; readonly snapshots: Promise<SwarmSnapshotLookup> } | null =
+    null;
 
   constructor(ports: BatchedObserverPorts) {
     this.#ports = ports;
@@ -35,15 +36,15 @@ export class BatchedSwarmObserver {
    * query for all clusters is reused, provided that it started at or after that time.
    */
   async observe(cluster: string, sinceMs?: number): Promise<ObservedSwarm> {
-    const sight = sinceMs === undefined ? this.#enqueue(cluster) : this.#recent(sinceMs);
-    return (await sight)(cluster);
+    const snapshots = sinceMs === undefined ? this.#enqueue(cluster) : this.#recent(sinceMs);
+    return (await snapshots)(cluster);
   }
 
   #enqueue(cluster: string): Promise<SwarmSnapshotLookup> {
     const clusters = this.#pendingBatch?.clusters ?? new Set();
     clusters.add(cluster);
-    this.#pendingBatch ??= { clusters, sight: this.#runBatch(clusters) };
-    return this.#pendingBatch.sight;
+    this.#pendingBatch ??= { clusters, snapshots: this.#runBatch(clusters) };
+    return this.#pendingBatch.snapshots;
   }
 
   /**
@@ -61,14 +62,14 @@ export class BatchedSwarmObserver {
 
   #recent(sinceMs: number): Promise<SwarmSnapshotLookup> {
     const last = this.#last;
-    return last !== null && last.sinceMs >= sinceMs ? last.sight : this.#observeAll();
+    return last !== null && last.sinceMs >= sinceMs ? last.snapshots : this.#observeAll();
   }
 
   async #observeAll(): Promise<SwarmSnapshotLookup> {
-    const observation = { sinceMs: this.#ports.nowMs(), sight: this.#ports.all() };
+    const observation = { sinceMs: this.#ports.nowMs(), snapshots: this.#ports.all() };
     this.#last = observation;
     try {
-      return await observation.sight;
+      return await observation.snapshots;
     } catch (error) {
       if (this.#last === observation) this.#last = null;
       throw error;

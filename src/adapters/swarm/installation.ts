@@ -180,7 +180,7 @@ export class InstallationClient {
       id,
       node: names.get(node) ?? node,
       state: status.State,
-      isWanted: ACTIVE_DESIRED_STATES.includes(desired),
+      shouldRun: ACTIVE_DESIRED_STATES.includes(desired),
       error: (status.Err ?? '').trim(),
     }));
   }

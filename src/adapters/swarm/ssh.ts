@@ -102,7 +102,7 @@ const STDERR_LENGTH_MAX = 2_000;
 const STDERR_DRAIN_MS = 500;
 
 interface SshRule {
-  readonly says: RegExp;
+  readonly pattern: RegExp;
   readonly kind: ErrorKind;
   readonly remedy: (login: string) => string;
 }
@@ -110,34 +110,35 @@ interface SshRule {
 /** Maps errors from `ssh` or the remote command to hints. The first match wins. */
 const RULES: readonly SshRule[] = [
   {
-    says: /ENOENT/,
+    pattern: /ENOENT/,
     kind: 'refused',
     remedy: () => 'Install the OpenSSH client, or add its directory to PATH.',
   },
   {
-    says: /REMOTE HOST IDENTIFICATION HAS CHANGED/,
+    pattern: /REMOTE HOST IDENTIFICATION HAS CHANGED/,
     kind: 'refused',
     remedy: () =>
       "Ask the host's administrator whether the host key has changed. If so, remove the old key with `ssh-keygen -R HOST`.",
   },
   {
-    says: /Host key verification failed/,
+    pattern: /Host key verification failed/,
     kind: 'refused',
     remedy: (login) => `Connect once with \`${login}\`, verify the host key, and accept it.`,
   },
   {
-    says: /docker(\.exe)?['"]?: (command )?not found|dial-stdio.*(unknown|not a docker command)/i,
+    pattern:
+      /docker(\.exe)?['"]?: (command )?not found|dial-stdio.*(unknown|not a docker command)/i,
     kind: 'refused',
     remedy: (login) =>
       `Install Docker 18.09 or later on the remote host, and check that \`${login} docker version\` works.`,
   },
   {
-    says: /permission denied.*(docker|socket)/i,
+    pattern: /permission denied.*(docker|socket)/i,
     kind: 'refused',
     remedy: () => 'Add the SSH user to the `docker` group on the remote host, then log in again.',
   },
   {
-    says: /Permission denied/,
+    pattern: /Permission denied/,
     kind: 'refused',
     remedy: (login) =>
       `Check that \`${login}\` works and that your key is loaded (\`ssh-add -l\`).`,
@@ -147,7 +148,7 @@ const RULES: readonly SshRule[] = [
 function sshError(address: string, stderr: string): OperatingError {
   const { hostname, username, port } = new URL(address);
   const login = `ssh ${port === '' ? '' : `-p ${port} `}${username === '' ? '' : `${username}@`}${hostname}`;
-  const rule = RULES.find(({ says }) => says.test(stderr));
+  const rule = RULES.find(({ pattern }) => pattern.test(stderr));
   const remedy = rule?.remedy(login) ?? `Check that \`${login}\` works.`;
   const cause = `${stderr}${/[.?!]$/.test(stderr) ? '' : '.'}`;
   const text = `Could not connect to Docker at ${address} over SSH: ${cause} ${remedy}`;

@@ -116,7 +116,7 @@ async function waitForBackup(
     const { view } = await waitForCluster(ports, {
       cluster,
       seconds,
-      missed: 'the backup to complete',
+      goalDescription: 'the backup to complete',
       isReached: ({ view: { state } }) => state.backup?.request.at !== at,
       refused: () => null,
     });

@@ -54,7 +54,7 @@ export async function run(
       users.length === 0 ? '' : ` The following services use the cluster: ${users.join(', ')}.`;
     await requireConfirmation(ports, {
       warning: deletionWarning(loaded, removeVolumes) + usageWarning,
-      word: cluster,
+      expectedInput: cluster,
     });
   }
   await queryLeaderWithRetry(ports, async () => {
@@ -155,9 +155,9 @@ async function waitForDeletion(ports: CliPorts, cluster: string): Promise<void> 
 /** Describes the current deletion step, or returns null if the records were just deleted. */
 async function nextStep(ports: CliPorts, cluster: string): Promise<string | null> {
   try {
-    const { silence, status } = await loadCluster(ports, cluster);
+    const { operatorError, status } = await loadCluster(ports, cluster);
     const failed = status.conditions.find(({ reason }) => reason === 'StepFailed');
-    return silence ?? failed?.message ?? status.decision.because;
+    return operatorError ?? failed?.message ?? status.decision.because;
   } catch (error) {
     if (error instanceof OperatingError && error.code === 'UnknownCluster') return null;
     throw error;

@@ -28,7 +28,7 @@ export async function run(ports: CliPorts, options: DoctorOptions): Promise<Exit
 }
 
 async function collectDiagnostics(access: SwarmConnection): Promise<DiagnosticResults> {
-  const swarm = await access.examine();
+  const swarm = await access.collectDiagnostics();
   // If the Swarm could not be queried, the store and the operator are unreachable too.
   if ('unknown' in swarm.nodes) {
     const { nodes } = swarm;
@@ -55,7 +55,7 @@ async function readClusterSpecs({
 
 async function probeOperator({ operator }: SwarmConnection): Promise<OperatorDiagnostics> {
   try {
-    return { kind: 'answers', version: await operator.version(), versionHere: version() };
+    return { kind: 'answers', version: await operator.version(), cliVersion: version() };
   } catch (error) {
     const isAbsent = error instanceof OperatingError && error.code === 'OperatorMissing';
     return isAbsent ? { kind: 'absent' } : { kind: 'silent', because: errorMessage(error) };

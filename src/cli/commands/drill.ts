@@ -125,7 +125,7 @@ async function waitForDrill(
     const { view } = await waitForCluster(ports, {
       cluster,
       seconds,
-      missed: 'the restore drill to complete',
+      goalDescription: 'the restore drill to complete',
       isReached: ({ view: { state } }) => state.rehearsal?.request.at !== at,
       refused: () => null,
     });

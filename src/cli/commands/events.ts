@@ -68,10 +68,10 @@ async function fetchEntries(
   cluster: string,
   since: string | null,
 ): Promise<readonly HistoryEntry[]> {
-  const { entries, silence } = await loadEventHistory(ports, cluster, since);
-  if (silence !== null) {
+  const { entries, operatorError } = await loadEventHistory(ports, cluster, since);
+  if (operatorError !== null) {
     ports.output.note(
-      `Showing only recent events because the full history is unavailable: ${silence}`,
+      `Showing only recent events because the full history is unavailable: ${operatorError}`,
     );
   }
   return entries;

@@ -28,7 +28,7 @@ export async function runFence(
   const state = (await readState(store, cluster))?.value ?? null;
   const warning = state === null ? null : fencingWarning(state, spec, server);
   if (warning !== null && options.yes !== true) {
-    await requireConfirmation(ports, { warning, word: server });
+    await requireConfirmation(ports, { warning, expectedInput: server });
   }
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'fence',

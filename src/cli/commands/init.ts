@@ -32,7 +32,7 @@ export async function run(ports: CliPorts, cluster: string): Promise<ExitCode> {
 
 async function collectInventory(ports: CliPorts): Promise<SwarmInventory> {
   const access = ports.connect();
-  const { engine, nodes, services, containers } = await access.examine();
+  const { engine, nodes, services, containers } = await access.collectDiagnostics();
   const problem = checkSwarmMembership(requireValue(engine));
   if (problem !== null) {
     throw createInitError(problem.code, `${problem.what} ${problem.remedy ?? ''}`.trim());

@@ -101,7 +101,7 @@ interface DeploymentResult {
   readonly before: ServiceSpec | null;
   readonly after: ServiceSpec;
   /** IDs of the tasks that existed before the change. */
-  readonly known: ReadonlySet<string>;
+  readonly existingTaskIds: ReadonlySet<string>;
 }
 
 /**
@@ -116,14 +116,19 @@ async function deployOperators(
 ): Promise<DeploymentResult> {
   const { output } = ports;
   const changed = await applyWithRetry(ports, request);
-  const { before, after, known } = changed;
+  const { before, after, existingTaskIds } = changed;
   const image = serviceImage(after);
   if (isSame(before, after)) {
     output.print(`The operators are already running ${image}. No changes were made.`);
     return changed;
   }
   output.note(describeRollout(before, after));
-  await waitForOperators(ports, { seconds: request.wait, known, isFirst: before === null, image });
+  await waitForOperators(ports, {
+    seconds: request.wait,
+    existingTaskIds,
+    isFirst: before === null,
+    image,
+  });
   output.print(`The operators are running ${image}.`);
   await cleanUpRegistryLogins(ports);
   return changed;
@@ -173,7 +178,7 @@ async function createOperatorService(
   const complete = await logins.addToService(desired, secrets);
   const after = withRootKey(complete, await installation.rootKey(secrets));
   await installation.create(after, auth);
-  return { before: null, after, known: new Set() };
+  return { before: null, after, existingTaskIds: new Set() };
 }
 
 async function updateOperatorService(
@@ -194,8 +199,8 @@ async function updateOperatorService(
   const needsRestart =
     request.isUpgrade === true && isSame(before, desired) && (await isOutdated(ports, desired));
   const after = needsRestart ? withForcedRestart(desired) : desired;
-  if (isSame(before, after)) return { before, after, known: new Set() };
-  const known = new Set((await installation.tasks()).map(({ id }) => id));
+  if (isSame(before, after)) return { before, after, existingTaskIds: new Set() };
+  const existingTaskIds = new Set((await installation.tasks()).map(({ id }) => id));
   // Mount the root key in the same update. Otherwise the operator leader would add it, which would
   // restart all operators a second time.
   const complete = withRootKey(after, secrets[ROOT_KEY_SECRET]);
@@ -206,7 +211,7 @@ async function updateOperatorService(
     complete,
     auth ?? (hasRegistryChanged ? ANONYMOUS_REGISTRY_AUTH : null),
   );
-  return { before, after, known };
+  return { before, after, existingTaskIds };
 }
 
 function requireValidService(

@@ -45,7 +45,7 @@ export async function run(
       ? ' The existing database will be replaced, its sessions will be terminated, and all changes made since the dump will be lost.'
       : '';
     const warning = `This will load ${describeDumpLoad({ database, backup })} into the primary (${status.primary ?? ''}) of cluster ${cluster}.${loss}`;
-    await requireConfirmation(ports, { warning, word: database });
+    await requireConfirmation(ports, { warning, expectedInput: database });
   }
   const at = ports.now().toISOString();
   const request: DumpLoadRequest = { backup, database, replace, by: ports.user, at };
@@ -122,7 +122,7 @@ async function waitForLoad(
     const { view } = await waitForCluster(ports, {
       cluster,
       seconds,
-      missed: 'the database to be loaded',
+      goalDescription: 'the database to be loaded',
       isReached: ({ view: { state } }) => state.load?.request.at !== at,
       refused: () => null,
     });

@@ -49,7 +49,7 @@ export async function requestStorageMove(ports: CliPorts, options: MoveOptions):
   if (options.yes !== true) {
     const blocked = explainBlockedCommits(state, spec, name);
     const warning = `${name} will be stopped to move ${change}. The contents will be copied from the other servers.${blocked === null ? '' : ` ${blocked} until ${name} is streaming again.`}`;
-    await requireConfirmation(ports, { warning, word: name });
+    await requireConfirmation(ports, { warning, expectedInput: name });
   }
   await submitRequest(ports, cluster, {
     verb: 'reclone',

@@ -56,8 +56,8 @@ export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCo
     output.print(`\n${formatReliabilityEstimates(planned.expected, output.paint)}`);
   }
   for (const { known } of plans) {
-    if (known.silence !== null) {
-      output.note(`\n${describeUnreachableOperator(known, known.silence)}`);
+    if (known.operatorError !== null) {
+      output.note(`\n${describeUnreachableOperator(known, known.operatorError)}`);
     }
   }
   return plans.length === files.length ? EXIT_SUCCESS : EXIT_FAILURE;
@@ -112,7 +112,7 @@ function asJson({ proposal, known, plan, expected: expectations }: FilePlan) {
     writeGap: plan.writeGap,
     leftBehind: plan.leftBehind,
     expectations,
-    operator: known.silence === null ? 'answers' : 'silent',
+    operator: known.operatorError === null ? 'answers' : 'silent',
   };
 }
 

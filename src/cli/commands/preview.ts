@@ -81,7 +81,7 @@ async function waitForPreview(
     const { view } = await waitForCluster(ports, {
       cluster,
       seconds,
-      missed: 'the preview to become ready',
+      goalDescription: 'the preview to become ready',
       isReached: (known) =>
         known.view.state.rehearsal?.request.at !== at || findReadyPreview(known.view) !== null,
       refused: () => null,

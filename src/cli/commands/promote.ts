@@ -50,7 +50,7 @@ export async function run(
   if (loaded.view.state.primary === server) return withdrawPendingRequest(ports, loaded, server);
   const warning = promotionWarning(loaded.view, server, options);
   if (warning !== null && options.yes !== true) {
-    await requireConfirmation(ports, { warning, word: server });
+    await requireConfirmation(ports, { warning, expectedInput: server });
   } else if (warning !== null) ports.output.note(warning);
   for (const sentence of buildSwitchoverWarnings(loaded.view, server)) {
     ports.output.note(wrapText(sentence, 0));
@@ -172,7 +172,7 @@ async function waitUntilPrimary(
     return await waitForCluster(ports, {
       cluster,
       seconds,
-      missed: `${to} to become the primary of ${cluster}`,
+      goalDescription: `${to} to become the primary of ${cluster}`,
       isReached: ({ view }) => view.state.primary === to && view.state.change === null,
       refused: (loaded) =>
         findAbortedSwitchover(loaded, to) ??
@@ -203,7 +203,7 @@ async function waitForSynchronousStandbys(
     ...{
       cluster,
       seconds: STANDBY_RECONNECT_SECONDS,
-      missed: 'synchronous standbys to reconnect',
+      goalDescription: 'synchronous standbys to reconnect',
       refused: () => null,
     },
     isReached: (loaded: LoadedCluster): boolean => {

@@ -57,7 +57,7 @@ async function recloneInPlace(
   const warning = isReplacing
     ? `PostgreSQL on ${server} will be stopped and its data replaced with a fresh copy from the primary. Any data that exists only on ${server} will be lost.${blockedCommitsWarning(state, spec, server)}`
     : `${server} will be recloned from the primary. Any data that exists only on its old volume will be lost.`;
-  if (options.yes !== true) await requireConfirmation(ports, { warning, word: server });
+  if (options.yes !== true) await requireConfirmation(ports, { warning, expectedInput: server });
   await submitRequest(
     ports,
     cluster,

@@ -32,11 +32,11 @@ export async function run(
   cluster: string,
   options: ResolveOptions,
 ): Promise<ExitCode> {
-  const { view, silence } = await loadCluster(ports, cluster);
+  const { view, operatorError } = await loadCluster(ports, cluster);
   const { rollback, primary } = view.state;
   if (options.keep !== undefined) requireServer(view.spec, options.keep);
-  if (silence !== null) {
-    throw createCommandError('CannotResolve', `Could not examine the servers: ${silence}`);
+  if (operatorError !== null) {
+    throw createCommandError('CannotResolve', `Could not examine the servers: ${operatorError}`);
   }
   const kept = view.servers.find(({ name }) => name === options.keep);
   if (rollback === undefined) {
@@ -100,7 +100,7 @@ async function obtainConsent(
     ...(isAnySilent ? ['Make sure that all unresponsive servers are shut down.'] : []),
   ].join(' ');
   if (yes === true) ports.output.note(warning);
-  else await requireConfirmation(ports, { warning, word: kept.name });
+  else await requireConfirmation(ports, { warning, expectedInput: kept.name });
 }
 
 async function keep(
@@ -123,7 +123,7 @@ async function keep(
   await waitForCluster(ports, {
     cluster,
     seconds: wait,
-    missed: `${kept.name} to become the primary`,
+    goalDescription: `${kept.name} to become the primary`,
     isReached: (known) => known.view.state.rollback === undefined,
     refused: (known) => {
       const { rollback } = known.view.state;

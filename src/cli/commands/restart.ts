@@ -103,7 +103,7 @@ async function waitUntilDone(
     await waitForCluster(ports, {
       cluster,
       seconds,
-      missed: `${servers.join(', ')} to restart`,
+      goalDescription: `${servers.join(', ')} to restart`,
       isReached: ({ view }) =>
         view.state.restart === null && findSettingsRollback(view, id) === null,
       refused,

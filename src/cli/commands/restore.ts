@@ -58,7 +58,7 @@ async function startRestore(
   }
   if (yes !== true) {
     const warning = `PostgreSQL will be stopped on all servers in ${cluster}. Applications will be unable to write until you accept or undo the restore. The current data will be kept in the meantime.`;
-    await requireConfirmation(ports, { warning, word: cluster });
+    await requireConfirmation(ports, { warning, expectedInput: cluster });
   }
   const by = ports.user;
   const { after } = await submitRequest(ports, cluster, {
@@ -76,7 +76,7 @@ async function startRestore(
   });
   const id = after.restore?.wanted?.id;
   await waitForGoal(ports, cluster, wait, {
-    missed: `${cluster} to be restored`,
+    goalDescription: `${cluster} to be restored`,
     isReached: ({ view: { state, servers } }) => {
       const server = servers.find(({ name }) => name === state.restore?.server);
       return state.restore?.current?.id === id && server?.report?.restored?.state === 'reached';
@@ -115,7 +115,7 @@ async function accept(
 ): Promise<ExitCode> {
   if (yes !== true) {
     const warning = `The data that ${cluster} contained before the restore will be deleted from all servers. Archived WAL and backups will be kept.`;
-    await requireConfirmation(ports, { warning, word: cluster });
+    await requireConfirmation(ports, { warning, expectedInput: cluster });
   }
   const { view } = await loadCluster(ports, cluster);
   const server = view.servers.find(({ name }) => name === view.state.restore?.server);
@@ -169,14 +169,14 @@ const waitForRestoreEnd = async (
   seconds: number,
 ): Promise<void> =>
   await waitForGoal(ports, cluster, seconds, {
-    missed: `${cluster} to accept writes`,
+    goalDescription: `${cluster} to accept writes`,
     isReached: ({ view: { state, primary } }) =>
       state.restore === null && primary?.asPrimary != null,
     refused: () => null,
   });
 
 interface RestoreGoal {
-  readonly missed: string;
+  readonly goalDescription: string;
   readonly isReached: (known: LoadedCluster) => boolean;
   readonly refused: (known: LoadedCluster) => BlockingProblem | null;
 }

@@ -139,7 +139,7 @@ async function changeOperators(
   change: (spec: ServiceSpec) => ServiceSpec,
 ): Promise<void> {
   const installation = ports.connect().installation();
-  const known = new Set((await installation.tasks()).map(({ id }) => id));
+  const existingTaskIds = new Set((await installation.tasks()).map(({ id }) => id));
   let image = '';
   for (let attempt = 1; image === ''; attempt += 1) {
     const service = await installation.service();
@@ -154,7 +154,7 @@ async function changeOperators(
       if (!isStale || attempt === ATTEMPTS_MAX) throw error;
     }
   }
-  await waitForOperators(ports, { seconds, known, isFirst: false, image });
+  await waitForOperators(ports, { seconds, existingTaskIds, isFirst: false, image });
 }
 
 interface PendingCluster {
@@ -176,8 +176,8 @@ async function listPendingClusters(ports: CliPorts): Promise<readonly PendingClu
 }
 
 async function pendingReason(ports: CliPorts, cluster: string): Promise<string | null> {
-  const { view, silence } = await loadCluster(ports, cluster);
-  if (silence !== null) return silence;
+  const { view, operatorError } = await loadCluster(ports, cluster);
+  if (operatorError !== null) return operatorError;
   const { fingerprints } = view.situation;
   if (fingerprints?.next === undefined) {
     return 'the operator leader has not loaded the new root key yet';

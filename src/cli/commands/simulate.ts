@@ -27,7 +27,8 @@ export async function run(
 ): Promise<ExitCode> {
   const known = await loadClusterWithReports(ports, cluster);
   const { situation, view } = known;
-  if (situation.state === null || known.silence !== null) throw unknownStateError(known, cluster);
+  if (situation.state === null || known.operatorError !== null)
+    throw unknownStateError(known, cluster);
   const found = resolveFailureTargets(view, lose);
   if (found.kind === 'problem') throw createCommandError('UnknownNode', found.message);
   const { store } = ports.connect();
@@ -43,8 +44,8 @@ export async function run(
   return EXIT_SUCCESS;
 }
 
-function unknownStateError({ silence }: LoadedCluster, cluster: string): Error {
-  const reason = silence ?? `the operator has not processed ${cluster} yet`;
+function unknownStateError({ operatorError }: LoadedCluster, cluster: string): Error {
+  const reason = operatorError ?? `the operator has not processed ${cluster} yet`;
   const sentence = `Cannot run the simulation because the state of the servers is unknown: ${reason}`;
   return createCommandError('StateUnknown', sentence);
 }

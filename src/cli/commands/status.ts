@@ -51,14 +51,15 @@ async function renderStatus(
   if (only === undefined) return 'No clusters found. Create one with: pgswarm apply -f FILE';
   if (others.length === 0) return textOf(ports, only);
   if (replication) return views.map((view) => textOf(ports, view)).join('\n\n');
-  const silence = only.silence === null ? '' : `\n\n${only.silence}`;
+  const silence = only.operatorError === null ? '' : `\n\n${only.operatorError}`;
   return formatClusterList(statuses, ports.output.paint) + silence;
 }
 
 const renderFullStatus = ({ output, now }: CliPorts, view: StatusView): string =>
   formatClusterStatus(view, now(), output.paint);
 
-const renderReplication = ({ output }: CliPorts, { status, silence }: StatusView): string =>
-  [formatReplicationStatus(status, output.paint), ...(silence === null ? [] : ['', silence])].join(
-    '\n',
-  );
+const renderReplication = ({ output }: CliPorts, { status, operatorError }: StatusView): string =>
+  [
+    formatReplicationStatus(status, output.paint),
+    ...(operatorError === null ? [] : ['', operatorError]),
+  ].join('\n');

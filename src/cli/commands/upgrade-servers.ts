@@ -91,7 +91,7 @@ async function waitUntilDone(
     return await waitForCluster(ports, {
       cluster,
       seconds,
-      missed: `all servers in ${cluster} to run ${image}`,
+      goalDescription: `all servers in ${cluster} to run ${image}`,
       isReached: (loaded) => isDone(loaded, image),
       refused: ({ status }) =>
         afterGracePeriod(findBlockingCondition(status), status.decision.because),

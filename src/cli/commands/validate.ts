@@ -19,8 +19,8 @@ export interface ValidateOptions {
 }
 
 export async function run(ports: CliPorts, options: ValidateOptions): Promise<ExitCode> {
-  const { others, around, nodes } = await loadValidationContext(ports);
-  const checked = options.file.map((file) => validateClusterFile(file, others, around));
+  const { others, context, nodes } = await loadValidationContext(ports);
+  const checked = options.file.map((file) => validateClusterFile(file, others, context));
   const { output: format } = options;
   const toJson = (each: FileValidationResult) => asJson(each, nodes);
   if (format !== undefined) ports.output.print(serializeOutput(checked.map(toJson), format));
@@ -30,7 +30,7 @@ export async function run(ports: CliPorts, options: ValidateOptions): Promise<Ex
 
 interface ValidationInputs {
   readonly others: readonly ExistingCluster[];
-  readonly around: ValidationContext;
+  readonly context: ValidationContext;
   /** The Swarm's nodes, or undefined if Docker is unavailable. */
   readonly nodes?: readonly ObservedNode[];
 }
@@ -46,15 +46,15 @@ async function loadValidationContext(ports: CliPorts): Promise<ValidationInputs>
       listExistingClusters(access.store),
       access.observe(NO_CLUSTER_LABEL_VALUE),
     ] as const;
-    const [others, around] = await Promise.all(queries);
-    return { others, around, nodes: around.nodes };
+    const [others, context] = await Promise.all(queries);
+    return { others, context, nodes: context.nodes };
   } catch (error) {
     if (!(error instanceof OperatingError) || error.code !== 'DockerUnreachable') {
       ports.output.note(
         `Could not check for conflicts with existing clusters: ${errorMessage(error)}`,
       );
     }
-    return { others: [], around: EMPTY_VALIDATION_CONTEXT };
+    return { others: [], context: EMPTY_VALIDATION_CONTEXT };
   }
 }
 

@@ -32,12 +32,12 @@ export async function run(
   for (const line of failoverLines(loaded, output)) output.print(line);
   output.print('');
   for (const line of decisionLines(loaded, output)) output.print(line);
-  if (loaded.silence !== null) output.note(`\n${wrapText(loaded.silence, 0)}`);
+  if (loaded.operatorError !== null) output.note(`\n${wrapText(loaded.operatorError, 0)}`);
   return EXIT_SUCCESS;
 }
 
-function buildExplanation({ situation, view, status, silence }: LoadedCluster) {
-  const { fit, rejected } = evaluateFailoverCandidates(view);
+function buildExplanation({ situation, view, status, operatorError }: LoadedCluster) {
+  const { eligible: fit, rejected } = evaluateFailoverCandidates(view);
   const { rule, because, steps, findings } = decide(situation);
   return {
     cluster: status.cluster,
@@ -54,7 +54,7 @@ function buildExplanation({ situation, view, status, silence }: LoadedCluster) {
     lease: status.lease,
     decision: { rule, because, steps: steps.map(describeStep) },
     findings: findings.map((finding) => ({ rule: finding.rule, because: finding.because })),
-    operator: silence === null ? 'answers' : 'silent',
+    operator: operatorError === null ? 'answers' : 'silent',
   };
 }
 
@@ -75,17 +75,17 @@ function failoverLines(loaded: LoadedCluster, { paint }: CliOutput): readonly st
   const { view } = loaded;
   const { state } = view;
   if (state.primary === null || view.servers.length < 2) return [];
-  const { fit, rejected } = evaluateFailoverCandidates(view);
+  const { eligible, rejected } = evaluateFailoverCandidates(view);
   const row = (name: string, answer: string, because: string): string =>
     `  ${name}  ${answer}  ${wrapText(because, name.length + 9).trimStart()}`;
   return [
     '',
     paint('strong', wrapText(`Eligible for failover if ${state.primary} fails:`, 0)),
-    ...fit.map(({ server, receivedLsn, priority }, index) =>
+    ...eligible.map(({ server, receivedLsn, priority }, index) =>
       row(
         server.name,
         paint('good', 'yes'),
-        `${index === 0 ? 'best candidate' : `ranked after ${fit[index - 1]?.server.name ?? ''}`}: received WAL up to ${receivedLsn}, priority ${priority}`,
+        `${index === 0 ? 'best candidate' : `ranked after ${eligible[index - 1]?.server.name ?? ''}`}: received WAL up to ${receivedLsn}, priority ${priority}`,
       ),
     ),
     ...rejected.map(({ server, because }) => row(server, paint('warn', 'no'), because)),

@@ -29,7 +29,7 @@ export async function showDockerProgress(
   let outputLines: readonly string[] = [];
   for await (const message of messages) {
     if (message.error !== undefined) {
-      throw reportFailure(ports, attempt, { step, said: outputLines, ...message });
+      throw reportFailure(ports, attempt, { step, outputLines, ...message });
     }
     const next = parseBuildStep(message);
     step = next ?? step;
@@ -49,12 +49,12 @@ function withLines(outputLines: readonly string[], text = ''): readonly string[]
 
 interface Failure {
   readonly step: string | null;
-  readonly said: readonly string[];
+  readonly outputLines: readonly string[];
   readonly error?: string;
 }
 
 function reportFailure({ output }: CliPorts, attempt: string, failure: Failure): Error {
-  const { step, said: outputLines, error = '' } = failure;
+  const { step, outputLines, error = '' } = failure;
   for (const line of outputLines) output.note(`  ${line.trimEnd()}`);
   // Docker's error repeats the step's command, which can be very long. Keep only the exit code.
   const code = /returned a non-zero code: (\d+)/.exec(error)?.[1];

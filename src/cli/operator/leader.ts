@@ -45,7 +45,7 @@ export async function loadClusterWithReports(
   cluster: string,
 ): Promise<LoadedCluster> {
   const loaded = await loadCluster(ports, cluster);
-  if (loaded.silence === null) return loaded;
+  if (loaded.operatorError === null) return loaded;
   await queryLeaderWithRetry(ports, () => ports.connect().operator.cluster(cluster));
   return await loadCluster(ports, cluster);
 }

@@ -13,15 +13,15 @@ const INCOMPLETE_LOG_WARNING = 'The log may be incomplete because a node did not
 
 /**
  * Invokes the callback for each line until the log ends or the user presses Ctrl-C. Unless
- * `isFollowed` is set, also stops with a warning if no data arrives for `silentMs`.
+ * `isFollowed` is set, also stops with a warning if no data arrives for `idleTimeoutMs`.
  */
 export async function streamServiceLog(
   { connect, signal, output }: CliPorts,
   service: string,
   {
-    silentMs = IDLE_TIMEOUT_MS,
+    idleTimeoutMs = IDLE_TIMEOUT_MS,
     ...options
-  }: Omit<LogOptions, 'signal'> & { readonly silentMs?: number },
+  }: Omit<LogOptions, 'signal'> & { readonly idleTimeoutMs?: number },
   onLine: (line: string) => void,
 ): Promise<void> {
   const lines = createLineSplitter(onLine);
@@ -31,7 +31,7 @@ export async function streamServiceLog(
     ? null
     : setTimeout(() => {
         idleAbort.abort();
-      }, silentMs);
+      }, idleTimeoutMs);
   try {
     const stream = await connect().serviceLog(service, { ...options, signal: ended });
     const read = createDockerStreamDemuxer((_, bytes) => lines.push(bytes));

@@ -17,7 +17,7 @@ export interface RolloutWaitOptions {
   /**
    * IDs of the Swarm tasks that existed before the rollout. Failures in these tasks are ignored.
    */
-  readonly known: ReadonlySet<string>;
+  readonly existingTaskIds: ReadonlySet<string>;
   readonly isFirst: boolean;
   readonly image: string;
 }
@@ -39,7 +39,7 @@ export async function waitForOperators(ports: CliPorts, wait: RolloutWaitOptions
   const afterGracePeriod = createGracePeriodFilter(ports);
   let runningSinceMs: number | null = null;
   for (;;) {
-    const { progress, trouble: taskError } = await pollRollout(ports, wait);
+    const { progress, taskError } = await pollRollout(ports, wait);
     const nowMs = clock.monotonicMs();
     if (progress.kind === 'stopped') throw rolloutStoppedError(progress, taskError, wait);
     runningSinceMs = progress.kind === 'running' ? (runningSinceMs ?? nowMs) : null;
@@ -63,12 +63,12 @@ export async function waitForOperators(ports: CliPorts, wait: RolloutWaitOptions
 interface RolloutSnapshot {
   readonly progress: RolloutProgress;
   /** The task error that is blocking the rollout, if any. */
-  readonly trouble: string | null;
+  readonly taskError: string | null;
 }
 
 async function pollRollout(
   ports: CliPorts,
-  { known }: RolloutWaitOptions,
+  { existingTaskIds }: RolloutWaitOptions,
 ): Promise<RolloutSnapshot> {
   const installation = ports.connect().installation();
   try {
@@ -78,14 +78,18 @@ async function pollRollout(
     }
     const tasks = await installation.tasks();
     const progress = getRolloutProgress(service, tasks);
-    if (progress.kind === 'stopped') return { progress, trouble: findTaskError(tasks, known) };
+    if (progress.kind === 'stopped')
+      return { progress, taskError: findTaskError(tasks, existingTaskIds) };
     const isRollingBack = service.update?.state === 'rollback_started';
-    return { progress, trouble: isRollingBack ? null : findUnresolvedTaskError(tasks, known) };
+    return {
+      progress,
+      taskError: isRollingBack ? null : findUnresolvedTaskError(tasks, existingTaskIds),
+    };
   } catch (error) {
     // Ignore transient errors. Swarm can briefly lose its leader, especially while the managers are
     // busy.
     if (!(error instanceof OperatingError) || error.kind !== 'transient') throw error;
-    return { progress: { kind: 'waiting', sentence: errorMessage(error) }, trouble: null };
+    return { progress: { kind: 'waiting', sentence: errorMessage(error) }, taskError: null };
   }
 }
 

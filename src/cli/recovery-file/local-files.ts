@@ -72,7 +72,7 @@ const readPassphrase = async (ports: CliPorts, file: string | undefined): Promis
     : (await readLocalFile(file)).toString().replace(/[\r\n]+$/, '');
 
 async function prompt({ output }: CliPorts, question: string): Promise<string> {
-  const answer = await output.ask(question, { isSecret: true });
+  const answer = await output.prompt(question, { isSecret: true });
   if (answer === '') throw createCommandError('NotConfirmed', 'Cancelled. No changes were made.');
   if (answer !== null) return answer;
   throw createCommandError(

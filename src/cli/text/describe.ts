@@ -3,10 +3,10 @@ import { Command } from 'commander';
 import { COMMAND_DESCRIPTIONS } from './descriptions';
 
 export function createCommandWithHelp(name: keyof typeof COMMAND_DESCRIPTIONS): Command {
-  const { does, summary, examples } = COMMAND_DESCRIPTIONS[name];
+  const { description, summary, examples } = COMMAND_DESCRIPTIONS[name];
   const lines = examples.map((line) => `  $ ${line}`);
   return new Command(name)
     .summary(summary)
-    .description(does)
+    .description(description)
     .addHelpText('after', `\nExamples:\n${lines.join('\n')}`);
 }

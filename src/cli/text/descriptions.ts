@@ -1,7 +1,7 @@
 /** Command descriptions, used in the help, the command list and the reference. */
 
 export interface CommandDescription {
-  readonly does: string;
+  readonly description: string;
   /** A short summary shown in the command list. */
   readonly summary: string;
   readonly examples: readonly string[];
@@ -9,17 +9,20 @@ export interface CommandDescription {
 
 export const COMMAND_DESCRIPTIONS = {
   doctor: {
-    does: "Checks the Swarm's managers, nodes, subnets, ports and operators, and suggests a fix for each problem. Disk space and log settings are checked only on the node that the CLI is connected to. Makes no changes. Exits with code 1 if it finds an error.",
+    description:
+      "Checks the Swarm's managers, nodes, subnets, ports and operators, and suggests a fix for each problem. Disk space and log settings are checked only on the node that the CLI is connected to. Makes no changes. Exits with code 1 if it finds an error.",
     summary: 'check the Swarm',
     examples: ['pgswarm doctor', 'DOCKER_HOST=ssh://n2 pgswarm doctor', 'pgswarm doctor -o json'],
   },
   init: {
-    does: 'Inspects the Swarm and prints a cluster file for production use, with up to three nodes, free ports, an endpoint, nightly backups, a weekly restore drill and memory settings. With three nodes, replication is synchronous. Makes no changes.',
+    description:
+      'Inspects the Swarm and prints a cluster file for production use, with up to three nodes, free ports, an endpoint, nightly backups, a weekly restore drill and memory settings. With three nodes, replication is synchronous. Makes no changes.',
     summary: 'generate a cluster file for this Swarm',
     examples: ['pgswarm init orders > orders.yaml'],
   },
   validate: {
-    does: 'Validates cluster files and lists all errors. Docker is not required, but if it is reachable, the command also checks for conflicts with existing clusters.',
+    description:
+      'Validates cluster files and lists all errors. Docker is not required, but if it is reachable, the command also checks for conflicts with existing clusters.',
     summary: 'check a cluster file',
     examples: [
       'pgswarm validate -f examples/pair.yaml',
@@ -27,12 +30,14 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   plan: {
-    does: 'Shows what applying a cluster file would do: the changed fields, the steps that the operator would take, and the expected write downtime. Makes no changes.',
+    description:
+      'Shows what applying a cluster file would do: the changed fields, the steps that the operator would take, and the expected write downtime. Makes no changes.',
     summary: 'show what applying a file would change',
     examples: ['pgswarm plan -f examples/pair.yaml', 'pgswarm plan -f orders.yaml -o json'],
   },
   apply: {
-    does: 'Validates a cluster file and applies it, creating the cluster if it does not exist. The operator makes the changes in the background. With --wait, the command shows progress until the cluster is ready.',
+    description:
+      'Validates a cluster file and applies it, creating the cluster if it does not exist. The operator makes the changes in the background. With --wait, the command shows progress until the cluster is ready.',
     summary: 'create or update a cluster',
     examples: [
       'pgswarm apply -f examples/pair.yaml --wait',
@@ -41,7 +46,8 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   status: {
-    does: 'Shows the role and lag of each server, any problems, and the last switchover or failover. Without a cluster name, lists all clusters.',
+    description:
+      'Shows the role and lag of each server, any problems, and the last switchover or failover. Without a cluster name, lists all clusters.',
     summary: 'show the state of a cluster',
     examples: [
       'pgswarm status',
@@ -51,12 +57,14 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   why: {
-    does: 'Explains whether each server is eligible for promotion, and what the operator is doing or waiting for.',
+    description:
+      'Explains whether each server is eligible for promotion, and what the operator is doing or waiting for.',
     summary: 'explain the state of a cluster',
     examples: ['pgswarm why orders', 'pgswarm why orders -o yaml'],
   },
   simulate: {
-    does: 'Predicts what would happen if nodes or servers failed now: which server would become primary, how much data could be lost, how long writes would be interrupted, and which other clusters would be affected. Uses the same rules as the operator. Makes no changes.',
+    description:
+      'Predicts what would happen if nodes or servers failed now: which server would become primary, how much data could be lost, how long writes would be interrupted, and which other clusters would be affected. Uses the same rules as the operator. Makes no changes.',
     summary: 'predict the effect of a failure',
     examples: [
       'pgswarm simulate orders --lose n1',
@@ -65,12 +73,14 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   connect: {
-    does: 'Prints a connection URI for applications. If the cluster has an endpoint, the URI contains one endpoint address, which routes connections to the current primary. Otherwise, or with --direct, the URI lists the servers and sets target_session_attrs, so that clients find the primary even after a failover.',
+    description:
+      'Prints a connection URI for applications. If the cluster has an endpoint, the URI contains one endpoint address, which routes connections to the current primary. Otherwise, or with --direct, the URI lists the servers and sets target_session_attrs, so that clients find the primary even after a failover.',
     summary: 'print the connection URI',
     examples: ['pgswarm connect orders', 'psql "$(pgswarm connect orders --with-password)"'],
   },
   events: {
-    does: 'Shows the history of operator decisions and user requests for a cluster, oldest first.',
+    description:
+      'Shows the history of operator decisions and user requests for a cluster, oldest first.',
     summary: 'show the event history',
     examples: [
       'pgswarm events orders',
@@ -79,22 +89,25 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   page: {
-    does: 'Prints a link to the web UI, which shows the live status of all clusters. Anyone with the link can view the page. Enable the page with pgswarm install --page.',
+    description:
+      'Prints a link to the web UI, which shows the live status of all clusters. Anyone with the link can view the page. Enable the page with pgswarm install --page.',
     summary: 'print the link to the web UI',
     examples: ['pgswarm page', 'xdg-open "$(pgswarm page)"'],
   },
   logs: {
-    does: 'Shows the PostgreSQL and pgswarm logs from the servers.',
+    description: 'Shows the PostgreSQL and pgswarm logs from the servers.',
     summary: 'show server logs',
     examples: ['pgswarm logs orders', 'pgswarm logs orders pg1 -f --tail 10'],
   },
   report: {
-    does: "Creates a support bundle with the status, the cluster file, events, the operator's observations and decisions, Docker diagnostics and recent logs. Passwords and keys are redacted, but logs can still contain data from queries.",
+    description:
+      "Creates a support bundle with the status, the cluster file, events, the operator's observations and decisions, Docker diagnostics and recent logs. Passwords and keys are redacted, but logs can still contain data from queries.",
     summary: 'create a support bundle',
     examples: ['pgswarm report orders', 'pgswarm report orders -o /tmp/orders.tar.gz'],
   },
   archive: {
-    does: 'Pauses or resumes WAL archiving, for example during maintenance on the archive volume. While archiving is paused, WAL accumulates on the data volume. The pause expires automatically.',
+    description:
+      'Pauses or resumes WAL archiving, for example during maintenance on the archive volume. While archiving is paused, WAL accumulates on the data volume. The pause expires automatically.',
     summary: 'pause or resume archiving',
     examples: [
       'pgswarm archive pause orders',
@@ -103,7 +116,8 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   backup: {
-    does: 'Takes a backup and verifies it. By default, dumps run on the primary, and other backups on a standby if possible. The backup is then copied to the other servers. If you press Ctrl-C, the backup continues in the background.',
+    description:
+      'Takes a backup and verifies it. By default, dumps run on the primary, and other backups on a standby if possible. The backup is then copied to the other servers. If you press Ctrl-C, the backup continues in the background.',
     summary: 'take a backup',
     examples: [
       'pgswarm backup orders',
@@ -113,7 +127,8 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   load: {
-    does: 'Restores one database from a dump into the running primary. Overwriting an existing database requires --replace, which keeps the old database until the new one is complete. Roles are not restored. If you press Ctrl-C, the load continues in the background.',
+    description:
+      'Restores one database from a dump into the running primary. Overwriting an existing database requires --replace, which keeps the old database until the new one is complete. Roles are not restored. If you press Ctrl-C, the load continues in the background.',
     summary: 'restore a database from a dump',
     examples: [
       'pgswarm load orders 20261121T050000Z --database app',
@@ -121,7 +136,8 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   backups: {
-    does: "Lists a cluster's backups, including their size, location and last verification time. With --key-file, lists the backups in the off-site store instead and shows the latest recoverable point. Listing off-site backups does not require a Swarm.",
+    description:
+      "Lists a cluster's backups, including their size, location and last verification time. With --key-file, lists the backups in the off-site store instead and shows the latest recoverable point. Listing off-site backups does not require a Swarm.",
     summary: 'list the backups',
     examples: [
       'pgswarm backups orders',
@@ -130,12 +146,14 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   drill: {
-    does: 'Runs a restore drill: restores the latest backup and all WAL into a temporary copy, reads every table, runs the query in spec.backup.drill, and deletes the copy. If you press Ctrl-C, the drill continues in the background.',
+    description:
+      'Runs a restore drill: restores the latest backup and all WAL into a temporary copy, reads every table, runs the query in spec.backup.drill, and deletes the copy. If you press Ctrl-C, the drill continues in the background.',
     summary: 'run a restore drill',
     examples: ['pgswarm drill orders', 'pgswarm drill orders --server pg2'],
   },
   restore: {
-    does: 'Performs point-in-time recovery of the whole cluster. Applications cannot connect while you inspect the restored data. You can then keep it with --accept, return to the previous data with --undo, or try a different recovery target. With --preview, restores a temporary copy and leaves the cluster unchanged.',
+    description:
+      'Performs point-in-time recovery of the whole cluster. Applications cannot connect while you inspect the restored data. You can then keep it with --accept, return to the previous data with --undo, or try a different recovery target. With --preview, restores a temporary copy and leaves the cluster unchanged.',
     summary: 'restore a cluster to a point in time',
     examples: [
       'pgswarm restore orders --time 2026-11-21T17:14:59Z',
@@ -146,7 +164,8 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   psql: {
-    does: 'Runs psql inside the Swarm as the database owner. Arguments after -- are passed to psql. The command returns the exit code from psql.',
+    description:
+      'Runs psql inside the Swarm as the database owner. Arguments after -- are passed to psql. The command returns the exit code from psql.',
     summary: 'run psql',
     examples: [
       'pgswarm psql orders',
@@ -155,12 +174,14 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   delete: {
-    does: "Deletes a cluster's services, network, secrets and stored state. Volumes are kept unless you specify --volumes.",
+    description:
+      "Deletes a cluster's services, network, secrets and stored state. Volumes are kept unless you specify --volumes.",
     summary: 'delete a cluster',
     examples: ['pgswarm delete orders', 'pgswarm delete orders --volumes --yes'],
   },
   promote: {
-    does: 'Promotes a standby by switchover, or by failover if the primary is down. If the promotion is unsafe, the command explains why and makes no changes. On success, it shows how to update the cluster file.',
+    description:
+      'Promotes a standby by switchover, or by failover if the primary is down. If the promotion is unsafe, the command explains why and makes no changes. On success, it shows how to update the cluster file.',
     summary: 'promote a standby to primary',
     examples: [
       'pgswarm promote orders pg2',
@@ -169,17 +190,19 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   pause: {
-    does: 'Suspends all automatic changes to a cluster, for example during maintenance. PostgreSQL keeps running, but automatic failover is disabled.',
+    description:
+      'Suspends all automatic changes to a cluster, for example during maintenance. PostgreSQL keeps running, but automatic failover is disabled.',
     summary: 'stop all automatic changes',
     examples: ['pgswarm pause orders'],
   },
   resume: {
-    does: 'Resumes automatic management of a paused cluster.',
+    description: 'Resumes automatic management of a paused cluster.',
     summary: 'resume a paused cluster',
     examples: ['pgswarm resume orders'],
   },
   password: {
-    does: 'Rotates a role password generated by pgswarm. The old and new passwords are both valid until you finish the rotation, so that no client is locked out.',
+    description:
+      'Rotates a role password generated by pgswarm. The old and new passwords are both valid until you finish the rotation, so that no client is locked out.',
     summary: 'rotate a password',
     examples: [
       'pgswarm password orders app --rotate',
@@ -188,32 +211,37 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   fence: {
-    does: 'Stops PostgreSQL on one server and keeps it stopped, even across node restarts, until you unfence it. The data is kept. Fencing the primary stops all writes and does not trigger a failover.',
+    description:
+      'Stops PostgreSQL on one server and keeps it stopped, even across node restarts, until you unfence it. The data is kept. Fencing the primary stops all writes and does not trigger a failover.',
     summary: 'stop a server and keep it stopped',
     examples: ['pgswarm fence orders pg2', 'pgswarm fence orders pg1 --yes'],
   },
   unfence: {
-    does: 'Unfences a server so that PostgreSQL can start again.',
+    description: 'Unfences a server so that PostgreSQL can start again.',
     summary: 'allow a fenced server to start',
     examples: ['pgswarm unfence orders pg2'],
   },
   restart: {
-    does: 'Restarts PostgreSQL on one server or on all servers. Standbys restart one at a time, followed by the primary. Writes are interrupted while the primary restarts.',
+    description:
+      'Restarts PostgreSQL on one server or on all servers. Standbys restart one at a time, followed by the primary. Writes are interrupted while the primary restarts.',
     summary: 'restart PostgreSQL',
     examples: ['pgswarm restart orders', 'pgswarm restart orders pg2'],
   },
   resolve: {
-    does: "Resumes a cluster that was stopped because its state in Swarm or its primary's volume was rolled back. Without --keep, lists the data on each server and changes nothing.",
+    description:
+      "Resumes a cluster that was stopped because its state in Swarm or its primary's volume was rolled back. Without --keep, lists the data on each server and changes nothing.",
     summary: 'choose which data to keep after a rollback',
     examples: ['pgswarm resolve orders', 'pgswarm resolve orders --keep pg2 --accept-data-loss'],
   },
   reclone: {
-    does: 'Rebuilds a standby from the primary. Its data volume must be empty unless you specify --replace-data. The old data is kept until the standby is streaming again, so the volume needs space for both copies. If the storage in the cluster file has changed, moves the standby to the new location and keeps the old files.',
+    description:
+      'Rebuilds a standby from the primary. Its data volume must be empty unless you specify --replace-data. The old data is kept until the standby is streaming again, so the volume needs space for both copies. If the storage in the cluster file has changed, moves the standby to the new location and keeps the old files.',
     summary: 'rebuild a standby from the primary',
     examples: ['pgswarm reclone orders pg2', 'pgswarm reclone orders pg2 --replace-data'],
   },
   image: {
-    does: 'Builds and distributes the image for operators and servers. "build" creates the image from this installation of pgswarm, "push" uploads it to a registry, and "load" copies it directly to every node that lacks it.',
+    description:
+      'Builds and distributes the image for operators and servers. "build" creates the image from this installation of pgswarm, "push" uploads it to a registry, and "load" copies it directly to every node that lacks it.',
     summary: 'build and distribute the image',
     examples: [
       'pgswarm image build',
@@ -225,7 +253,8 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   install: {
-    does: 'Installs the operator on every Swarm manager and waits until all operators are running. If pgswarm is already installed, changes only the options that you specify.',
+    description:
+      'Installs the operator on every Swarm manager and waits until all operators are running. If pgswarm is already installed, changes only the options that you specify.',
     summary: 'install the operator, or change its options',
     examples: [
       'pgswarm install --page',
@@ -235,7 +264,8 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   'recovery-file': {
-    does: 'Exports an encrypted file with the root key, cluster identities, cluster files and installation options. With this file, pgswarm install --recovery-file prepares a new Swarm in which passwords and CAs are unchanged. The show and extract actions do not need a Swarm.',
+    description:
+      'Exports an encrypted file with the root key, cluster identities, cluster files and installation options. With this file, pgswarm install --recovery-file prepares a new Swarm in which passwords and CAs are unchanged. The show and extract actions do not need a Swarm.',
     summary: 'export or read a disaster recovery file',
     examples: [
       'pgswarm recovery-file export site.recovery',
@@ -244,12 +274,14 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   'root-key': {
-    does: 'Rotates the root key, from which all keys and passwords are derived. The old and new root keys are both valid until you finish the rotation, so that no client is locked out. Every server is restarted twice, with the primary last.',
+    description:
+      'Rotates the root key, from which all keys and passwords are derived. The old and new root keys are both valid until you finish the rotation, so that no client is locked out. Every server is restarted twice, with the primary last.',
     summary: 'rotate the root key',
     examples: ['pgswarm root-key --rotate', 'pgswarm root-key --finish', 'pgswarm root-key'],
   },
   upgrade: {
-    does: "Upgrades the operators one at a time, either to the version of this CLI or to the image specified with --image. PostgreSQL is not restarted. If a new operator fails to start, Swarm rolls back the update. If you specify a cluster, the command instead upgrades that cluster's servers to the operator image, with the primary last.",
+    description:
+      "Upgrades the operators one at a time, either to the version of this CLI or to the image specified with --image. PostgreSQL is not restarted. If a new operator fails to start, Swarm rolls back the update. If you specify a cluster, the command instead upgrades that cluster's servers to the operator image, with the primary last.",
     summary: 'upgrade the operators or the servers',
     examples: [
       'pgswarm upgrade',
@@ -258,7 +290,8 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   completion: {
-    does: 'Prints a script that completes commands, options and names in your shell. To try it: source <(pgswarm completion bash).',
+    description:
+      'Prints a script that completes commands, options and names in your shell. To try it: source <(pgswarm completion bash).',
     summary: 'print a completion script for your shell',
     examples: [
       'pgswarm completion bash > /etc/bash_completion.d/pgswarm',
@@ -267,7 +300,7 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   version: {
-    does: 'Prints the version of this program.',
+    description: 'Prints the version of this program.',
     summary: 'print the version',
     examples: ['pgswarm version'],
   },

@@ -18,7 +18,7 @@ export interface CliOutput {
   /** Clears the screen and prints `text`. Use only on a terminal. */
   readonly redraw: (text: string) => void;
   /** Prompts the user. Returns null if standard input is not a terminal. */
-  readonly ask: (
+  readonly prompt: (
     question: string,
     options?: { readonly isSecret: boolean },
   ) => Promise<string | null>;
@@ -59,7 +59,7 @@ export function createCliOutput(environment = process.env): CliOutput {
     print: (text) => void stdout.write(`${isTerminal ? escapeControlCharacters(text) : text}\n`),
     note: (text) => void stderr.write(`${stderr.isTTY ? escapeControlCharacters(text) : text}\n`),
     redraw: (text) => void stdout.write(`${CLEAR_SCREEN}${escapeControlCharacters(text)}\n`),
-    ask: (question, options) =>
+    prompt: (question, options) =>
       stdin.isTTY ? askTerminal(question, options?.isSecret === true) : Promise.resolve(null),
     paint: isColoured ? colourTextStyler : plainTextStyler,
   };

@@ -28,12 +28,12 @@ import { formatAge, formatByteCount } from './quantity-text';
 export interface StatusView {
   readonly status: ClusterStatus;
   /** The error that prevented fetching the server reports from the operator, or null on success. */
-  readonly silence: string | null;
+  readonly operatorError: string | null;
 }
 
 /** Formats the full status of one cluster. */
 export function formatClusterStatus(
-  { status, silence }: StatusView,
+  { status, operatorError }: StatusView,
   now: Date,
   paint: TextStyler,
 ): string {
@@ -48,7 +48,7 @@ export function formatClusterStatus(
       ...(status.lastChange === null ? [] : [changeText(status.lastChange, now)]),
       ...formatDataLossHistory(status, now),
     ]),
-    ...(silence === null ? [] : ['', paint('warn', wrapText(silence, 0))]),
+    ...(operatorError === null ? [] : ['', paint('warn', wrapText(operatorError, 0))]),
   ].join('\n');
 }
 

@@ -61,7 +61,7 @@ export interface ArchiveContents {
    * The position at which WAL ends in each partially archived segment. Absent if all segments are
    * complete.
    */
-  readonly begun?: readonly WalEndPosition[];
+  readonly partialSegmentEnds?: readonly WalEndPosition[];
 }
 
 /**
@@ -70,11 +70,11 @@ export interface ArchiveContents {
  */
 export function segmentRangeEndLsn(
   { timeline, to }: Pick<SegmentRange, 'timeline' | 'to'>,
-  { begun = [], segmentBytes }: ArchiveContents,
+  { partialSegmentEnds = [], segmentBytes }: ArchiveContents,
 ): Lsn {
   const isLast = (end: WalEndPosition): boolean =>
     end.timeline === timeline && segmentNumberBeforeLsn(end.lsn, segmentBytes) === to;
-  return begun.find(isLast)?.lsn ?? segmentEndLsn(to, segmentBytes);
+  return partialSegmentEnds.find(isLast)?.lsn ?? segmentEndLsn(to, segmentBytes);
 }
 
 /** How far WAL can be replayed from a backup when recovering to a target timeline. */
@@ -90,7 +90,7 @@ export type BackupReplayRange =
       /**
        * The first range of missing segments, or null if the archive has no WAL after `untilLsn`.
        */
-      readonly hole: SegmentRange | null;
+      readonly missingSegments: SegmentRange | null;
     }
   | { readonly kind: 'unusable'; readonly backup: BaseBackup; readonly because: string };
 
@@ -114,21 +114,21 @@ export function computeReplayRanges(
   });
 }
 
-/** Returns a backup and its ancestors. `isWhole` is false if an ancestor is missing. */
+/** Returns a backup and its ancestors. `isComplete` is false if an ancestor is missing. */
 export function resolveBackupChain(
   backup: BaseBackup,
   backups: readonly BaseBackup[],
-): { readonly chain: readonly BaseBackup[]; readonly isWhole: boolean } {
+): { readonly chain: readonly BaseBackup[]; readonly isComplete: boolean } {
   const chain = [backup];
   for (let parent = backup.parent; parent !== null;) {
     const next = backups.find(({ id }) => id === parent);
     // Stop at a missing parent or a cycle. A corrupt catalogue could otherwise cause an infinite
     // loop.
-    if (next === undefined || chain.includes(next)) return { chain, isWhole: false };
+    if (next === undefined || chain.includes(next)) return { chain, isComplete: false };
     chain.push(next);
     parent = next.parent;
   }
-  return { chain, isWhole: true };
+  return { chain, isComplete: true };
 }
 
 /**
@@ -146,8 +146,8 @@ export const isUsableBackup = (reach: BackupReplayRange): reach is UsableBackup 
   reach.kind === 'usable';
 
 function brokenChainReason(backup: BaseBackup, backups: readonly BaseBackup[]): string | null {
-  const { chain, isWhole } = resolveBackupChain(backup, backups);
-  if (isWhole) return null;
+  const { chain, isComplete } = resolveBackupChain(backup, backups);
+  if (isComplete) return null;
   const last = chain.at(-1) ?? backup;
   const builds = last === backup ? '' : `backup ${backup.id} depends on ${last.id}, and `;
   return `${builds}incremental backup ${last.id} requires parent backup ${last.parent ?? ''}, which is missing`;
@@ -216,9 +216,9 @@ function computeWalRange(
 function findTruncatedRange(
   backup: BaseBackup,
   segments: SegmentInventory,
-  { begun = [], segmentBytes }: ArchiveContents,
+  { partialSegmentEnds = [], segmentBytes }: ArchiveContents,
 ): BackupReplayRange | null {
-  for (const { timeline, lsn } of begun.toSorted((a, b) => compareLsn(a.lsn, b.lsn))) {
+  for (const { timeline, lsn } of partialSegmentEnds.toSorted((a, b) => compareLsn(a.lsn, b.lsn))) {
     const number = segmentNumberBeforeLsn(lsn, segmentBytes);
     const isFull = segmentNumberAtLsn(lsn, segmentBytes) > number;
     if (isFull || !containsSegment(segments, { timeline, number })) continue;
@@ -246,12 +246,12 @@ function replayEndLsn(
 const usableBackup = (
   backup: BaseBackup,
   untilLsn: Lsn,
-  hole: SegmentRange | null,
+  missingSegments: SegmentRange | null,
 ): BackupReplayRange => ({
   kind: 'usable',
   backup,
   untilLsn,
-  hole,
+  missingSegments,
 });
 
 const segmentsUpTo = (inventory: SegmentInventory, highest: number): SegmentInventory =>

@@ -67,11 +67,11 @@ export type BackupSelection =
        * The last LSN that recovery from this backup can reach, and any missing segments that
        * prevent further replay.
        */
-      readonly reach: Pick<UsableBackup, 'untilLsn' | 'hole'>;
+      readonly replayRange: Pick<UsableBackup, 'untilLsn' | 'missingSegments'>;
       /** Why recovery might not reach the target, or null if there is no known risk. */
       readonly caveat: string | null;
       /** Fallback backups, newest first, to try if recovery ends before the target. */
-      readonly older: readonly BaseBackup[];
+      readonly fallbacks: readonly BaseBackup[];
     }
   | { readonly kind: 'refused'; readonly because: string };
 
@@ -97,13 +97,18 @@ export function chooseBackup(request: RestoreRequest, archive: RestorableArchive
   const verdict = checkReachability(chosen, request, { archive, window });
   if (verdict.kind === 'unreachable') return rejectTarget(verdict.because, window, archive);
   const isSearched = request.backup === null && hasUnknownPosition(request);
-  const older = isSearched ? before.slice(1).map(({ backup }) => backup) : [];
+  const fallbacks = isSearched ? before.slice(1).map(({ backup }) => backup) : [];
   const segments = segmentsTo(timeline, archive);
   const walEndsAtLsn = walEndLowerBound(segments, chosen, archive);
   const { caveat } = verdict;
-  const { backup, untilLsn, hole } = chosen;
-  const replayPath = { timeline, segments, walEndsAtLsn, reach: { untilLsn, hole } };
-  return { kind: 'chosen', backup, ...replayPath, caveat, older };
+  const { backup, untilLsn, missingSegments } = chosen;
+  const replayPath = {
+    timeline,
+    segments,
+    walEndsAtLsn,
+    replayRange: { untilLsn, missingSegments },
+  };
+  return { kind: 'chosen', backup, ...replayPath, caveat, fallbacks };
 }
 
 /**
@@ -212,7 +217,7 @@ function checkReachability(
   { target }: RestoreRequest,
   context: ArchiveContext,
 ): Verdict {
-  const { untilLsn, hole } = reach;
+  const { untilLsn, missingSegments } = reach;
   const { point } = target;
   const targetText = describeRecoveryTarget(target);
   const end = describeEnd(reach, context.archive);
@@ -224,7 +229,7 @@ function checkReachability(
     case 'immediate':
       return reachable();
     case 'latest':
-      return reachable(hole === null ? null : end);
+      return reachable(missingSegments === null ? null : end);
     case 'lsn':
       // A target at or before `untilLsn` is reachable, because the WAL has no gaps up to that
       // point.
@@ -239,9 +244,12 @@ function checkReachability(
   }
 }
 
-function describeEnd({ untilLsn, hole }: UsableBackup, { segmentBytes }: ArchiveContents): string {
-  if (hole === null) return `the archived WAL ends at ${untilLsn}`;
-  return `replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(hole, segmentBytes)}`;
+function describeEnd(
+  { untilLsn, missingSegments }: UsableBackup,
+  { segmentBytes }: ArchiveContents,
+): string {
+  if (missingSegments === null) return `the archived WAL ends at ${untilLsn}`;
+  return `replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(missingSegments, segmentBytes)}`;
 }
 
 /** Whether the WAL is known to have advanced beyond `lsn` by time `atMs`. */
@@ -290,9 +298,9 @@ export function describeRecoveryWindow(
   }
   const moment = (atMs: number): string => new Date(atMs).toISOString();
   const holes = gaps.map(
-    ({ fromLsn, toLsn, toMs, hole }) =>
+    ({ fromLsn, toLsn, toMs, missingSegments }) =>
       `; there is a gap between ${fromLsn} and ${toLsn} (${moment(toMs)}) because ` +
-      `the archive is missing ${describeSegmentRange(hole, segmentBytes)}`,
+      `the archive is missing ${describeSegmentRange(missingSegments, segmentBytes)}`,
   );
   return (
     `The recovery window on timeline ${timeline} starts at ${earliest.lsn} (${moment(earliest.atMs)}) ` +

@@ -25,7 +25,7 @@ export interface MissingWalCheckInput {
    * The WAL retention cutoffs. Older segments were deleted deliberately and must not be fetched
    * again.
    */
-  readonly floors: readonly Pick<WalRetentionDecision, 'timeline' | 'below'>[];
+  readonly retentionCutoffs: readonly Pick<WalRetentionDecision, 'timeline' | 'below'>[];
 }
 
 /**
@@ -49,7 +49,7 @@ export function findMissingWalFiles(archive: MissingWalCheckInput): readonly Wal
     })),
   );
   const unwanted = mergeSegmentInventories(
-    archive.floors.flatMap(({ timeline, below }) =>
+    archive.retentionCutoffs.flatMap(({ timeline, below }) =>
       below > 0 ? [{ timeline, from: 0, to: below - 1 }] : [],
     ),
   );

@@ -67,7 +67,7 @@ export function buildRecoveryWindowReport(
     because,
     // Ignore a gap at the end of the window, because the missing WAL may still be archived. Such a
     // gap is reported as an archiving problem instead.
-    isDisturbed: window.hole !== null || gaps.some(({ isAtEnd }) => !isAtEnd),
+    isDisturbed: window.missingSegments !== null || gaps.some(({ isAtEnd }) => !isAtEnd),
   };
 }
 
@@ -109,21 +109,26 @@ export function extendWindowWithPartialWal(
  * archive. That segment will be archived once it is full.
  */
 const isOpenSegmentGap = (
-  { isAtEnd, hole, toLsn }: RecoveryWindowGap,
+  { isAtEnd, missingSegments, toLsn }: RecoveryWindowGap,
   segmentBytes: number,
-): boolean => isAtEnd && hole.from === segmentNumberBeforeLsn(toLsn, segmentBytes);
+): boolean => isAtEnd && missingSegments.from === segmentNumberBeforeLsn(toLsn, segmentBytes);
 
 const timeText = (ms: number): string => new Date(ms).toISOString();
 
-function describeGaps({ gaps, hole }: RecoveryWindow, segmentBytes: number): string | null {
+function describeGaps(
+  { gaps, missingSegments }: RecoveryWindow,
+  segmentBytes: number,
+): string | null {
   const missing = (range: SegmentRange): string =>
     `missing: ${describeSegmentRange(range, segmentBytes)}`;
   const descriptions = gaps.map(
-    ({ fromLsn, toLsn, hole: range }) =>
+    ({ fromLsn, toLsn, missingSegments: range }) =>
       `cannot recover to a point between ${fromLsn} and ${toLsn} (${missing(range)})`,
   );
-  if (hole !== null) {
-    descriptions.push(`cannot recover beyond a gap in the archived WAL (${missing(hole)})`);
+  if (missingSegments !== null) {
+    descriptions.push(
+      `cannot recover beyond a gap in the archived WAL (${missing(missingSegments)})`,
+    );
   }
   if (descriptions.length === 0) return null;
   const recent = descriptions.slice(-MAX_GAPS_DESCRIBED).join('; ');

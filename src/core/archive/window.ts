@@ -30,7 +30,7 @@ export interface RecoveryWindow {
   /** Unrecoverable ranges between `earliest` and `latestLsn`. */
   readonly gaps: readonly RecoveryWindowGap[];
   /** The missing segments that stop replay at `latestLsn`, or null if there is no later WAL. */
-  readonly hole: SegmentRange | null;
+  readonly missingSegments: SegmentRange | null;
   /** All backups, ordered by stop LSN. */
   readonly backups: readonly BackupReplayRange[];
 }
@@ -41,7 +41,7 @@ export interface RecoveryWindowGap {
   readonly toLsn: Lsn;
   readonly toMs: number;
   /** The missing segments. */
-  readonly hole: SegmentRange;
+  readonly missingSegments: SegmentRange;
   /**
    * True if the archive has no WAL after the gap. In that case, the first backup after the gap
    * includes WAL that is newer than anything archived.
@@ -65,7 +65,7 @@ export function computeRecoveryWindow(
     earliest: oldest === undefined ? null : { lsn: oldest.stopLsn, atMs: oldest.stoppedAtMs },
     latestLsn: last?.untilLsn ?? null,
     gaps: lineage === null ? [] : findGaps(usable, lineage, contents.segmentBytes),
-    hole: last?.hole ?? null,
+    missingSegments: last?.missingSegments ?? null,
     backups,
   };
 }
@@ -103,8 +103,11 @@ function findGaps(
         from: segmentNumberAtLsn(fromLsn, segmentBytes),
         to: segmentNumberBeforeLsn(toLsn, segmentBytes),
       };
-      const hole = before.hole ?? firstTimelineRange(lineageSegments, between);
-      return hole === null ? [] : [{ fromLsn, toLsn, toMs, hole, isAtEnd: before.hole === null }];
+      const missingSegments =
+        before.missingSegments ?? firstTimelineRange(lineageSegments, between);
+      return missingSegments === null
+        ? []
+        : [{ fromLsn, toLsn, toMs, missingSegments, isAtEnd: before.missingSegments === null }];
     },
   );
 }

@@ -7,7 +7,7 @@
 export interface NpmPackage {
   readonly folder: string;
   /** The names of the required dependencies. */
-  readonly needs: readonly string[];
+  readonly dependencies: readonly string[];
 }
 
 export interface PackageLocation {
@@ -27,7 +27,7 @@ export function planNodeModulesLayout(
   const places = new Map<string, string>();
   const users = [{ at: '', user: program }];
   for (const { at, user } of users) {
-    for (const name of user.needs) {
+    for (const name of user.dependencies) {
       const needed = find(name, user.folder);
       const visibleDirectory = findVisiblePackage(at, name, places);
       if (visibleDirectory === needed.folder) continue;

@@ -30,9 +30,9 @@ export const checkReady: ConditionCheck = (view, context) => {
 /** Explains why a running primary cannot commit, or returns null if it can. */
 function writeObstacle(
   { name, report }: ServerView,
-  { objection }: ConditionCheckContext,
+  { getRuleFailure }: ConditionCheckContext,
 ): ConditionCheckResult | null {
-  if (objection('Synchronous')?.reason === 'SyncStandbyMissing') {
+  if (getRuleFailure('Synchronous')?.reason === 'SyncStandbyMissing') {
     return createFailedResult(
       'WritesBlocked',
       `commits on ${name} are waiting for a synchronous standby`,
@@ -88,8 +88,8 @@ export const checkSynchronousReplication: ConditionCheck = ({ spec, state, prima
       );
 };
 
-export const checkPrimaryAsDeclared: ConditionCheck = ({ spec, state }, { objection }) => {
-  const found = objection('PrimaryAsDeclared');
+export const checkPrimaryAsDeclared: ConditionCheck = ({ spec, state }, { getRuleFailure }) => {
+  const found = getRuleFailure('PrimaryAsDeclared');
   // Report the switchover first: CLI commands stop waiting when they see `PrimaryDiverged`, which
   // this switchover may be about to resolve.
   if (state.change?.kind === 'switchover' && found?.reason !== 'SwitchoverUnderWay') {

@@ -114,9 +114,9 @@ export const checkUpToDate: ConditionCheck = (view) => {
  * Reports whether the spec was rejected. Validation is not repeated here, because specs are
  * validated before they are stored.
  */
-export const checkSpecValid: ConditionCheck = (_, { specRefusal, objection }) =>
+export const checkSpecValid: ConditionCheck = (_, { specRefusal, getRuleFailure }) =>
   specRefusal === null
-    ? (objection('SpecValid') ?? createPassedResult('the spec is valid'))
+    ? (getRuleFailure('SpecValid') ?? createPassedResult('the spec is valid'))
     : createFailedResult('SpecRefused', specRefusal);
 
 export const checkGitSync: ConditionCheck = ({ situation: { record } }, { source }) => {

@@ -15,23 +15,23 @@ import {
 } from './verdict';
 
 export interface MeasurementDefinition {
-  readonly what: string;
+  readonly description: string;
   readonly worker: string;
   readonly maxAgeMs: number;
 }
 
 export const DATA_VOLUME_SPACE_MEASUREMENT: MeasurementDefinition = {
-  what: 'the free space on its data volume',
+  description: 'the free space on its data volume',
   worker: 'disk-space',
   maxAgeMs: 15_000,
 };
 export const ARCHIVE_CONTENTS_MEASUREMENT: MeasurementDefinition = {
-  what: 'the state of its archive volume',
+  description: 'the state of its archive volume',
   worker: 'archive-maintenance',
   maxAgeMs: 60_000,
 };
 export const ARCHIVE_LAG_MEASUREMENT: MeasurementDefinition = {
-  what: 'its archive lag',
+  description: 'its archive lag',
   worker: 'open-segment',
   maxAgeMs: 15_000,
 };
@@ -40,7 +40,7 @@ export const ARCHIVE_LAG_MEASUREMENT: MeasurementDefinition = {
  * the worker runs less often as the number of databases grows.
  */
 export const COLLATION_VERSION_MEASUREMENT: MeasurementDefinition = {
-  what: 'its collation versions',
+  description: 'its collation versions',
   worker: 'database-contents',
   maxAgeMs: 6 * 3_600_000,
 };
@@ -92,18 +92,18 @@ export function checkWorkerFailure(
  */
 export function checkMeasurementStaleness(
   report: Report,
-  { what, worker, maxAgeMs }: MeasurementDefinition,
+  { description, worker, maxAgeMs }: MeasurementDefinition,
 ): ConditionCheckResult | null {
   if (report.workers === undefined) return null;
   const failure = checkWorkerFailure(report, worker);
   if (failure !== null) return failure;
   const ageMs = report.workers.find(({ name }) => name === worker)?.lastSuccessAgeMs ?? null;
-  if (ageMs === null) return createMissingMeasurementResult(report, what);
+  if (ageMs === null) return createMissingMeasurementResult(report, description);
   return ageMs <= maxAgeMs
     ? null
     : createUnknownResult(
         'EvidenceStale',
-        `${report.server} last checked ${what} ${formatRoundedDuration(ageMs)} ago`,
+        `${report.server} last checked ${description} ${formatRoundedDuration(ageMs)} ago`,
       );
 }
 
@@ -126,7 +126,7 @@ export const requireFreshMeasurement = (
   value: unknown,
 ): ConditionCheckResult | null =>
   checkMeasurementStaleness(report, measurement) ??
-  (value == null ? createMissingMeasurementResult(report, measurement.what) : null);
+  (value == null ? createMissingMeasurementResult(report, measurement.description) : null);
 
 type ServerCheck = (report: Report, server: ServerView) => ConditionCheckResult | null;
 

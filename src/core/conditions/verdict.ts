@@ -40,7 +40,7 @@ export interface ConditionCheckContext extends OperatorProblems {
    * Returns the failure that the rules report for a condition, if any. A null result does not imply
    * that the condition is met.
    */
-  readonly objection: (type: ConditionType) => ConditionCheckResult | null;
+  readonly getRuleFailure: (type: ConditionType) => ConditionCheckResult | null;
 }
 
 export type ConditionCheck = (

@@ -52,7 +52,7 @@ interface Definition {
    * Marks a condition that can be False while the cluster still serves clients normally. Commands
    * such as `apply --wait` do not wait for it.
    */
-  readonly isPrecaution?: true;
+  readonly isAdvisory?: true;
 }
 
 const CREATING = createFailedResult('Creating', 'the cluster is being created');
@@ -65,19 +65,19 @@ const DEFINITIONS: Readonly<Record<ConditionType, Definition>> = {
   Synchronous: { check: checkSynchronousReplication, whileCreating: NO_DATA },
   DatabasesReady: { check: checkDatabasesReady, whileCreating: NO_DATA },
   EndpointReady: { check: checkEndpointReady, whileCreating: NO_DATA },
-  WalArchived: { check: checkWalArchived, whileCreating: CREATING, isPrecaution: true },
+  WalArchived: { check: checkWalArchived, whileCreating: CREATING, isAdvisory: true },
   OffSiteCopy: {
     check: checkOffSiteCopy,
     whileCreating: NO_DATA,
-    isPrecaution: true,
+    isAdvisory: true,
     overridesRules: true,
   },
-  RecoveryWindow: { check: checkRecoveryWindow, whileCreating: NO_DATA, isPrecaution: true },
-  RestoreDrill: { check: checkRestoreDrill, whileCreating: NO_DATA, isPrecaution: true },
-  BackupRecent: { check: checkBackupRecent, whileCreating: NO_DATA, isPrecaution: true },
-  DataVolume: { check: checkDataVolume, whileCreating: NO_DATA, isPrecaution: true },
-  ArchiveVolume: { check: checkArchiveVolume, whileCreating: NO_DATA, isPrecaution: true },
-  Collations: { check: checkCollations, whileCreating: NO_DATA, isPrecaution: true },
+  RecoveryWindow: { check: checkRecoveryWindow, whileCreating: NO_DATA, isAdvisory: true },
+  RestoreDrill: { check: checkRestoreDrill, whileCreating: NO_DATA, isAdvisory: true },
+  BackupRecent: { check: checkBackupRecent, whileCreating: NO_DATA, isAdvisory: true },
+  DataVolume: { check: checkDataVolume, whileCreating: NO_DATA, isAdvisory: true },
+  ArchiveVolume: { check: checkArchiveVolume, whileCreating: NO_DATA, isAdvisory: true },
+  Collations: { check: checkCollations, whileCreating: NO_DATA, isAdvisory: true },
   UpToDate: { check: checkUpToDate, whileCreating: NO_DATA },
   PrimaryAsDeclared: {
     check: checkPrimaryAsDeclared,
@@ -85,16 +85,16 @@ const DEFINITIONS: Readonly<Record<ConditionType, Definition>> = {
     overridesRules: true,
   },
   SpecValid: { check: checkSpecValid, overridesRules: true },
-  SourceFollowed: { check: checkGitSync, isPrecaution: true },
-  CertificateValid: { check: checkCertificateValid, whileCreating: NO_DATA, isPrecaution: true },
-  WorkersHealthy: { check: checkWorkersHealthy, whileCreating: NO_DATA, isPrecaution: true },
+  SourceFollowed: { check: checkGitSync, isAdvisory: true },
+  CertificateValid: { check: checkCertificateValid, whileCreating: NO_DATA, isAdvisory: true },
+  WorkersHealthy: { check: checkWorkersHealthy, whileCreating: NO_DATA, isAdvisory: true },
 };
 
 const TYPES = Object.keys(DEFINITIONS) as readonly ConditionType[];
 
 /** Conditions that must be True before a command such as `apply --wait` reports success. */
 export const REQUIRED_CONDITION_TYPES = TYPES.filter(
-  (type) => DEFINITIONS[type].isPrecaution !== true,
+  (type) => DEFINITIONS[type].isAdvisory !== true,
 );
 
 export const EMPTY_OPERATOR_PROBLEMS: OperatorProblems = { specRefusal: null, failure: null };
@@ -109,13 +109,13 @@ export function evaluateConditions(
   problems: OperatorProblems = EMPTY_OPERATOR_PROBLEMS,
 ): readonly EvaluatedCondition[] {
   let findings: Decision['findings'] | undefined;
-  const objection = (type: ConditionType): ConditionCheckResult | null =>
+  const getRuleFailure = (type: ConditionType): ConditionCheckResult | null =>
     pickWorstResult(
       (findings ??= collectRuleFindings(view, decision)).map(({ condition, because }) =>
         condition?.type === type ? createFailedResult(condition.reason, because) : null,
       ),
     );
-  const context = { ...problems, objection };
+  const context = { ...problems, getRuleFailure };
   return TYPES.map((type) => {
     try {
       return { type, ...evaluateCondition(type, view, context) };
@@ -141,7 +141,7 @@ function evaluateCondition(
   if (type === 'ObjectsReady' && context.failure !== null) {
     return createFailedResult('StepFailed', context.failure);
   }
-  const objection = overridesRules === true ? null : context.objection(type);
+  const objection = overridesRules === true ? null : context.getRuleFailure(type);
   if (objection !== null) return objection;
   if (view.situation.record.deletion !== null && !['SpecValid', 'SourceFollowed'].includes(type)) {
     return (type === 'Ready' ? createFailedResult : createInactiveResult)(

@@ -31,8 +31,8 @@ interface DoctorCheck {
    * What the check examines, such as `the number of managers`. Shown if the check has to be
    * skipped.
    */
-  readonly about: string;
-  readonly look: (examined: DiagnosticResults) => CheckResult;
+  readonly description: string;
+  readonly check: (examined: DiagnosticResults) => CheckResult;
 }
 
 type CheckResult =
@@ -42,13 +42,13 @@ type CheckResult =
 
 /** Defines a check. `find` runs only if all required inputs are available. */
 function defineCheck<Question extends keyof DiagnosticData>(
-  about: string,
+  description: string,
   needs: readonly Question[],
   find: (known: Pick<DiagnosticData, Question>) => readonly DoctorFinding[],
 ): DoctorCheck {
   return {
-    about,
-    look: (examined) => {
+    description,
+    check: (examined) => {
       const known: Partial<Record<keyof DiagnosticData, unknown>> = {};
       for (const inputName of needs) {
         const answer = examined[inputName];
@@ -99,17 +99,22 @@ export function runDoctorChecks(examined: DiagnosticResults): readonly DoctorFin
   if ('unknown' in examined.engine) {
     return [createDockerUnreachableFinding(examined.engine.unknown ?? '')];
   }
-  const results = CHECKS.map(({ about, look }) => ({ about, result: look(examined) }));
+  const results = CHECKS.map(({ description, check }) => ({
+    description,
+    result: check(examined),
+  }));
   const findings = results.flatMap(({ result }) => ('findings' in result ? result.findings : []));
-  const missing = results.flatMap(({ about, result }) =>
-    'unknown' in result && result.unknown !== null ? [{ about, because: result.unknown }] : [],
+  const missing = results.flatMap(({ description, result }) =>
+    'unknown' in result && result.unknown !== null
+      ? [{ description, because: result.unknown }]
+      : [],
   );
   // Group by cause, because one failure can prevent many checks.
   const reasons = [...new Set(missing.map(({ because }) => because))];
   const unanswered = reasons.map((because) =>
     skippedChecksFinding(
       because,
-      missing.filter((each) => each.because === because).map(({ about }) => about),
+      missing.filter((each) => each.because === because).map(({ description }) => description),
     ),
   );
   return SEVERITIES.flatMap((severity) =>

@@ -134,7 +134,7 @@ export type OperatorDiagnostics =
       /** The operator leader's version, or null for older operators that do not report it. */
       readonly version: string | null;
       /** The CLI's version. */
-      readonly versionHere: string;
+      readonly cliVersion: string;
     };
 
 export interface HostDiagnostics {

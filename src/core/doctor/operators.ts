@@ -214,13 +214,13 @@ export function checkOperatorHealth({
       },
     ];
   }
-  const { version, versionHere } = operator;
-  if (version === versionHere) return [];
+  const { version, cliVersion } = operator;
+  if (version === cliVersion) return [];
   return [
     {
       severity: 'warning',
       code: 'OtherVersion',
-      what: `The operator leader runs ${version === null ? 'an older version' : `pgswarm ${version}`}, but this CLI is pgswarm ${versionHere}.`,
+      what: `The operator leader runs ${version === null ? 'an older version' : `pgswarm ${version}`}, but this CLI is pgswarm ${cliVersion}.`,
       why: 'Different versions may interpret cluster files differently, and some commands may be unsupported.',
       remedy:
         'Run `pgswarm upgrade` to upgrade the operators to the version of this CLI. If the operators are newer, upgrade the CLI instead.',

@@ -25,7 +25,7 @@ interface ManagedNetwork {
   /** The actual subnet, or the declared one if the network does not exist yet. */
   readonly subnet: string;
   /** Whether the network exists. If so, Swarm cannot change its subnet. */
-  readonly isMade: boolean;
+  readonly exists: boolean;
 }
 
 function listManagedNetworks({ networks, clusters }: SubnetCheckInputs): readonly ManagedNetwork[] {
@@ -35,7 +35,7 @@ function listManagedNetworks({ networks, clusters }: SubnetCheckInputs): readonl
   return [
     ...(control === undefined
       ? []
-      : [{ name: CONTROL_NETWORK, cluster: null, subnet: control, isMade: true }]),
+      : [{ name: CONTROL_NETWORK, cluster: null, subnet: control, exists: true }]),
     ...clusters.map(({ cluster, network }) => {
       const name = networkName(cluster);
       const actualSubnet = subnetOf(name);
@@ -43,7 +43,7 @@ function listManagedNetworks({ networks, clusters }: SubnetCheckInputs): readonl
         name,
         cluster,
         subnet: actualSubnet ?? network.subnet,
-        isMade: actualSubnet !== undefined,
+        exists: actualSubnet !== undefined,
       };
     }),
   ];
@@ -84,11 +84,11 @@ const listOccupiedSubnets = (
 const overlap = (own: ManagedNetwork, rival: UsedSubnet, free: string): DoctorFinding => ({
   severity: 'error',
   code: 'SubnetsOverlap',
-  what: `Network ${own.name}: ${own.subnet} overlaps ${formatSubnet(rival.subnet)}, ${rival.what}.`,
-  why: own.isMade
+  what: `Network ${own.name}: ${own.subnet} overlaps ${formatSubnet(rival.subnet)}, ${rival.description}.`,
+  why: own.exists
     ? 'Docker cannot start a container that is attached to both networks.'
     : 'Swarm cannot create a network with an overlapping subnet, so the cluster cannot start.',
-  remedy: own.isMade
+  remedy: own.exists
     ? `Remove the other network if it is unused, or change the subnet of ${own.name}. ${subnetChangeHint(own, free)}`
     : subnetChangeHint(own, free),
 });
@@ -116,11 +116,11 @@ function nodesWithin(
   ];
 }
 
-function subnetChangeHint({ name, cluster, isMade }: ManagedNetwork, free: string): string {
+function subnetChangeHint({ name, cluster, exists }: ManagedNetwork, free: string): string {
   if (cluster === null) {
     return `To recreate the network, run \`pgswarm delete\` for each cluster (volumes are kept), then \`docker stack rm pgswarm\`, \`docker network create --driver overlay --attachable --subnet ${free} ${name}\` and \`pgswarm install\`.`;
   }
-  return isMade
+  return exists
     ? `Delete ${cluster} (\`pgswarm delete ${cluster}\` keeps its volumes), then apply its cluster file with a different subnet, such as ${free}.`
     : `Set a different subnet, such as ${free}, in the cluster file for ${cluster}, then reapply the file.`;
 }

@@ -34,12 +34,12 @@ export interface CandidateRejection {
   readonly server: string;
   readonly because: string;
   /** Whether the rejection is temporary, so that the server may soon become eligible. */
-  readonly isPassing: boolean;
+  readonly isTransient: boolean;
 }
 
 export interface CandidateEvaluation {
   /** The eligible candidates, best first. */
-  readonly fit: readonly FailoverCandidate[];
+  readonly eligible: readonly FailoverCandidate[];
   readonly rejected: readonly CandidateRejection[];
   /** The highest LSN that the old primary is known to have written; null if none was reported. */
   readonly knownLsn: Lsn | null;
@@ -67,13 +67,13 @@ export function evaluateFailoverCandidates(view: ClusterView): CandidateEvaluati
       rejected.push({ server: server.name, ...(blocker ?? transientBlocker(POSITION_UNKNOWN)) });
     }
   }
-  const fit: FailoverCandidate[] = [];
+  const eligible: FailoverCandidate[] = [];
   for (const candidate of standbys.toSorted(byRank(view))) {
     const because = checkDataLoss(candidate, { view, standbys, knownLsn });
-    if (because === null) fit.push(candidate);
-    else rejected.push({ server: candidate.server.name, because, isPassing: false });
+    if (because === null) eligible.push(candidate);
+    else rejected.push({ server: candidate.server.name, because, isTransient: false });
   }
-  return { fit, rejected, knownLsn };
+  return { eligible, rejected, knownLsn };
 }
 
 /**
@@ -101,7 +101,7 @@ function evaluateOnSharedStorage(view: ClusterView, knownLsn: Lsn | null): Candi
   }
   const rankOf = ({ server, priority }: FailoverCandidate): number =>
     server.name === sharedDataOwner(view.state) ? Infinity : priority;
-  return { fit: fit.toSorted((a, b) => rankOf(b) - rankOf(a)), rejected, knownLsn };
+  return { eligible: fit.toSorted((a, b) => rankOf(b) - rankOf(a)), rejected, knownLsn };
 }
 
 /** Ranks by highest received LSN, then fewest lost logical slots, then priority, then name. */
@@ -173,8 +173,8 @@ const isStillStreaming = ({ asStandby }: ServerView, { change }: ClusterState): 
   change !== null && change.harmless !== null && asStandby?.receiver?.status === 'streaming';
 
 type PromotionBlocker = Omit<CandidateRejection, 'server'>;
-const transientBlocker = (because: string): PromotionBlocker => ({ because, isPassing: true });
-const persistentBlocker = (because: string): PromotionBlocker => ({ because, isPassing: false });
+const transientBlocker = (because: string): PromotionBlocker => ({ because, isTransient: true });
+const persistentBlocker = (because: string): PromotionBlocker => ({ because, isTransient: false });
 
 /** Why the server cannot be promoted, regardless of its LSN; null if there is no obstacle. */
 function findBlocker(server: ServerView, view: ClusterView): PromotionBlocker | null {
@@ -325,7 +325,7 @@ function checkDataLoss(
     sync.guaranteed,
     standbys.map((other) => other.server.name),
   );
-  if (!quorum.isEnough) return quorum.missing;
+  if (!quorum.isMet) return quorum.missing;
   const furthest = maxLsn(standbys.map((other) => other.receivedLsn));
   if (furthest === null || compareLsn(receivedLsn, furthest) >= 0) return null;
   return `the standby is ${formatSize(lagBytes(furthest, receivedLsn))} behind the most advanced standby and may be missing commits`;

@@ -22,8 +22,8 @@ export function findDiskFailoverBlocker(view: ClusterView, fault: DiskHealth): s
   }
   const timeoutMs = faultTimeoutMs(view, fault);
   if (timeoutMs === null) return 'failover is disabled because failover.diskTimeout is 0s';
-  const { fit, rejected } = evaluateFailoverCandidates(view);
-  if (fit.length === 0) {
+  const { eligible, rejected } = evaluateFailoverCandidates(view);
+  if (eligible.length === 0) {
     const reasons = rejected.map(({ server, because }) => `${server}: ${because}`);
     return `no standby can be promoted (${reasons.join('; ')})`;
   }
@@ -33,7 +33,8 @@ export function findDiskFailoverBlocker(view: ClusterView, fault: DiskHealth): s
   }
   // If the disks of all servers stall, they may not recover at the same time. To avoid an
   // unnecessary failover, require that a candidate's disk has been working for the entire timeout.
-  return fault.state === 'stalled' && !fit.some(({ server }) => hasDiskWorkedFor(server, timeoutMs))
+  return fault.state === 'stalled' &&
+    !eligible.some(({ server }) => hasDiskWorkedFor(server, timeoutMs))
     ? `a failover requires a standby whose disk has been healthy for ${formatDuration(timeoutMs)}`
     : null;
 }

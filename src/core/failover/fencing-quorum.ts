@@ -9,7 +9,7 @@ import { type ServerView, type ClusterView } from '../situation';
 import { maxUnreachablePeers } from './contract';
 
 export interface FencingQuorum {
-  readonly isCertain: boolean;
+  readonly isMet: boolean;
   /**
    * The peers that must still respond, formatted for messages, such as `pg3` or `1 of pg3, pg4`.
    * Empty once the quorum is reached.
@@ -43,7 +43,7 @@ export const getElectionFencingQuorum = (rollCall: string, view: ClusterView): F
  */
 export const isFencingQuorumReachable = (view: ClusterView): boolean =>
   maxUnreachablePeers(view.state.contract) === 0 ||
-  countFencingQuorum(view, ({ report }) => report !== null).isCertain;
+  countFencingQuorum(view, ({ report }) => report !== null).isMet;
 
 /**
  * Explains that failover is blocked because peers may have extended the primary's lease. `missing`
@@ -60,11 +60,11 @@ function countFencingQuorum(
   const peers = contract?.peers ?? [];
   const counted = view.servers.filter((each) => peers.includes(each.name) && counts(each));
   const lacking = maxUnreachablePeers(contract) + 1 - counted.length;
-  if (lacking <= 0) return { isCertain: true, missing: '' };
+  if (lacking <= 0) return { isMet: true, missing: '' };
   const others = peers.filter((name) => counted.every((each) => each.name !== name));
   const isAll = lacking >= others.length;
   return {
-    isCertain: false,
+    isMet: false,
     missing: isAll ? others.join(' and ') : `${lacking} of ${others.join(', ')}`,
   };
 }

@@ -37,9 +37,9 @@ export type OperatorIdentity = Pick<LeaderRecord, 'holder' | 'address'> & { read
 
 export interface LeadershipTiming {
   /** The interval from the start of one renewal to the start of the next. */
-  readonly renewEveryMs: number;
+  readonly renewIntervalMs: number;
   /** How often a follower polls the record. */
-  readonly lookEveryMs: number;
+  readonly pollIntervalMs: number;
   /** How long leadership lasts, from the start of the last successful renewal. */
   readonly leaseMs: number;
   /** Allowance for clock drift over one lease. Actual drift is far below 1%. */
@@ -59,8 +59,8 @@ export interface LeadershipTiming {
  * enough time left to grant a primary lease of the default duration.
  */
 export const LEADERSHIP_TIMING: LeadershipTiming = {
-  renewEveryMs: 1_000,
-  lookEveryMs: 500,
+  renewIntervalMs: 1_000,
+  pollIntervalMs: 500,
   leaseMs: 6_000,
   driftMs: 500,
   callTimeoutMs: 1_900,
@@ -75,7 +75,7 @@ export interface LeadershipView {
   /** When this operator first read a record with this epoch and counter. */
   readonly firstSeenMs: number;
   /** This operator's current period of leadership; null if it is not the leader. */
-  readonly reign: LeadershipPeriod | null;
+  readonly leadershipPeriod: LeadershipPeriod | null;
   /**
    * The time by which all primary leases granted by this operator will have expired. If the
    * operator steps down early, those leases can outlast its leadership.
@@ -106,7 +106,7 @@ export type LeadershipAction =
        * the leader lease, so this is always true after a timeout. It may be false if the previous
        * leader stepped down early.
        */
-      readonly areLeasesOver: boolean;
+      readonly haveLeasesExpired: boolean;
     }
   /** Stop acting as leader immediately. */
   | { readonly kind: 'standDown'; readonly because: string };
@@ -115,24 +115,24 @@ export function decideLeadership(
   view: LeadershipView,
   timing = LEADERSHIP_TIMING,
 ): LeadershipAction {
-  const { self, record, reign, nowMs } = view;
-  if (reign !== null) {
-    if (remainingLeadershipMs(reign, nowMs, timing) <= 0) {
+  const { self, record, leadershipPeriod, nowMs } = view;
+  if (leadershipPeriod !== null) {
+    if (remainingLeadershipMs(leadershipPeriod, nowMs, timing) <= 0) {
       return {
         kind: 'standDown',
         because: `The leader lease was not renewed within ${timing.leaseMs} ms.`,
       };
     }
     if (record === null) return { kind: 'standDown', because: 'The leader record was removed.' };
-    if (record.holder !== self.holder || record.epoch !== reign.epoch) {
+    if (record.holder !== self.holder || record.epoch !== leadershipPeriod.epoch) {
       return { kind: 'standDown', because: `Operator ${record.holder} has taken over as leader.` };
     }
     return { kind: 'renew' };
   }
-  const takeOver = (because: string, areLeasesOver: boolean): LeadershipAction => ({
+  const takeOver = (because: string, haveLeasesExpired: boolean): LeadershipAction => ({
     kind: 'takeOver',
     because,
-    areLeasesOver,
+    haveLeasesExpired,
   });
   if (record === null) return takeOver('There is no leader record yet.', false);
   const silentMs = nowMs - view.firstSeenMs;
@@ -154,11 +154,11 @@ export function decideLeadership(
 
 /** Time until the leadership expires unless renewed; zero or negative if it has expired. */
 export function remainingLeadershipMs(
-  reign: LeadershipPeriod,
+  leadershipPeriod: LeadershipPeriod,
   nowMs: number,
   timing: LeadershipTiming = LEADERSHIP_TIMING,
 ): number {
-  return reign.renewedAtMs + timing.leaseMs - nowMs;
+  return leadershipPeriod.renewedAtMs + timing.leaseMs - nowMs;
 }
 
 /** Builds the record that the leader writes to renew its leadership. */

@@ -55,7 +55,7 @@ export interface LeaseTimings {
   readonly quitAtMs: number;
   readonly killAtMs: number;
   /** The time by which all PostgreSQL processes must have exited. */
-  readonly goneAtMs: number;
+  readonly exitDeadlineMs: number;
   /** The earliest time at which the operator leader considers the lease expired. */
   readonly endMs: number;
 }
@@ -64,14 +64,14 @@ export const clockDriftAllowanceMs = (ttlMs: number): number =>
   Math.max(MIN_CLOCK_DRIFT_ALLOWANCE_MS, Math.ceil((ttlMs * CLOCK_DRIFT_PPM) / 1_000_000));
 
 export function computeLeaseTimings(ttlMs: number): LeaseTimings {
-  const goneAtMs = ttlMs - clockDriftAllowanceMs(ttlMs);
-  const killAtMs = goneAtMs - SIGKILL_MARGIN_MS;
+  const exitDeadlineMs = ttlMs - clockDriftAllowanceMs(ttlMs);
+  const killAtMs = exitDeadlineMs - SIGKILL_MARGIN_MS;
   const quitAtMs = killAtMs - SIGQUIT_MARGIN_MS;
   return {
     stopAtMs: quitAtMs - FENCING_SHUTDOWN_BUDGET_MS,
     quitAtMs,
     killAtMs,
-    goneAtMs,
+    exitDeadlineMs,
     endMs: ttlMs,
   };
 }

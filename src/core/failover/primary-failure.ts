@@ -147,7 +147,10 @@ function isWaitingForDisk({ report }: ServerView): boolean {
 function detectFailedTakeover(view: ClusterView, { report }: ServerView): PrimaryFailure | null {
   if (report?.obeys?.task !== 'take-over' || report.problem === null) return null;
   const sinceMs = view.situation.observation.phaseSinceMs ?? view.nowMs;
-  if (view.nowMs - sinceMs < UNUSABLE_MAX_MS || evaluateFailoverCandidates(view).fit.length === 0) {
+  if (
+    view.nowMs - sinceMs < UNUSABLE_MAX_MS ||
+    evaluateFailoverCandidates(view).eligible.length === 0
+  ) {
     return null;
   }
   return {
@@ -204,7 +207,7 @@ function detectUnreachablePrimary(
 
 /** Whether it is certain that the primary's peers have not extended its lease. */
 const isRuledOut = (view: ClusterView): boolean =>
-  haveAllLeaseHoldersExited(view) || getCurrentFencingQuorum(view).isCertain;
+  haveAllLeaseHoldersExited(view) || getCurrentFencingQuorum(view).isMet;
 
 /** Whether querying the peers could prove that they have not extended the primary's lease. */
 const canRuleOutPrimary = (view: ClusterView): boolean =>
@@ -237,7 +240,7 @@ function detectUnusablePrimary(
 ): PrimaryFailure | null {
   const { state } = view;
   if (report === null || asPrimary !== null || isPlannedDowntime(state, report)) return null;
-  if (!hasPrimaryTask(state, report) || evaluateFailoverCandidates(view).fit.length === 0) {
+  if (!hasPrimaryTask(state, report) || evaluateFailoverCandidates(view).eligible.length === 0) {
     return null;
   }
   const { postgres, problem } = report;

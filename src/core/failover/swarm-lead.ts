@@ -57,17 +57,17 @@ export function findSwarmLeaderOnPrimaryNode(
 }
 
 /**
- * Plans a transfer of Swarm leadership, if one is needed. `mayBegin` is true if the feature is
- * enabled and no other change is in progress.
+ * Plans a transfer of Swarm leadership, if one is needed. `mayStartTransfer` is true if the feature
+ * is enabled and no other change is in progress.
  */
 export function planSwarmLeadershipTransfer(
   nodes: readonly ObservedNode[],
   primaryNodes: ReadonlySet<string>,
-  { mayBegin, now }: { readonly mayBegin: boolean; readonly now: string },
+  { mayStartTransfer, now }: { readonly mayStartTransfer: boolean; readonly now: string },
 ): SwarmLeadershipTransfer | null {
   const demoted = nodes.find(isTemporarilyDemoted);
   if (demoted !== undefined) return { kind: 'finish', node: demoted };
-  if (!mayBegin) return null;
+  if (!mayStartTransfer) return null;
   const isRecent = nodes.some(({ labels }) => {
     const [, at = ''] = labels[SWARM_LEADERSHIP_TRANSFER_LABEL]?.split(' ') ?? [];
     return Date.parse(now) - Date.parse(at) < PAUSE_MS;

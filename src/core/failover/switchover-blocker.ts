@@ -89,7 +89,7 @@ function describeUnavailablePrimary(
       state: { ...view.state, request: { ...request, acceptsLoss: true } },
     };
     const hint =
-      evaluateFailoverCandidates(forced).fit.length === 0
+      evaluateFailoverCandidates(forced).eligible.length === 0
         ? ''
         : `. To accept possible data loss, run: pgswarm promote ${cluster} ${target.name} --primary-is-dead --accept-data-loss`;
     return `${target.name} cannot be promoted safely: ${rejection.because}${hint}`;

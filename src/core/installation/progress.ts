@@ -18,7 +18,7 @@ export interface OperatorTask {
   /** The task's `TaskState` in the Docker API. */
   readonly state: string;
   /** Whether Swarm intends the task to run. */
-  readonly isWanted: boolean;
+  readonly shouldRun: boolean;
   /** The task's error, or an empty string. */
   readonly error: string;
 }
@@ -43,7 +43,7 @@ export function getRolloutProgress(
     return { kind: 'stopped', outcome: 'paused' };
   }
   if (update?.state === 'rollback_completed') return { kind: 'stopped', outcome: 'rolled back' };
-  const wanted = tasks.filter(({ isWanted }) => isWanted);
+  const wanted = tasks.filter(({ shouldRun }) => shouldRun);
   const pending = wanted.filter(({ state }) => state !== 'running');
   const nodes = new Set(wanted.map(({ node }) => node)).size;
   const count = `${nodes - new Set(pending.map(({ node }) => node)).size} of ${nodes} operators running`;

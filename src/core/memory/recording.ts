@@ -37,7 +37,7 @@ export interface DecisionRecording {
 }
 
 export interface ReplayedDecision {
-  readonly noted: RecordedDecision;
+  readonly recorded: RecordedDecision;
   /** The rule that made the decision during the replay. */
   readonly rule: string;
   readonly because: string;
@@ -56,20 +56,20 @@ export function replayDecisions({ from, entries }: DecisionRecording): readonly 
 
 function replayDecision(
   memory: ClusterCacheState,
-  noted: RecordedDecision,
+  recorded: RecordedDecision,
 ): readonly ReplayedDecision[] {
   const { record, state } = memory;
   if (record === null) return [];
-  const { given, atMs: nowMs } = noted;
+  const { given, atMs: nowMs } = recorded;
   const observation = buildObservation(memory, nowMs);
   const { rule, because, steps } = decide({ ...given, record, state, nowMs, observation });
-  return [{ noted, rule, because, steps: steps.length }];
+  return [{ recorded, rule, because, steps: steps.length }];
 }
 
 export const matchesRecordedDecision = ({
-  noted,
+  recorded,
   rule,
   because,
   steps,
 }: ReplayedDecision): boolean =>
-  noted.rule === rule && noted.because === because && noted.steps === steps;
+  recorded.rule === rule && recorded.because === because && recorded.steps === steps;

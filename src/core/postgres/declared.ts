@@ -78,12 +78,12 @@ export function buildRolePrivilegeStatements(
   const wanted = byLowerCase(role.settings);
   // If a membership existed before it was added to the spec, a user granted it manually. Do not
   // record it as a managed grant, so that pgswarm never revokes it.
-  const given: ManagedGrants = {
+  const managedGrants: ManagedGrants = {
     memberOf: role.memberOf.filter(
       (group) => before.memberOf.includes(group) || !groups.includes(group),
     ),
     settings: [...wanted.keys()].toSorted(),
-    ...attributes.given,
+    ...attributes.managedGrants,
   };
   return [
     ...attributes.statements,
@@ -93,7 +93,7 @@ export function buildRolePrivilegeStatements(
     ...role.memberOf
       .filter((group) => !groups.includes(group))
       .map((group) => `grant ${quoted(group)} to ${name}`),
-    ...settingStatements(`role ${name}`, { wanted, present, given }),
+    ...settingStatements(`role ${name}`, { wanted, present, managedGrants }),
   ];
 }
 
@@ -106,7 +106,7 @@ function replicationAttributes(
   role: RoleSpec,
   observed: ObservedRole | undefined,
   before: ManagedGrants,
-): { readonly statements: readonly string[]; readonly given: Partial<ManagedGrants> } {
+): { readonly statements: readonly string[]; readonly managedGrants: Partial<ManagedGrants> } {
   const present = {
     replication: observed?.canReplicate === true,
     bypassrls: observed?.canBypassRls === true,
@@ -115,12 +115,12 @@ function replicationAttributes(
   const alter = `alter role ${quoted(role.name)}`;
   if (role.replication !== true) {
     const revoked = all.filter((each) => before[each] === true && present[each]);
-    return { statements: revoked.map((each) => `${alter} no${each}`), given: {} };
+    return { statements: revoked.map((each) => `${alter} no${each}`), managedGrants: {} };
   }
   const granted = all.filter((each) => before[each] === true || !present[each]);
   return {
     statements: all.filter((each) => !present[each]).map((each) => `${alter} ${each}`),
-    given: Object.fromEntries(granted.map((each) => [each, true])),
+    managedGrants: Object.fromEntries(granted.map((each) => [each, true])),
   };
 }
 
@@ -129,7 +129,7 @@ interface Settings {
   readonly wanted: ReadonlyMap<string, string>;
   readonly present: ReadonlyMap<string, string>;
   /** The grants to record in `GRANTS_SETTING`. */
-  readonly given: ManagedGrants;
+  readonly managedGrants: ManagedGrants;
 }
 
 /**
@@ -138,9 +138,9 @@ interface Settings {
  */
 function settingStatements(
   subject: string,
-  { wanted, present, given }: Settings,
+  { wanted, present, managedGrants }: Settings,
 ): readonly string[] {
-  const grantsJson = JSON.stringify(given);
+  const grantsJson = JSON.stringify(managedGrants);
   return [
     ...parseManagedGrants(present.get(GRANTS_SETTING))
       .settings.filter((setting) => !wanted.has(setting) && present.has(setting))
@@ -176,8 +176,8 @@ export function buildDatabaseSettingStatements(
 ): readonly string[] {
   const [wanted, present] = [byLowerCase(settings), parseObservedSettings(observed)];
   if (wanted.size === 0 && !present.has(GRANTS_SETTING)) return [];
-  const given: ManagedGrants = { memberOf: [], settings: [...wanted.keys()].toSorted() };
-  return settingStatements(`database ${quoted(name)}`, { wanted, present, given });
+  const managedGrants: ManagedGrants = { memberOf: [], settings: [...wanted.keys()].toSorted() };
+  return settingStatements(`database ${quoted(name)}`, { wanted, present, managedGrants });
 }
 
 export function buildDatabaseStatements(

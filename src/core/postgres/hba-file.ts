@@ -8,12 +8,12 @@ import { type InstanceSettings } from '../protocol';
 import { GENERATED_FILE_HEADER, joinConfigLines } from './settings';
 
 /**
- * Renders `pg_hba.conf`. `superusersFrom` lists the networks from which the temporary superuser may
- * log in. The operators' networks are added to this list when a user requests superuser access.
+ * Renders `pg_hba.conf`. `superuserNetworks` lists the networks from which the temporary superuser
+ * may log in. The operators' networks are added to this list when a user requests superuser access.
  */
 export function renderHba(
   settings: InstanceSettings,
-  superusersFrom: readonly string[] = [],
+  superuserNetworks: readonly string[] = [],
 ): string {
   const replicas = [settings.subnet, '127.0.0.1/32', '::1/128'];
   return joinConfigLines([
@@ -26,7 +26,7 @@ export function renderHba(
     hbaLine('host', 'replication,all', REPLICATION_ROLE, 'all', 'reject'),
     hbaLine('host', 'replication', 'all', 'all', 'reject'),
     hbaLine('host', 'all', 'postgres', 'all', 'reject'),
-    ...superusersFrom.map((net) => hbaLine('host', 'all', SUPERUSER_ROLE, net, 'scram-sha-256')),
+    ...superuserNetworks.map((net) => hbaLine('host', 'all', SUPERUSER_ROLE, net, 'scram-sha-256')),
     hbaLine('host', 'all', SUPERUSER_ROLE, 'all', 'reject'),
     // This rule does not lock out the endpoints, which connect to PostgreSQL with TLS regardless of
     // how their own clients connect.

@@ -52,9 +52,9 @@ export function planLoginChange(
   role: string,
   login: LoginRotation,
   {
-    seen: observed,
+    observed,
     verifier,
-  }: { readonly seen: readonly ObservedRole[]; readonly verifier: () => string },
+  }: { readonly observed: readonly ObservedRole[]; readonly verifier: () => string },
 ): LoginChange {
   const find = (name: string): ObservedRole | undefined =>
     observed.find((each) => each.name === name);
@@ -70,7 +70,7 @@ export function planLoginChange(
     statements: [
       ...enableLoginStatements(
         { role, name: present, number: login.number },
-        { base, seen: find(present), verifier },
+        { base, observed: find(present), verifier },
       ),
       ...(login.isOverlapping
         ? overlapStatements(base, find(former))
@@ -96,11 +96,11 @@ function enableLoginStatements(
   { role, name, number }: LoginIdentity,
   {
     base,
-    seen: observed,
+    observed,
     verifier,
   }: {
     readonly base: ObservedRole;
-    readonly seen: ObservedRole | undefined;
+    readonly observed: ObservedRole | undefined;
     readonly verifier: () => string;
   },
 ): readonly string[] {

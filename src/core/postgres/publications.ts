@@ -33,7 +33,7 @@ export interface PublicationChange {
    */
   readonly statements: readonly string[];
   /** The publications that pgswarm owns after this change. */
-  readonly given: readonly string[];
+  readonly ownedNames: readonly string[];
 }
 
 /** Reconciles one publication. `wanted` is undefined if it was removed from the spec. */
@@ -41,23 +41,23 @@ export function planPublicationChange(
   { name, database }: Pick<PublicationSpec, 'name' | 'database'>,
   wanted: PublicationSpec | undefined,
   {
-    seen: observed,
-    given,
-  }: { readonly seen: ObservedPublication | undefined; readonly given: readonly string[] },
+    observed,
+    ownedNames,
+  }: { readonly observed: ObservedPublication | undefined; readonly ownedNames: readonly string[] },
 ): PublicationChange {
-  const others = given.filter((each) => each !== name);
+  const others = ownedNames.filter((each) => each !== name);
   const recordOwnership = (names: readonly string[]): string =>
     `alter database ${quoteSqlIdentifier(database)} set ${MANAGED_PUBLICATIONS_SETTING} = ${quoteSqlLiteral(JSON.stringify(names))}`;
   if (wanted === undefined) {
     const drop = observed === undefined ? [] : [`drop publication ${quoteSqlIdentifier(name)}`];
-    return { statements: [...drop, recordOwnership(others)], given: others };
+    return { statements: [...drop, recordOwnership(others)], ownedNames: others };
   }
   if (observed === undefined) {
     const now = [...others, name].toSorted();
-    const note = given.includes(name) ? [] : [recordOwnership(now)];
-    return { statements: [...createStatements(wanted), ...note], given: now };
+    const note = ownedNames.includes(name) ? [] : [recordOwnership(now)];
+    return { statements: [...createStatements(wanted), ...note], ownedNames: now };
   }
-  return { statements: alterStatements(wanted, observed), given };
+  return { statements: alterStatements(wanted, observed), ownedNames };
 }
 
 const createStatements = (wanted: PublicationSpec): readonly string[] => [

@@ -459,13 +459,13 @@ export const renderReadOnlyConfig = (isReadOnly: boolean): string =>
  */
 export const renderRecoveryConfig = ({
   isPrimary,
-  isAboutToChange = false,
+  isRoleChangeImminent = false,
 }: RecoveryConfigOptions): string =>
   joinConfigLines([
     GENERATED_FILE_HEADER,
     ...renderParameterLines({
       ...(isPrimary ? {} : { wal_recycle: 'off', ...STANDBY_PARAMETERS }),
-      ...(isAboutToChange ? { wal_init_zero: 'off' } : {}),
+      ...(isRoleChangeImminent ? { wal_init_zero: 'off' } : {}),
     }),
   ]);
 
@@ -477,7 +477,7 @@ export interface RecoveryConfigOptions {
    * server would add to the write downtime. Zero-filling is disabled only briefly, because
    * PostgreSQL relies on it to allocate disk space.
    */
-  readonly isAboutToChange?: boolean;
+  readonly isRoleChangeImminent?: boolean;
 }
 
 /**

@@ -238,13 +238,13 @@ export function detectSubscriptionStall(
   observed: ObservedSubscription,
   {
     publisher,
-    words,
+    recentError,
   }: {
     readonly publisher: Pick<ObservedPublisher, 'slot'>;
     /**
      * The latest error message from the subscription's workers; null if there is no recent error.
      */
-    readonly words: string | null;
+    readonly recentError: string | null;
   },
 ): SubscriptionStall | null {
   const { slot } = publisher;
@@ -262,9 +262,9 @@ export function detectSubscriptionStall(
       `${what}, so the subscriber has missed changes. To resynchronize it, ${formatResyncHint(dropSql)}`,
     );
   }
-  if (slot.isActive && observed.hasWorker && words === null) return null;
+  if (slot.isActive && observed.hasWorker && recentError === null) return null;
   // This may be transient, because every change of primary briefly interrupts the connection.
-  return { problem: words ?? NO_WORKER, mayPass: true };
+  return { problem: recentError ?? NO_WORKER, mayBeTransient: true };
 }
 
 /**
@@ -281,10 +281,10 @@ const NO_WORKER =
 export interface SubscriptionStall {
   readonly problem: string;
   /** Whether the problem may be transient, in which case it matters only if it persists. */
-  readonly mayPass: boolean;
+  readonly mayBeTransient: boolean;
 }
 
-const permanentStall = (problem: string): SubscriptionStall => ({ problem, mayPass: false });
+const permanentStall = (problem: string): SubscriptionStall => ({ problem, mayBeTransient: false });
 
 /** Returns the statements that drop a subscription that was removed from the spec. */
 export function buildDropSubscriptionStatements(

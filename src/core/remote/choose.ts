@@ -143,7 +143,7 @@ export function planDownload(
     return { code: 'TargetUnreachable', because: best.because + describeUnreadable(database) };
   }
   const choice = preferStarted(request, best, archive, started);
-  const candidates = [choice.backup, ...choice.older];
+  const candidates = [choice.backup, ...choice.fallbacks];
   const first = Math.min(
     ...candidates.map((b) => segmentNumberAtLsn(b.startLsn, archive.segmentBytes)),
   );
@@ -170,7 +170,7 @@ export function planDownload(
   return {
     backups: [...new Set(chains.map(({ id }) => id))],
     segments: [...unique.values()].toSorted(),
-    end: { timeline: choice.timeline, lsn: choice.reach.untilLsn },
+    end: { timeline: choice.timeline, lsn: choice.replayRange.untilLsn },
     histories: archive.histories,
   };
 }
@@ -189,7 +189,7 @@ function preferStarted(
   const backups = archive.backups.filter(({ id }) => started.includes(id));
   const other = chooseBackup(request, { ...archive, backups });
   if (other.kind === 'refused' || other.timeline !== best.timeline) return best;
-  return other.reach.untilLsn === best.reach.untilLsn ? other : best;
+  return other.replayRange.untilLsn === best.replayRange.untilLsn ? other : best;
 }
 
 /**

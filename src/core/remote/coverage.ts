@@ -115,9 +115,9 @@ function intactCoverage(
   if (newest === undefined) {
     return blocked('NoBackup', `no backup in the store can be recovered to timeline ${timeline}`);
   }
-  return newest.hole === null
+  return newest.missingSegments === null
     ? withOpenSegment(store, lineage, newest.untilLsn)
-    : missing(newest.hole, segmentBytes);
+    : missing(newest.missingSegments, segmentBytes);
 }
 
 const missing = (hole: SegmentRange, segmentBytes: number): OffSiteCoverage =>
@@ -169,8 +169,8 @@ function isDamaged(index: OffSiteStoreIndex, name: string): boolean {
   const open = index.open.has(OPEN_SEGMENT_PREFIX + name)
     ? index.runs(OPEN_SEGMENT_PREFIX + name)
     : [];
-  const isBroken = ({ key, scattered }: FileUpload): boolean =>
-    key === 'unreadable' || (scattered?.size ?? 0) > 0;
+  const isBroken = ({ key, partsAfterGap }: FileUpload): boolean =>
+    key === 'unreadable' || (partsAfterGap?.size ?? 0) > 0;
   return index.hashes(name).size > 1 || (open.length > 0 && open.every(isBroken));
 }
 

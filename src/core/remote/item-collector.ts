@@ -28,20 +28,20 @@ export class RemoteFileCollector {
       return;
     }
     this.#pending.delete(key);
-    const whole = { run, parts: pending.parts };
+    const completeUpload = { run, parts: pending.parts };
     const existing = this.#items.get(item);
-    if (existing === undefined) this.#items.set(item, { runs: NO_RUNS, whole });
+    if (existing === undefined) this.#items.set(item, { runs: NO_RUNS, completeUpload });
     else {
       this.#items.set(item, {
         ...existing,
-        alternatives: [...(existing.alternatives ?? []), whole],
+        alternatives: [...(existing.alternatives ?? []), completeUpload],
       });
     }
   }
 
   finish(): RemoteFileMap {
     for (const { item, run, indexes } of this.#pending.values()) {
-      const existing = this.#items.get(item) ?? { runs: NO_RUNS, whole: null };
+      const existing = this.#items.get(item) ?? { runs: NO_RUNS, completeUpload: null };
       this.#items.set(item, { ...existing, runs: new Map(existing.runs).set(run, indexes) });
     }
     return this.#items;

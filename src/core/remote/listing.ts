@@ -97,7 +97,7 @@ function listedBackup(
   const backup = backups.find((each) => each.id === id);
   if (backup === undefined) return { id, state: 'unreadable' };
   const { method, parent, startedAt, stoppedAt, bytes, wal } = backup;
-  const upload = items.get(`backups/${id}`)?.whole == null ? 'incomplete' : 'complete';
+  const upload = items.get(`backups/${id}`)?.completeUpload == null ? 'incomplete' : 'complete';
   const state = unreadable.has(`backups/${id}`) ? 'unreadable' : upload;
   const remarks = parseBackupWarnings(backup.because);
   return {

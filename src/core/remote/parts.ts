@@ -31,7 +31,7 @@ export interface RemoteFile {
   /** The indexes of the stored parts, keyed by upload ID. */
   readonly runs: ReadonlyMap<string, ReadonlySet<number>>;
   /** The ID and part count of a complete upload, or null if no upload is complete. */
-  readonly whole: { readonly run: string; readonly parts: number } | null;
+  readonly completeUpload: { readonly run: string; readonly parts: number } | null;
   /** Additional complete uploads, which may use different keys. Absent if there are none. */
   readonly alternatives?: readonly { readonly run: string; readonly parts: number }[];
 }
@@ -73,7 +73,7 @@ export function groupPartsByFile(
   }
   return new Map(
     [...found].map(([item, runs]) => {
-      const [whole = null, ...alternatives] = [...runs]
+      const [completeUpload = null, ...alternatives] = [...runs]
         .filter(([, { seen, last }]) => last !== null && seen.size === last + 1)
         .map(([run, { seen }]) => ({ run, parts: seen.size }))
         .toSorted((a, b) => rank(a.run) - rank(b.run));
@@ -81,7 +81,7 @@ export function groupPartsByFile(
         item,
         {
           runs: new Map([...runs].map(([run, { seen }]) => [run, seen])),
-          whole,
+          completeUpload,
           ...(alternatives.length === 0 ? {} : { alternatives }),
         },
       ];

@@ -31,7 +31,7 @@ export interface FileUpload {
   /** The number of consecutive parts that are stored, starting at part 0. */
   parts: number;
   /** The indexes of stored parts that follow a missing part. */
-  scattered: Set<number> | null;
+  partsAfterGap: Set<number> | null;
   /** The index of the final part, if it has been seen. */
   last: number | null;
   /** The payload size of the final part, if known. */
@@ -52,8 +52,8 @@ export const isUploadComplete = ({ parts, last }: FileUpload): boolean =>
 export const isUploadReadable = (run: FileUpload): boolean =>
   isUploadComplete(run) && (run.key === 'current' || run.key === 'old');
 
-export const hasUploadPart = ({ parts, scattered }: FileUpload, index: number): boolean =>
-  index < parts || scattered?.has(index) === true;
+export const hasUploadPart = ({ parts, partsAfterGap }: FileUpload, index: number): boolean =>
+  index < parts || partsAfterGap?.has(index) === true;
 
 export const getUploadPart = ({ item, id, last }: FileUpload, index: number): UploadPart => ({
   item,
@@ -63,7 +63,9 @@ export const getUploadPart = ({ item, id, last }: FileUpload, index: number): Up
 });
 
 export const listUploadParts = (run: FileUpload): readonly UploadPart[] =>
-  [...Array(run.parts).keys(), ...(run.scattered ?? [])].map((index) => getUploadPart(run, index));
+  [...Array(run.parts).keys(), ...(run.partsAfterGap ?? [])].map((index) =>
+    getUploadPart(run, index),
+  );
 
 /** Returns the content hash of an uploaded WAL file, or null for any other upload. */
 export const getUploadContentHash = ({ item }: FileUpload): string | null =>
@@ -137,7 +139,7 @@ export class OffSiteStoreIndex {
         id,
         key,
         parts: 0,
-        scattered: null,
+        partsAfterGap: null,
         last: null,
         finalBytes: null,
         damagedPart: null,
@@ -146,19 +148,19 @@ export class OffSiteStoreIndex {
       this.#entries.set(entry, this.runs(entry).concat(run));
     }
     if (isLast) [run.last, run.finalBytes] = [index, bytes ?? null];
-    if (index > run.parts) (run.scattered ??= new Set()).add(index);
+    if (index > run.parts) (run.partsAfterGap ??= new Set()).add(index);
     else if (index === run.parts) run.parts += 1;
-    while (run.scattered?.delete(run.parts) === true) run.parts += 1;
-    if (run.scattered?.size === 0) run.scattered = null;
+    while (run.partsAfterGap?.delete(run.parts) === true) run.parts += 1;
+    if (run.partsAfterGap?.size === 0) run.partsAfterGap = null;
   }
 
   /** Removes a part from the index. The caller must call `summarize` afterwards. */
   remove({ item, run: id, index }: UploadPart): void {
     const run = this.find(item, id);
     if (run === undefined) return;
-    while (run.parts > index) (run.scattered ??= new Set()).add(--run.parts);
-    run.scattered?.delete(index);
-    if (run.parts > 0 || (run.scattered?.size ?? 0) > 0) return;
+    while (run.parts > index) (run.partsAfterGap ??= new Set()).add(--run.parts);
+    run.partsAfterGap?.delete(index);
+    if (run.parts > 0 || (run.partsAfterGap?.size ?? 0) > 0) return;
     const entry = getRemoteFileIndexKey(item);
     const others = this.runs(entry).filter((each) => each !== run);
     if (others.length > 0) this.#entries.set(entry, others);

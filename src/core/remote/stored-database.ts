@@ -91,7 +91,7 @@ export function listStoredBackupIds(items: RemoteFileMap): readonly string[] {
 export const isRemoteFileAvailable = (
   { items, unreadable }: RemoteDatabaseArchive,
   item: string,
-): boolean => items.get(item)?.whole != null && !unreadable.has(item);
+): boolean => items.get(item)?.completeUpload != null && !unreadable.has(item);
 
 export const listAvailableBackups = (
   database: RemoteDatabaseArchive,
@@ -115,7 +115,7 @@ export function toRestorableArchive(database: RemoteDatabaseArchive): ArchiveWit
     // that all earlier WAL is present.
     else evidence.push(walPositionFromFile(file, `the store lists ${formatWalFileName(file)}`, 0));
   }
-  const begun = [...iterateRemoteOpenSegments(items)].flatMap(
+  const partialSegmentEnds = [...iterateRemoteOpenSegments(items)].flatMap(
     ({ item, file, timeline, number }) => {
       const [bytes = 0, error] = [openBytes.get(item), unreadable.get(item)];
       const writtenBytes = error === undefined ? bytes : bytes + 1;
@@ -129,7 +129,7 @@ export function toRestorableArchive(database: RemoteDatabaseArchive): ArchiveWit
   return {
     segmentBytes,
     inventory: createSegmentInventory(segments),
-    begun,
+    partialSegmentEnds,
     backups,
     histories: withBackupTimelines(database.histories, backups),
     milestones: [],
@@ -151,8 +151,8 @@ export function listSkippedRemoteFiles({
   unreadable,
 }: RemoteDatabaseArchive): readonly SkippedRemoteFile[] {
   const problems = new Map(unreadable);
-  for (const [item, { whole }] of items) {
-    if (whole !== null || item.startsWith('open/') || problems.has(item)) continue;
+  for (const [item, { completeUpload }] of items) {
+    if (completeUpload !== null || item.startsWith('open/') || problems.has(item)) continue;
     problems.set(item, `${item} is incomplete`);
   }
   return [...problems]

@@ -58,7 +58,7 @@ export function toSyncCandidate(
     name,
     priority: failoverPriority(name, view),
     isStreaming: isStreaming || (isInWanted(name, view) && isInReconnectGracePeriod(view)),
-    isClose:
+    isCaughtUp:
       primary !== null &&
       row?.flushedLsn != null &&
       lagBytes(primary.lsn, row.flushedLsn) < SYNC_CANDIDATE_MAX_LAG_BYTES,

@@ -71,7 +71,7 @@ export const listSyncSetMembers = ({ sync }: ClusterState): readonly string[] =>
 // ── failover ─────────────────────────────────────────────────────────────────────────────────
 
 export interface FailoverQuorum {
-  readonly isEnough: boolean;
+  readonly isMet: boolean;
   /** Explains which standbys must still answer, and why; empty if the quorum is met. */
   readonly missing: string;
 }
@@ -86,12 +86,12 @@ export function checkFailoverQuorum(
   answered: readonly string[],
 ): FailoverQuorum {
   if (guaranteed === null) {
-    return { isEnough: false, missing: 'no standby has been confirmed to have all commits yet' };
+    return { isMet: false, missing: 'no standby has been confirmed to have all commits yet' };
   }
   const { number, names } = guaranteed;
   const unresponsive = names.filter((name) => !answered.includes(name));
   const needed = Math.max(names.length - number + 1, 1);
-  if (names.length - unresponsive.length >= needed) return { isEnough: true, missing: '' };
+  if (names.length - unresponsive.length >= needed) return { isMet: true, missing: '' };
   const who =
     needed === names.length ? names.join(' and ') : describeSyncSet({ number: needed, names });
   const where =
@@ -99,7 +99,7 @@ export function checkFailoverQuorum(
       ? `every commit is replicated to ${names.join(' and ')}`
       : `commits are only guaranteed to reach ${describeSyncSet(guaranteed)}`;
   return {
-    isEnough: false,
+    isMet: false,
     missing: `${where}, so failover requires a response from ${who} (no response from ${unresponsive.join(', ')})`,
   };
 }
@@ -138,7 +138,7 @@ export interface SyncCandidate {
   /**
    * Whether the lag is low enough for the standby to become synchronous without stalling commits.
    */
-  readonly isClose: boolean;
+  readonly isCaughtUp: boolean;
   /**
    * Whether the server reports that it is running as a standby and can therefore take part in a
    * failover.
@@ -164,7 +164,7 @@ export function targetSyncSet(
   const usable = candidates.filter((each) =>
     isMember(each)
       ? each.isStreaming || (each.isRunning && !doCommitsWait)
-      : each.isStreaming && each.isClose,
+      : each.isStreaming && each.isCaughtUp,
   );
   if (usable.length >= spec.number) return choose(spec, usable);
   if (spec.durability === 'preferred') {
@@ -183,7 +183,11 @@ export function initialSyncSet(
   spec: SyncReplicationSpec | null,
   candidates: readonly SyncCandidate[],
 ): SyncStandbySet | null {
-  const soon = candidates.map((each) => ({ ...each, isStreaming: each.isRunning, isClose: true }));
+  const soon = candidates.map((each) => ({
+    ...each,
+    isStreaming: each.isRunning,
+    isCaughtUp: true,
+  }));
   return targetSyncSet(spec, soon, null);
 }
 

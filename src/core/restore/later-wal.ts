@@ -103,7 +103,7 @@ export function withBackupTimelines(
  */
 export function findUnreachableWalPosition(
   { target }: RestoreRequest,
-  { timeline, reach: { untilLsn, hole } }: SelectedBackup,
+  { timeline, replayRange: { untilLsn, missingSegments } }: SelectedBackup,
   archive: ArchiveWithKnownPositions,
 ): string | null {
   // Ignore lower timelines. They are either abandoned or ancestors of the target timeline, and an
@@ -117,9 +117,9 @@ export function findUnreachableWalPosition(
   if (later !== undefined && later.timeline > timeline) {
     signs.push(`${timelineHistoryFileName(later.timeline)} is missing or unusable`);
   }
-  if (hole !== null) {
+  if (missingSegments !== null) {
     signs.push(
-      `later WAL exists after a gap (${describeSegmentRange(hole, archive.segmentBytes)})`,
+      `later WAL exists after a gap (${describeSegmentRange(missingSegments, archive.segmentBytes)})`,
     );
   }
   return signs.length === 0 ? null : signs.join(', and ');
@@ -151,7 +151,7 @@ export function furthestRecoverablePoint(
   choice: SelectedBackup,
   archive: RestorableArchive,
 ): WalEndPosition {
-  const { untilLsn } = choice.reach;
+  const { untilLsn } = choice.replayRange;
   const ancestors = findTimelineHistory(choice.timeline, archive.histories)?.history ?? [];
   let best = { timeline: choice.timeline, lsn: untilLsn };
   for (const { timeline, endLsn } of ancestors) {
@@ -159,7 +159,8 @@ export function furthestRecoverablePoint(
     const target = { ...withLatestRecoveryTarget(request.target), timeline };
     const other = chooseBackup({ target, backup: choice.backup.id }, archive);
     if (other.kind === 'refused') continue;
-    const lsn = compareLsn(other.reach.untilLsn, endLsn) < 0 ? other.reach.untilLsn : endLsn;
+    const lsn =
+      compareLsn(other.replayRange.untilLsn, endLsn) < 0 ? other.replayRange.untilLsn : endLsn;
     const isTie = best.timeline === choice.timeline && compareLsn(lsn, best.lsn) === 0;
     if (isTie || compareLsn(lsn, best.lsn) > 0) best = { timeline, lsn };
   }
@@ -193,14 +194,20 @@ function mayBridgeGap(
   archive: ArchiveWithKnownPositions,
 ): boolean {
   const { segmentBytes } = archive;
-  const { hole } = choice.reach;
+  const { missingSegments } = choice.replayRange;
   const last = segmentNumberBeforeLsn(choice.backup.stopLsn, segmentBytes);
-  if (hole?.to !== last || containsSegment(archive.inventory, { ...hole, number: last })) {
+  if (
+    missingSegments?.to !== last ||
+    containsSegment(archive.inventory, { ...missingSegments, number: last })
+  ) {
     return false;
   }
   const nextEnd = segmentEndLsn(last + 1, segmentBytes);
   if (compareLsn(choice.walEndsAtLsn ?? UNKNOWN_POSITION, nextEnd) < 0) return false;
-  const bridged = { ...archive, inventory: mergeSegmentInventories(archive.inventory, [hole]) };
+  const bridged = {
+    ...archive,
+    inventory: mergeSegmentInventories(archive.inventory, [missingSegments]),
+  };
   const other = chooseBackup(request, bridged);
   return other.kind === 'chosen' && findUnreachableWalPosition(request, other, bridged) === null;
 }

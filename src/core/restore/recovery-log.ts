@@ -35,7 +35,7 @@ export interface RecoveryLog {
    * The last line printed by `restore_command`. Any line that is not in PostgreSQL's log format is
    * assumed to come from that command.
    */
-  readonly commandWords: string | null;
+  readonly restoreCommandOutput: string | null;
 }
 
 /** A log message as assembled by `LogReader`. */
@@ -59,7 +59,7 @@ export const EMPTY_RECOVERY_LOG: RecoveryLog = {
   damage: null,
   tooLow: {},
   failure: null,
-  commandWords: null,
+  restoreCommandOutput: null,
 };
 
 interface LogMatcher {
@@ -109,7 +109,8 @@ const LOG_MATCHERS: readonly LogMatcher[] = [
 /** Updates the recovery state with one log message. */
 export function applyRecoveryLogEntry(log: RecoveryLog, entry: RecoveryLogEntry): RecoveryLog {
   const { level, message, fields } = entry;
-  if (fields['pid'] === undefined && level === 'LOG') return { ...log, commandWords: message };
+  if (fields['pid'] === undefined && level === 'LOG')
+    return { ...log, restoreCommandOutput: message };
   // Ignore other backends. A connection rejected during startup is not a server failure.
   if (!['startup', 'postmaster', undefined].includes(fields['backend'])) return log;
   const isFailure = level === 'FATAL' || level === 'PANIC';

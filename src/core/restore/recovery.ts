@@ -162,7 +162,7 @@ const FAILURES: readonly KnownFailure[] = [
       reason: 'ArchiveUnavailable',
       message:
         `recovery was aborted because the archive was unavailable: ${log.failure ?? ''}` +
-        `${log.commandWords === null ? '' : `; ${log.commandWords}`}. No data was lost; retry the restore`,
+        `${log.restoreCommandOutput === null ? '' : `; ${log.restoreCommandOutput}`}. No data was lost; retry the restore`,
     }),
   },
   {

@@ -28,10 +28,15 @@ export interface ReplayRange {
 
 export function computeWalReplayRange(
   { point }: RestoreTarget,
-  { backup, segments: all, walEndsAtLsn, reach: { untilLsn, hole } }: SelectedBackup,
-  { begun = [], segmentBytes }: RestorableArchive,
+  {
+    backup,
+    segments: all,
+    walEndsAtLsn,
+    replayRange: { untilLsn, missingSegments },
+  }: SelectedBackup,
+  { partialSegmentEnds = [], segmentBytes }: RestorableArchive,
 ): ReplayRange {
-  const open = begun
+  const open = partialSegmentEnds
     .map((end) => ({ ...end, number: segmentNumberBeforeLsn(end.lsn, segmentBytes) }))
     .filter((each) => containsSegment(all, each));
   // Withhold open segments that end before the backup does. PostgreSQL prefers an archived segment
@@ -39,12 +44,16 @@ export function computeWalReplayRange(
   const shorter = open.filter(({ lsn }) => compareLsn(lsn, backup.stopLsn) < 0);
   const segments = subtractSegmentInventory(all, createSegmentInventory(shorter));
   const openEndLsn = open.some(({ lsn }) => lsn === untilLsn) ? untilLsn : null;
-  if (hole === null || point.kind !== 'lsn') return { segments, walEndsAtLsn, openEndLsn };
+  if (missingSegments === null || point.kind !== 'lsn')
+    return { segments, walEndsAtLsn, openEndLsn };
   // The archive has a gap, but the target LSN precedes it, so recovery is not expected to replay
   // any WAL after the gap.
   const lastStart = segmentStartLsn(segmentNumberAtLsn(untilLsn, segmentBytes), segmentBytes);
   return {
-    segments: subtractSegmentInventory(segments, filterSegmentsFrom(segments, hole.to + 1)),
+    segments: subtractSegmentInventory(
+      segments,
+      filterSegmentsFrom(segments, missingSegments.to + 1),
+    ),
     walEndsAtLsn: maxLsn([lastStart, backup.stopLsn]),
     openEndLsn,
   };

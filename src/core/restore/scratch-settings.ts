@@ -56,13 +56,13 @@ export interface ScratchServerSettings {
    * True if the copy will become a server's data directory, in which case WAL written after the
    * recovery target must be archived later.
    */
-  readonly isKept: boolean;
+  readonly keepsData: boolean;
 }
 
 /** Renders `postgresql.conf` for the temporary server. */
 export function renderScratchServerSettings(settings: ScratchServerSettings): string {
   const { socketDirectory, port, restoreCommand, target, minimums, parameters } = settings;
-  const { isOpen, isKept } = settings;
+  const { isOpen, keepsData } = settings;
   const needed = Object.entries(minimums).map(([name, value]) => [name, String(value)] as const);
   return text([
     '# Written by pgswarm for a copy that is thrown away.',
@@ -71,7 +71,7 @@ export function renderScratchServerSettings(settings: ScratchServerSettings): st
     '',
     ...renderParameterLines({
       ...ISOLATION_SETTINGS,
-      ...(isKept ? PERSISTENT_COPY_SETTINGS : {}),
+      ...(keepsData ? PERSISTENT_COPY_SETTINGS : {}),
       ...Object.fromEntries(needed),
       ...buildRecoveryTargetParameters(target),
       listen_addresses: isOpen ? '*' : '',

@@ -16,7 +16,11 @@ export interface RecoveryStopPoint {
 
 export type RecoveryStopPointCheck =
   | { readonly kind: 'whole' }
-  | { readonly kind: 'half done'; readonly what: DropOperation['what']; readonly beforeLsn: Lsn }
+  | {
+      readonly kind: 'half done';
+      readonly operation: DropOperation['operation'];
+      readonly beforeLsn: Lsn;
+    }
   /**
    * The result cannot be determined without reading earlier WAL. A transaction that began before
    * the first available event may have dropped an object.
@@ -24,7 +28,7 @@ export type RecoveryStopPointCheck =
   | { readonly kind: 'unknown' };
 
 interface DropOperation {
-  readonly what: 'DROP DATABASE' | 'DROP TABLESPACE';
+  readonly operation: 'DROP DATABASE' | 'DROP TABLESPACE';
   readonly xid: string;
   /** The LSN of the drop operation's first WAL record. */
   readonly fromLsn: Lsn;
@@ -44,7 +48,8 @@ export function checkRecoveryStopPoint(
   const [first] = findDropOperations(events)
     .filter((each) => isReplayed(each.fromLsn, stop) && isInProgress(each, replayed))
     .toSorted((a, b) => compareLsn(a.fromLsn, b.fromLsn));
-  if (first !== undefined) return { kind: 'half done', what: first.what, beforeLsn: first.fromLsn };
+  if (first !== undefined)
+    return { kind: 'half done', operation: first.operation, beforeLsn: first.fromLsn };
   return coversOpenTransactions(replayed) ? { kind: 'whole' } : { kind: 'unknown' };
 }
 
@@ -72,11 +77,11 @@ function findDropOperations(events: readonly WalEvent[]): readonly DropOperation
     if (event.kind === 'changed in place') changed.set(event.row, event.lsn);
     if (event.kind === 'tablespace dropped') {
       const { xid, lsn } = event;
-      return [{ what: 'DROP TABLESPACE', xid, fromLsn: lsn, sinceLsn: lsn }];
+      return [{ operation: 'DROP TABLESPACE', xid, fromLsn: lsn, sinceLsn: lsn }];
     }
     const fromLsn = event.kind === 'deleted' ? changed.get(event.row) : undefined;
     if (event.kind !== 'deleted' || fromLsn === undefined) return [];
-    return [{ what: 'DROP DATABASE', xid: event.xid, fromLsn, sinceLsn: event.lsn }];
+    return [{ operation: 'DROP DATABASE', xid: event.xid, fromLsn, sinceLsn: event.lsn }];
   });
 }
 

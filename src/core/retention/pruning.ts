@@ -69,11 +69,12 @@ function judgeAll(
     nowMs,
   ).backups;
   const dumps = dumpVerdicts(counted, rules, nowMs);
-  const judged = [...base, ...dumps];
+  const decisions = [...base, ...dumps];
   return archive.backups.map((backup): BackupRetentionDecision => {
     const { id } = backup;
     const verdict =
-      judged.find((each) => each.id === id) ?? judgeUncounted(backup, archive, { judged, rules });
+      decisions.find((each) => each.id === id) ??
+      judgeUncounted(backup, archive, { decisions, rules });
     const isRead = verdict.verdict === 'delete' && inUse.includes(id);
     return isRead ? { id, verdict: 'keep', because: 'in use' } : verdict;
   });
@@ -102,7 +103,7 @@ export function computeWalCutoffs(
 const toRetentionInput = (archive: PrunableArchive): Parameters<typeof decideWalRetention>[0] => ({
   ...archive,
   backups: selectBaseBackups(archive.backups),
-  young: [],
+  oldestUnexpired: [],
 });
 
 const isDamaged = ({ verification }: BackupSummary): boolean => verification?.problem != null;
@@ -163,9 +164,9 @@ function judgeUncounted(
   backup: BackupSummary,
   { backups }: PrunableArchive,
   {
-    judged,
+    decisions,
     rules,
-  }: { readonly judged: readonly BackupRetentionDecision[]; readonly rules: RetentionSpec },
+  }: { readonly decisions: readonly BackupRetentionDecision[]; readonly rules: RetentionSpec },
 ): BackupRetentionDecision {
   const { id } = backup;
   if (!hasRetentionRules(rules)) return { id, verdict: 'keep', because: NO_RULE };
@@ -174,7 +175,7 @@ function judgeUncounted(
     ({ method }) => isPhysicalBackup(method) === isPhysicalBackup(backup.method),
   );
   const retained = alike.filter((each) =>
-    judged.some((verdict) => verdict.id === each.id && verdict.verdict === 'keep'),
+    decisions.some((verdict) => verdict.id === each.id && verdict.verdict === 'keep'),
   );
   // An incremental backup with a different parent is not a safe replacement, because its chain may
   // be broken.

@@ -29,7 +29,7 @@ export interface WalRetentionInput extends ArchiveContents {
    * For each timeline, the oldest segment that has not yet reached the maximum age. Used only if
    * there are no backups.
    */
-  readonly young: readonly WalSegment[];
+  readonly oldestUnexpired: readonly WalSegment[];
 }
 
 export interface RetainedBackupSet {
@@ -125,10 +125,10 @@ function decideUnreachableTimeline(
 
 function withoutBackup(
   timeline: number,
-  { young }: WalRetentionInput,
+  { oldestUnexpired }: WalRetentionInput,
   maxAgeMs: number | null,
 ): WalRetentionDecision {
-  const first = young.find((segment) => segment.timeline === timeline);
+  const first = oldestUnexpired.find((segment) => segment.timeline === timeline);
   if (maxAgeMs === null || first === undefined) return retainAllWal(timeline, 'there is no backup');
   const because = `there is no backup, and the WAL is older than ${formatDuration(maxAgeMs)}`;
   return { timeline, below: first.number, because };

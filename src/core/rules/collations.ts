@@ -13,11 +13,11 @@ import { rule, type Rule } from './rule';
 
 interface ServerCollations {
   readonly server: ServerView;
-  readonly seen: CollationMismatch;
+  readonly mismatch: CollationMismatch;
 }
 
 const mismatchesOn = (server: ServerView): readonly ServerCollations[] =>
-  (server.report?.contents?.collations ?? []).map((seen) => ({ server, seen }));
+  (server.report?.contents?.collations ?? []).map((mismatch) => ({ server, mismatch }));
 
 function findMismatches({ servers, primary }: ClusterView): readonly ServerCollations[] {
   const onPrimary = primary === null ? [] : mismatchesOn(primary);
@@ -28,26 +28,29 @@ function findMismatches({ servers, primary }: ClusterView): readonly ServerColla
   const elsewhere = servers
     .filter((server) => server !== primary)
     .flatMap(mismatchesOn)
-    .filter(({ seen }) => !onPrimary.some((each) => isSame(each.seen, seen)));
+    .filter(({ mismatch }) => !onPrimary.some((each) => isSame(each.mismatch, mismatch)));
   return [...onPrimary, ...elsewhere];
 }
 
-function describeMismatch({ server, seen }: ServerCollations, { primary }: ClusterView): string {
-  const versions = seen.changed
+function describeMismatch(
+  { server, mismatch }: ServerCollations,
+  { primary }: ClusterView,
+): string {
+  const versions = mismatch.changed
     .map(
       ({ collation, recorded, actual }) =>
         `${collation ?? 'the default collation'} was created with version ${recorded}, but the image provides version ${actual}`,
     )
     .join(', ');
   const indexes =
-    seen.indexes.count === 0
+    mismatch.indexes.count === 0
       ? 'no indexes are affected'
-      : `index scans may miss rows (${formatNameList(seen.indexes)})`;
+      : `index scans may miss rows (${formatNameList(mismatch.indexes)})`;
   const hint =
     server === primary
-      ? `To fix this, connect to the affected database and run: ${buildCollationRepairSql(seen)}`
+      ? `To fix this, connect to the affected database and run: ${buildCollationRepairSql(mismatch)}`
       : `Run ${server.name} with the same image as ${primary?.name ?? 'the primary'}`;
-  return `${server.name}, database ${seen.database}: ${versions}; ${indexes}. ${hint}`;
+  return `${server.name}, database ${mismatch.database}: ${versions}; ${indexes}. ${hint}`;
 }
 
 export const collationRules: readonly Rule[] = [

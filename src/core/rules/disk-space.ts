@@ -11,7 +11,7 @@ import { findServersWithAbandonedSlots } from '../replication/abandoned-slots';
 
 interface LowSpaceVolume {
   readonly server: ServerView;
-  readonly room: VolumeSpace;
+  readonly space: VolumeSpace;
 }
 
 export const diskSpaceRules: readonly Rule[] = [
@@ -21,24 +21,24 @@ export const diskSpaceRules: readonly Rule[] = [
       'A data volume is filling up. pgswarm first drops the replication slots for unreachable servers, and blocks writes if the volume becomes full.',
     type: 'DataVolume',
     // All servers use the same shared storage, so its disk space is reported only for the primary.
-    roomOf: ({ name, report }, view) =>
+    getSpace: ({ name, report }, view) =>
       usesSharedStorage(view) && name !== view.state.primary ? null : (report?.dataVolume ?? null),
-    words: ({ server, room }, view) =>
+    describe: ({ server, space }, view) =>
       [
-        `data volume ${serverDataLocation(view.spec, server.name)} on ${server.nodeName ?? 'its node'}: ${describeVolumeSpace(room)}`,
+        `data volume ${serverDataLocation(view.spec, server.name)} on ${server.nodeName ?? 'its node'}: ${describeVolumeSpace(space)}`,
         ...findServersWithAbandonedSlots(view, server).map(
           (absentServer) => `WAL is no longer retained for the unreachable server ${absentServer}`,
         ),
-        ...(room.stage === 'full' ? ['new transactions are read-only'] : []),
+        ...(space.stage === 'full' ? ['new transactions are read-only'] : []),
       ].join(', '),
   }),
   filling({
     id: 'archive-volume-filling',
     about: 'An archive volume is filling up. Once it is full, WAL accumulates on the data volume.',
     type: 'ArchiveVolume',
-    roomOf: ({ report }) => report?.archive?.room ?? null,
-    words: ({ server, room }, { spec }) =>
-      `archive volume ${serverArchiveLocation(spec, server.name)} on ${server.nodeName ?? 'its node'}: ${describeVolumeSpace(room)}`,
+    getSpace: ({ report }) => report?.archive?.room ?? null,
+    describe: ({ server, space }, { spec }) =>
+      `archive volume ${serverArchiveLocation(spec, server.name)} on ${server.nodeName ?? 'its node'}: ${describeVolumeSpace(space)}`,
   }),
   rule<readonly LeftoverSlot[]>({
     id: 'slot-left',
@@ -52,8 +52,8 @@ export const diskSpaceRules: readonly Rule[] = [
     because: (found) =>
       found
         .map(
-          ({ server, slot, isInTheWay }) =>
-            `${server} is retaining ${formatSize(slot.keptBytes)} of WAL for the inactive logical replication slot ${slot.name}${isInTheWay ? ', which also blocks slot synchronization to this server' : ''}. If the slot is no longer needed, connect to ${server} and run: select pg_drop_replication_slot('${slot.name}');`,
+          ({ server, slot, blocksSlotSync }) =>
+            `${server} is retaining ${formatSize(slot.keptBytes)} of WAL for the inactive logical replication slot ${slot.name}${blocksSlotSync ? ', which also blocks slot synchronization to this server' : ''}. If the slot is no longer needed, connect to ${server} and run: select pg_drop_replication_slot('${slot.name}');`,
         )
         .join(' '),
     condition: { type: 'DataVolume', reason: 'SlotKeepsWal' },
@@ -67,7 +67,7 @@ interface LeftoverSlot {
    * Whether this slot blocks slot synchronization because the primary has a different slot with the
    * same name.
    */
-  readonly isInTheWay: boolean;
+  readonly blocksSlotSync: boolean;
 }
 
 /**
@@ -88,11 +88,11 @@ const findLeftoverSlots = (view: ClusterView): readonly LeftoverSlot[] =>
           .map((slot) => ({
             server: name,
             slot,
-            isInTheWay: isSlotCreatedOnPrimary(view, slot.name),
+            blocksSlotSync: isSlotCreatedOnPrimary(view, slot.name),
           }))
-          .filter(({ slot: { active, keptBytes }, isInTheWay }) => {
+          .filter(({ slot: { active, keptBytes }, blocksSlotSync }) => {
             const sizeBytes = report?.dataVolume?.sizeBytes ?? Infinity;
-            return !active && (isInTheWay || keptBytes >= RETAINED_WAL_FRACTION * sizeBytes);
+            return !active && (blocksSlotSync || keptBytes >= RETAINED_WAL_FRACTION * sizeBytes);
           }),
   );
 
@@ -100,22 +100,22 @@ function filling(volume: {
   readonly id: string;
   readonly about: string;
   readonly type: ConditionType;
-  readonly roomOf: (server: ServerView, view: ClusterView) => VolumeSpace | null;
-  readonly words: (filling: LowSpaceVolume, view: ClusterView) => string;
+  readonly getSpace: (server: ServerView, view: ClusterView) => VolumeSpace | null;
+  readonly describe: (filling: LowSpaceVolume, view: ClusterView) => string;
 }): Rule {
-  const { id, about, type, roomOf, words } = volume;
+  const { id, about, type, getSpace, describe } = volume;
   return rule<readonly LowSpaceVolume[]>({
     id,
     about,
     section: 'archive',
     when: (view) => {
       const found = view.servers.flatMap((server) => {
-        const room = roomOf(server, view);
-        return room === null || room.stage === 'ample' ? [] : [{ server, room }];
+        const space = getSpace(server, view);
+        return space === null || space.stage === 'ample' ? [] : [{ server, space }];
       });
       return found.length === 0 ? null : found;
     },
-    because: (found, view) => found.map((each) => words(each, view)).join('; '),
+    because: (found, view) => found.map((each) => describe(each, view)).join('; '),
     condition: (found) => ({ type, reason: REASONS[worst(found)] }),
   });
 }
@@ -129,4 +129,4 @@ const REASONS: Readonly<Record<VolumeSpace['stage'], string>> = {
 const ORDER = ['full', 'short', 'tight', 'ample'] as const;
 
 const worst = (found: readonly LowSpaceVolume[]): VolumeSpace['stage'] =>
-  ORDER.find((stage) => found.some(({ room }) => room.stage === stage)) ?? 'ample';
+  ORDER.find((stage) => found.some(({ space }) => space.stage === stage)) ?? 'ample';

@@ -43,10 +43,10 @@ function missingServices(view: ClusterView): readonly DesiredService[] | null {
 
 interface Drift {
   readonly desired: DesiredService;
-  readonly seen: ObservedService;
+  readonly observed: ObservedService;
   readonly paths: readonly string[];
   /** Whether the endpoint is unable to discover the cluster with its current server list. */
-  readonly isStranded: boolean;
+  readonly cannotDiscoverCluster: boolean;
 }
 
 const drift = (view: ClusterView): Drift | null => drifts(view)[0] ?? null;
@@ -72,7 +72,7 @@ export const hasEndpointWithOldKey = (view: ClusterView): boolean =>
 function nextUpdate(view: ClusterView): Drift | null {
   // An endpoint that cannot discover the cluster serves no clients, so it can be updated
   // immediately.
-  const stranded = drifts(view).find(({ isStranded }) => isStranded);
+  const stranded = drifts(view).find(({ cannotDiscoverCluster }) => cannotDiscoverCluster);
   if (stranded !== undefined) return stranded;
   const services = endpointsOf(view)?.services ?? [];
   return services.some((each) => isStarting(view, taskOf(view, each))) ? null : drift(view);
@@ -85,15 +85,18 @@ function drifts(view: ClusterView): readonly Drift[] {
   const services = endpointsOf(view)?.services ?? [];
   const ids = Object.fromEntries(view.swarm?.networks.map(({ name, id }) => [name, id]) ?? []);
   return services.flatMap((service) => {
-    const seen = findService(view, service);
-    if (seen === undefined) return [];
+    const observed = findService(view, service);
+    if (observed === undefined) return [];
     const task = taskOf(view, service);
-    const isStranded =
-      task?.state === 'running' && hasStaleServerList(view, listEndpointServers(seen.spec), task);
-    const required = isStranded ? service : preserveEndpointServerList(service, seen.spec);
-    const paths = diffServiceSpec(required.spec, seen.spec, ids);
+    const cannotDiscoverCluster =
+      task?.state === 'running' &&
+      hasStaleServerList(view, listEndpointServers(observed.spec), task);
+    const required = cannotDiscoverCluster
+      ? service
+      : preserveEndpointServerList(service, observed.spec);
+    const paths = diffServiceSpec(required.spec, observed.spec, ids);
     // Every update restarts the endpoint anyway, so refresh its server list at the same time.
-    return paths.length === 0 ? [] : [{ desired: service, seen, paths, isStranded }];
+    return paths.length === 0 ? [] : [{ desired: service, observed, paths, cannotDiscoverCluster }];
   });
 }
 
@@ -192,12 +195,12 @@ export const endpointRules: readonly Rule[] = [
     about: 'Updates endpoint services that differ from the spec, one at a time.',
     when: nextUpdate,
     because: ({ desired, paths }) => `${desired.name} differs from the spec: ${paths.join(', ')}`,
-    steps: ({ desired, seen, paths }) => [
+    steps: ({ desired, observed, paths }) => [
       {
         kind: 'update-service',
         service: desired,
-        id: seen.id,
-        version: seen.version,
+        id: observed.id,
+        version: observed.version,
         differences: paths,
       },
     ],

@@ -55,7 +55,7 @@ function fencingEvidence(view: ClusterView, found: ActiveRoleChange | null): str
 }
 
 interface Election extends ActiveRoleChange {
-  readonly judgement: CandidateEvaluation;
+  readonly evaluation: CandidateEvaluation;
 }
 
 /**
@@ -75,7 +75,7 @@ function describeMissingPeers(found: Election, view: ClusterView): string {
 
 function election(view: ClusterView): Election | null {
   const found = findRoleChangeInPhase(view, 'electing');
-  return found === null ? null : { ...found, judgement: evaluateFailoverCandidates(view) };
+  return found === null ? null : { ...found, evaluation: evaluateFailoverCandidates(view) };
 }
 
 /**
@@ -83,15 +83,17 @@ function election(view: ClusterView): Election | null {
  * to report their LSNs.
  */
 function electCandidate(found: Election, view: ClusterView): FailoverCandidate | null {
-  const { judgement, change, phaseAgeMs } = found;
+  const { evaluation, change, phaseAgeMs } = found;
   // Check again that the old primary is fenced, because an operator that was unaware of this
   // failover may have granted it a new lease.
   if (change.harmless === null || fencingEvidence(view, found) === null) return null;
   if (describeMissingPeers(found, view) !== '') return null;
-  const isAwaited = judgement.rejected.some(({ isPassing }) => isPassing);
+  const isAwaited = evaluation.rejected.some(({ isTransient }) => isTransient);
   // Wait briefly in case a better candidate responds. The wait is limited so that a failed standby
   // cannot hold up the failover.
-  return isAwaited && phaseAgeMs < SLOW_CANDIDATE_TIMEOUT_MS ? null : (judgement.fit[0] ?? null);
+  return isAwaited && phaseAgeMs < SLOW_CANDIDATE_TIMEOUT_MS
+    ? null
+    : (evaluation.eligible[0] ?? null);
 }
 
 /**
@@ -114,13 +116,13 @@ function shouldKeepOldPrimary(found: Election, view: ClusterView): boolean {
   if (end === null) return false;
   // If the user has fenced the old primary and accepted data loss, continue the failover.
   if (isOldPrimaryFenced(found, view) && state.request?.acceptsLoss === true) return false;
-  const best = found.judgement.fit[0];
+  const best = found.evaluation.eligible[0];
   if (best !== undefined) {
     return found.change.cause !== 'unusable' && compareLsn(best.receivedLsn, end) < 0;
   }
   // Limit the wait, because a standby that seems only temporarily ineligible may never become
   // eligible. For example, it may be waiting for the old primary to start.
-  const isAwaited = found.judgement.rejected.some(({ isPassing }) => isPassing);
+  const isAwaited = found.evaluation.rejected.some(({ isTransient }) => isTransient);
   return !isAwaited || found.phaseAgeMs > spec.failover.ttlMs + SLOW_CANDIDATE_TIMEOUT_MS;
 }
 
@@ -132,7 +134,7 @@ const describeRejections = ({ rejected }: CandidateEvaluation): string =>
   rejected.map(({ server, because }) => `${server}: ${because}`).join('; ');
 
 export const failoverRules: readonly Rule[] = [
-  rule<PrimaryFailure & { judgement: CandidateEvaluation }>({
+  rule<PrimaryFailure & { evaluation: CandidateEvaluation }>({
     id: 'failover-begin',
     section: 'failover',
     about:
@@ -140,19 +142,19 @@ export const failoverRules: readonly Rule[] = [
     when: (view) => {
       const loss = detectPrimaryFailure(view);
       if (loss === null) return null;
-      const judgement = evaluateFailoverCandidates(view);
-      const { fit, rejected } = judgement;
-      return fit.length > 0 || rejected.some(({ isPassing }) => isPassing)
-        ? { ...loss, judgement }
+      const evaluation = evaluateFailoverCandidates(view);
+      const { eligible, rejected } = evaluation;
+      return eligible.length > 0 || rejected.some(({ isTransient }) => isTransient)
+        ? { ...loss, evaluation }
         : null;
     },
     because: ({ reason }, { state }) =>
       `the primary ${state.primary ?? ''} is unavailable: ${reason}`,
-    steps: ({ judgement, ...loss }, view) => {
+    steps: ({ evaluation, ...loss }, view) => {
       const request = {
         ...loss,
         harmless: fencingEvidence(view, null),
-        knownLsn: judgement.knownLsn,
+        knownLsn: evaluation.knownLsn,
         generation: view.generation,
         at: view.situation.now,
       };
@@ -202,10 +204,10 @@ export const failoverRules: readonly Rule[] = [
     },
     because: ({ candidate, change }) =>
       `${change.harmless ?? ''}, and ${candidate.server.name} has received WAL up to ${candidate.receivedLsn}`,
-    steps: ({ change, candidate, judgement }, view) => {
+    steps: ({ change, candidate, evaluation }, view) => {
       const { name } = candidate.server;
       const proof = proveLosslessPromotion(view, candidate.receivedLsn);
-      const named = withNewPrimary(view, withFinalLsns(change, candidate, judgement, proof), name);
+      const named = withNewPrimary(view, withFinalLsns(change, candidate, evaluation, proof), name);
       const subscriptions = findSubscriptionsAtRisk({ ...view, state: named }, view.state.term, [
         view.primary,
       ]);
@@ -231,8 +233,8 @@ export const failoverRules: readonly Rule[] = [
     },
     because: (found, view) => `${found.change.from} ${describeOldPrimary(found, view)}`,
     steps: (found, view) => {
-      const { change, judgement } = found;
-      const because = `${change.from} ${describeOldPrimary(found, view)} (${describeRejections(judgement) || 'it has the latest data'})`;
+      const { change, evaluation } = found;
+      const because = `${change.from} ${describeOldPrimary(found, view)} (${describeRejections(evaluation) || 'it has the latest data'})`;
       const why = { because, at: view.situation.now };
       return buildStateUpdateSteps(abortFailover(view.state, change, why), {
         summary: `abort the failover and keep ${change.from} as primary`,
@@ -248,20 +250,21 @@ export const failoverRules: readonly Rule[] = [
     when: (view) => {
       const found = election(view);
       if (found === null) return null;
-      const { judgement, change } = found;
-      const isShort = judgement.fit.length > 0 || judgement.rejected.some((each) => each.isPassing);
+      const { evaluation, change } = found;
+      const isShort =
+        evaluation.eligible.length > 0 || evaluation.rejected.some((each) => each.isTransient);
       return change.harmless === null || isShort ? found : null;
     },
     because: (found, view) => {
-      const { change, judgement } = found;
+      const { change, evaluation } = found;
       if (change.harmless === null) {
         if (isSelfRenewingOutOfReach(view)) return describeSelfRenewalRisk(view);
         return `${change.from} may still be accepting writes: its lease has not expired, and its shutdown has not been confirmed`;
       }
-      const missing = judgement.fit.length === 0 ? '' : describeMissingPeers(found, view);
+      const missing = evaluation.eligible.length === 0 ? '' : describeMissingPeers(found, view);
       return missing === ''
-        ? `waiting for the standbys to report their WAL positions: ${describeRejections(judgement)}`
-        : `${describeSplitBrainRisk(view, missing)} (${describeRejections(judgement)})`;
+        ? `waiting for the standbys to report their WAL positions: ${describeRejections(evaluation)}`
+        : `${describeSplitBrainRisk(view, missing)} (${describeRejections(evaluation)})`;
     },
     condition: { type: 'Ready', reason: 'Electing' },
     blocks: true,
@@ -272,21 +275,21 @@ export const failoverRules: readonly Rule[] = [
     about:
       'The primary has failed and no standby can be promoted without data loss. The failover waits for an eligible server or for manual intervention.',
     when: election,
-    because: ({ change, judgement }, { spec }) =>
-      `${change.from} is unavailable (${change.reason}, ${change.startedAt}) and no standby can be promoted safely: ${describeRejections(judgement)}. Waiting for ${change.from} or an eligible standby to return. To accept data loss, run: pgswarm promote ${spec.cluster} SERVER --accept-data-loss`,
+    because: ({ change, evaluation }, { spec }) =>
+      `${change.from} is unavailable (${change.reason}, ${change.startedAt}) and no standby can be promoted safely: ${describeRejections(evaluation)}. Waiting for ${change.from} or an eligible standby to return. To accept data loss, run: pgswarm promote ${spec.cluster} SERVER --accept-data-loss`,
     condition: { type: 'Ready', reason: 'NoCandidate' },
   }),
-  rule<PrimaryFailure & { judgement: CandidateEvaluation }>({
+  rule<PrimaryFailure & { evaluation: CandidateEvaluation }>({
     id: 'failover-impossible',
     section: 'failover',
     about:
       'The primary has failed and no standby is eligible for promotion. The operator waits for the primary to return.',
     when: (view) => {
       const loss = detectPrimaryFailure(view);
-      return loss === null ? null : { ...loss, judgement: evaluateFailoverCandidates(view) };
+      return loss === null ? null : { ...loss, evaluation: evaluateFailoverCandidates(view) };
     },
-    because: ({ reason, judgement }, { state }) =>
-      `${state.primary ?? ''} is unavailable (${reason}) and no standby can be promoted: ${describeRejections(judgement) || 'there is no other server'}`,
+    because: ({ reason, evaluation }, { state }) =>
+      `${state.primary ?? ''} is unavailable (${reason}) and no standby can be promoted: ${describeRejections(evaluation) || 'there is no other server'}`,
     condition: { type: 'Ready', reason: 'NoCandidate' },
   }),
   rule<string>({

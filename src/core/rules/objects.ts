@@ -73,7 +73,7 @@ function isStartingOrReplaced(server: ServerView, view: ClusterView): boolean {
 
 interface FailedImagePull {
   readonly server: ServerView;
-  readonly seen: ObservedService;
+  readonly observed: ObservedService;
   readonly desired: DesiredService;
 }
 
@@ -92,7 +92,7 @@ function findFailedImagePull({ servers, desired, situation }: ClusterView): Fail
   );
   const wanted = desired?.services.find((each) => each.server === server?.name);
   if (server?.service == null || wanted === undefined) return null;
-  return { server, seen: server.service, desired: wanted };
+  return { server, observed: server.service, desired: wanted };
 }
 
 const ownNetwork = ({ swarm, spec }: ClusterView): ObservedNetwork | undefined =>
@@ -284,12 +284,12 @@ export const swarmObjectRules: readonly Rule[] = [
     when: nextUpdate,
     because: ({ server, paths }) =>
       `the service for ${server.name} differs from the spec: ${paths.join(', ')}`,
-    steps: ({ seen, desired, paths }) => [
+    steps: ({ observed, desired, paths }) => [
       {
         kind: 'update-service',
         service: desired,
-        id: seen.id,
-        version: seen.version,
+        id: observed.id,
+        version: observed.version,
         differences: paths,
       },
     ],
@@ -302,12 +302,12 @@ export const swarmObjectRules: readonly Rule[] = [
     when: findFailedImagePull,
     because: ({ server }) =>
       `${server.nodeName ?? 'the node'} could not pull the image for ${server.name}`,
-    steps: ({ seen, desired }) => [
+    steps: ({ observed, desired }) => [
       {
         kind: 'update-service',
         service: desired,
-        id: seen.id,
-        version: seen.version,
+        id: observed.id,
+        version: observed.version,
         differences: ['retry the image pull'],
       },
     ],

@@ -109,7 +109,7 @@ interface HandoverReason extends Pick<RoleChange, 'reason' | 'cause'> {
    * Whether the primary's data volume is full. If so, the switchover target must have enough free
    * disk space.
    */
-  readonly isForRoom: boolean;
+  readonly isDiskFull: boolean;
 }
 
 /**
@@ -119,14 +119,19 @@ interface HandoverReason extends Pick<RoleChange, 'reason' | 'cause'> {
 function findHandoverReason({ primary, swarm, state }: ClusterView): HandoverReason | null {
   if (primary === null) return null;
   const { name, nodeId, report } = primary;
-  const isForRoom = isDataVolumeFull(primary);
-  const urgent = (reason: string): HandoverReason => ({ reason, isUrgent: true, isForRoom });
+  const isDiskFull = isDataVolumeFull(primary);
+  const urgent = (reason: string): HandoverReason => ({ reason, isUrgent: true, isDiskFull });
   const node = swarm?.nodes.find(({ id }) => id === nodeId);
   if (node?.availability === 'drain') return urgent(`the node ${node.hostname} is drained`);
-  if (isForRoom) return urgent(`the data volume for ${name} is full`);
+  if (isDiskFull) return urgent(`the data volume for ${name} is full`);
   if (report?.isLeaving === true) return urgent(`the container for ${name} is shutting down`);
   if (!isSwitchoverRequiredForRestart(state)) return null;
-  return { reason: describeSwitchoverForRestart(state), cause: 'turn', isUrgent: false, isForRoom };
+  return {
+    reason: describeSwitchoverForRestart(state),
+    cause: 'turn',
+    isUrgent: false,
+    isDiskFull,
+  };
 }
 
 /**
@@ -137,11 +142,11 @@ function handoverRequest(view: ClusterView): Request | null {
   const { primary } = view;
   const handover = findHandoverReason(view);
   if (handover === null) return null;
-  const { isUrgent, isForRoom, ...why } = handover;
+  const { isUrgent, isDiskFull, ...why } = handover;
   const obstacleTo = isUrgent ? findSwitchoverBlocker : obstacleOf;
   const target = view.servers
     .filter((server) => server !== primary && failoverPriority(server.name, view) > 0)
-    .filter((server) => !isForRoom || hasSpaceForSwitchover(server))
+    .filter((server) => !isDiskFull || hasSpaceForSwitchover(server))
     .filter((server) => obstacleTo(view, server) === null)
     .toSorted((a, b) => failoverPriority(b.name, view) - failoverPriority(a.name, view))[0];
   return target === undefined ? null : { target, ...why, obstacle: null };

@@ -43,13 +43,13 @@ function activeRestore(view: ClusterView): ActiveRestore | null {
 
 function prospect(
   view: ClusterView,
-): (RestoreAttempt & { readonly prospect: RestoreFeasibility }) | null {
+): (RestoreAttempt & { readonly feasibility: RestoreFeasibility }) | null {
   const found = activeRestore(view);
   const order = found?.task.wanted ?? null;
-  const prospect = found?.server.report?.prospect ?? null;
-  return found === null || order === null || prospect?.id !== order.id
+  const feasibility = found?.server.report?.prospect ?? null;
+  return found === null || order === null || feasibility?.id !== order.id
     ? null
-    : { ...found, order, prospect };
+    : { ...found, order, feasibility };
 }
 
 /**
@@ -77,38 +77,38 @@ const progressOf = ({ server, order }: RestoreAttempt): RestoreProgress | null =
   server.report?.restored?.id === order.id ? server.report.restored : null;
 
 export const restoreRules: readonly Rule[] = [
-  rule<RestoreAttempt & { prospect: RestoreFeasibility }>({
+  rule<RestoreAttempt & { feasibility: RestoreFeasibility }>({
     id: 'restore-refused',
     section: 'restore',
     about: 'Rejects a restore whose recovery target is unreachable. No data is changed.',
     when: (view) => {
       const found = prospect(view);
-      return found?.prospect.isPossible === false ? found : null;
+      return found?.feasibility.isPossible === false ? found : null;
     },
-    because: ({ prospect }) => prospect.words,
-    steps: ({ prospect, order }, view) =>
+    because: ({ feasibility }) => feasibility.words,
+    steps: ({ feasibility, order }, view) =>
       buildStateUpdateSteps(
-        rejectRestoreRequest(view.state, order, prospect.words, view.situation.now),
+        rejectRestoreRequest(view.state, order, feasibility.words, view.situation.now),
         {
           summary: 'reject the restore request without changing any data',
-          message: `could not restore to ${describeRecoveryTarget(order.target)}: ${prospect.words}`,
+          message: `could not restore to ${describeRecoveryTarget(order.target)}: ${feasibility.words}`,
         },
       ),
   }),
-  rule<RestoreAttempt & { prospect: RestoreFeasibility }>({
+  rule<RestoreAttempt & { feasibility: RestoreFeasibility }>({
     id: 'restore-begin',
     section: 'restore',
     about:
       'Once the recovery target is known to be reachable, stops PostgreSQL on all servers and starts recovery on a copy of the data.',
     when: (view) => {
       const found = prospect(view);
-      return found?.prospect.isPossible === true && view.state.change === null ? found : null;
+      return found?.feasibility.isPossible === true && view.state.change === null ? found : null;
     },
-    because: ({ prospect }) => prospect.words,
-    steps: ({ prospect, order, server }, view) =>
+    because: ({ feasibility }) => feasibility.words,
+    steps: ({ feasibility, order, server }, view) =>
       buildStateUpdateSteps(beginRestore(view.state, order, view.situation.now), {
         summary: `stop PostgreSQL on all servers and restore ${server.name}`,
-        message: `restoring to ${describeRecoveryTarget(order.target)}, requested by ${order.by}: ${prospect.words}`,
+        message: `restoring to ${describeRecoveryTarget(order.target)}, requested by ${order.by}: ${feasibility.words}`,
       }),
   }),
   rule<RestoreAttempt>({

@@ -13,7 +13,7 @@ interface Range {
   readonly tooShort: string;
   readonly tooLong: string;
   /** The default, as shown to the user. */
-  readonly usual: string;
+  readonly defaultValue: string;
 }
 
 /**
@@ -25,7 +25,7 @@ const TIMEOUT: Range = {
   maxMs: 10 * 60_000,
   tooShort: 'the timeout is too short for a switchover to complete',
   tooLong: 'the timeout is too long and would allow excessive write downtime',
-  usual: '10s',
+  defaultValue: '10s',
 };
 
 const DELAY: Range = {
@@ -34,7 +34,7 @@ const DELAY: Range = {
   tooShort: '',
   tooLong:
     'the failover delay is too long; to require a manual failover instead, set `mode: manual`',
-  usual: '0s',
+  defaultValue: '0s',
 };
 
 const DISK_TIMEOUT: Range = {
@@ -42,7 +42,7 @@ const DISK_TIMEOUT: Range = {
   maxMs: HOUR_MS,
   tooShort: 'the disk timeout is so short that a slow disk or a snapshot could cause a failover',
   tooLong: 'the disk timeout is too long; to disable it, set `diskTimeout: 0s`',
-  usual: '15s',
+  defaultValue: '15s',
 };
 
 /**
@@ -53,7 +53,7 @@ const FAILBACK_AFTER: Range = {
   maxMs: 7 * 24 * HOUR_MS,
   tooShort: 'the failback delay is too short to confirm that the recovered server is stable',
   tooLong: 'the failback delay is so long that the switchover could occur at an unexpected time',
-  usual: '5m',
+  defaultValue: '5m',
 };
 
 /**
@@ -65,7 +65,7 @@ const ARCHIVE_TIMEOUT: Range = {
   maxMs: 24 * HOUR_MS,
   tooShort: 'the timeout is too short and would fill the archive with nearly empty segments',
   tooLong: 'the timeout is too long and could delay WAL archiving excessively',
-  usual: '5m',
+  defaultValue: '5m',
 };
 
 /**
@@ -77,7 +77,7 @@ const RETENTION_AGE: Range = {
   maxMs: 100 * 365 * 24 * HOUR_MS,
   tooShort: 'the retention period is too short to allow recovery from accidental changes',
   tooLong: 'the retention period is too long; omit `maxAge` if you need no age limit',
-  usual: 'to keep everything',
+  defaultValue: 'to keep everything',
 };
 
 /**
@@ -89,7 +89,7 @@ const APPLY_DELAY: Range = {
   maxMs: 24 * 24 * HOUR_MS,
   tooShort: 'the apply delay is too short to protect against accidental changes',
   tooLong: 'the apply delay exceeds the supported maximum',
-  usual: '0s',
+  defaultValue: '0s',
 };
 
 /**
@@ -101,7 +101,7 @@ const WINDOW: Range = {
   maxMs: 7 * 24 * HOUR_MS,
   tooShort: 'the update window is too short for an image update to start reliably',
   tooLong: 'the update window is too long; schedule a shorter window',
-  usual: '2h',
+  defaultValue: '2h',
 };
 
 /** Checks the syntax and range of the sizes and durations in a spec. */
@@ -168,9 +168,9 @@ const unlessZero =
   (at, value) =>
     value === 0 ? [] : check(at, value);
 
-function within({ minMs, maxMs, tooShort, tooLong, usual }: Range): Check {
+function within({ minMs, maxMs, tooShort, tooLong, defaultValue }: Range): Check {
   const [least, most] = [formatDuration(minMs), formatDuration(maxMs)];
-  const hint = `use a value between ${least} and ${most}; the default is ${usual}`;
+  const hint = `use a value between ${least} and ${most}; the default is ${defaultValue}`;
   return (at, ms) => {
     if (ms < minMs) return [createFieldError(at, tooShort, hint)];
     return ms > maxMs ? [createFieldError(at, tooLong, hint)] : [];

@@ -334,7 +334,7 @@ function checkSubnet(
       .map((each) =>
         createFieldError(
           at,
-          `${text} overlaps ${formatSubnet(each.subnet)}, ${each.what}`,
+          `${text} overlaps ${formatSubnet(each.subnet)}, ${each.description}`,
           freeSubnetHint,
         ),
       ),

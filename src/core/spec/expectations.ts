@@ -188,12 +188,12 @@ export const estimateDowntime = (spec: Spec, fault: FailureScenario): DowntimeEs
  */
 function nodeLost({ failover, sharedStorage }: Spec): DurationRange {
   const startMs = sharedStorage === undefined ? 0 : START_OF_COPY_MS;
-  const { leaseMs, renewEveryMs } = LEADERSHIP_TIMING;
+  const { leaseMs, renewIntervalMs } = LEADERSHIP_TIMING;
   const { ttlMs } = failover;
   const laterMs = failover.delayMs + startMs;
   return plus(PROMOTION_DURATION, {
-    bestMs: Math.min(ttlMs, leaseMs - renewEveryMs) + laterMs - HEARTBEAT_INTERVAL_MS,
-    typicalMs: Math.min(ttlMs, leaseMs - renewEveryMs / 2) + laterMs - HEARTBEAT_INTERVAL_MS / 2,
+    bestMs: Math.min(ttlMs, leaseMs - renewIntervalMs) + laterMs - HEARTBEAT_INTERVAL_MS,
+    typicalMs: Math.min(ttlMs, leaseMs - renewIntervalMs / 2) + laterMs - HEARTBEAT_INTERVAL_MS / 2,
     worstMs: ttlMs + laterMs + SLOW_CANDIDATE_TIMEOUT_MS,
   });
 }
@@ -217,12 +217,12 @@ function containerEnded(spec: Spec): DurationRange {
  * takes over when the leadership lease expires, then waits for the primary to report.
  */
 function operatorLeaderLost({ failover }: Spec): DurationRange {
-  const { leaseMs, driftMs, renewEveryMs, lookEveryMs } = LEADERSHIP_TIMING;
+  const { leaseMs, driftMs, renewIntervalMs, pollIntervalMs } = LEADERSHIP_TIMING;
   const laterMs = leaseMs + driftMs + LEADER_DISCOVERY_TIMEOUT_MS + failover.delayMs;
   return plus(PROMOTION_DURATION, {
-    bestMs: laterMs - renewEveryMs,
-    typicalMs: laterMs - renewEveryMs / 2 + lookEveryMs / 2,
-    worstMs: laterMs + lookEveryMs + SLOW_CANDIDATE_TIMEOUT_MS,
+    bestMs: laterMs - renewIntervalMs,
+    typicalMs: laterMs - renewIntervalMs / 2 + pollIntervalMs / 2,
+    worstMs: laterMs + pollIntervalMs + SLOW_CANDIDATE_TIMEOUT_MS,
   });
 }
 
@@ -236,7 +236,7 @@ function swarmLeaderLost({ failover }: Spec): DurationRange {
   return plus(plus(RAFT_ELECTION_DURATION, PROMOTION_DURATION), {
     bestMs: laterMs,
     typicalMs: laterMs,
-    worstMs: laterMs + LEADERSHIP_TIMING.lookEveryMs + SLOW_CANDIDATE_TIMEOUT_MS,
+    worstMs: laterMs + LEADERSHIP_TIMING.pollIntervalMs + SLOW_CANDIDATE_TIMEOUT_MS,
   });
 }
 
@@ -303,7 +303,7 @@ function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): DataLossE
   if (!isAutomatic) {
     return { bytesMax: 0, because: 'a failover that would lose data requires user confirmation' };
   }
-  const partitionWindow = formatDuration(computeLeaseTimings(failover.ttlMs).goneAtMs);
+  const partitionWindow = formatDuration(computeLeaseTimings(failover.ttlMs).exitDeadlineMs);
   const known = `up to ${formatSize(failover.lagBytesMax)} of WAL (failover.maxLag)`;
   const because = `${known}, plus up to ${partitionWindow} of commits if a network partition isolates the primary`;
   return { bytesMax: null, because };

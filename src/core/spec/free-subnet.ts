@@ -25,7 +25,7 @@ export const EMPTY_VALIDATION_CONTEXT: ValidationContext = { nodes: [], networks
 export interface UsedSubnet {
   readonly subnet: Subnet;
   /** A description for error messages, such as `the subnet used by cluster ledger`. */
-  readonly what: string;
+  readonly description: string;
 }
 
 /**
@@ -57,8 +57,8 @@ export function listUsedSubnets(
   ];
 }
 
-const toUsedSubnets = (text: string, what: string): readonly UsedSubnet[] =>
-  parseDockerSubnet(text).map((subnet) => ({ subnet, what }));
+const toUsedSubnets = (text: string, description: string): readonly UsedSubnet[] =>
+  parseDockerSubnet(text).map((subnet) => ({ subnet, description }));
 
 /** Parses a subnet from Docker, which may have host bits set. Returns an empty list for IPv6. */
 export function parseDockerSubnet(text: string): readonly Subnet[] {

@@ -36,7 +36,7 @@ interface ParameterProblem {
    * If true, the problem is reported as a warning instead of an error. This applies to unknown
    * parameters, which may have been added in a PostgreSQL minor release.
    */
-  readonly isPerhaps?: boolean;
+  readonly isWarning?: boolean;
 }
 
 /** Former names that are still accepted (guc.c, `map_old_guc_names`). */
@@ -84,7 +84,7 @@ export function checkParameterValues(
     if (name.includes('.')) return [];
     const problem = checkParameter(name.toLowerCase(), formatParameterValue(value), version, forms);
     if (problem === null) return [];
-    const finding = problem.isPerhaps === true ? createFieldWarning : createFieldError;
+    const finding = problem.isWarning === true ? createFieldWarning : createFieldError;
     return [finding(fieldPath(path, name), problem.message, problem.hint)];
   });
 }
@@ -110,7 +110,7 @@ function checkParameter(
   const names = Object.keys(forms).filter((each) => isIn(forms[each], version));
   const suggestion = findClosestMatch(name, names);
   if (suggestion !== null) return { message, hint: `did you mean ${suggestion}?` };
-  return { message, hint: 'check the parameter name in the PostgreSQL manual', isPerhaps: true };
+  return { message, hint: 'check the parameter name in the PostgreSQL manual', isWarning: true };
 }
 
 /** Parameters that hold a file mode, which is conventionally written in octal with a leading 0. */

@@ -16,7 +16,7 @@ interface ManagedParameter {
   /** An exact name, or a prefix followed by `*`. */
   readonly name: string;
   readonly reason: string;
-  readonly instead: string;
+  readonly hint: string;
 }
 
 const REMOVE = 'remove this parameter';
@@ -32,106 +32,106 @@ const liveness = 'this parameter determines how quickly a failed server is detec
 const tls = 'TLS certificates are configured automatically';
 
 const MANAGED_PARAMETERS: readonly ManagedParameter[] = [
-  { name: 'primary_conninfo', reason: role, instead: 'set `spec.primary`' },
-  { name: 'primary_slot_name', reason: role, instead: 'set `spec.primary`' },
+  { name: 'primary_conninfo', reason: role, hint: 'set `spec.primary`' },
+  { name: 'primary_slot_name', reason: role, hint: 'set `spec.primary`' },
   {
     name: 'wal_receiver_create_temp_slot',
     reason: 'every standby uses a permanent replication slot',
-    instead: REMOVE,
+    hint: REMOVE,
   },
   {
     name: 'sync_replication_slots',
     reason: 'replication slots are maintained automatically',
-    instead: REMOVE,
+    hint: REMOVE,
   },
   {
     name: 'recovery_min_apply_delay',
     reason: 'delaying every standby would prevent a timely failover',
-    instead: 'set `applyDelay` for an individual server under `spec.servers`',
+    hint: 'set `applyDelay` for an individual server under `spec.servers`',
   },
-  { name: 'recovery_target*', reason: recovery, instead: REMOVE },
-  { name: 'recovery_end_command', reason: recovery, instead: REMOVE },
+  { name: 'recovery_target*', reason: recovery, hint: REMOVE },
+  { name: 'recovery_end_command', reason: recovery, hint: REMOVE },
   {
     name: 'promote_trigger_file',
     reason: 'trigger files are not used for promotion, and were removed in PostgreSQL 16',
-    instead: 'set `spec.primary`',
+    hint: 'set `spec.primary`',
   },
-  { name: 'archive_timeout', reason: archive, instead: 'set `spec.archive.timeout`' },
-  { name: 'restore_command', reason: archive, instead: REMOVE },
+  { name: 'archive_timeout', reason: archive, hint: 'set `spec.archive.timeout`' },
+  { name: 'restore_command', reason: archive, hint: REMOVE },
   {
     name: 'archive_*',
     reason: archive,
-    instead: 'remove this parameter, and configure archiving in `spec.archive`',
+    hint: 'remove this parameter, and configure archiving in `spec.archive`',
   },
   {
     name: 'synchronous_standby_names',
     reason: 'the list of synchronous standbys is updated as standbys connect and disconnect',
-    instead: 'set `spec.replication.synchronous`',
+    hint: 'set `spec.replication.synchronous`',
   },
   {
     name: 'hot_standby',
     reason: 'pgswarm must be able to query standbys to monitor replication',
-    instead: 'set `hotStandby` for an individual server under `spec.servers`',
+    hint: 'set `hotStandby` for an individual server under `spec.servers`',
   },
   {
     name: 'wal_log_hints',
     reason: 'pg_rewind requires this parameter or data checksums to rewind a former primary',
-    instead: 'remove this parameter; pgswarm always enables it',
+    hint: 'remove this parameter; pgswarm always enables it',
   },
   {
     name: 'port',
     reason: 'PostgreSQL always listens on port 5432 inside its container',
-    instead: "set the server's `port` under `spec.servers`",
+    hint: "set the server's `port` under `spec.servers`",
   },
   {
     name: 'listen_addresses',
     reason: 'PostgreSQL must be reachable from the other servers and through the published port',
-    instead: 'restrict client access in `spec.postgres.hba`',
+    hint: 'restrict client access in `spec.postgres.hba`',
   },
   {
     name: 'unix_socket_*',
     reason: 'the instance manager connects through the Unix-domain socket',
-    instead: REMOVE,
+    hint: REMOVE,
   },
-  { name: 'data_directory', reason: place, instead: REMOVE },
-  { name: 'config_file', reason: place, instead: REMOVE },
-  { name: 'hba_file', reason: place, instead: 'list the rules in `spec.postgres.hba`' },
-  { name: 'ident_file', reason: place, instead: REMOVE },
-  { name: 'external_pid_file', reason: place, instead: REMOVE },
+  { name: 'data_directory', reason: place, hint: REMOVE },
+  { name: 'config_file', reason: place, hint: REMOVE },
+  { name: 'hba_file', reason: place, hint: 'list the rules in `spec.postgres.hba`' },
+  { name: 'ident_file', reason: place, hint: REMOVE },
+  { name: 'external_pid_file', reason: place, hint: REMOVE },
   {
     name: 'include*',
     reason: 'an included file could differ between servers',
-    instead: 'set parameters directly in `spec.postgres.parameters`',
+    hint: 'set parameters directly in `spec.postgres.parameters`',
   },
   {
     name: 'cluster_name',
     reason: 'the primary identifies each standby by this name',
-    instead: REMOVE,
+    hint: REMOVE,
   },
-  { name: 'logging_collector', reason: logs, instead: LOGS },
-  { name: 'log_destination', reason: logs, instead: LOGS },
-  { name: 'log_line_prefix', reason: logs, instead: LOGS },
-  { name: 'log_timezone', reason: logs, instead: LOGS },
-  { name: 'tcp_keepalives_*', reason: liveness, instead: REMOVE },
-  { name: 'wal_sender_timeout', reason: liveness, instead: REMOVE },
-  { name: 'wal_receiver_timeout', reason: liveness, instead: REMOVE },
-  { name: 'wal_receiver_status_interval', reason: liveness, instead: REMOVE },
-  { name: 'wal_retrieve_retry_interval', reason: liveness, instead: REMOVE },
+  { name: 'logging_collector', reason: logs, hint: LOGS },
+  { name: 'log_destination', reason: logs, hint: LOGS },
+  { name: 'log_line_prefix', reason: logs, hint: LOGS },
+  { name: 'log_timezone', reason: logs, hint: LOGS },
+  { name: 'tcp_keepalives_*', reason: liveness, hint: REMOVE },
+  { name: 'wal_sender_timeout', reason: liveness, hint: REMOVE },
+  { name: 'wal_receiver_timeout', reason: liveness, hint: REMOVE },
+  { name: 'wal_receiver_status_interval', reason: liveness, hint: REMOVE },
+  { name: 'wal_retrieve_retry_interval', reason: liveness, hint: REMOVE },
   {
     name: 'allow_alter_system',
     reason: 'ALTER SYSTEM would cause settings to differ between servers',
-    instead: 'set parameters directly in `spec.postgres.parameters`',
+    hint: 'set parameters directly in `spec.postgres.parameters`',
   },
-  { name: 'event_source', reason: 'this parameter applies only to Windows', instead: REMOVE },
-  { name: 'syslog_*', reason: logs, instead: LOGS },
+  { name: 'event_source', reason: 'this parameter applies only to Windows', hint: REMOVE },
+  { name: 'syslog_*', reason: logs, hint: LOGS },
   {
     name: 'fsync',
     reason: crash,
-    instead: 'remove this parameter; for faster commits, consider `synchronous_commit`',
+    hint: 'remove this parameter; for faster commits, consider `synchronous_commit`',
   },
-  { name: 'full_page_writes', reason: crash, instead: REMOVE },
-  { name: 'ssl', reason: tls, instead: 'see `spec.tls`' },
-  { name: 'ssl_*', reason: tls, instead: 'see `spec.tls`' },
+  { name: 'full_page_writes', reason: crash, hint: REMOVE },
+  { name: 'ssl', reason: tls, hint: 'see `spec.tls`' },
+  { name: 'ssl_*', reason: tls, hint: 'see `spec.tls`' },
 ];
 
 /** Read-only parameters, which cannot be set in a configuration file. */
@@ -202,7 +202,7 @@ function checkName(at: string, name: string): ValidationFinding[] {
   }
   const owned = MANAGED_PARAMETERS.find((row) => covers(row.name, plain));
   if (owned === undefined) return [];
-  return [createFieldError(at, `${plain} is managed by pgswarm: ${owned.reason}`, owned.instead)];
+  return [createFieldError(at, `${plain} is managed by pgswarm: ${owned.reason}`, owned.hint)];
 }
 
 const covers = (row: string, name: string): boolean =>

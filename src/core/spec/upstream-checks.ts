@@ -16,7 +16,7 @@ interface NamedServer {
   readonly name: string;
   readonly upstream?: string;
   readonly isDelayed: boolean;
-  readonly isShipped: boolean;
+  readonly usesWalShipping: boolean;
 }
 
 export function checkUpstreams(spec: SpecDraft): ValidationFinding[] {
@@ -33,16 +33,16 @@ const namedServers = ({ servers }: SpecDraft): readonly NamedServer[] =>
   (servers ?? []).flatMap((server, index) => {
     if (server?.name === undefined) return [];
     const { name, upstream, replication } = server;
-    const isShipped = replication === 'archive';
+    const usesWalShipping = replication === 'archive';
     const at = `spec.servers[${index}].upstream`;
-    const named = { at, name, isDelayed: declaresDelayedStandby(server), isShipped };
+    const named = { at, name, isDelayed: declaresDelayedStandby(server), usesWalShipping };
     return [upstream === undefined ? named : { ...named, upstream }];
   });
 
 function checkUpstream(server: NamedServer, servers: readonly NamedServer[]): ValidationFinding[] {
-  const { at, name, upstream, isShipped } = server;
+  const { at, name, upstream, usesWalShipping } = server;
   if (upstream === undefined) return [];
-  if (isShipped) {
+  if (usesWalShipping) {
     const message = `${name} cannot have an upstream, because it receives WAL only from the archives (\`replication: archive\`)`;
     return [createFieldError(at, message, 'remove either `upstream` or `replication: archive`')];
   }

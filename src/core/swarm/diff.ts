@@ -62,11 +62,11 @@ interface Place {
   /** The field name in the Docker API. */
   readonly field: string;
   /** The display names of the path segments that lead to this field. */
-  readonly words: readonly string[];
+  readonly labels: readonly string[];
   readonly within: string | null;
 }
 
-const ROOT: Place = { field: '', words: [], within: null };
+const ROOT: Place = { field: '', labels: [], within: null };
 
 type Fields = Readonly<Record<string, unknown>>;
 type Entry = readonly [key: string, value: unknown];
@@ -161,7 +161,7 @@ function flattenToFacts(value: unknown, place: Place, networkIds: NetworkIds): r
   return Object.entries(value).flatMap(([field, each]) =>
     flattenToFacts(
       each,
-      { ...place, field, words: [...place.words, displayNameFor(place, field)] },
+      { ...place, field, labels: [...place.labels, displayNameFor(place, field)] },
       networkIds,
     ),
   );
@@ -174,12 +174,12 @@ function itemFacts(
   networkIds: NetworkIds,
 ): readonly Fact[] {
   return collection.entries(list, networkIds).flatMap(([key, each]) => {
-    const words = [...place.words, collection.noun, key];
-    const path = pathOf(words);
+    const labels = [...place.labels, collection.noun, key];
+    const path = pathOf(labels);
     const value = typeof each === 'string' ? each : '';
     const item = { path, value, isItem: true, within: place.within };
     if (typeof each !== 'object') return [item];
-    return [item, ...flattenToFacts(each, { field: '', words, within: path }, networkIds)];
+    return [item, ...flattenToFacts(each, { field: '', labels, within: path }, networkIds)];
   });
 }
 
@@ -188,8 +188,8 @@ const displayNameFor = (parent: Place, field: string): string =>
 
 const pathOf = (words: readonly string[]): string => words.filter((word) => word !== '').join(' ');
 
-function factAt({ words, within }: Place, value: string): Fact {
-  return { path: pathOf(words), value, isItem: false, within };
+function factAt({ labels, within }: Place, value: string): Fact {
+  return { path: pathOf(labels), value, isItem: false, within };
 }
 
 /** Splits an environment entry of the form `NAME=value`. */

@@ -7,7 +7,7 @@ import { type ServerView, type ClusterView } from '../situation';
 
 export interface ServiceDrift {
   readonly server: ServerView;
-  readonly seen: ObservedService;
+  readonly observed: ObservedService;
   readonly desired: DesiredService;
   readonly paths: readonly string[];
 }
@@ -38,7 +38,7 @@ function driftOf(server: ServerView, view: ClusterView): ServiceDrift | null {
   if (desired === undefined || server.service === null) return null;
   const paths = differencesOf(desired, server.service, view.swarm?.networks ?? []);
   const isSame = paths.every((path) => path === LEFTOVER_SOURCE_MOUNT);
-  return isSame ? null : { server, seen: server.service, desired, paths };
+  return isSame ? null : { server, observed: server.service, desired, paths };
 }
 
 /**

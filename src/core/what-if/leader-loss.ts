@@ -14,7 +14,7 @@ import { computeLeaseTimings } from '../failover/lease';
 import { HEARTBEAT_INTERVAL_MS } from '../protocol';
 import { type Spec } from '../spec/spec';
 
-const { leaseMs, driftMs, renewEveryMs, lookEveryMs } = LEADERSHIP_TIMING;
+const { leaseMs, driftMs, renewIntervalMs, pollIntervalMs } = LEADERSHIP_TIMING;
 
 /**
  * Estimates the write downtime after the operator leader or the Swarm leader fails. While the Swarm
@@ -65,9 +65,9 @@ function primaryStopTime(
 }
 
 const OPERATOR_TAKEOVER_TIME = timeEstimate(
-  leaseMs + driftMs - renewEveryMs,
-  leaseMs + driftMs - renewEveryMs / 2 + lookEveryMs / 2,
-  leaseMs + driftMs + lookEveryMs,
+  leaseMs + driftMs - renewIntervalMs,
+  leaseMs + driftMs - renewIntervalMs / 2 + pollIntervalMs / 2,
+  leaseMs + driftMs + pollIntervalMs,
 );
 
 /**
@@ -76,13 +76,13 @@ const OPERATOR_TAKEOVER_TIME = timeEstimate(
  */
 const OPERATOR_STEP_DOWN_TIME = timeEstimate(
   leaseMs,
-  leaseMs - renewEveryMs / 2,
-  leaseMs - renewEveryMs,
+  leaseMs - renewIntervalMs / 2,
+  leaseMs - renewIntervalMs,
 );
 const SWARM_ELECTION_TIME = timeEstimate(
   RAFT_ELECTION_DURATION.bestMs,
-  RAFT_ELECTION_DURATION.typicalMs + lookEveryMs / 2,
-  RAFT_ELECTION_DURATION.worstMs + lookEveryMs,
+  RAFT_ELECTION_DURATION.typicalMs + pollIntervalMs / 2,
+  RAFT_ELECTION_DURATION.worstMs + pollIntervalMs,
 );
 
 function timeEstimate(bestMs: number, typicalMs: number, worstMs: number): TimeEstimate {

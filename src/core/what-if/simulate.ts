@@ -31,7 +31,7 @@ export interface SimulatedDecision {
 }
 
 export interface FailureSimulation {
-  readonly story: readonly SimulatedDecision[];
+  readonly decisions: readonly SimulatedDecision[];
   readonly end: ClusterSnapshot;
   /** The last decision of the simulation. */
   readonly decision: Decision;
@@ -49,16 +49,16 @@ export function simulateFailure(
   lost: FailureTargets,
 ): FailureSimulation {
   const { ttlMs, delayMs } = situation.record.spec.failover;
-  const story: SimulatedDecision[] = [];
+  const decisions: SimulatedDecision[] = [];
   let now = withLoss(situation, lost);
   const endMs = now.nowMs + ttlMs + delayMs + SIMULATION_MARGIN_MS;
   for (;;) {
     const decision = decide(now);
     if (decision.steps.length > 0) {
       const does = decision.steps.map(describeStep);
-      story.push({ rule: decision.rule, because: decision.because, does });
+      decisions.push({ rule: decision.rule, because: decision.because, does });
     }
-    if (now.nowMs >= endMs || isOver(situation, now)) return { story, end: now, decision };
+    if (now.nowMs >= endMs || isOver(situation, now)) return { decisions, end: now, decision };
     now = advanceTime(afterInstances(afterDecision(now, decision), lost), lost);
   }
 }

@@ -103,7 +103,7 @@ export function predictFailureImpact(
     ...(isPrimaryLost || state.primary === null
       ? predictFailover(simulation, end, { state, managers, fault: classifyFault(place) })
       : predictSurvivingPrimary(end, { state, managers, lost, fault: classifyFault(place) })),
-    story: simulation?.story ?? [],
+    story: simulation?.decisions ?? [],
     candidates: isPrimaryLost ? evaluateSurvivors(situation, state, lost) : [],
   };
 }
@@ -138,7 +138,7 @@ function predictFailover(
   if (primary === null || primary.name === state.primary || primary.asPrimary === null) {
     return { outcome: 'waits', because: simulation.decision.because, ...NO_CHANGE };
   }
-  const chosen = simulation.story.find(({ rule }) => rule === 'failover-promote');
+  const chosen = simulation.decisions.find(({ rule }) => rule === 'failover-promote');
   const awaited = describeBlockingSyncSet(end);
   const waiting =
     awaited === null
@@ -167,7 +167,7 @@ function predictDataLoss({ sync }: ClusterState, { state, spec }: ClusterView): 
         : `possibly ${uncovered}; all other acknowledged commits are replicated to ${place}`;
     return { knownBytes, because };
   }
-  const isolationTime = formatDuration(computeLeaseTimings(spec.failover.ttlMs).goneAtMs);
+  const isolationTime = formatDuration(computeLeaseTimings(spec.failover.ttlMs).exitDeadlineMs);
   const known =
     knownBytes === 0 ? 'none at the current replication lag' : `${formatSize(knownBytes)} of WAL`;
   return {
@@ -182,11 +182,11 @@ function evaluateSurvivors(
   state: ClusterState,
   lost: FailureTargets,
 ): readonly CandidateEligibility[] {
-  const { fit, rejected }: CandidateEvaluation = evaluateFailoverCandidates(
+  const { eligible, rejected }: CandidateEvaluation = evaluateFailoverCandidates(
     buildClusterView(situation, state),
   );
   return [
-    ...fit.map(({ server, receivedLsn, priority }) => ({
+    ...eligible.map(({ server, receivedLsn, priority }) => ({
       server: server.name,
       isFit: true,
       because: `received WAL up to ${receivedLsn}, priority ${priority}`,

@@ -112,7 +112,7 @@ interface ArchiveComponents {
   readonly store: ArchiveStore;
   readonly archiver: Archiver;
   readonly restorer: WalRestorer;
-  readonly following: OpenSegmentArchiver;
+  readonly openSegmentArchiver: OpenSegmentArchiver;
   readonly scrub: ArchiveScrubber;
 }
 
@@ -225,7 +225,7 @@ export class Archive implements WalRetentionPort {
         maxBackoffMs: OPEN_SEGMENT_INTERVAL_MS,
         stallAfterMs: OPEN_SEGMENT_STALL_MS,
         isEnabled,
-        run: async () => await this.#components?.following.follow(walEnd()),
+        run: async () => await this.#components?.openSegmentArchiver.follow(walEnd()),
       }),
     ];
     // Keep the scrubber out of `#workers`. Otherwise, `prepare()` would wake it and cause it to
@@ -314,7 +314,7 @@ export class Archive implements WalRetentionPort {
 
   /** The archived part of the open segment, or null if there is none. */
   get segmentInUse(): OpenSegmentArchiver['segment'] {
-    return this.#components?.following.segment ?? null;
+    return this.#components?.openSegmentArchiver.segment ?? null;
   }
 
   /** Returns a reader for the local archive, or null until `use` has been called. */
@@ -375,7 +375,7 @@ export class Archive implements WalRetentionPort {
   use(database: DatabaseSystemIdentity): void {
     this.#components = this.#createComponents(database);
     this.#histories.forget();
-    this.#repair.keepFrom(null);
+    this.#repair.setRetentionCutoffs(null);
     this.#inventoryCache = null;
     this.#window = null;
     this.#gap = null;
@@ -388,7 +388,7 @@ export class Archive implements WalRetentionPort {
   async prepare(): Promise<void> {
     const parts = this.#components;
     if (parts === null) return;
-    parts.following.reset();
+    parts.openSegmentArchiver.reset();
     await this.#histories.publish();
     const prepared = (async (): Promise<void> => {
       await parts.restorer.open();
@@ -422,7 +422,7 @@ export class Archive implements WalRetentionPort {
   async whilePromoting(promote: () => Promise<void>): Promise<void> {
     this.withhold(true, 'promoting');
     try {
-      await this.#histories.whileUnlimited(promote);
+      await this.#histories.withoutTimelineLimit(promote);
     } finally {
       // Clear all reasons for withholding WAL: none applies to a primary, and `pg_rewind` may need
       // archived WAL later.
@@ -472,29 +472,30 @@ export class Archive implements WalRetentionPort {
 
   report(): ArchiveReport | null {
     if (this.#components === null) return null;
-    const { archiver, following, database, store } = this.#components;
+    const { archiver, openSegmentArchiver, database, store } = this.#components;
     const { lastArchived: last, waiting, pausedForMs } = archiver.state;
-    const failure = archiver.state.failure ?? following.failure;
+    const failure = archiver.state.failure ?? openSegmentArchiver.failure;
     return {
-      last: last === null ? null : buildLastArchivedReport(last, database, following.copied),
+      last:
+        last === null ? null : buildLastArchivedReport(last, database, openSegmentArchiver.copied),
       failure: failure === null ? null : { ...failure, forMs: Date.now() - failure.sinceMs },
       // The report format requires a number even if the files could not be counted. That error is
       // reported separately as a worker failure.
       waiting: waiting ?? 0,
       pausedLeftMs: pausedForMs === null ? null : Math.round(pausedForMs),
       room: this.#space,
-      window: extendWindowWithPartialWal(this.#window, following.archived, {
+      window: extendWindowWithPartialWal(this.#window, openSegmentArchiver.archived, {
         segmentBytes: database.segmentBytes,
         has: (file) => store.has(file),
       }),
       ...(isPersistentArchiveGap(this.#gap) ? { missingFile: this.#gap.file } : {}),
-      behindMs: following.measureLagMs(this.#walEnd()),
+      behindMs: openSegmentArchiver.measureLagMs(this.#walEnd()),
     };
   }
 
   // ── for peers ────────────────────────────────────────────────────────────────────────────
 
-  holdings(): ArchivedWalInventory | null {
+  walInventory(): ArchivedWalInventory | null {
     if (this.#components === null) return null;
     const { systemIdentifier } = this.#components.database;
     return {
@@ -518,7 +519,7 @@ export class Archive implements WalRetentionPort {
     const own = this.#inventory(parts);
     const inventory = mergeSegmentInventories(
       own,
-      ...this.#peers.holdings.map(({ ranges }) => ranges),
+      ...this.#peers.walInventories.map(({ ranges }) => ranges),
     );
     const lost = subtractSegmentInventory(store.losses.segments(), inventory);
     return {
@@ -536,7 +537,7 @@ export class Archive implements WalRetentionPort {
   }
 
   /** Fetches a file from the local archive or from a peer. Returns false if no server has it. */
-  async bring(file: WalFile, path: string): Promise<boolean> {
+  async fetchFile(file: WalFile, path: string): Promise<boolean> {
     const parts = this.#components;
     if (parts === null) throw new Error('the WAL archive has not been opened yet');
     if (await parts.store.get(file, path)) return true;
@@ -583,16 +584,16 @@ export class Archive implements WalRetentionPort {
     return {
       ...parts.database,
       inventory,
-      everywhere: mergeSegmentInventories(
+      clusterInventory: mergeSegmentInventories(
         inventory,
-        ...this.#peers.holdings.map(({ ranges }) => ranges),
+        ...this.#peers.walInventories.map(({ ranges }) => ranges),
       ),
       histories: this.#histories.all,
     };
   }
 
-  keepFrom(floors: readonly WalRetentionDecision[]): void {
-    this.#repair.keepFrom(floors);
+  setRetentionCutoffs(floors: readonly WalRetentionDecision[]): void {
+    this.#repair.setRetentionCutoffs(floors);
   }
 
   async discard(
@@ -614,7 +615,8 @@ export class Archive implements WalRetentionPort {
       ...database,
       volume,
       compression: this.#compression,
-      mayDiffer: (file) => file.kind === 'partial' || !this.#histories.belongs(file, segmentBytes),
+      mayDiffer: (file) =>
+        file.kind === 'partial' || !this.#histories.isInHistory(file, segmentBytes),
       onCorrupt: (stored, because) => {
         const file = formatStoredWalFileName(stored);
         log.error('Dropped a WAL file from the archive because it is corrupt or missing on disk', {
@@ -627,7 +629,7 @@ export class Archive implements WalRetentionPort {
       store,
       spoolDirectory,
       segmentBytes,
-      belongs: (file) => this.#histories.mayReplay(file, segmentBytes),
+      isInHistory: (file) => this.#histories.mayReplay(file, segmentBytes),
       mayAskPeers: () => !this.#isStopping,
       fetchFromPeer: this.#createPeerFetcher(database),
     });
@@ -635,14 +637,21 @@ export class Archive implements WalRetentionPort {
     const onChange = (): void => undefined;
     const archiver = new Archiver({ store, walDirectory, segmentBytes, meter, log, onChange });
     const histories = this.#histories;
-    const following = new OpenSegmentArchiver({
+    const openSegmentArchiver = new OpenSegmentArchiver({
       store,
       archiver,
       histories,
       walDirectory,
       segmentBytes,
     });
-    return { database, store, archiver, restorer, following, scrub: new ArchiveScrubber(store) };
+    return {
+      database,
+      store,
+      archiver,
+      restorer,
+      openSegmentArchiver,
+      scrub: new ArchiveScrubber(store),
+    };
   }
 
   #createPeerFetcher(database: DatabaseSystemIdentity): WalRestorerOptions['fetchFromPeer'] {
@@ -663,7 +672,7 @@ export class Archive implements WalRetentionPort {
       return await restorer.restore(request, disconnectSignal);
     }
     const answer = await archiver.archive(request.file, request.path);
-    if (answer.kind === 'done') await this.#histories.learnIfPossible(request.file, request.path);
+    if (answer.kind === 'done') await this.#histories.tryLoad(request.file, request.path);
     return answer;
   }
 
@@ -711,7 +720,7 @@ export class Archive implements WalRetentionPort {
   #trackGap(parts: ArchiveComponents): void {
     const { store, database } = parts;
     const inventory = this.#inventory(parts);
-    const peerInventories = this.#peers.holdings.map(({ ranges }) => ranges);
+    const peerInventories = this.#peers.walInventories.map(({ ranges }) => ranges);
     const gap = findArchiveGap({
       segmentBytes: database.segmentBytes,
       inventory,

@@ -142,15 +142,15 @@ export class Archiver {
     }
     const name = formatWalFileName(file);
     try {
-      if (this.isQuiet && (await this.#untilSettled()) === 'leave') return SHUTDOWN_RESPONSE;
+      if (this.isQuiet && (await this.#waitWhileSuspended()) === 'leave') return SHUTDOWN_RESPONSE;
       const job = this.#jobFor(file, path);
-      void this.goAhead();
+      void this.archiveReadyFiles();
       if ((await this.#raceWithShutdown(job)) === 'leave') return SHUTDOWN_RESPONSE;
       this.#jobs.delete(name);
-      this.#noteArchived(file);
+      this.#recordArchived(file);
       return SUCCESS_RESPONSE;
     } catch (error) {
-      this.#noteFailure(name, error);
+      this.#recordFailure(name, error);
       return createRetryResponse(errorMessage(error));
     }
   }
@@ -205,7 +205,7 @@ export class Archiver {
    */
   async countWaiting(): Promise<number> {
     const { length } = await listWalFilesReadyToArchive(this.#options.walDirectory);
-    this.#noteWaiting(length);
+    this.#recordBacklog(length);
     return length;
   }
 
@@ -214,7 +214,7 @@ export class Archiver {
     return performance.now() < this.#quietUntilMs;
   }
 
-  async #untilSettled(): Promise<'done' | 'leave'> {
+  async #waitWhileSuspended(): Promise<'done' | 'leave'> {
     while (this.isQuiet) {
       const forMs = Math.ceil(this.#quietUntilMs - performance.now());
       if ((await this.#raceWithShutdown(sleep(forMs))) === 'leave') return 'leave';
@@ -250,7 +250,7 @@ export class Archiver {
     } finally {
       this.#running -= 1;
     }
-    void this.goAhead();
+    void this.archiveReadyFiles();
   }
 
   #forget(name: string, job: Promise<void>): void {
@@ -258,7 +258,7 @@ export class Archiver {
   }
 
   /** Starts archiving the files that PostgreSQL will request next. */
-  async goAhead(): Promise<void> {
+  async archiveReadyFiles(): Promise<void> {
     if (this.#isScanning || !this.#canArchiveAhead()) return;
     if (this.#ahead.size === 0) await this.#scanReadyFiles();
     for (const [name, file] of this.#ahead) {
@@ -271,7 +271,7 @@ export class Archiver {
     this.#isScanning = true;
     try {
       const ready = await listWalFilesReadyToArchive(this.#options.walDirectory);
-      this.#noteWaiting(ready.length);
+      this.#recordBacklog(ready.length);
       for (const file of ready) {
         const name = formatWalFileName(file);
         const isHandled = this.#jobs.has(name) || this.#acknowledged.has(name);
@@ -302,7 +302,7 @@ export class Archiver {
     });
   }
 
-  #noteArchived(file: WalFile): void {
+  #recordArchived(file: WalFile): void {
     const { log, onChange, segmentBytes } = this.#options;
     const name = formatWalFileName(file);
     this.#acknowledged.add(name);
@@ -314,18 +314,18 @@ export class Archiver {
     this.#failure = null;
     this.#lastArchived = { file: name, atMs: Date.now() };
     if (file.kind === 'segment') this.#archivedBytes += segmentBytes;
-    if (this.#waiting !== null) this.#noteWaiting(Math.max(0, this.#waiting - 1));
+    if (this.#waiting !== null) this.#recordBacklog(Math.max(0, this.#waiting - 1));
     onChange();
   }
 
-  #noteWaiting(waiting: number): void {
+  #recordBacklog(waiting: number): void {
     this.#waiting = waiting;
     const bytes = this.#archivedBytes + waiting * this.#options.segmentBytes;
     this.#rate.addSample(bytes, performance.now());
   }
 
   /** Records an archiving failure. Repeated failures are logged only if the reason changes. */
-  #noteFailure(file: string, error: unknown): void {
+  #recordFailure(file: string, error: unknown): void {
     const { log, onChange } = this.#options;
     const reason = error instanceof OperatingError ? error.code : 'ArchiveFailed';
     const before = this.#failure;

@@ -40,7 +40,7 @@ export interface TimelineHistoryCacheOptions {
    */
   readonly socket: string;
   readonly spoolDirectory: string;
-  readonly peers: Pick<PeerArchives, 'holdings'>;
+  readonly peers: Pick<PeerArchives, 'walInventories'>;
   readonly log: Log;
 }
 
@@ -56,7 +56,7 @@ export class TimelineHistoryCache {
   readonly #published = new Set<number>();
   #limit: number | null = null;
   #isUnlimited = false;
-  #learning: Promise<void> = Promise.resolve();
+  #loading: Promise<void> = Promise.resolve();
   #joined: { readonly parts: readonly TimelineHistoryFiles[]; readonly all: TimelineHistoryFiles } =
     {
       parts: [],
@@ -73,7 +73,10 @@ export class TimelineHistoryCache {
 
   /** Local and peer histories, merged. Returns the same object until one of them changes. */
   get all(): TimelineHistoryFiles {
-    const parts = [...this.#options.peers.holdings.map(({ histories }) => histories), this.#own];
+    const parts = [
+      ...this.#options.peers.walInventories.map(({ histories }) => histories),
+      this.#own,
+    ];
     const before = this.#joined.parts;
     const isKnown =
       parts.length === before.length && parts.every((part, index) => part === before[index]);
@@ -113,7 +116,7 @@ export class TimelineHistoryCache {
    * Removes the timeline limit while `promote` runs, so that PostgreSQL picks an unused timeline
    * ID.
    */
-  async whileUnlimited(promote: () => Promise<void>): Promise<void> {
+  async withoutTimelineLimit(promote: () => Promise<void>): Promise<void> {
     this.#isUnlimited = true;
     try {
       await this.publish();
@@ -139,16 +142,16 @@ export class TimelineHistoryCache {
 
   /** Whether a file may be served to the local PostgreSQL server. */
   mayReplay(file: WalFile, segmentBytes: number): boolean {
-    if (this.#limit === null) return this.belongs(file, segmentBytes);
+    if (this.#limit === null) return this.isInHistory(file, segmentBytes);
     if (file.timeline > this.#limit) return false;
     const segment = parseWalSegmentName(formatWalFileName(file), segmentBytes);
     const lineage = findTimelineHistory(this.#limit, this.all);
     return segment === null || lineage === null
-      ? this.belongs(file, segmentBytes)
+      ? this.isInHistory(file, segmentBytes)
       : isSegmentInTimelineHistory(segment, lineage, segmentBytes);
   }
 
-  belongs(file: WalFile, segmentBytes: number): boolean {
+  isInHistory(file: WalFile, segmentBytes: number): boolean {
     const segment = parseWalSegmentName(formatWalFileName(file), segmentBytes);
     if (segment === null) return true;
     const histories = this.all;
@@ -185,7 +188,7 @@ export class TimelineHistoryCache {
    * Loads a history file, logging any error instead of throwing it. The file is already archived,
    * so the next scan retries a failed load.
    */
-  async learnIfPossible(file: WalFile, path: string): Promise<void> {
+  async tryLoad(file: WalFile, path: string): Promise<void> {
     await this.load(file, path).catch((error: unknown) => {
       const fields = { file: formatWalFileName(file), error: errorMessage(error) };
       this.#options.log.warn('Could not load a timeline history file; will retry', fields);
@@ -221,8 +224,8 @@ export class TimelineHistoryCache {
   }
 
   async #serialize(update: () => Promise<void>): Promise<void> {
-    const learning = this.#learning.then(update);
-    this.#learning = learning.catch(() => undefined);
+    const learning = this.#loading.then(update);
+    this.#loading = learning.catch(() => undefined);
     await learning;
   }
 

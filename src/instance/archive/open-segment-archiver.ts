@@ -25,8 +25,8 @@ import { OpenSegmentCopier, type OpenSegmentCopierOptions } from './open-segment
 
 export interface OpenSegmentArchiverOptions extends OpenSegmentCopierOptions {
   readonly store: Pick<ArchiveStore, 'directory' | 'has' | 'open' | 'put'>;
-  readonly archiver: Pick<Archiver, 'state' | 'isQuiet' | 'goAhead'>;
-  readonly histories: Pick<TimelineHistoryCache, 'learnIfPossible'>;
+  readonly archiver: Pick<Archiver, 'state' | 'isQuiet' | 'archiveReadyFiles'>;
+  readonly histories: Pick<TimelineHistoryCache, 'tryLoad'>;
 }
 
 /** A WAL position and a time (ISO 8601) at which the server had reached it. */
@@ -122,7 +122,7 @@ export class OpenSegmentArchiver {
       await this.#segment.follow(end);
       if (this.#segment.end?.lsn === end.lsn) this.#copied = observed;
       // Do not wait for PostgreSQL's archiver, which sleeps for up to a minute after a failure.
-      else await this.#options.archiver.goAhead();
+      else await this.#options.archiver.archiveReadyFiles();
       if (this.#contains(end)) this.#archived = observed;
       this.#failure = null;
     } catch (error) {
@@ -146,7 +146,7 @@ export class OpenSegmentArchiver {
       const file = parseWalFileName(name);
       if (file?.kind !== 'history' || file.timeline > timeline || store.has(file)) continue;
       await store.put(file, join(walDirectory, name));
-      await histories.learnIfPossible(file, join(walDirectory, name));
+      await histories.tryLoad(file, join(walDirectory, name));
     }
     if (store.has({ kind: 'history', timeline })) this.#archivedTimeline = timeline;
   }

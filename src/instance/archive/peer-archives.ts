@@ -22,7 +22,7 @@ export class PeerArchives {
   readonly #client: Pick<PeerClient, 'listArchive' | 'openArchived'>;
   readonly #log: Pick<Log, 'warn'>;
   #names: readonly string[] = [];
-  readonly #holdings = new Map<string, ArchivedWalInventory>();
+  readonly #walInventories = new Map<string, ArchivedWalInventory>();
 
   constructor(client: Pick<PeerClient, 'listArchive' | 'openArchived'>, log: Pick<Log, 'warn'>) {
     this.#client = client;
@@ -32,8 +32,8 @@ export class PeerArchives {
   /** Sets the peers and discards the cached listings for servers that are no longer peers. */
   setPeers(names: readonly string[]): void {
     this.#names = names;
-    for (const name of this.#holdings.keys()) {
-      if (!names.includes(name)) this.#holdings.delete(name);
+    for (const name of this.#walInventories.keys()) {
+      if (!names.includes(name)) this.#walInventories.delete(name);
     }
   }
 
@@ -47,7 +47,8 @@ export class PeerArchives {
     const refreshOne = async (peer: string): Promise<void> => {
       try {
         const holdings = await this.#client.listArchive(peer);
-        if (holdings?.systemIdentifier === systemIdentifier) this.#holdings.set(peer, holdings);
+        if (holdings?.systemIdentifier === systemIdentifier)
+          this.#walInventories.set(peer, holdings);
       } catch (error) {
         const isDown = error instanceof OperatingError && error.code === 'PeerUnknown';
         if (!isDown) errors.push(errorMessage(error));
@@ -57,8 +58,8 @@ export class PeerArchives {
     return errors;
   }
 
-  get holdings(): readonly ArchivedWalInventory[] {
-    return [...this.#holdings.values()];
+  get walInventories(): readonly ArchivedWalInventory[] {
+    return [...this.#walInventories.values()];
   }
 
   /**
@@ -75,7 +76,7 @@ export class PeerArchives {
   ): Promise<PeerFetchResult> {
     let isCertain = true;
     for (const peer of this.#names) {
-      const holdings = this.#holdings.get(peer);
+      const holdings = this.#walInventories.get(peer);
       if (holdings === undefined) isCertain = false;
       if (holdings === undefined || !peerHasFile(holdings, file, database)) continue;
       const answer = await this.#fetchFrom(peer, file, { database, destination, signal });

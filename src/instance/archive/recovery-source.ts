@@ -40,7 +40,7 @@ export async function openRecoverySource(options: RecoverySourceOptions): Promis
   const restorer = new WalRestorer({
     ...rest,
     segmentBytes: wal.segmentBytes,
-    belongs: (file) => isRecoveryFile(wal, file),
+    isInHistory: (file) => isRecoveryFile(wal, file),
     mayAskPeers: () => true,
   });
   await restorer.open();

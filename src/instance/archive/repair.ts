@@ -47,14 +47,14 @@ export class ArchiveRepairer {
    * The oldest segment to retain on each timeline. Older segments are not fetched. No segments are
    * fetched at all until the retention policy has been evaluated.
    */
-  #floors: readonly WalRetentionDecision[] | null = null;
+  #retentionCutoffs: readonly WalRetentionDecision[] | null = null;
 
   constructor(options: ArchiveRepairerOptions) {
     this.#options = options;
   }
 
-  keepFrom(floors: readonly WalRetentionDecision[] | null): void {
-    this.#floors = floors;
+  setRetentionCutoffs(floors: readonly WalRetentionDecision[] | null): void {
+    this.#retentionCutoffs = floors;
   }
 
   /**
@@ -69,9 +69,11 @@ export class ArchiveRepairer {
       segmentBytes: database.segmentBytes,
       own,
       histories: histories.all,
-      peers: peers.holdings,
-      floors: this.#floors ?? [],
-    }).filter((file) => !store.has(file) && (file.kind === 'history' || this.#floors !== null));
+      peers: peers.walInventories,
+      retentionCutoffs: this.#retentionCutoffs ?? [],
+    }).filter(
+      (file) => !store.has(file) && (file.kind === 'history' || this.#retentionCutoffs !== null),
+    );
     const untilMs = performance.now() + REPAIR_MAX_MS;
     const unavailable: string[] = [];
     for (const file of missing) {

@@ -33,7 +33,7 @@ export interface WalRestorerOptions {
   readonly spoolDirectory: string;
   readonly segmentBytes: number;
   /** Whether a file belongs to the timeline history that is being replayed. */
-  readonly belongs: (file: WalFile) => boolean;
+  readonly isInHistory: (file: WalFile) => boolean;
   /**
    * If false, a file missing from the local archive is reported absent without asking the peers.
    */
@@ -68,10 +68,10 @@ const SPOOL_KEPT_MS = 30_000;
  */
 const REPEAT_SUPPRESSION_MS = 60_000;
 
-/** Limits on a peer request. `gone` is aborted when the requester stops waiting. */
+/** Limits on a peer request. `disconnected` is aborted when the requester stops waiting. */
 interface RequestLimits {
   readonly limitMs: number;
-  readonly gone: AbortSignal;
+  readonly disconnected: AbortSignal;
 }
 
 export class WalRestorer {
@@ -100,9 +100,11 @@ export class WalRestorer {
     await this.#spool.open();
   }
 
-  /** Handles one restore_command request. `gone` is aborted when PostgreSQL stops waiting. */
-  async restore({ verb, file, path }: WalRequest, gone: AbortSignal): Promise<WalResponse> {
-    if (!this.#options.belongs(file)) return NOT_FOUND_RESPONSE;
+  /**
+   * Handles one restore_command request. `disconnected` is aborted when PostgreSQL stops waiting.
+   */
+  async restore({ verb, file, path }: WalRequest, disconnected: AbortSignal): Promise<WalResponse> {
+    if (!this.#options.isInHistory(file)) return NOT_FOUND_RESPONSE;
     const isSegment = file.kind === 'segment';
     // A `recover` request for a segment always gets the full timeout. That verb is used when
     // PostgreSQL would treat a missing segment as the end of WAL.
@@ -111,7 +113,7 @@ export class WalRestorer {
       verb === 'restore' &&
       (await this.#canFallBackToPgWal(formatWalFileName(file), path));
     const limitMs = isSegment && !isInPgWal ? SEGMENT_MAX_MS : SHORT_TIMEOUT_MS;
-    const answer = await this.#fetchFile(file, path, { limitMs, gone });
+    const answer = await this.#fetchFile(file, path, { limitMs, disconnected });
     if (answer.kind === 'done') {
       this.#prefetchAfter(file);
       await this.#options.prepare?.(path, formatWalFileName(file));
@@ -163,14 +165,14 @@ export class WalRestorer {
   async #fetchFromPeers(
     file: WalFile,
     path: string,
-    { limitMs, gone }: RequestLimits,
+    { limitMs, disconnected }: RequestLimits,
   ): Promise<PeerFetchResult> {
     if (!this.#options.mayAskPeers()) return 'absent';
     this.#peerFiles += 1;
     // Use a unique path, so that a download that finishes after its timeout never reaches
     // PostgreSQL.
     const received = this.#spool.pathOf(`${formatWalFileName(file)}.peer${this.#peerFiles}`);
-    const signal = createTimeoutSignal(limitMs, gone, this.#peerRequestController.signal);
+    const signal = createTimeoutSignal(limitMs, disconnected, this.#peerRequestController.signal);
     const fetching = this.#options.fetchFromPeer(file, received, signal).catch(unreachable);
     const answer = await Promise.race([fetching, aborted(signal)]);
     if (answer !== 'fetched') return answer;
@@ -232,10 +234,10 @@ export class WalRestorer {
   }
 
   async #find(file: WalFile, path: string): Promise<boolean> {
-    const { belongs, store } = this.#options;
-    if (!belongs(file)) return false;
+    const { isInHistory, store } = this.#options;
+    if (!isInHistory(file)) return false;
     if (store.has(file) && (await store.get(file, path))) return true;
-    const limits = { limitMs: SEGMENT_MAX_MS, gone: this.#peerRequestController.signal };
+    const limits = { limitMs: SEGMENT_MAX_MS, disconnected: this.#peerRequestController.signal };
     return (await this.#fetchFromPeers(file, path, limits)) === 'fetched';
   }
 

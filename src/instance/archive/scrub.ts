@@ -102,7 +102,7 @@ export class ArchiveScrubber {
       if (!run.mayContinue()) return false;
       const previous = before?.attributes[before.paths.indexOf(crc32(file.path))];
       attributes[index] = await this.#statFile(file, previous).catch((error: unknown) => {
-        this.#noteUnreadable(file, error);
+        this.#recordUnreadable(file, error);
         return 0;
       });
     }
@@ -159,7 +159,7 @@ export class ArchiveScrubber {
     this.#modified.delete(file.path);
     this.#unreadable.delete(file.path);
     await this.#store.verify(file.stored).catch((error: unknown) => {
-      this.#noteUnreadable(file, error);
+      this.#recordUnreadable(file, error);
     });
   }
 
@@ -167,7 +167,7 @@ export class ArchiveScrubber {
    * Adds an unreadable file to the retry list. The list is kept short, so that the reported failure
    * clears soon after the volume recovers.
    */
-  #noteUnreadable(file: WalFileLocation, error: unknown): void {
+  #recordUnreadable(file: WalFileLocation, error: unknown): void {
     if (this.#unreadable.size < SUSPECTS_PER_RUN) this.#unreadable.set(file.path, { file, error });
   }
 }

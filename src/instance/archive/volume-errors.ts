@@ -4,7 +4,7 @@ import { OperatingError, type ErrorKind } from '../../core/errors';
 interface VolumeProblem {
   readonly kind: ErrorKind;
   readonly code: string;
-  readonly words: string;
+  readonly message: string;
 }
 
 const RETRY_NOTE = 'PostgreSQL retains unarchived WAL and retries automatically.';
@@ -14,19 +14,19 @@ export const ARCHIVE_MISSING_CODE = 'ArchiveVolumeGone';
 const FULL: VolumeProblem = {
   kind: 'transient',
   code: 'ArchiveVolumeFull',
-  words: `the archive volume is full. Enlarge the volume, or retain fewer backups. ${RETRY_NOTE}`,
+  message: `the archive volume is full. Enlarge the volume, or retain fewer backups. ${RETRY_NOTE}`,
 };
 const GONE: VolumeProblem = {
   kind: 'transient',
   code: ARCHIVE_MISSING_CODE,
-  words:
+  message:
     'the archive directory no longer exists. The volume may have been unmounted or emptied. ' +
     `Remount or restore the volume, or replace the container with docker service update --force to create a new archive. ${RETRY_NOTE}`,
 };
 const DENIED: VolumeProblem = {
   kind: 'refused',
   code: 'ArchiveVolumeDenied',
-  words: `permission denied. Change the volume's owner to the operating system user that runs PostgreSQL (chown -R). ${RETRY_NOTE}`,
+  message: `permission denied. Change the volume's owner to the operating system user that runs PostgreSQL (chown -R). ${RETRY_NOTE}`,
 };
 
 const PROBLEMS_BY_ERRNO: Readonly<Record<string, VolumeProblem>> = {
@@ -35,14 +35,14 @@ const PROBLEMS_BY_ERRNO: Readonly<Record<string, VolumeProblem>> = {
   EROFS: {
     kind: 'transient',
     code: 'ArchiveVolumeReadOnly',
-    words:
+    message:
       'the archive volume is read-only, possibly because of disk errors. Check the kernel log, ' +
       `repair the file system, and remount it read-write. ${RETRY_NOTE}`,
   },
   EIO: {
     kind: 'transient',
     code: 'ArchiveVolumeBroken',
-    words: `the disk reported an I/O error. Check the kernel log. ${RETRY_NOTE}`,
+    message: `the disk reported an I/O error. Check the kernel log. ${RETRY_NOTE}`,
   },
   ENOENT: GONE,
   ENOTDIR: GONE,
@@ -69,9 +69,9 @@ export function explainVolumeError(
 ): unknown {
   const problem = PROBLEMS_BY_ERRNO[getErrno(error) ?? ''];
   if (problem === undefined) return error;
-  const { kind, code, words } = problem;
-  return new OperatingError(kind, code, `${attempted} in archive ${archive}: ${words}`, error);
+  const { kind, code, message } = problem;
+  return new OperatingError(kind, code, `${attempted} in archive ${archive}: ${message}`, error);
 }
 
 export const createArchiveMissingError = (archive: string): OperatingError =>
-  new OperatingError(GONE.kind, GONE.code, `could not open archive ${archive}: ${GONE.words}`);
+  new OperatingError(GONE.kind, GONE.code, `could not open archive ${archive}: ${GONE.message}`);

@@ -85,7 +85,7 @@ export class BackupManager {
     readonly opened: Promise<OpenCatalogue>;
   } | null = null;
   #active: ActiveBackup | null = null;
-  #work: BackupTaskProgress | null = null;
+  #progress: BackupTaskProgress | null = null;
   /** The backups on this volume, oldest first. */
   #listed: readonly BackupSummary[] = [];
   #peerNames: readonly string[] = [];
@@ -210,7 +210,7 @@ export class BackupManager {
   report(): Pick<Report, 'backup' | 'backups' | 'load'> {
     const { work: load } = this.#loads;
     return {
-      backup: this.#work,
+      backup: this.#progress,
       backups: markDependentBackupsCorrupt(this.#listed).slice(-REPORTED_BACKUPS_MAX),
       load,
     };
@@ -232,9 +232,9 @@ export class BackupManager {
   applyOrder(order: BackupInstruction | null): void {
     if (order?.id === this.#active?.id) return;
     this.#active?.abort.abort();
-    if (this.#active !== null) this.#work = null;
+    if (this.#active !== null) this.#progress = null;
     this.#active = null;
-    if (order === null || this.#work?.id === order.id) return;
+    if (order === null || this.#progress?.id === order.id) return;
     this.#active = { id: order.id, abort: new AbortController() };
     void this.#execute(order, this.#active);
   }
@@ -242,7 +242,7 @@ export class BackupManager {
   async #execute(order: BackupInstruction, { id, abort }: ActiveBackup): Promise<void> {
     const { log } = this.#options;
     const setProgress = (state: BackupTaskProgress['state'], words: string): void => {
-      if (this.#active?.id === id) this.#work = { id, state, words: truncate(words) };
+      if (this.#active?.id === id) this.#progress = { id, state, words: truncate(words) };
     };
     log.info('Backup started', { id, method: order.method, parent: order.parent });
     setProgress('running', 'starting');
@@ -370,7 +370,9 @@ export class BackupManager {
 
   async #applyRetention(run: WorkerRunContext): Promise<void> {
     const { catalogue, peerBackups } = await this.#open();
-    this.#retentionNotes = (await this.#retention.apply(catalogue, peerBackups.offered, run)).words;
+    this.#retentionNotes = (
+      await this.#retention.apply(catalogue, peerBackups.offered, run)
+    ).reasons;
     await this.#refreshListing();
   }
 
@@ -378,7 +380,7 @@ export class BackupManager {
     const { catalogue, peerBackups } = await this.#open();
     const { offered } = peerBackups;
     if (offered.length === 0) return;
-    const wanted = await this.#retention.wanted(catalogue, offered);
+    const wanted = await this.#retention.listRetainedIds(catalogue, offered);
     await peerBackups.copy((id) => this.#mayCopy && wanted.has(id), run);
   }
 
@@ -388,7 +390,7 @@ export class BackupManager {
 
   /** Whether a backup is being taken or verified. */
   get #isBackupRunning(): boolean {
-    return this.#active !== null && this.#work?.state === 'running';
+    return this.#active !== null && this.#progress?.state === 'running';
   }
 
   async #refreshListing(): Promise<BackupListing> {

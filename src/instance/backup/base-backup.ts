@@ -111,7 +111,7 @@ async function runBaseBackup(directory: string, context: BackupContext): Promise
     signal: AbortSignal.any([signal, shortage.signal]),
     onLine,
   });
-  await mapping.settle();
+  await mapping.moveIntoPlace();
 }
 
 /**

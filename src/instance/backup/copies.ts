@@ -282,10 +282,10 @@ export class BackupCopier {
 
   async #requireSpace({ files }: BackupFileList): Promise<void> {
     await requireDiskSpace(this.#catalogue.directory, {
-      what: 'could not store the backup copy',
-      where: 'the archive volume',
+      errorPrefix: 'could not store the backup copy',
+      volumeLabel: 'the archive volume',
       bytes: totalFileBytes(files),
-      advice: 'Enlarge the volume, or retain fewer backups',
+      hint: 'Enlarge the volume, or retain fewer backups',
     });
   }
 

@@ -58,7 +58,7 @@ export async function supportsReflinks(file: string, directory: string): Promise
 
 export interface CopyDataDirectoryOptions extends FileCopierOptions {
   /** Checks that the copied control file was not torn by a concurrent write. */
-  readonly isControlWhole: (directory: string) => Promise<boolean>;
+  readonly isControlFileIntact: (directory: string) => Promise<boolean>;
 }
 
 /**
@@ -66,7 +66,7 @@ export interface CopyDataDirectoryOptions extends FileCopierOptions {
  * Concurrent changes are safe, because WAL replay repairs them. The copy is not synced.
  */
 export async function copyDataDirectory(options: CopyDataDirectoryOptions): Promise<void> {
-  const { from, to, isControlWhole } = options;
+  const { from, to, isControlFileIntact } = options;
   const { directories, files } = await scanTree(from, '');
   for (const path of directories) await mkdir(join(to, path), { mode: 0o700 });
   const copier = new FileCopier(
@@ -80,7 +80,7 @@ export async function copyDataDirectory(options: CopyDataDirectoryOptions): Prom
     if (!(await copier.copy(join(from, CONTROL), join(to, CONTROL)))) {
       throw new Error(`${from} is not a data directory: ${CONTROL} is missing`);
     }
-    if (await isControlWhole(to)) return;
+    if (await isControlFileIntact(to)) return;
     if (attempt === ATTEMPTS_MAX) {
       throw new Error(
         `could not get a consistent copy of ${CONTROL}: the file changed during every attempt`,

@@ -8,11 +8,11 @@ const MEGABYTE = 1024 ** 2;
 
 export interface DiskSpaceRequirement {
   /** The error message prefix, such as `could not take backup 20261121T180000Z on pg2`. */
-  readonly what: string;
+  readonly errorPrefix: string;
   /** How the error message refers to the volume, such as `the archive volume for pg2`. */
-  readonly where: string;
+  readonly volumeLabel: string;
   readonly bytes: number;
-  readonly advice: string;
+  readonly hint: string;
 }
 
 /**
@@ -27,8 +27,8 @@ export async function requireDiskSpace(
   const needed = requirement.bytes + RESERVE_BYTES;
   if (free >= needed) return;
   const message =
-    `${requirement.what}: not enough disk space on ${requirement.where} ` +
-    `(about ${megabytes(needed)} MB required, ${megabytes(free)} MB free). ${requirement.advice}`;
+    `${requirement.errorPrefix}: not enough disk space on ${requirement.volumeLabel} ` +
+    `(about ${megabytes(needed)} MB required, ${megabytes(free)} MB free). ${requirement.hint}`;
   throw new OperatingError('refused', 'NoRoom', message);
 }
 

@@ -22,7 +22,7 @@ export interface DumpLoaderOptions {
 export class DumpLoader {
   readonly #options: DumpLoaderOptions;
   readonly #closed = new AbortController();
-  #work: DumpLoadProgress | null = null;
+  #progress: DumpLoadProgress | null = null;
   #database: string | null = null;
 
   constructor(options: DumpLoaderOptions) {
@@ -31,11 +31,11 @@ export class DumpLoader {
 
   /** The database that is being loaded, or null if no load is running. */
   get database(): string | null {
-    return this.#work?.state === 'running' ? this.#database : null;
+    return this.#progress?.state === 'running' ? this.#database : null;
   }
 
   get work(): DumpLoadProgress | null {
-    return this.#work;
+    return this.#progress;
   }
 
   /**
@@ -43,7 +43,8 @@ export class DumpLoader {
    * partially restored database.
    */
   applyOrder(order: DumpLoadInstruction | null): void {
-    if (order === null || order.id === this.#work?.id || this.#work?.state === 'running') return;
+    if (order === null || order.id === this.#progress?.id || this.#progress?.state === 'running')
+      return;
     void this.#execute(order);
   }
 
@@ -68,7 +69,7 @@ export class DumpLoader {
     const { machine, binDirectory, catalogue, log } = this.#options;
     const { id, backup, database } = order;
     const setProgress = (state: DumpLoadProgress['state'], words: string): void => {
-      this.#work = { id, state, words: truncate(words) };
+      this.#progress = { id, state, words: truncate(words) };
     };
     this.#database = database;
     log.info('Loading a dump', { backup, database });

@@ -12,7 +12,7 @@ interface KnownFailure {
   readonly pattern: RegExp;
   readonly kind: ErrorKind;
   readonly reason: string;
-  readonly advice: string;
+  readonly hint: string;
 }
 
 /**
@@ -24,33 +24,31 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     pattern: /out of shared memory/,
     kind: 'refused',
     reason: 'LockTableFull',
-    advice:
-      'increase max_locks_per_transaction in spec.postgres.parameters, because pg_dump must lock every table',
+    hint: 'increase max_locks_per_transaction in spec.postgres.parameters, because pg_dump must lock every table',
   },
   {
     pattern: /standby was promoted during online backup/,
     kind: 'stale',
     reason: 'PromotedMeanwhile',
-    advice: 'this server was promoted during the backup; retry the backup',
+    hint: 'this server was promoted during the backup; retry the backup',
   },
   {
     pattern: /WAL required by the backup has been removed/,
     kind: 'transient',
     reason: 'WalGone',
-    advice:
-      'WAL required by the backup was removed before the backup finished; retry the backup, or increase max_slot_wal_keep_size',
+    hint: 'WAL required by the backup was removed before the backup finished; retry the backup, or increase max_slot_wal_keep_size',
   },
   {
     pattern: /no space left on device|disk quota exceeded/i,
     kind: 'refused',
     reason: 'ArchiveVolumeFull',
-    advice: 'the archive volume is full; enlarge the volume, or retain fewer backups',
+    hint: 'the archive volume is full; enlarge the volume, or retain fewer backups',
   },
   {
     pattern: /exceeds max_wal_senders|all replication slots are in use|too many clients/,
     kind: 'transient',
     reason: 'WalSendersExhausted',
-    advice:
+    hint:
       'all WAL senders or replication slots are in use by standbys, clones or other backups; retry later, or increase ' +
       'max_wal_senders and max_replication_slots in spec.postgres.parameters',
   },
@@ -58,45 +56,43 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     pattern: /checksum error occurred|checksum verification failed/,
     kind: 'refused',
     reason: 'DataDamaged',
-    advice:
-      'this server has corrupt data pages; back up a different server, and reclone this server',
+    hint: 'this server has corrupt data pages; back up a different server, and reclone this server',
   },
   {
     pattern: /full_page_writes=off/,
     kind: 'refused',
     reason: 'FullPageWritesOff',
-    advice: 'backing up a standby requires full_page_writes to be enabled on the primary',
+    hint: 'backing up a standby requires full_page_writes to be enabled on the primary',
   },
   {
     pattern: /summarize_wal|WAL summar/,
     kind: 'refused',
     reason: 'SummariesMissing',
-    advice:
-      'incremental backups require WAL summaries going back to the parent backup; enable summarize_wal in spec.postgres.parameters, then take a full backup',
+    hint: 'incremental backups require WAL summaries going back to the parent backup; enable summarize_wal in spec.postgres.parameters, then take a full backup',
   },
   {
     pattern: /conflict with recovery/,
     kind: 'transient',
     reason: 'RecoveryConflict',
-    advice: 'the dump conflicted with WAL replay on this standby; take the dump on the primary',
+    hint: 'the dump conflicted with WAL replay on this standby; take the dump on the primary',
   },
   {
     pattern: /role "[^"]*" does not exist/,
     kind: 'refused',
     reason: 'RoleMissing',
-    advice: "create the missing role first, using the definition in the backup's globals.sql file",
+    hint: "create the missing role first, using the definition in the backup's globals.sql file",
   },
   {
     pattern: /is being accessed by other users/,
     kind: 'refused',
     reason: 'DatabaseInUse',
-    advice: 'close all sessions in the database, because it must be dropped and recreated',
+    hint: 'close all sessions in the database, because it must be dropped and recreated',
   },
   {
     pattern: /read-only transaction/,
     kind: 'refused',
     reason: 'NotPrimary',
-    advice: 'a dump can be loaded only on the primary',
+    hint: 'a dump can be loaded only on the primary',
   },
   {
     // This error occurs if the standby's last restartpoint, where the backup starts, precedes the
@@ -104,29 +100,26 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     pattern: /manifest requires WAL from final timeline/,
     kind: 'refused',
     reason: 'NothingReplayed',
-    advice: 'this standby has not replayed enough WAL since the parent backup; take a full backup',
+    hint: 'this standby has not replayed enough WAL since the parent backup; take a full backup',
   },
   {
     pattern: /manifest/,
     kind: 'refused',
     reason: 'ParentUnusable',
-    advice:
-      'this server cannot determine which blocks have changed since the parent backup; take a full backup',
+    hint: 'this server cannot determine which blocks have changed since the parent backup; take a full backup',
   },
   {
     pattern: /not supported by this build|could not set compression worker/,
     kind: 'refused',
     reason: 'CompressionUnavailable',
-    advice:
-      'this PostgreSQL build does not support the compression method; choose a different method',
+    hint: 'this PostgreSQL build does not support the compression method; choose a different method',
   },
   {
     pattern:
       /closed the connection|terminating connection|connection to server|could not (receive|read COPY|send)|connection (reset|refused)|SSL SYSCALL|connect E[A-Z]+|connection terminated|backup is not in progress|shutting down|starting up/i,
     kind: 'transient',
     reason: 'ConnectionLost',
-    advice:
-      'PostgreSQL stopped or crashed during the operation; check the server with pgswarm status before you retry',
+    hint: 'PostgreSQL stopped or crashed during the operation; check the server with pgswarm status before you retry',
   },
 ];
 
@@ -145,10 +138,10 @@ export function explainBackupFailure(error: unknown, attempted: string): unknown
   const known = KNOWN_FAILURES.find(({ pattern }) => causes.some((line) => pattern.test(line)));
   if (known === undefined) {
     const failure = new OperatingError('transient', 'ProgramFailed', summary, error);
-    return explainPostgresFailure(failure, { attempted, otherwise: 'BackupFailed' });
+    return explainPostgresFailure(failure, { attempted, fallbackReason: 'BackupFailed' });
   }
-  const { kind, reason, advice } = known;
-  return new OperatingError(kind, reason, `${attempted}: ${summary} (${advice})`, error);
+  const { kind, reason, hint } = known;
+  return new OperatingError(kind, reason, `${attempted}: ${summary} (${hint})`, error);
 }
 
 /**

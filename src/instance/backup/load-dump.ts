@@ -136,7 +136,7 @@ async function restore(
   await restoreDatabase(folder, {
     address: { socketDirectory, port },
     database,
-    isMade: true,
+    shouldCreate: true,
     withRows: true,
     binDirectory,
     signal,

@@ -32,7 +32,7 @@ export interface RestoreDatabaseOptions extends ProgramOptions {
   readonly address: LocalPostgresAddress;
   readonly database: string;
   /** Whether to create the database. False if it already exists, like `template1`. */
-  readonly isMade: boolean;
+  readonly shouldCreate: boolean;
   /** Whether to restore table data. If false, only the schema is restored. */
   readonly withRows: boolean;
 }
@@ -46,8 +46,10 @@ export async function restoreDatabase(
   directory: string,
   options: RestoreDatabaseOptions,
 ): Promise<void> {
-  const { database, isMade, withRows } = options;
-  const begin = isMade ? { create: true, database: 'template1' } : { create: false, database };
+  const { database, shouldCreate, withRows } = options;
+  const begin = shouldCreate
+    ? { create: true, database: 'template1' }
+    : { create: false, database };
   await restore(directory, { section: 'pre-data', ...begin }, options);
   if (withRows) await restoreRows(directory, options);
   await restore(directory, { section: 'post-data', create: false, database }, options);
@@ -66,7 +68,7 @@ interface Part {
 async function restore(
   directory: string,
   { password, ...part }: Part,
-  { address, binDirectory, signal, isNice }: RestoreDatabaseOptions,
+  { address, binDirectory, signal, isLowPriority }: RestoreDatabaseOptions,
 ): Promise<void> {
   const user = password === undefined ? 'postgres' : DUMP_LOADER_ROLE;
   const connectionArguments = [`--host=${address.socketDirectory}`, `--port=${address.port}`];
@@ -81,7 +83,7 @@ async function restore(
     {
       binDirectory,
       ...(signal === undefined ? {} : { signal }),
-      ...(isNice === undefined ? {} : { isNice }),
+      ...(isLowPriority === undefined ? {} : { isLowPriority }),
       ...(password === undefined ? {} : { kind: 'user' as const, password }),
     },
   );

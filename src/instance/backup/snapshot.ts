@@ -73,7 +73,7 @@ async function copyRunningServer(
     await session.begin(`pgswarm ${order.id}`);
     await copyDataDirectory({
       ...copyOptions,
-      isControlWhole: async (directory) => await isControlFileValid(directory, binDirectory),
+      isControlFileIntact: async (directory) => await isControlFileValid(directory, binDirectory),
       onProgress: async (progress) => {
         onProgress(progress);
         await session.assertStillValid();

@@ -126,10 +126,10 @@ async function prepare(options: TakeBackupOptions): Promise<Facts> {
     await rejectExternalTablespaces(source.dataDirectory, errorPrefix(options));
   }
   await requireDiskSpace(catalogue.directory, {
-    what: errorPrefix(options),
-    where: `the archive volume for ${source.machine.server}`,
+    errorPrefix: errorPrefix(options),
+    volumeLabel: `the archive volume for ${source.machine.server}`,
     bytes: await bytesNeeded(options, Number(facts.database_bytes)),
-    advice: 'Nothing was written. Enlarge the volume, or retain fewer backups',
+    hint: 'Nothing was written. Enlarge the volume, or retain fewer backups',
   });
   return facts;
 }

@@ -21,7 +21,7 @@ export interface UnpackBackupOptions {
    * Whether the unpacked data directory is temporary. If so, unpacking skips fsync and runs at low
    * priority.
    */
-  readonly isThrowaway?: boolean;
+  readonly isTemporary?: boolean;
 }
 
 /** A full backup followed by its incremental backups, oldest first. */
@@ -66,7 +66,7 @@ export async function createDataDirectoryFromBackup(
 }
 
 /**
- * Unpacks a backup chain into an empty directory, and syncs it unless `isThrowaway` is set. Signal
+ * Unpacks a backup chain into an empty directory, and syncs it unless `isTemporary` is set. Signal
  * files are removed, because the caller configures recovery.
  */
 export async function unpackBackupChain(
@@ -83,20 +83,20 @@ export async function unpackBackupChain(
     requireChain(chain);
     options.signal.throwIfAborted();
     await requireDiskSpace(directory, {
-      what: attempted,
-      where: 'the destination volume',
+      errorPrefix: attempted,
+      volumeLabel: 'the destination volume',
       bytes: await estimateBackupChainBytes(chain),
-      advice: 'Nothing was written. Free up disk space on that volume',
+      hint: 'Nothing was written. Free up disk space on that volume',
     });
     if (increments.length === 0) await unpackSingleBackup(full, directory, options);
     else await combine(chain, directory, options);
     for (const name of SIGNALS) await rm(join(directory, name), { force: true });
-    if (options.isThrowaway === true) return;
+    if (options.isTemporary === true) return;
     options.onProgress?.('syncing');
     await runProgram('initdb', ['--sync-only', '-D', directory], options);
   } catch (error) {
     options.signal.throwIfAborted();
-    throw explainPostgresFailure(error, { attempted, otherwise: 'UnpackFailed' });
+    throw explainPostgresFailure(error, { attempted, fallbackReason: 'UnpackFailed' });
   }
 }
 
@@ -107,13 +107,13 @@ export async function unpackSingleBackup(
   {
     signal,
     onProgress,
-    isThrowaway: isNice = false,
+    isTemporary: isLowPriority = false,
   }: Omit<UnpackBackupOptions, 'binDirectory' | 'scratch'>,
 ): Promise<void> {
   onProgress?.(`unpacking ${backup.id}`);
   const data = join(directory, BACKUP_DATA_DIRECTORY);
   const run = async (program: string, ...rest: readonly string[]): Promise<void> => {
-    await runProgram(program, rest, { binDirectory: '', signal, isNice });
+    await runProgram(program, rest, { binDirectory: '', signal, isLowPriority });
   };
   if (backup.format === 'plain') {
     await run('cp', '--archive', '--reflink=auto', `${data}/.`, into);
@@ -186,7 +186,7 @@ async function combine(
   options.onProgress?.(`combining ${chain.length} backups`);
   await runProgram('pg_combinebackup', buildCombineBackupArguments(inputs, directory), {
     ...options,
-    isNice: options.isThrowaway === true,
+    isLowPriority: options.isTemporary === true,
   });
 }
 

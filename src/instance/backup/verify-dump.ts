@@ -51,7 +51,7 @@ interface ScratchRestore extends VerifyDumpOptions {
   readonly address: LocalPostgresAddress;
   /** The directory that contains the dump. */
   readonly data: string;
-  readonly isWhole: boolean;
+  readonly restoresRows: boolean;
 }
 
 export async function verifyDump(
@@ -69,7 +69,7 @@ export async function verifyDump(
       ...options,
       address,
       data: join(directory, BACKUP_DATA_DIRECTORY),
-      isWhole: spaceShortage === null,
+      restoresRows: spaceShortage === null,
     };
     const problem = await catalogue.withWorkDirectory(
       'verify',
@@ -100,10 +100,10 @@ async function findSpaceShortage(
   });
   try {
     await requireDiskSpace(catalogue.directory, {
-      what: 'only the schema was restored during verification',
-      where: 'the archive volume',
+      errorPrefix: 'only the schema was restored during verification',
+      volumeLabel: 'the archive volume',
       bytes: Number(row?.bytes) + SERVER_OVERHEAD_BYTES,
-      advice: '',
+      hint: '',
     });
     return null;
   } catch (error) {
@@ -131,7 +131,7 @@ async function withServer(
     {
       binDirectory,
       signal,
-      isNice: true,
+      isLowPriority: true,
     },
   );
   await writeFileDurably(
@@ -145,7 +145,7 @@ async function withServer(
   const postmaster = new Postmaster({
     directory,
     binDirectory,
-    isNice: true,
+    isLowPriority: true,
     onLog: ({ message }) => output.push(message),
   });
   const end = (): void => void postmaster.kill();
@@ -220,20 +220,21 @@ async function restoreOne(
   { folder, name }: DumpedDatabase,
   scratchRestore: ScratchRestore,
 ): Promise<string | null> {
-  const { data, binDirectory, signal, isWhole } = scratchRestore;
+  const { data, binDirectory, signal, restoresRows } = scratchRestore;
   const directory = join(data, folder);
   try {
-    const programOptions = { binDirectory, signal, isNice: true };
+    const programOptions = { binDirectory, signal, isLowPriority: true };
     const { socketDirectory, port } = scratchRestore.address;
     await restoreDatabase(directory, {
       address: { socketDirectory, port },
       database: name,
-      isMade: name !== 'template1',
-      withRows: isWhole,
+      shouldCreate: name !== 'template1',
+      withRows: restoresRows,
       ...programOptions,
     });
     // If only the schema was restored, at least check that the table data is readable.
-    if (!isWhole) await runProgram('pg_restore', ['--file=/dev/null', directory], programOptions);
+    if (!restoresRows)
+      await runProgram('pg_restore', ['--file=/dev/null', directory], programOptions);
     return null;
   } catch (error) {
     signal.throwIfAborted();

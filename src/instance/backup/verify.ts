@@ -112,10 +112,10 @@ async function findProblem(
   }
   const { catalogue } = options;
   await requireDiskSpace(catalogue.directory, {
-    what: `could not unpack backup ${backup.id} for verification`,
-    where: 'the archive volume',
+    errorPrefix: `could not unpack backup ${backup.id} for verification`,
+    volumeLabel: 'the archive volume',
     bytes: await estimateUnpackedBytes(stored),
-    advice: 'Enlarge the volume, or retain fewer backups',
+    hint: 'Enlarge the volume, or retain fewer backups',
   });
   return await catalogue.withWorkDirectory('verify', backup.id, async (into) => {
     await unpackSingleBackup(stored, into, options);

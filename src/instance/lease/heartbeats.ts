@@ -36,13 +36,13 @@ export class HeartbeatSender {
   #wake: () => void = () => undefined;
   #onAnswer: () => void = () => undefined;
   #hasContact: boolean | null = null;
-  #beatAtMs = elapsedMs();
+  #lastLoopAtMs = elapsedMs();
   #answeredAtMs: number | null = null;
   #sent = 0;
   /** The sequence number of the latest report that received a response. */
   #answered = 0;
   #newest: ControlResponse | null = null;
-  #everyMs = HEARTBEAT_INTERVAL_MS;
+  #intervalMs = HEARTBEAT_INTERVAL_MS;
 
   constructor(ports: HeartbeatSenderPorts) {
     this.#ports = ports;
@@ -50,7 +50,7 @@ export class HeartbeatSender {
 
   /** Time since the last heartbeat was sent. */
   get ageMs(): number {
-    return elapsedMs() - this.#beatAtMs;
+    return elapsedMs() - this.#lastLoopAtMs;
   }
 
   get contactAgeMs(): number | null {
@@ -63,7 +63,7 @@ export class HeartbeatSender {
   }
 
   /** Sends a report immediately, or right after the one in flight. */
-  beatNow(): void {
+  sendNow(): void {
     this.#isWakeRequested = true;
     this.#wake();
   }
@@ -74,39 +74,39 @@ export class HeartbeatSender {
   }
 
   /** Sends one report and returns the delay until the next, even if the request fails. */
-  async beat(): Promise<number> {
+  async sendHeartbeat(): Promise<number> {
     const { control } = this.#ports;
     const sentAtMs = elapsedMs();
     const number = (this.#sent += 1);
-    this.#beatAtMs = sentAtMs;
+    this.#lastLoopAtMs = sentAtMs;
     try {
-      const answer = await control.beat(this.#ports.report());
+      const answer = await control.sendHeartbeat(this.#ports.report());
       // Ignore this response if a later report has already been answered, because its assignment
       // and lease are out of date.
       if (number < this.#answered) return HEARTBEAT_INTERVAL_MS;
       this.#answered = number;
       return this.#accept(answer, sentAtMs);
     } catch (error) {
-      if (number > this.#answered) this.#noteContact(error);
+      if (number > this.#answered) this.#recordContact(error);
       return HEARTBEAT_INTERVAL_MS;
     }
   }
 
   /** Applies a response, unless a newer one has already arrived. */
   #accept(answer: ControlResponse, sentAtMs: number): number {
-    this.#noteContact(null);
+    this.#recordContact(null);
     this.#answeredAtMs = elapsedMs();
-    if (this.#newest !== null && isStaleResponse(answer, this.#newest)) return this.#everyMs;
+    if (this.#newest !== null && isStaleResponse(answer, this.#newest)) return this.#intervalMs;
     this.#newest = answer;
     this.#digest = answer.digest;
-    this.#everyMs = this.#ports.accept(answer, sentAtMs);
-    return this.#everyMs;
+    this.#intervalMs = this.#ports.accept(answer, sentAtMs);
+    return this.#intervalMs;
   }
 
   async #runHeartbeatLoop(): Promise<void> {
     while (!this.#isStopped) {
       this.#isWakeRequested = false;
-      const waitMs = await this.#awaitWithinInterval(this.beat());
+      const waitMs = await this.#awaitWithinInterval(this.sendHeartbeat());
       this.#onAnswer();
       await this.#wait(waitMs);
     }
@@ -160,15 +160,15 @@ export class HeartbeatSender {
       const response = await control.watch({ cluster, server, bootId, digest }, this.#stop.signal);
       if (response !== null) {
         this.#accept(response, askedAtMs);
-        this.beatNow();
+        this.sendNow();
         return true;
       }
       const answered = new Promise<void>((resolve) => (this.#onAnswer = resolve));
-      this.beatNow();
+      this.sendNow();
       await answered;
       return true;
     } catch {
-      if (!this.#isStopped) this.beatNow();
+      if (!this.#isStopped) this.sendNow();
       return false;
     }
   }
@@ -177,7 +177,7 @@ export class HeartbeatSender {
     return this.#stop.signal.aborted;
   }
 
-  #noteContact(error: unknown): void {
+  #recordContact(error: unknown): void {
     const hasContact = error === null;
     if (hasContact === this.#hasContact) return;
     this.#hasContact = hasContact;

@@ -23,7 +23,7 @@ export interface LeaseKeeperPorts {
   readonly watchdog: Watchdog;
   readonly peers: PeersPort;
   readonly log: Log;
-  /** Called whenever the value of `mayBegin` might have changed. */
+  /** Called whenever the value of `mayStartPrimary` might have changed. */
   readonly onChange: () => void;
   /** Called when fencing begins. `message` is worded to follow the word "PostgreSQL". */
   readonly onFence: (reason: 'LeaseEnded' | 'GuardGone', message: string) => void;
@@ -88,7 +88,7 @@ export class LeaseKeeper {
   }
 
   /** Handles the operator's response to a report sent at `sentAtMs`. */
-  answered({ assignment, leaseMs }: HeartbeatResponse, sentAtMs: number): void {
+  handleResponse({ assignment, leaseMs }: HeartbeatResponse, sentAtMs: number): void {
     const { task, term } = assignment;
     this.#isPrimary = task.kind === 'primary';
     if (task.kind === 'primary') this.#setPrimaryAssignment(term, task.contract);
@@ -103,7 +103,7 @@ export class LeaseKeeper {
   }
 
   /** Whether the lease currently allows PostgreSQL to be promoted or started as primary. */
-  get mayBegin(): boolean {
+  get mayStartPrimary(): boolean {
     if (!this.#isPrimary || this.#primaryAssignment === null || this.#isFencing) return false;
     if (this.#primaryAssignment.contract === null) return true;
     if (!this.#ports.watchdog.isAlive) return false;
@@ -207,7 +207,7 @@ export class LeaseKeeper {
     const nowMs = elapsedMs();
     // Do not resend an expired deadline during fencing. Killed processes cannot exit while they are
     // blocked on a hung disk, so the watchdog would fire continuously.
-    if (!this.#isFencing || nowMs < killAtMs) watchdog.hold(killAtMs + WATCHDOG_DELAY_MS);
+    if (!this.#isFencing || nowMs < killAtMs) watchdog.setDeadline(killAtMs + WATCHDOG_DELAY_MS);
     this.#watchdogLostAtMs = watchdog.isAlive ? null : (this.#watchdogLostAtMs ?? nowMs);
     const graceEndsAtMs =
       this.#watchdogLostAtMs === null ? Infinity : this.#watchdogLostAtMs + WATCHDOG_GRACE_MS;
@@ -324,7 +324,8 @@ export class LeaseKeeper {
   }
 
   #updateLeaseStatus(): void {
-    const status = this.#contract === null ? 'unlimited' : this.mayBegin ? 'granted' : 'over';
+    const status =
+      this.#contract === null ? 'unlimited' : this.mayStartPrimary ? 'granted' : 'over';
     if (status === this.#leaseStatus) return;
     this.#leaseStatus = status;
     this.#ports.onChange();

@@ -41,7 +41,7 @@ class WatchdogProcess {
   /** The host's cumulative suspend time at the moment the deadline was set. */
   #suspendedMs = 0;
   #timer: NodeJS.Timeout | undefined;
-  #hasHeard = false;
+  #hasReceivedMessage = false;
 
   constructor(directory: string, managerPid: number) {
     this.#directory = directory;
@@ -49,7 +49,7 @@ class WatchdogProcess {
   }
 
   handleCommand(order: string): void {
-    this.#hasHeard = true;
+    this.#hasReceivedMessage = true;
     const [word, value, suspended] = order.split(' ');
     if (word === 'close') process.exit(0);
     if (word === 'release') this.#deadlineNs = null;
@@ -92,17 +92,17 @@ class WatchdogProcess {
       return;
     }
     this.#deadlineNs = null;
-    this.#hasHeard = false;
+    this.#hasReceivedMessage = false;
     const gone = killServerProcesses(this.#directory);
     reply(`killed ${Math.round(Number(lateNs) / NS_PER_MS)}`);
-    if (!(await this.#managerAnswers())) this.#killManager();
+    if (!(await this.#isManagerResponsive())) this.#killManager();
     await gone;
   }
 
-  async #managerAnswers(): Promise<boolean> {
+  async #isManagerResponsive(): Promise<boolean> {
     for (let turn = 0; turn < MAX_UNANSWERED_POLLS; turn += 1) {
       await sleep(HUNG_TURN_MS);
-      if (this.#hasHeard) return true;
+      if (this.#hasReceivedMessage) return true;
     }
     return false;
   }

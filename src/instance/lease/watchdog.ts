@@ -15,7 +15,7 @@ export interface Watchdog {
    * Sets the deadline for killing all PostgreSQL processes. `deadlineMs` uses the caller's
    * `elapsedMs` clock.
    */
-  hold(deadlineMs: number): void;
+  setDeadline(deadlineMs: number): void;
   /** Clears the deadline when PostgreSQL cannot accept writes. */
   release(): void;
   /** False if the watchdog has exited or failed to start. A primary must not run without it. */
@@ -92,14 +92,14 @@ class SupervisedWatchdog implements Watchdog {
     return this.#isReady;
   }
 
-  hold(deadlineMs: number): void {
+  setDeadline(deadlineMs: number): void {
     if (deadlineMs === this.#deadlineMs) return;
     this.#deadlineMs = deadlineMs;
     this.#sendDeadline();
   }
 
   release(): void {
-    this.hold(Infinity);
+    this.setDeadline(Infinity);
   }
 
   close(): void {

@@ -30,7 +30,11 @@ export type InstanceAction =
    * Check whether this server can follow the upstream without a rewind. PostgreSQL is stopped first
    * if it is running.
    */
-  | { readonly kind: 'compare'; readonly upstream: Upstream; readonly suspicion: string | null }
+  | {
+      readonly kind: 'compare';
+      readonly upstream: Upstream;
+      readonly replicationError: string | null;
+    }
   | { readonly kind: 'rewind'; readonly upstream: Upstream; readonly because: string }
   | {
       readonly kind: 'reclone';
@@ -45,7 +49,7 @@ export type InstanceAction =
   /** Clean up after a rejoin, once the standby is streaming. */
   | { readonly kind: 'settle' }
   /** Prepare for a switchover, or undo the preparation if the switchover was cancelled. */
-  | { readonly kind: 'get-ready'; readonly isAboutToChange: boolean }
+  | { readonly kind: 'get-ready'; readonly isRoleChangeImminent: boolean }
   | { readonly kind: 'promote' }
   /** Reread the control data and the end of WAL. */
   | { readonly kind: 'inspect' }
@@ -57,10 +61,10 @@ export type InstanceAction =
    */
   | { readonly kind: 'measure-wal'; readonly sharesArchive: boolean }
   /**
-   * Replicate from `upstream`. If set, `misledBy` is an address at which the upstream was
+   * Replicate from `upstream`. If set, `unreachableAddress` is an address at which the upstream was
    * unreachable.
    */
-  | { readonly kind: 'follow'; readonly upstream: Upstream; readonly misledBy?: string }
+  | { readonly kind: 'follow'; readonly upstream: Upstream; readonly unreachableAddress?: string }
   /** Stop receiving WAL from any source. */
   | { readonly kind: 'leave-upstream' }
   | { readonly kind: 'reconfigure' }

@@ -15,10 +15,10 @@ import { type VolumeMarkers } from '../volume/volume';
 /** The operations that the lease permits. */
 export interface LeasePermissions {
   /** PostgreSQL may start as primary: the lease has enough time left, or none is required. */
-  readonly mayBegin: boolean;
+  readonly mayStartPrimary: boolean;
   /**
-   * Whether promotion is allowed. This requires `mayBegin`, and any lease extension granted to
-   * another primary must have expired.
+   * Whether promotion is allowed. This requires `mayStartPrimary`, and any lease extension granted
+   * to another primary must have expired.
    */
   readonly mayPromote: boolean;
 }
@@ -28,17 +28,17 @@ export interface LocalServerState extends LeasePermissions {
   readonly task: AssignedTask | null;
   readonly term: number | null;
   readonly volume: VolumeReport;
-  readonly marks: VolumeMarkers;
+  readonly markers: VolumeMarkers;
   readonly rejoin: RejoinState | null;
   readonly postgres: PostgresReport;
   /** The upstream that this process last configured, or null if unknown. */
   readonly upstream: Upstream | null;
   /** The standby must stop receiving WAL from any source. */
-  readonly isToLeave: boolean;
+  readonly mustDetach: boolean;
   /** The standby has stopped receiving WAL. Reset when PostgreSQL starts. */
-  readonly hasLeft: boolean;
+  readonly isDetached: boolean;
   /** The server is prepared for a switchover. */
-  readonly isReadyToChange: boolean;
+  readonly isPreparedForSwitchover: boolean;
   /** The settings of the current assignment have been applied. */
   readonly hasSettings: boolean;
   /** Database roles have been reconciled since the server became primary. */
@@ -47,7 +47,7 @@ export interface LocalServerState extends LeasePermissions {
   readonly slots: readonly PhysicalSlotInfo[] | null;
   readonly logicalSlots: readonly LogicalSlotReport[];
   /** The slots in `synchronized_standby_slots`, or null if there are no logical subscribers. */
-  readonly awaited: readonly string[] | null;
+  readonly synchronizedSlots: readonly string[] | null;
   readonly checkpointedFor: string | null;
   /**
    * The `synchronous_standby_names` that this process applied to the server, or null if unknown.
@@ -59,26 +59,26 @@ export interface LocalServerState extends LeasePermissions {
    * ID of a restore that ran out of WAL before its recovery target. A retry would fail the same
    * way.
    */
-  readonly missed: string | null;
+  readonly unreachedRestoreId: string | null;
   /**
    * PostgreSQL was started with client access disabled, so it is acting as neither the primary nor
    * a standby.
    */
-  readonly isSecluded: boolean;
+  readonly isClientAccessDisabled: boolean;
   /**
    * PostgreSQL is stopped and its control data or end of WAL is unreadable, so it must not start.
    */
   readonly isUnreadable: boolean;
   /** Why the running server is not responding; null until the problem has persisted. */
-  readonly silence: ServerProblem | null;
+  readonly queryProblem: ServerProblem | null;
   /** Why the standby is not streaming. Brief interruptions are not reported. */
   readonly streamProblem: ServerProblem | null;
   /**
    * Whether streaming has been failing for too long to be explained by a switchover or failover.
    */
-  readonly isOutOfReach: boolean;
+  readonly isUpstreamUnreachable: boolean;
   /** An upstream address that turned out to be unreachable. */
-  readonly misledBy: string | null;
+  readonly unreachableAddress: string | null;
   /** The end of the stopped server's WAL; null unless it was measured for the current task. */
   readonly walEndLsn?: Lsn | null;
 }

@@ -17,19 +17,21 @@ export const planUnresponsiveServerActions = (
   facts: LocalServerState,
   task: { readonly restartFor: string | null },
 ): readonly InstanceAction[] =>
-  facts.silence === null
+  facts.queryProblem === null
     ? []
     : [...planReconfiguration(facts), ...planRestart(facts, task.restartFor)];
 
-export function planTermUpdate({ term, marks }: LocalServerState): readonly InstanceAction[] {
-  return term === null || term === marks.primaryTerm ? [] : [{ kind: 'note-term', term }];
+export function planTermUpdate({ term, markers }: LocalServerState): readonly InstanceAction[] {
+  return term === null || term === markers.primaryTerm ? [] : [{ kind: 'note-term', term }];
 }
 
 export const planSwitchoverPreparation = (
-  { isReadyToChange }: LocalServerState,
-  isAboutToChange = false,
+  { isPreparedForSwitchover }: LocalServerState,
+  isRoleChangeImminent = false,
 ): readonly InstanceAction[] =>
-  isAboutToChange === isReadyToChange ? [] : [{ kind: 'get-ready', isAboutToChange }];
+  isRoleChangeImminent === isPreparedForSwitchover
+    ? []
+    : [{ kind: 'get-ready', isRoleChangeImminent }];
 
 export function planSyncStandbyUpdate(
   { syncApplied }: LocalServerState,
@@ -107,7 +109,7 @@ export function planSlotAction(
  * PostgreSQL would wait for them indefinitely and some versions reject them.
  */
 export function planSynchronizedSlotsUpdate(
-  { awaited: known, slots: observedSlots, logicalSlots }: LocalServerState,
+  { synchronizedSlots: known, slots: observedSlots, logicalSlots }: LocalServerState,
   {
     subscribersAwait: wanted,
   }: Pick<Extract<AssignedTask, { kind: 'primary' }>, 'subscribersAwait'>,

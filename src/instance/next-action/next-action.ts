@@ -38,7 +38,7 @@ export function chooseNextAction(
   if (problem !== null) return { action: null, problem };
   const action = planActions(facts).find(({ kind }) => !heldBack.includes(kind)) ?? null;
   const isIdle = action === null && facts.task?.kind === 'standby';
-  return { action, problem: facts.silence ?? (isIdle ? facts.streamProblem : null) };
+  return { action, problem: facts.queryProblem ?? (isIdle ? facts.streamProblem : null) };
 }
 
 /** Tasks that accept an empty volume, because they populate it or do not use it. */
@@ -49,7 +49,7 @@ const EMPTY_VOLUME_TASKS: readonly AssignedTask['kind'][] = [
   'idle',
 ];
 
-function findBlockingProblem({ task, volume, marks }: LocalServerState): ServerProblem | null {
+function findBlockingProblem({ task, volume, markers }: LocalServerState): ServerProblem | null {
   if (task === null || task.kind === 'wait' || task.kind === 'stop') return null;
   if (volume.kind === 'foreign' || volume.kind === 'unusable') {
     const message = `the data volume cannot be used: ${volume.detail}`;
@@ -58,7 +58,7 @@ function findBlockingProblem({ task, volume, marks }: LocalServerState): ServerP
   if (EMPTY_VOLUME_TASKS.includes(task.kind)) return null;
   if (volume.kind === 'tagged') {
     if (task.kind === 'standby') return foreignUpstream(volume.tag, task.upstream);
-    return marks.isHalfRewound ? HALF_REWOUND : null;
+    return markers.isRewindInterrupted ? HALF_REWOUND : null;
   }
   const message = `could not start PostgreSQL as a ${task.kind} server: the data volume is empty`;
   return { reason: 'VolumeEmpty', message };
@@ -157,7 +157,7 @@ function planIdleActions(
 /**
  * Whether the data directory is a restored copy that must be rolled back before the task can run.
  */
-function hasUnwantedRestore({ task, term, marks: { restored } }: LocalServerState): boolean {
+function hasUnwantedRestore({ task, term, markers: { restored } }: LocalServerState): boolean {
   if (restored === null) return false;
   switch (task?.kind) {
     case 'standby':
@@ -181,22 +181,24 @@ function planRestoreActions(
   facts: LocalServerState,
   { id, ...order }: InPlaceRestoreRequest,
 ): readonly InstanceAction[] {
-  const { postgres, marks, isSecluded } = facts;
-  const isDataPresent = marks.restored === id;
+  const { postgres, markers, isClientAccessDisabled } = facts;
+  const isDataPresent = markers.restored === id;
   switch (postgres.state) {
     case 'stopped':
-      if (isDataPresent && facts.missed === id) return [];
+      if (isDataPresent && facts.unreachedRestoreId === id) return [];
       return [
         isDataPresent
           ? { kind: 'start-restored', id }
           : { kind: 'restore', order: { id, ...order } },
       ];
     case 'primary':
-      return isDataPresent && isSecluded ? planReconfiguration(facts) : [{ kind: 'stop' }];
+      return isDataPresent && isClientAccessDisabled
+        ? planReconfiguration(facts)
+        : [{ kind: 'stop' }];
     case 'standby':
     case 'starting':
     case 'unknown':
-      return isDataPresent && isSecluded ? [] : [{ kind: 'stop' }];
+      return isDataPresent && isClientAccessDisabled ? [] : [{ kind: 'stop' }];
     case 'stopping':
       return [];
   }
@@ -208,10 +210,10 @@ function planRestoreActions(
  */
 function planWithoutAssignment({
   volume,
-  marks,
+  markers,
   postgres,
 }: LocalServerState): readonly InstanceAction[] {
-  const isIntact = !marks.isHalfRewound && marks.strayLsn === undefined;
+  const isIntact = !markers.isRewindInterrupted && markers.strayLsn === undefined;
   const isStandby = postgres.state === 'stopped' && postgres.standbySignal && isIntact;
   return volume.kind === 'tagged' && isStandby ? [{ kind: 'start-standby', upstream: null }] : [];
 }

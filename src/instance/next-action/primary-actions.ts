@@ -30,13 +30,13 @@ export function planPrimaryActions(
   task: Extract<AssignedTask, { kind: 'primary' }>,
 ): readonly InstanceAction[] {
   const { postgres } = facts;
-  if (facts.isSecluded && isPostgresRunning(postgres)) return [{ kind: 'stop' }];
+  if (facts.isClientAccessDisabled && isPostgresRunning(postgres)) return [{ kind: 'stop' }];
   switch (postgres.state) {
     case 'stopped':
       if (needsPromotion(postgres, task.forkAbove)) {
         return [{ kind: 'start-standby', upstream: null }];
       }
-      return facts.mayBegin ? [{ kind: 'start-primary' }] : [];
+      return facts.mayStartPrimary ? [{ kind: 'start-primary' }] : [];
     case 'standby':
       // A warm standby accepts no connections, so it can be neither promoted nor observed. Restart
       // it as a hot standby.
@@ -59,7 +59,7 @@ export function planPrimaryActions(
         ...planSlotXminRelease(facts, task.idleSlots),
         ...planReconfiguration(facts),
         ...planTermUpdate(facts),
-        ...(facts.marks.restored === null ? [] : [{ kind: 'keep-restored' } as const]),
+        ...(facts.markers.restored === null ? [] : [{ kind: 'keep-restored' } as const]),
       ];
     case 'unknown':
       return planUnresponsiveServerActions(facts, task);

@@ -30,7 +30,9 @@ export function planStandbyActions(
 ): readonly InstanceAction[] {
   const { upstream: assigned } = task;
   const upstream =
-    getStreamingSource(assigned).address === facts.misledBy ? withoutAddress(assigned) : assigned;
+    getStreamingSource(assigned).address === facts.unreachableAddress
+      ? withoutAddress(assigned)
+      : assigned;
   return [
     ...planRequestedReclone(facts, task, upstream),
     ...planForCurrentState(facts, task, upstream),
@@ -42,14 +44,14 @@ export function planStandbyActions(
  * start.
  */
 export function planRequestedReclone(
-  { marks, isToLeave }: LocalServerState,
+  { markers, mustDetach }: LocalServerState,
   { recloneFor: requestId }: Extract<AssignedTask, { kind: 'standby' }>,
   upstream: Upstream,
 ): readonly InstanceAction[] {
-  if (requestId === undefined || requestId === marks.reclonedFor || isToLeave) return [];
+  if (requestId === undefined || requestId === markers.reclonedFor || mustDetach) return [];
   // Postpone the reclone during an in-place restore. The reclone must replace the original data
   // directory, which the restore has moved aside.
-  if (marks.restored !== null) return [];
+  if (markers.restored !== null) return [];
   return [{ kind: 'reclone', upstream, because: 'a user requested a reclone', requestId }];
 }
 
@@ -66,13 +68,13 @@ function planForCurrentState(
     case 'primary':
       return [{ kind: 'stop' }];
     case 'standby':
-      if (facts.marks.strayLsn !== undefined && !facts.isToLeave) {
+      if (facts.markers.strayLsn !== undefined && !facts.mustDetach) {
         return [chooseRejoinAction(facts, upstream)];
       }
       return [
         // Switchover preparation is time-critical, so it comes first.
         ...planSwitchoverPreparation(facts, task.isRoleChanging),
-        ...(facts.isToLeave
+        ...(facts.mustDetach
           ? planDetach(facts)
           : [...planUpstreamChange(facts, upstream), ...planDivergenceCheck(facts, upstream)]),
         ...(facts.postgres.isWarm === true ? [] : planSqlActions(facts, task)),
@@ -81,7 +83,7 @@ function planForCurrentState(
         ...planRejoinCleanup(facts, upstream),
       ];
     case 'starting':
-      return facts.isToLeave
+      return facts.mustDetach
         ? []
         : [...planUpstreamChange(facts, upstream), ...planDivergenceCheck(facts, upstream)];
     case 'unknown':
@@ -104,8 +106,8 @@ const planSqlActions = (
   ...planSlotXminRelease(facts),
 ];
 
-const planDetach = ({ hasLeft }: LocalServerState): readonly InstanceAction[] =>
-  hasLeft ? [] : [{ kind: 'leave-upstream' }];
+const planDetach = ({ isDetached }: LocalServerState): readonly InstanceAction[] =>
+  isDetached ? [] : [{ kind: 'leave-upstream' }];
 
 const alignedStart = (upstream: Upstream): InstanceAction => ({
   kind: 'start-standby',
@@ -118,41 +120,41 @@ const alignedStart = (upstream: Upstream): InstanceAction => ({
  * cannot have diverged.
  */
 const isAligned = (
-  { postgres, marks, rejoin }: LocalServerState,
+  { postgres, markers, rejoin }: LocalServerState,
   { endsAt, upstream }: Extract<AssignedTask, { kind: 'standby' }>,
 ): boolean =>
   endsAt !== undefined &&
   postgres.state === 'stopped' &&
   postgres.control?.clusterState === 'shut down' &&
   postgres.control.endLsn === endsAt &&
-  !marks.isHalfRewound &&
-  marks.strayLsn === undefined &&
-  getRejoinState(rejoin, upstream).suspicion === null;
+  !markers.isRewindInterrupted &&
+  markers.strayLsn === undefined &&
+  getRejoinState(rejoin, upstream).replicationError === null;
 
 /**
  * Chooses how to rejoin the upstream. A standby is started directly, and any divergence is detected
  * afterwards. A former primary is checked for WAL divergence first.
  */
 function chooseRejoinAction(
-  { postgres, marks, rejoin, isToLeave }: LocalServerState,
+  { postgres, markers, rejoin, mustDetach }: LocalServerState,
   upstream: Upstream,
 ): InstanceAction {
-  const { strayLsn } = marks;
-  const { suspicion, failed, ...known } = getRejoinState(rejoin, upstream);
+  const { strayLsn } = markers;
+  const { replicationError, failed, ...known } = getRejoinState(rejoin, upstream);
   const standing: UpstreamComparison | null =
-    strayLsn === undefined ? known.standing : { kind: 'stray', fromLsn: strayLsn };
+    strayLsn === undefined ? known.comparison : { kind: 'stray', fromLsn: strayLsn };
   const isStandby = postgres.state === 'stopped' && postgres.standbySignal;
-  if (standing === null && !marks.isHalfRewound) {
-    if (isStandby && suspicion === null) {
+  if (standing === null && !markers.isRewindInterrupted) {
+    if (isStandby && replicationError === null) {
       // A restart must not reattach a standby that has to stay detached.
-      return { kind: 'start-standby', upstream: isToLeave ? null : upstream };
+      return { kind: 'start-standby', upstream: mustDetach ? null : upstream };
     }
-    return { kind: 'compare', upstream, suspicion };
+    return { kind: 'compare', upstream, replicationError };
   }
   const { name, because } = chooseRejoinMethod({
     upstream: upstream.server,
-    isHalfRewound: marks.isHalfRewound,
-    standing: standing ?? { kind: 'aligned' },
+    isRewindInterrupted: markers.isRewindInterrupted,
+    comparison: standing ?? { kind: 'aligned' },
     failed,
   });
   return name === 'start' ? { kind: 'start-standby', upstream } : { kind: name, upstream, because };
@@ -177,7 +179,7 @@ function planDivergenceCheck(
   if (streamProblem === null || !PERMANENT_STREAMING_FAILURES.includes(streamProblem.reason)) {
     return [];
   }
-  return [{ kind: 'compare', upstream, suspicion: streamProblem.message }];
+  return [{ kind: 'compare', upstream, replicationError: streamProblem.message }];
 }
 
 /**
@@ -185,23 +187,25 @@ function planDivergenceCheck(
  * its rejoin is complete as soon as it has reached a consistent state.
  */
 function planRejoinCleanup(
-  { postgres, marks, rejoin, streamProblem }: LocalServerState,
+  { postgres, markers, rejoin, streamProblem }: LocalServerState,
   { slot }: Upstream,
 ): readonly InstanceAction[] {
   if (postgres.state !== 'standby' || streamProblem !== null) return [];
-  return (isStreaming(postgres) || slot === null) && (marks.hasOldCopy || rejoin !== null)
+  return (isStreaming(postgres) || slot === null) && (markers.hasOldCopy || rejoin !== null)
     ? [{ kind: 'settle' }]
     : [];
 }
 
 function planUpstreamChange(
-  { upstream: known, isOutOfReach }: LocalServerState,
+  { upstream: known, isUpstreamUnreachable }: LocalServerState,
   upstream: Upstream,
 ): readonly InstanceAction[] {
   if (known === null || !isSameUpstream(known, upstream)) return [{ kind: 'follow', upstream }];
   const [from, to] = [getStreamingSource(known), getStreamingSource(upstream)];
-  if (isOutOfReach && from.address !== undefined && from.address === to.address) {
-    return [{ kind: 'follow', upstream: withoutAddress(upstream), misledBy: from.address }];
+  if (isUpstreamUnreachable && from.address !== undefined && from.address === to.address) {
+    return [
+      { kind: 'follow', upstream: withoutAddress(upstream), unreachableAddress: from.address },
+    ];
   }
   const isSameAddress = to.address === undefined || to.address === from.address;
   return isSameAddress ? [] : [{ kind: 'follow', upstream }];

@@ -152,7 +152,7 @@ export async function allowSuperuserLogins(
   context: ActionDependencies<'environment' | 'postgres' | 'state'>,
 ): Promise<void> {
   const { environment, postgres, state } = context;
-  state.set({ superusersFrom: await findOperatorNetworks(environment.operators) });
+  state.set({ superuserNetworks: await findOperatorNetworks(environment.operators) });
   const directory = dataDirectory(environment.dataVolume);
   await writeHbaFile(directory, await renderAssignedHba(context), async () => {
     await postgres.reload();
@@ -165,7 +165,7 @@ export async function renderAssignedHba({
   state,
 }: ActionDependencies<'environment' | 'state'>): Promise<string> {
   const settings = getAssignedSettings(state);
-  if (settings.isIsolated !== true) return renderHba(settings, state.values.superusersFrom);
+  if (settings.isIsolated !== true) return renderHba(settings, state.values.superuserNetworks);
   return renderRestoreInspectionHba(await findOperatorNetworks(environment.operators));
 }
 

@@ -107,7 +107,7 @@ export class DeclaredObjectsReconciler implements Worker {
     if (problem !== null && problem !== state.values.declared?.problem) {
       log.warn('Could not reconcile a role or database declared in the cluster file', { problem });
     }
-    state.set({ declared: { of: settings, problem, passwordsChanged } });
+    state.set({ declared: { settings, problem, passwordsChanged } });
   }
 
   /** Passwords by role name, omitting roles whose secret is not yet mounted. */

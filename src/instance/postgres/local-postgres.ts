@@ -82,7 +82,7 @@ export interface LocalPostgresOptions {
   /** Whether the data disk has hung for so long that a clean shutdown cannot be expected. */
   readonly isDiskHung?: () => boolean;
   /** Pauses a primary's clients and then runs `stop`. If absent, clients are not paused. */
-  readonly whileHeld?: (stop: () => Promise<void>) => Promise<void>;
+  readonly withClientsPaused?: (stop: () => Promise<void>) => Promise<void>;
   /** Called whenever any observable property may have changed. */
   readonly onChange: () => void;
 }
@@ -92,7 +92,7 @@ type StoppedReport = Extract<PostgresReport, { state: 'stopped' }>;
 
 const CONTROL_DATA_ERROR_CONTEXT = {
   attempted: "could not determine PostgreSQL's final LSN from pg_control and the WAL",
-  otherwise: 'ControlDataUnreadable',
+  fallbackReason: 'ControlDataUnreadable',
 };
 const SHUT_DOWN_POLL_MS = 5;
 /**
@@ -108,7 +108,7 @@ export class LocalPostgres {
   readonly #warm: WarmStandbyObserver;
   readonly #messages = new FailureLogCollector();
   readonly #streamFailures = new StreamingFailureTracker();
-  readonly subscriptionWords = new SubscriptionErrorLog();
+  readonly subscriptionErrors = new SubscriptionErrorLog();
   readonly #repeated = new RepeatedMessageFilter();
   readonly #fences = new FencingTracker();
   #phase: Phase = 'stopped';
@@ -125,9 +125,9 @@ export class LocalPostgres {
    */
   #lastWritten: StoppedReport | null = null;
   #isUnreadable = false;
-  #isStopWanted = false;
+  #isStopRequested = false;
   #mayWrite = false;
-  #isSecluded = false;
+  #isClientAccessDisabled = false;
   #recoveryBytes: number | null = null;
   #hasRun = false;
   /** Number of consecutive crashes. */
@@ -163,12 +163,12 @@ export class LocalPostgres {
    * written: it has no sessions by then, rejects connections, and only sends remaining WAL to the
    * standbys.
    */
-  get announced(): PostgresReport {
+  get externalReport(): PostgresReport {
     return this.#phase === 'stopping' ? (this.#lastWritten ?? this.report) : this.report;
   }
 
-  get rare(): ServerDetails | null {
-    return this.#phase === 'running' ? this.#observer.rare : null;
+  get details(): ServerDetails | null {
+    return this.#phase === 'running' ? this.#observer.details : null;
   }
 
   /**
@@ -180,7 +180,7 @@ export class LocalPostgres {
   }
 
   /** Whether streaming has failed for so long that the upstream's address may have changed. */
-  get isOutOfReach(): boolean {
+  get isUpstreamUnreachable(): boolean {
     const { isStreaming } = this.#observer;
     return (
       this.#streamFailures.findPersistentError(performance.now(), isStreaming, OUT_OF_REACH_MS) !==
@@ -192,8 +192,8 @@ export class LocalPostgres {
    * The latest query error if queries to the running server are failing persistently, otherwise
    * null.
    */
-  get silence(): ServerProblem | null {
-    const detail = this.#phase === 'running' ? this.#observer.silence : null;
+  get queryProblem(): ServerProblem | null {
+    const detail = this.#phase === 'running' ? this.#observer.persistentError : null;
     return detail === null ? null : explainQueryFailure(detail);
   }
 
@@ -209,7 +209,7 @@ export class LocalPostgres {
     if (detail === null) return null;
     const { code, message } = explainPostgresFailure(
       new OperatingError('transient', 'ProgramFailed', detail),
-      { attempted: 'could not stream WAL from the upstream', otherwise: 'NotStreaming' },
+      { attempted: 'could not stream WAL from the upstream', fallbackReason: 'NotStreaming' },
     ) as OperatingError;
     return { reason: code, message };
   }
@@ -228,13 +228,13 @@ export class LocalPostgres {
   }
 
   /** Whether the server was last started with client access disabled. */
-  get isSecluded(): boolean {
-    return this.#isSecluded;
+  get isClientAccessDisabled(): boolean {
+    return this.#isClientAccessDisabled;
   }
 
   /** Sets how often PostgreSQL's state is polled. */
-  set pollEveryMs(value: number) {
-    this.#observer.everyMs = value;
+  set pollIntervalMs(value: number) {
+    this.#observer.intervalMs = value;
   }
 
   /** Reads the control data of a stopped server. */
@@ -261,16 +261,17 @@ export class LocalPostgres {
 
   /**
    * Starts PostgreSQL and waits until it is ready. An abort ends the wait but leaves the server
-   * running. Set `isSecluded` if the server is isolated from applications and therefore needs no
-   * lease. Set `hasOtherSettings` when retrying with different settings, to skip the crash backoff.
+   * running. Set `isClientAccessDisabled` if the server is isolated from applications and therefore
+   * needs no lease. Set `hasOtherSettings` when retrying with different settings, to skip the crash
+   * backoff.
    */
   async start(
     abort: AbortSignal,
-    { isSecluded = false, hasOtherSettings = false } = {},
+    { isClientAccessDisabled = false, hasOtherSettings = false } = {},
   ): Promise<void> {
     const { directory, binDirectory, address } = this.#options;
     const fences = this.#fences.count;
-    this.#fences.throwIfAnySince(fences);
+    this.#fences.throwIfFencedSince(fences);
     const delayMs = hasOtherSettings ? 0 : restartDelayMs(this.#crashes);
     await sleep(delayMs, undefined, { signal: abort });
     await this.#createMissingTablespaceDirectories();
@@ -282,10 +283,10 @@ export class LocalPostgres {
     // There must be no `await` between these checks and the spawn, or a concurrent stop or fencing
     // request could be missed.
     abort.throwIfAborted();
-    this.#fences.throwIfAnySince(fences);
-    this.#isSecluded = isSecluded;
-    if (!isStandby && !isSecluded) this.#enableWrites(fences);
-    this.#isStopWanted = false;
+    this.#fences.throwIfFencedSince(fences);
+    this.#isClientAccessDisabled = isClientAccessDisabled;
+    if (!isStandby && !isClientAccessDisabled) this.#enableWrites(fences);
+    this.#isStopRequested = false;
     this.#messages.clear();
     this.#streamFailures.clear();
     const onLog = (entry: LogEntry): void => this.#handleLogEntry(entry);
@@ -302,14 +303,14 @@ export class LocalPostgres {
     this.#ended = this.#watchEnd(postmaster);
     await Promise.race([this.#watchReady(postmaster, isStandby), this.#ended, aborted(abort)]);
     abort.throwIfAborted();
-    this.#fences.throwIfAnySince(fences);
+    this.#fences.throwIfFencedSince(fences);
     if (!postmaster.hasExited) return;
     await this.#ended;
     throw explainPostgresFailure(
       new OperatingError('transient', 'ProgramFailed', this.#messages.startupError),
       {
         attempted: 'could not start PostgreSQL',
-        otherwise: 'StartFailed',
+        fallbackReason: 'StartFailed',
       },
     );
   }
@@ -332,7 +333,7 @@ export class LocalPostgres {
     const detail = `directory "${missing}" does not exist`;
     throw explainPostgresFailure(new OperatingError('transient', 'ProgramFailed', detail), {
       attempted: 'could not replay CREATE TABLESPACE',
-      otherwise: 'StartFailed',
+      fallbackReason: 'StartFailed',
     });
   }
 
@@ -345,10 +346,10 @@ export class LocalPostgres {
    * Escalates from fast to immediate shutdown to SIGKILL. Returns when all processes have exited.
    */
   async stop(limits: ShutdownTimeouts): Promise<void> {
-    const { whileHeld } = this.#options;
+    const { withClientsPaused } = this.#options;
     const stop = async (): Promise<void> => await this.#stop(limits);
-    if (whileHeld === undefined || this.report.state !== 'primary') await stop();
-    else await whileHeld(stop);
+    if (withClientsPaused === undefined || this.report.state !== 'primary') await stop();
+    else await withClientsPaused(stop);
   }
 
   async #stop(limits: ShutdownTimeouts): Promise<void> {
@@ -358,7 +359,7 @@ export class LocalPostgres {
       const message = 'PostgreSQL is not running, and its control data could not be read';
       throw new OperatingError('transient', 'ControlDataUnreadable', message);
     }
-    this.#isStopWanted = true;
+    this.#isStopRequested = true;
     if (this.#mayWrite && this.#options.isDiskHung?.() === true) {
       // Use SIGKILL. With any other signal, the postmaster would block while accessing
       // postmaster.pid and keep its port open.
@@ -376,7 +377,7 @@ export class LocalPostgres {
   }
 
   async #disconnectSubscribers(): Promise<void> {
-    if (this.rare?.logicalSlots.some(({ active }) => active) !== true) return;
+    if (this.details?.logicalSlots.some(({ active }) => active) !== true) return;
     await disconnectSubscribers(this.connection).catch((error: unknown) => {
       this.#options.log.info('Could not disconnect logical replication subscribers', {
         error: errorMessage(error),
@@ -391,7 +392,7 @@ export class LocalPostgres {
    */
   async fence(times: FencingDeadlines): Promise<void> {
     this.#options.meter?.fenced();
-    await this.#fences.during(async () => {
+    await this.#fences.track(async () => {
       const postmaster = this.#postmaster;
       if (postmaster === null) await killServerProcesses(this.#options.directory);
       else await this.#fence(postmaster, times);
@@ -401,12 +402,12 @@ export class LocalPostgres {
   /** Promotes the standby and returns as soon as it accepts writes. */
   async promote(): Promise<void> {
     const fences = this.#fences.count;
-    this.#fences.throwIfAnySince(fences);
+    this.#fences.throwIfFencedSince(fences);
     if (this.#postmaster?.hasExited === false) this.#enableWrites(fences);
     await this.connection.query(PROMOTE_SQL, { timeoutMs: QUERY_TIMEOUT_MS });
     this.#observer.isPromoting = true;
     try {
-      await waitForPromotion(this.connection, () => this.#fences.throwIfAnySince(fences));
+      await waitForPromotion(this.connection, () => this.#fences.throwIfFencedSince(fences));
     } finally {
       this.#observer.isPromoting = false;
     }
@@ -433,7 +434,7 @@ export class LocalPostgres {
   }
 
   /** Waits until a reloaded setting is visible to new statements. */
-  async untilSetting(name: string, value: string): Promise<void> {
+  async waitForSetting(name: string, value: string): Promise<void> {
     await waitForSetting(this.connection, name, value);
   }
 
@@ -443,12 +444,12 @@ export class LocalPostgres {
   }
 
   /** Refreshes the LSNs and other frequently changing state. */
-  async look(): Promise<void> {
+  async refreshStatus(): Promise<void> {
     await (this.#warm.report === null ? this.#observer.observe() : this.#warm.observe());
   }
 
   async #fence(postmaster: Postmaster, times: FencingDeadlines): Promise<void> {
-    this.#isStopWanted = true;
+    this.#isStopRequested = true;
     const isGone =
       this.#options.isDiskHung?.() === true
         ? postmaster.kill()
@@ -464,7 +465,7 @@ export class LocalPostgres {
   #enableWrites(fences: number): void {
     this.#setMayWrite(true);
     try {
-      this.#fences.throwIfAnySince(fences);
+      this.#fences.throwIfFencedSince(fences);
     } catch (error) {
       if (this.#postmaster === null) this.#setMayWrite(false);
       throw error;
@@ -479,7 +480,7 @@ export class LocalPostgres {
 
   /** Detects a manual promotion, so that the lease is enforced in that case too. */
   #observed(): void {
-    const isPrimary = this.#observer.running?.state === 'primary' && !this.#isSecluded;
+    const isPrimary = this.#observer.running?.state === 'primary' && !this.#isClientAccessDisabled;
     if (isPrimary && this.#postmaster?.hasExited === false) this.#mayWrite = true;
     this.#options.onChange();
   }
@@ -522,9 +523,9 @@ export class LocalPostgres {
     this.#setMayWrite(false);
     // An exit caused by a missing tablespace directory is not counted as a crash, so that several
     // such exits in a row do not trigger the backoff.
-    if (this.#isStopWanted) {
+    if (this.#isStopRequested) {
       if (exit.code === 0 && this.#readyAtMs !== Infinity) this.#crashes = 0;
-    } else if (!this.lacksDirectory) this.#noteCrash(exit);
+    } else if (!this.lacksDirectory) this.#recordCrash(exit);
     try {
       await this.inspect();
     } catch (error) {
@@ -570,7 +571,7 @@ export class LocalPostgres {
     this.#warm.end();
   }
 
-  #noteCrash(exit: PostmasterExit): void {
+  #recordCrash(exit: PostmasterExit): void {
     this.#crashes = countConsecutiveCrashes(this.#crashes, performance.now() - this.#readyAtMs);
     this.#options.meter?.crashed();
     this.#options.log.error('PostgreSQL exited unexpectedly', { ...exit });
@@ -585,7 +586,7 @@ export class LocalPostgres {
     const { severity, level, message, fields } = entry;
     const nowMs = performance.now();
     this.#messages.add(entry);
-    this.subscriptionWords.add(entry, nowMs);
+    this.subscriptionErrors.add(entry, nowMs);
     if (isCrashRestartMessage(entry)) {
       const detail = this.#messages.takeCrash() ?? 'a server process crashed';
       this.#options.onInterruption?.('SessionsEnded', `terminated all sessions: ${detail}`);

@@ -41,7 +41,7 @@ export interface LogicalReplicationReconcilerOptions {
   readonly binDirectory: string;
   readonly secretsDirectory: string;
   readonly state: LocalState;
-  readonly postgres: Pick<LocalPostgres, 'report' | 'subscriptionWords'>;
+  readonly postgres: Pick<LocalPostgres, 'report' | 'subscriptionErrors'>;
   /** Whether a dump is being loaded. */
   readonly isLoading: () => boolean;
   readonly log: Log;
@@ -146,7 +146,8 @@ export class LogicalReplicationReconciler implements Worker {
         subscriptions: desired.subscriptions,
         isSynchronous: desired.isSynchronous === true,
         passwordOf: (secret) => passwords.get(secret) ?? null,
-        wordsOf: (name) => postgres.subscriptionWords.of(name, performance.now()),
+        getRecentError: (name) =>
+          postgres.subscriptionErrors.getRecentError(name, performance.now()),
       },
     );
     const done = [...published.done, ...subscribed.done];
@@ -157,7 +158,7 @@ export class LogicalReplicationReconciler implements Worker {
     const subscriptions = this.#hideTransientProblems(subscribed.subscriptions);
     const tables = published.withoutIdentity;
     const withoutIdentity = { count: tables.length, names: tables.slice(0, MAX_LISTED_NAMES) };
-    state.set({ logical: { of: desired, problem, subscriptions, withoutIdentity } });
+    state.set({ logical: { settings: desired, problem, subscriptions, withoutIdentity } });
     return done.length > 0;
   }
 
@@ -173,9 +174,11 @@ export class LogicalReplicationReconciler implements Worker {
         .filter(({ problem }) => problem !== null)
         .map((each) => [keyOf(each), this.#failingSince.get(keyOf(each)) ?? nowMs]),
     );
-    return found.map(({ mayPass, ...each }) => {
-      const sinceMs = this.#failingSince.get(keyOf({ mayPass, ...each })) ?? nowMs;
-      return mayPass && nowMs - sinceMs < ERROR_REPORT_DELAY_MS ? { ...each, problem: null } : each;
+    return found.map(({ mayBeTransient, ...each }) => {
+      const sinceMs = this.#failingSince.get(keyOf({ mayBeTransient, ...each })) ?? nowMs;
+      return mayBeTransient && nowMs - sinceMs < ERROR_REPORT_DELAY_MS
+        ? { ...each, problem: null }
+        : each;
     });
   }
 

@@ -84,9 +84,9 @@ export class PostgresObserver {
   #lastNotified = '';
   #notifiedAtMs = -Infinity;
   /** The latest query error, and when the failures began. */
-  #queryFailure: { readonly words: string; readonly sinceMs: number } | null = null;
+  #queryFailure: { readonly message: string; readonly sinceMs: number } | null = null;
   #streamEndsAtMs = -Infinity;
-  #everyMs = OBSERVE_EVERY_MS;
+  #intervalMs = OBSERVE_EVERY_MS;
   /**
    * Set during a promotion to slow down this observer. The promotion needs the CPU and already
    * polls the server every few milliseconds.
@@ -119,23 +119,23 @@ export class PostgresObserver {
     return this.#running;
   }
 
-  get rare(): ServerDetails | null {
+  get details(): ServerDetails | null {
     return this.#details;
   }
 
   /** The latest error if polls have been failing for `SILENT_MS`, otherwise null. */
-  get silence(): string | null {
-    const { words, sinceMs } = this.#queryFailure ?? { words: null, sinceMs: Infinity };
-    return performance.now() - sinceMs < SILENT_MS ? null : words;
+  get persistentError(): string | null {
+    const { message, sinceMs } = this.#queryFailure ?? { message: null, sinceMs: Infinity };
+    return performance.now() - sinceMs < SILENT_MS ? null : message;
   }
 
   get isStreaming(): boolean {
     return this.#running?.state === 'standby' && this.#running.receiver?.status === 'streaming';
   }
 
-  set everyMs(value: number) {
-    if (value === this.#everyMs) return;
-    this.#everyMs = value;
+  set intervalMs(value: number) {
+    if (value === this.#intervalMs) return;
+    this.#intervalMs = value;
     this.#wake();
   }
 
@@ -165,9 +165,10 @@ export class PostgresObserver {
 
   async observe(): Promise<void> {
     try {
-      const rare = performance.now() >= this.#detailsDueAtMs ? await this.#observeDetails() : null;
+      const details =
+        performance.now() >= this.#detailsDueAtMs ? await this.#observeDetails() : null;
       const running = await observeServer(this.connection, this.#details?.pendingRestart ?? []);
-      if (rare !== null) this.#slotCopies.accelerate(running, rare);
+      if (details !== null) this.#slotCopies.triggerSync(running, details);
       if (!(await this.#trackTimeline(running))) return;
       const { freeBytes, connections } = this.#details ?? {};
       const observed = {
@@ -185,7 +186,7 @@ export class PostgresObserver {
       if (!this.#shouldNotify()) return;
     } catch (error) {
       this.#queryFailure = {
-        words: errorMessage(error),
+        message: errorMessage(error),
         sinceMs: this.#queryFailure?.sinceMs ?? performance.now(),
       };
       if (this.#running !== null && !this.#run.signal.aborted) {
@@ -222,10 +223,10 @@ export class PostgresObserver {
     // Set the next refresh time before running the query, so that a concurrent reload can still
     // schedule an earlier refresh.
     this.#detailsDueAtMs = beganAtMs + DETAILS_INTERVAL_MS;
-    const rare = await observeServerDetails(this.connection, this.#directory, this.#provision());
-    this.#details = rare;
+    const details = await observeServerDetails(this.connection, this.#directory, this.#provision());
+    this.#details = details;
     this.#detailsQueriedAtMs = beganAtMs;
-    return rare;
+    return details;
   }
 
   /**
@@ -312,7 +313,9 @@ export class PostgresObserver {
     if (this.#running?.state === 'standby' && ageMs < forMs) {
       return Math.max(SETTLING_POLL_MS, ageMs * SETTLING_POLL_SHARE);
     }
-    const everyMs = this.isStreaming ? Math.max(this.#everyMs, STREAMING_POLL_MS) : this.#everyMs;
+    const everyMs = this.isStreaming
+      ? Math.max(this.#intervalMs, STREAMING_POLL_MS)
+      : this.#intervalMs;
     if (this.hasSeenReload) return everyMs;
     return Math.min(everyMs, Math.max(0, this.#reloadedAtMs - performance.now()));
   }

@@ -43,7 +43,7 @@ export class SlotSyncTrigger {
   }
 
   /** Triggers slot synchronization in the background, so that the observer is not blocked. */
-  accelerate(
+  triggerSync(
     running: RunningServerReport,
     { logicalSlots, slotCopier, lacksSlotCopier }: ServerDetails,
   ): void {

@@ -79,10 +79,10 @@ export async function startStandby(
     | 'log'
     | 'machine'
     | 'postgres'
-    | 'room'
+    | 'diskSpace'
     | 'secrets'
     | 'state'
-    | 'strays'
+    | 'walConsistency'
   >,
   { upstream, isAligned }: Extract<InstanceAction, { kind: 'start-standby' }>,
   signal: AbortSignal,
@@ -109,14 +109,14 @@ export async function startStandby(
   }, STUCK_POLL_MS);
   try {
     await startPostgres(context, AbortSignal.any([signal, stuck.signal]), {
-      ...(historyFetched === undefined ? {} : { beforehand: historyFetched }),
+      ...(historyFetched === undefined ? {} : { prerequisite: historyFetched }),
     });
   } catch (error) {
     if (stuck.signal.aborted && !signal.aborted) return;
     const isSuspicious =
       error instanceof OperatingError && PERMANENT_STREAMING_FAILURES.includes(error.code);
     if (known !== null && isSuspicious) {
-      state.set({ rejoin: { ...known, suspicion: error.message } });
+      state.set({ rejoin: { ...known, replicationError: error.message } });
     }
     throw error;
   } finally {
@@ -130,26 +130,26 @@ export async function startStandby(
  */
 export async function startPostgres(
   context: ActionDependencies<
-    'archive' | 'backups' | 'environment' | 'log' | 'machine' | 'postgres' | 'room' | 'state'
+    'archive' | 'backups' | 'environment' | 'log' | 'machine' | 'postgres' | 'diskSpace' | 'state'
   >,
   signal: AbortSignal,
   {
-    beforehand,
+    prerequisite,
     ...options
-  }: { readonly isSecluded?: boolean; readonly beforehand?: Promise<void> } = {},
+  }: { readonly isClientAccessDisabled?: boolean; readonly prerequisite?: Promise<void> } = {},
 ): Promise<void> {
   const { environment, postgres, archive, state } = context;
-  await context.room.beforeStart();
+  await context.diskSpace.beforeStart();
   await openArchive(context);
   archive.withhold(false);
   const directory = dataDirectory(environment.dataVolume);
-  const isPrimary = options.isSecluded !== true && !(await hasStandbySignal(directory));
+  const isPrimary = options.isClientAccessDisabled !== true && !(await hasStandbySignal(directory));
   const { task } = state.values.assignment ?? {};
-  const isAboutToChange = task?.kind === 'standby' && task.isRoleChanging === true;
-  await writeRecoveryConfig(directory, { isPrimary, isAboutToChange });
+  const isRoleChangeImminent = task?.kind === 'standby' && task.isRoleChanging === true;
+  await writeRecoveryConfig(directory, { isPrimary, isRoleChangeImminent });
   await clearStaleTimelineWal(context);
   const starting = async (how = {}): Promise<void> => {
-    await beforehand;
+    await prerequisite;
     await postgres.start(signal, { ...options, ...how });
   };
   const sync = task?.kind === 'primary' || task?.kind === 'standby' ? task.sync : null;
@@ -161,18 +161,18 @@ export async function startPostgres(
     isPasswordChanged: null,
     settingsApplied: null,
     syncApplied,
-    awaited: await readSynchronizedSlots(directory),
-    hasLeft: false,
-    isReadyToChange: isAboutToChange,
+    synchronizedSlots: await readSynchronizedSlots(directory),
+    isDetached: false,
+    isPreparedForSwitchover: isRoleChangeImminent,
   });
-  state.noteRestart();
+  state.recordRestart();
   try {
     if (state.values.assignment === null) await starting();
     else state.set({ settingsApplied: await applyAssignedSettings(context, starting) });
   } catch (error) {
     // Do not fall back to the previous settings, which would allow clients to connect to the
     // isolated server.
-    if (options.isSecluded === true) throw error;
+    if (options.isClientAccessDisabled === true) throw error;
     await startWithPreviousSettings(context, error, { starting, signal });
   }
   await saveFallbackSettings(directory);

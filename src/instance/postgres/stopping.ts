@@ -75,7 +75,7 @@ export class FencingTracker {
     return this.#count;
   }
 
-  async during(fence: () => Promise<void>): Promise<void> {
+  async track(fence: () => Promise<void>): Promise<void> {
     this.#count += 1;
     this.#inProgress += 1;
     try {
@@ -85,7 +85,7 @@ export class FencingTracker {
     }
   }
 
-  throwIfAnySince(count: number): void {
+  throwIfFencedSince(count: number): void {
     if (count === this.#count && this.#inProgress === 0) return;
     const message = 'the operation was aborted because PostgreSQL was fenced';
     throw new OperatingError('stale', 'Fenced', message);

@@ -53,7 +53,7 @@ const REMOVED = /requested WAL segment \w+ has already been removed/;
 const REMOVED_LASTING_MS = 10_000;
 
 interface Failures {
-  readonly words: string;
+  readonly message: string;
   readonly sinceMs: number;
   readonly lastMs: number;
 }
@@ -73,7 +73,7 @@ export class StreamingFailureTracker {
 
   add(words: string, nowMs: number): void {
     if (REMOVED.test(words)) {
-      const isSame = this.#removed?.words === words;
+      const isSame = this.#removed?.message === words;
       this.#removed = next(isSame ? this.#removed : null, words, nowMs);
     } else {
       const isOver = nowMs - (this.#others?.lastMs ?? 0) > OVER_AFTER_MS;
@@ -96,11 +96,11 @@ export class StreamingFailureTracker {
   }
 }
 
-const next = (before: Failures | null, words: string, nowMs: number): Failures => ({
-  words,
+const next = (before: Failures | null, message: string, nowMs: number): Failures => ({
+  message,
   sinceMs: before?.sinceMs ?? nowMs,
   lastMs: nowMs,
 });
 
 const persistentMessage = (failures: Failures | null, forMs: number): string | null =>
-  failures !== null && failures.lastMs - failures.sinceMs >= forMs ? failures.words : null;
+  failures !== null && failures.lastMs - failures.sinceMs >= forMs ? failures.message : null;

@@ -18,7 +18,7 @@ const FAILURES: readonly string[] = ['ERROR', 'FATAL'];
 export class SubscriptionErrorLog {
   /** Subscription names by worker PID. */
   readonly #subscriptions = new Map<string, string>();
-  readonly #failures = new Map<string, { readonly words: string; readonly atMs: number }>();
+  readonly #failures = new Map<string, { readonly message: string; readonly atMs: number }>();
 
   add({ level, message, fields }: LogEntry, nowMs: number): void {
     const { pid, backend = '' } = fields;
@@ -34,14 +34,14 @@ export class SubscriptionErrorLog {
     }
     const subscription = this.#subscriptions.get(pid);
     if (subscription === undefined || !FAILURES.includes(level)) return;
-    this.#failures.set(subscription, { words: message, atMs: nowMs });
+    this.#failures.set(subscription, { message, atMs: nowMs });
   }
 
   /** The subscription's latest error, or null if it has not failed recently. */
-  of(subscription: string, nowMs: number): string | null {
+  getRecentError(subscription: string, nowMs: number): string | null {
     const failure = this.#failures.get(subscription);
     if (failure === undefined) return null;
-    if (nowMs - failure.atMs <= KEPT_MS) return failure.words;
+    if (nowMs - failure.atMs <= KEPT_MS) return failure.message;
     this.#failures.delete(subscription);
     return null;
   }

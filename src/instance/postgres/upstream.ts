@@ -36,7 +36,7 @@ export async function configureUpstream(
     copiesSlots,
   });
   archive.withhold(false);
-  state.set({ upstream, hasLeft: false });
+  state.set({ upstream, isDetached: false });
 }
 
 /**
@@ -64,12 +64,12 @@ export async function detachFromUpstream(
   const directory = dataDirectory(environment.dataVolume);
   const end = async (): Promise<void> => {
     await postgres.endStream(signal);
-    await postgres.look();
+    await postgres.refreshStatus();
   };
   // Wait for both operations even if one fails. An aborted action is retried immediately, and the
   // retry must not overlap with them.
   await allDone([writeUpstreamConfig(directory, null, machine, { copiesSlots }), end()]);
-  state.set({ hasLeft: true });
+  state.set({ isDetached: true });
   await postgres.reload({ isReported: false });
   postgres.forgetStreamFailures();
 }

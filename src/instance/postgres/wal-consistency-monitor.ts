@@ -41,7 +41,7 @@ interface UnverifiedPage {
   readonly page: WalSegmentSlice;
   /** The replay position reached before streaming began, or null if not yet observed. */
   readonly replayedLsn: Lsn | null;
-  readonly isStreamedOver: boolean;
+  readonly hasStreamingStarted: boolean;
 }
 
 const POLL_INTERVAL_MS = 1000;
@@ -69,7 +69,7 @@ export class WalConsistencyMonitor implements Worker {
     this.#unverifiedPage =
       own === null || page === null
         ? null
-        : { own, page, replayedLsn: null, isStreamedOver: false };
+        : { own, page, replayedLsn: null, hasStreamingStarted: false };
   }
 
   /**
@@ -78,7 +78,7 @@ export class WalConsistencyMonitor implements Worker {
    */
   isEnabled(): boolean {
     const { report } = this.#options.postgres;
-    if (report.state === 'standby') this.#noteReplay(report);
+    if (report.state === 'standby') this.#recordReplay(report);
     return report.state === 'standby' && report.isWarm !== true;
   }
 
@@ -102,12 +102,12 @@ export class WalConsistencyMonitor implements Worker {
     }
   }
 
-  #noteReplay({ receiver, replayedLsn }: StandbyReport): void {
-    if (this.#unverifiedPage === null || this.#unverifiedPage.isStreamedOver) return;
+  #recordReplay({ receiver, replayedLsn }: StandbyReport): void {
+    if (this.#unverifiedPage === null || this.#unverifiedPage.hasStreamingStarted) return;
     this.#unverifiedPage =
       receiver === null
         ? { ...this.#unverifiedPage, replayedLsn }
-        : { ...this.#unverifiedPage, isStreamedOver: true };
+        : { ...this.#unverifiedPage, hasStreamingStarted: true };
   }
 
   #isDue(report: StandbyReport): boolean {
@@ -123,8 +123,8 @@ export class WalConsistencyMonitor implements Worker {
   async #compare({ replayedLsn, timeline }: StandbyReport): Promise<void> {
     const { environment, secrets, state, log } = this.#options;
     const { dataVolume, binDirectory } = environment;
-    const { upstream, marks } = state.values;
-    if (upstream === null || upstream.slot === null || marks.strayLsn !== undefined) return;
+    const { upstream, markers } = state.values;
+    if (upstream === null || upstream.slot === null || markers.strayLsn !== undefined) return;
     const directory = dataDirectory(dataVolume);
     const path = join(directory, 'pg_wal');
     const { segmentBytes } = await readControlFields(directory, binDirectory);
@@ -143,7 +143,7 @@ export class WalConsistencyMonitor implements Worker {
       strayLsn,
     });
     await recordWalMismatchLsn(dataVolume, strayLsn);
-    state.set({ marks: await readVolumeMarkers(dataVolume) });
+    state.set({ markers: await readVolumeMarkers(dataVolume) });
   }
 
   async #strayAtStart(upstreamContext: UpstreamContext): Promise<Lsn | null> {

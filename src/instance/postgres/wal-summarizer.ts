@@ -18,7 +18,7 @@ import { type Worker } from '../workers/worker';
 export interface WalSummarizerControllerOptions {
   readonly directory: string;
   readonly majorVersion: number;
-  readonly postgres: Pick<LocalPostgres, 'connection' | 'report' | 'reload' | 'untilSetting'>;
+  readonly postgres: Pick<LocalPostgres, 'connection' | 'report' | 'reload' | 'waitForSetting'>;
   readonly log: Log;
 }
 
@@ -52,7 +52,7 @@ export class WalSummarizerController implements Worker {
   /**
    * Signals the WAL summarizer repeatedly ahead of a possible promotion, to keep its backlog small.
    */
-  async stayAwake(isWanted: boolean): Promise<void> {
+  async setKeepAwake(isWanted: boolean): Promise<void> {
     this.#stopWaking();
     if (!isWanted || !this.#hasSummaries) return;
     const { pid } = await this.#queryStatus();
@@ -142,7 +142,7 @@ export class WalSummarizerController implements Worker {
     });
     await writeFileDurably(join(directory, WAL_SUMMARY_CONFIG_FILE), renderWalSummaryConfig(true));
     await postgres.reload();
-    await postgres.untilSetting('summarize_wal', 'off');
+    await postgres.waitForSetting('summarize_wal', 'off');
   }
 
   /** Re-enables summarization, even if an earlier instance manager disabled it. */

@@ -41,13 +41,13 @@ const MISSING_SEGMENT = /requested WAL segment ([0-9A-F]{24})/;
 /** Runs the WAL divergence check and stores the result, which determines the rejoin method. */
 export async function runUpstreamComparison(
   context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
-  { upstream, suspicion }: Extract<InstanceAction, { kind: 'compare' }>,
+  { upstream, replicationError }: Extract<InstanceAction, { kind: 'compare' }>,
   signal: AbortSignal,
 ): Promise<void> {
   const { state } = context;
-  const standing = await compareWalWithUpstream(context, upstream, suspicion, signal);
+  const standing = await compareWalWithUpstream(context, upstream, replicationError, signal);
   const before = getRejoinState(state.values.rejoin, upstream);
-  state.set({ rejoin: applyComparisonResult({ ...before, suspicion }, standing) });
+  state.set({ rejoin: applyComparisonResult({ ...before, replicationError }, standing) });
 }
 
 /**
@@ -57,7 +57,7 @@ export async function runUpstreamComparison(
 export async function compareWalWithUpstream(
   context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
   upstream: Upstream,
-  suspicion: string | null,
+  replicationError: string | null,
   signal: AbortSignal,
 ): Promise<UpstreamComparison> {
   const { postgres, secrets } = context;
@@ -67,20 +67,20 @@ export async function compareWalWithUpstream(
   const isStopped = postgres.report.state === 'stopped';
   if (!isStopped) await postgres.stop(STOP_LIMITS);
   const own = await readLocalWalState(context);
-  const seen = isStopped ? before : await queryUpstream();
-  const fork = findForkPoint(own, seen);
+  const timelineInfo = isStopped ? before : await queryUpstream();
+  const fork = findForkPoint(own, timelineInfo);
   if (fork === 'unrelated') throw noCommonTimelineError(upstream);
   const strayLsn = await findAndRecordWalMismatch(context, own, {
     upstream,
     password: secrets.replication,
-    seen,
+    timelineInfo,
   });
   if (strayLsn !== null) return { kind: 'stray', fromLsn: strayLsn };
-  if (fork === 'endless') assertNotAhead(own, seen, upstream);
+  if (fork === 'endless') assertNotAhead(own, timelineInfo, upstream);
   else if (await extendsPastFork(context, own, fork, signal)) {
     return { kind: 'diverged', fork };
   } else await recordLosslessRejoin(context);
-  const segment = MISSING_SEGMENT.exec(suspicion ?? '')?.[1];
+  const segment = MISSING_SEGMENT.exec(replicationError ?? '')?.[1];
   if (segment === undefined || (await upstreamHasSegment(upstream, secrets.replication, segment))) {
     return { kind: 'aligned' };
   }
@@ -105,7 +105,7 @@ export async function findAndRecordWalMismatch(
     const strayLsn = await findWalMismatchBeforeLsn(control.endLsn, own, upstreamContext);
     if (strayLsn === null) return null;
     await recordWalMismatchLsn(dataVolume, strayLsn);
-    state.set({ marks: await readVolumeMarkers(dataVolume) });
+    state.set({ markers: await readVolumeMarkers(dataVolume) });
     return strayLsn;
   } catch (error) {
     log.warn('Could not compare WAL with the upstream', { error: errorMessage(error) });
@@ -223,6 +223,6 @@ async function queryUpstreamOrExplain(
   } catch (error) {
     const { server, host, port } = upstream;
     const attempted = `could not query upstream ${server} (${host}:${port})`;
-    throw explainPostgresFailure(error, { attempted, otherwise: 'UpstreamUnreachable' });
+    throw explainPostgresFailure(error, { attempted, fallbackReason: 'UpstreamUnreachable' });
   }
 }

@@ -11,11 +11,11 @@ export async function completeRejoin(
 ): Promise<void> {
   const { dataVolume } = environment;
   state.set({ rejoin: null });
-  if (!state.values.marks.hasOldCopy) return;
+  if (!state.values.markers.hasOldCopy) return;
   state.set({ busy: 'removing the old data directory after a reclone' });
   try {
     await removeOldDataDirectory(dataVolume, signal);
   } finally {
-    state.set({ marks: await readVolumeMarkers(dataVolume), busy: null });
+    state.set({ markers: await readVolumeMarkers(dataVolume), busy: null });
   }
 }

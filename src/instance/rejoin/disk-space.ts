@@ -8,9 +8,9 @@ export interface DataVolumeSpaceRequirement {
   /** Stable error code, e.g. `NoRoomToRewind`. */
   readonly reason: string;
   /** The error message prefix, which names the operation that failed. */
-  readonly what: string;
+  readonly errorPrefix: string;
   readonly bytes: number;
-  readonly advice: string;
+  readonly hint: string;
 }
 
 /** Headroom for other servers on the same file system and for WAL written in the meantime. */
@@ -30,9 +30,9 @@ export async function requireDataVolumeSpace(
   const neededBytes = requirement.bytes + SPARE_BYTES;
   if (freeBytes >= neededBytes) return;
   const message =
-    `${requirement.what}: not enough disk space on the data volume ` +
+    `${requirement.errorPrefix}: not enough disk space on the data volume ` +
     `(about ${megabytes(neededBytes)} MB required, ${megabytes(freeBytes)} MB free). ` +
-    `Nothing was changed. ${requirement.advice}`;
+    `Nothing was changed. ${requirement.hint}`;
   throw new OperatingError('refused', requirement.reason, message);
 }
 

@@ -62,7 +62,7 @@ export async function saveDivergedWal(
 ): Promise<WalDivergence | null> {
   const { volume, own, fork, source, term, now } = options;
   const summary = await summarizeDivergedWal(timelineRangesAfterFork(own, fork), source);
-  if (summary.isWhole && summary.commits + summary.prepared === 0) return null;
+  if (summary.isComplete && summary.commits + summary.prepared === 0) return null;
   const known = await readLatestDivergence(volume);
   if (known !== null && isSame(known, fork, summary)) return known;
   const toLsn =
@@ -106,9 +106,9 @@ async function writeFolder(
   const parts = ends.flatMap((end) => listSegmentFiles(end, source.segmentBytes));
   await requireDataVolumeSpace(volume, {
     reason: 'NoRoomToKeepWal',
-    what: `could not save the diverged WAL that exists only on this server (${divergence.transactions} transactions)`,
+    errorPrefix: `could not save the diverged WAL that exists only on this server (${divergence.transactions} transactions)`,
     bytes: parts.reduce((sum, { usedBytes }) => sum + usedBytes, 0),
-    advice: 'Free up disk space on the data volume',
+    hint: 'Free up disk space on the data volume',
   });
   const folder = divergedWalDirectory(volume);
   const unfinished = join(folder, UNFINISHED);

@@ -31,12 +31,12 @@ export async function clearStaleTimelineWal(
  */
 export async function clearStaleWalBeforeStandbyStart(
   context: ActionDependencies<
-    'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state' | 'strays'
+    'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state' | 'walConsistency'
   >,
   upstream: Upstream | null,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const { environment, log, postgres, secrets, state, strays } = context;
+  const { environment, log, postgres, secrets, state, walConsistency } = context;
   const { report } = postgres;
   if (report.state !== 'stopped' || report.control === null) return true;
   const { systemIdentifier } = report.control;
@@ -52,10 +52,12 @@ export async function clearStaleWalBeforeStandbyStart(
     const fields = { upstream: source.server, error: errorMessage(upstreamContext) };
     log.info('Could not query the upstream; postponing the WAL consistency check', fields);
     const own = (await hasBackupLabel(directory)) ? null : await readLocalWalState(context);
-    await strays.begin(own === null ? null : { ...own, wal: await getWalDirectory(context) });
+    await walConsistency.begin(
+      own === null ? null : { ...own, wal: await getWalDirectory(context) },
+    );
     return true;
   }
-  await strays.begin(null);
+  await walConsistency.begin(null);
   return await verifyAgainstUpstream(context, upstreamContext);
 }
 

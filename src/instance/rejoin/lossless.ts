@@ -15,7 +15,9 @@ export function findPrimaryTermWithIntactWal(
   marks: VolumeMarkers,
 ): number | null {
   const wasPrimary = postgres.state === 'stopped' && !postgres.standbySignal;
-  return wasPrimary && !marks.isHalfRewound && marks.restored === null ? marks.primaryTerm : null;
+  return wasPrimary && !marks.isRewindInterrupted && marks.restored === null
+    ? marks.primaryTerm
+    : null;
 }
 
 /**
@@ -31,5 +33,5 @@ export async function recordLosslessRejoin({
   if (findPrimaryTermWithIntactWal(postgres.report, await readVolumeMarkers(dataVolume)) !== null) {
     await markTermLossless(dataVolume);
   }
-  state.set({ marks: await readVolumeMarkers(dataVolume) });
+  state.set({ markers: await readVolumeMarkers(dataVolume) });
 }

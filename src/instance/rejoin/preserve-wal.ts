@@ -33,8 +33,8 @@ export async function preserveDivergedWal(
  * term as primary. For a standby, it is the term before the current one.
  */
 function getDivergedTerm({ postgres, state }: ActionDependencies<'postgres' | 'state'>): number {
-  const { assignment, marks } = state.values;
+  const { assignment, markers } = state.values;
   const before = (assignment?.term ?? 1) - 1;
   const wasPrimary = postgres.report.state === 'stopped' && !postgres.report.standbySignal;
-  return wasPrimary ? (marks.primaryTerm ?? before) : before;
+  return wasPrimary ? (markers.primaryTerm ?? before) : before;
 }

@@ -45,7 +45,7 @@ export async function recloneDataDirectory(
   const { dataVolume } = environment;
   // Check the disk space first, so that the server is not stopped for a clone that cannot fit.
   if (requestId !== undefined) await requireSpaceToReclone(context, upstream);
-  if (!state.values.marks.isHalfRewound) {
+  if (!state.values.markers.isRewindInterrupted) {
     const standing = await tryCompareWithUpstream(context, { upstream, requestId }, signal);
     if (standing?.kind === 'diverged') await preserveDivergedWal(context, standing.fork, signal);
   }
@@ -61,7 +61,7 @@ export async function recloneDataDirectory(
     await removeStagingDirectory(dataVolume);
     throw error;
   }
-  state.set({ marks: await readVolumeMarkers(dataVolume), rejoin: null });
+  state.set({ markers: await readVolumeMarkers(dataVolume), rejoin: null });
 }
 
 /**
@@ -99,8 +99,9 @@ async function refuseSecondOldCopy({
   environment,
   state,
 }: ActionDependencies<'environment' | 'state'>): Promise<void> {
-  const { marks } = state.values;
-  if (!marks.hasOldCopy || (await hasStandbySignal(dataDirectory(environment.dataVolume)))) return;
+  const { markers } = state.values;
+  if (!markers.hasOldCopy || (await hasStandbySignal(dataDirectory(environment.dataVolume))))
+    return;
   const message =
     'could not reclone: the data volume already contains a previous data directory, pgdata.old, and the server has run as primary since that directory was saved. ' +
     'Nothing was changed. Inspect pgdata and pgdata.old, and remove pgdata.old if it is no longer needed';
@@ -115,9 +116,9 @@ async function requireSpaceToReclone(
   const { dataBytes } = await queryUpstreamSize(upstream, secrets.replication);
   await requireDataVolumeSpace(dataVolume, {
     reason: 'NoRoomToReclone',
-    what: `could not reclone ${server} from ${upstream.server} while keeping the existing data`,
+    errorPrefix: `could not reclone ${server} from ${upstream.server} while keeping the existing data`,
     bytes: dataBytes * GROWTH,
-    advice:
+    hint:
       'Free up disk space on the volume. Alternatively, to discard the existing data, empty the volume and run ' +
       `pgswarm reclone ${cluster} ${server}`,
   });

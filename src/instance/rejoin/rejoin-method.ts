@@ -23,11 +23,11 @@ export type UpstreamComparison =
 export interface RejoinState {
   readonly upstream: Upstream;
   /** The result of the WAL divergence check, or null if there is no current result. */
-  readonly standing: UpstreamComparison | null;
+  readonly comparison: UpstreamComparison | null;
   /** The error that kept PostgreSQL from following the upstream, or null if there was none. */
-  readonly suspicion: string | null;
+  readonly replicationError: string | null;
   /** Whether a previous check after a replication failure found no WAL divergence. */
-  readonly isAcquitted: boolean;
+  readonly isDivergenceRuledOut: boolean;
   /** Error messages from failed attempts, keyed by rejoin method. */
   readonly failed: Readonly<Partial<Record<RejoinMethodName, string>>>;
 }
@@ -42,8 +42,8 @@ export interface RejoinMethod {
 
 export interface RejoinContext {
   readonly upstream: string;
-  readonly isHalfRewound: boolean;
-  readonly standing: UpstreamComparison;
+  readonly isRewindInterrupted: boolean;
+  readonly comparison: UpstreamComparison;
   readonly failed: RejoinState['failed'];
 }
 
@@ -71,7 +71,13 @@ export function chooseRejoinMethod(facts: RejoinContext): RejoinMethod {
 /** Returns the rejoin state for this upstream, starting afresh if the upstream has changed. */
 export function getRejoinState(known: RejoinState | null, upstream: Upstream): RejoinState {
   if (known !== null && isSameUpstream(known.upstream, upstream)) return known;
-  return { upstream, standing: null, suspicion: null, isAcquitted: false, failed: {} };
+  return {
+    upstream,
+    comparison: null,
+    replicationError: null,
+    isDivergenceRuledOut: false,
+    failed: {},
+  };
 }
 
 /**
@@ -80,8 +86,8 @@ export function getRejoinState(known: RejoinState | null, upstream: Upstream): R
  */
 export const clearComparisonResult = (known: RejoinState): RejoinState => ({
   ...known,
-  standing: null,
-  suspicion: null,
+  comparison: null,
+  replicationError: null,
 });
 
 /**
@@ -89,12 +95,15 @@ export const clearComparisonResult = (known: RejoinState): RejoinState => ({
  * method.
  */
 export const hasWalComparisonResult = ({
-  standing,
-  suspicion,
-  isAcquitted,
+  comparison,
+  replicationError,
+  isDivergenceRuledOut,
   failed,
 }: RejoinState): boolean =>
-  standing !== null || suspicion !== null || isAcquitted || Object.keys(failed).length > 0;
+  comparison !== null ||
+  replicationError !== null ||
+  isDivergenceRuledOut ||
+  Object.keys(failed).length > 0;
 
 /**
  * Records the result of a WAL divergence check. If replication has failed twice with no divergence
@@ -102,33 +111,39 @@ export const hasWalComparisonResult = ({
  */
 export function applyComparisonResult(
   before: RejoinState,
-  standing: UpstreamComparison,
+  comparison: UpstreamComparison,
 ): RejoinState {
-  const { suspicion } = before;
-  if (suspicion === null || standing.kind !== 'aligned') return { ...before, standing };
-  const failed = before.isAcquitted ? { ...before.failed, start: suspicion } : before.failed;
-  return { ...before, standing, suspicion: null, isAcquitted: true, failed };
+  const { replicationError } = before;
+  if (replicationError === null || comparison.kind !== 'aligned') return { ...before, comparison };
+  const failed = before.isDivergenceRuledOut
+    ? { ...before.failed, start: replicationError }
+    : before.failed;
+  return { ...before, comparison, replicationError: null, isDivergenceRuledOut: true, failed };
 }
 
-function findStartObstacle({ upstream, isHalfRewound, standing }: RejoinContext): string | null {
-  if (isHalfRewound) return 'an interrupted rewind left the data directory unusable';
-  switch (standing.kind) {
+function findStartObstacle({
+  upstream,
+  isRewindInterrupted,
+  comparison,
+}: RejoinContext): string | null {
+  if (isRewindInterrupted) return 'an interrupted rewind left the data directory unusable';
+  switch (comparison.kind) {
     case 'aligned':
       return null;
     case 'diverged': {
-      const { timeline, endLsn } = standing.fork;
+      const { timeline, endLsn } = comparison.fork;
       return `the local WAL extends past ${endLsn}, where ${upstream} forked from timeline ${timeline}`;
     }
     case 'stray':
-      return `this server has replayed WAL that ${upstream} never wrote, starting at ${standing.fromLsn}`;
+      return `this server has replayed WAL that ${upstream} never wrote, starting at ${comparison.fromLsn}`;
     case 'outrun':
-      return `${upstream} has already removed WAL segment ${standing.segment}`;
+      return `${upstream} has already removed WAL segment ${comparison.segment}`;
   }
 }
 
-function findRewindObstacle({ isHalfRewound, standing }: RejoinContext): string | null {
-  if (isHalfRewound) return 'an interrupted rewind cannot be retried';
-  return standing.kind === 'diverged' ? null : 'pg_rewind can only repair a timeline divergence';
+function findRewindObstacle({ isRewindInterrupted, comparison }: RejoinContext): string | null {
+  if (isRewindInterrupted) return 'an interrupted rewind cannot be retried';
+  return comparison.kind === 'diverged' ? null : 'pg_rewind can only repair a timeline divergence';
 }
 
 /**

@@ -64,10 +64,10 @@ export async function rewindToUpstream(
   try {
     // Repeat the divergence check, because the upstream may have been replaced while this action
     // was pending.
-    const standing = await compareWalWithUpstream(context, upstream, null, signal);
-    state.set({ rejoin: { ...getRejoinState(state.values.rejoin, upstream), standing } });
-    if (standing.kind !== 'diverged') return;
-    await preserveDivergedWal(context, standing.fork, signal);
+    const comparison = await compareWalWithUpstream(context, upstream, null, signal);
+    state.set({ rejoin: { ...getRejoinState(state.values.rejoin, upstream), comparison } });
+    if (comparison.kind !== 'diverged') return;
+    await preserveDivergedWal(context, comparison.fork, signal);
     await requireSpaceToRewind(context, upstream);
     await ensureCleanShutdown(context);
     if (machine.majorVersion < SEES_PROMOTION_SINCE) {
@@ -86,7 +86,7 @@ export async function rewindToUpstream(
     noteFailure(context, upstream, error);
     throw error;
   } finally {
-    state.set({ marks: await readVolumeMarkers(environment.dataVolume), busy: null });
+    state.set({ markers: await readVolumeMarkers(environment.dataVolume), busy: null });
     await removeStalePidFile(directory);
     await postgres.inspect();
   }
@@ -111,7 +111,7 @@ async function rewindMarked(
       onProgress,
     });
   } catch (error) {
-    if (error instanceof RewindError && !error.isHalfDone) await clearRewindMarker(dataVolume);
+    if (error instanceof RewindError && !error.hasModifiedData) await clearRewindMarker(dataVolume);
     throw error;
   }
   // pg_rewind also copied the source's configuration, including its name, role and upstream.
@@ -167,9 +167,9 @@ async function requireSpaceToRewind(
   ];
   await requireDataVolumeSpace(dataVolume, {
     reason: 'NoRoomToRewind',
-    what: `could not rewind the data directory to follow ${upstream.server}`,
+    errorPrefix: `could not rewind the data directory to follow ${upstream.server}`,
     bytes: walBytes + Math.max(dataBytes - baseBytes - tablespaceBytes, 0),
-    advice: 'Free up disk space on the data volume',
+    hint: 'Free up disk space on the data volume',
   });
 }
 
@@ -180,7 +180,7 @@ function noteFailure(
 ): void {
   const isDefinite =
     (error instanceof OperatingError && PERMANENT_FAILURE_CODES.includes(error.code)) ||
-    (error instanceof RewindError && error.isHalfDone);
+    (error instanceof RewindError && error.hasModifiedData);
   if (!isDefinite) return;
   const known = getRejoinState(state.values.rejoin, upstream);
   const message = errorMessage(error).replaceAll(/\s+/g, ' ');

@@ -23,7 +23,7 @@ import { findWalDivergence, type UpstreamWalBytes } from '../../core/postgres/wa
 export interface UpstreamContext {
   readonly upstream: Upstream;
   readonly password: string;
-  readonly seen: UpstreamTimelineInfo;
+  readonly timelineInfo: UpstreamTimelineInfo;
 }
 
 /** A standby's local WAL and timeline history. */
@@ -103,7 +103,7 @@ export async function loadUpstreamContext(
   upstream: Upstream,
   password: string,
 ): Promise<UpstreamContext> {
-  return { upstream, password, seen: await inspectUpstream(upstream, password) };
+  return { upstream, password, timelineInfo: await inspectUpstream(upstream, password) };
 }
 
 /**
@@ -113,9 +113,9 @@ export async function loadUpstreamContext(
 async function readUpstreamPage(
   page: WalSegmentSlice,
   { wal, timeline, history }: StandbyWalState,
-  { upstream, password, seen }: UpstreamContext,
+  { upstream, password, timelineInfo }: UpstreamContext,
 ): Promise<UpstreamWalBytes | null> {
-  const fork = findForkPoint({ timeline, history }, seen);
+  const fork = findForkPoint({ timeline, history }, timelineInfo);
   if (fork === 'unrelated') return null;
   if (fork !== 'endless' && fork.timeline !== timeline) return null;
   const segment = formatSegmentName(page.segment, wal.segmentBytes);

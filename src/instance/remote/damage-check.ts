@@ -34,7 +34,7 @@ export class CorruptObjectDetector {
    * Queues a part for verification if it may be damaged. `previous` is the state of its upload in
    * the previous listing.
    */
-  consider(part: UploadPartListEntry, previous: FileUpload | undefined): void {
+  queueIfSuspect(part: UploadPartListEntry, previous: FileUpload | undefined): void {
     if (previous?.damagedPart === part.index) {
       (this.#reported === null ? this.#known : this.#suspects).push(part);
     } else if (

@@ -27,17 +27,17 @@ interface ScrubProgress {
 
 export class DumpScrubber {
   readonly #location: OffSiteLocation;
-  readonly #everyMs: number;
+  readonly #intervalMs: number;
   #progress = new Map<string, ScrubProgress>();
   #checkedAtMs = performance.now();
 
   constructor(location: OffSiteLocation, everyMs = PART_EVERY_MS) {
     this.#location = location;
-    this.#everyMs = everyMs;
+    this.#intervalMs = everyMs;
   }
 
   get isDue(): boolean {
-    return performance.now() >= this.#checkedAtMs + this.#everyMs;
+    return performance.now() >= this.#checkedAtMs + this.#intervalMs;
   }
 
   /** Verifies one part of the dump that has gone unchecked the longest. */

@@ -125,7 +125,7 @@ export class OffSiteLocation {
           const known = this.#index.find(part.item, part.run);
           const key = known?.damagedPart === null ? known.key : null;
           index.add(part, key ?? this.remote.keyOfRun(part.run));
-          check.consider(part, known);
+          check.queueIfSuspect(part, known);
         });
       }
       await check.mark(index, async (part, run) => {

@@ -19,7 +19,7 @@ export interface OffSiteUploaderOptions extends OffSiteSessionOptions {
   readonly supervisor: Pick<WorkerSupervisor, 'start'>;
   readonly connect: (spec: RemoteArchiveSpec) => Promise<OffSiteRepository>;
   /** The minimum interval between uploads of the open segment. */
-  readonly openEveryMs?: number;
+  readonly openSegmentIntervalMs?: number;
 }
 
 export interface UploadAssignment {
@@ -30,7 +30,7 @@ export interface UploadAssignment {
    * operator is older than 0.3.0.
    */
   readonly context: UploadContext | undefined;
-  readonly guidance: RetentionContext;
+  readonly retentionContext: RetentionContext;
   readonly postgres: PostgresReport;
 }
 
@@ -75,7 +75,7 @@ export class OffSiteUploader {
       maxBackoffMs: OPEN_EVERY_MS,
       isDue: () => performance.now() >= this.#openDueAtMs,
       run: async (work) => {
-        const dueAtMs = performance.now() + (options.openEveryMs ?? OPEN_EVERY_MS);
+        const dueAtMs = performance.now() + (options.openSegmentIntervalMs ?? OPEN_EVERY_MS);
         if ((await this.#session?.uploadOpenSegment(work)) === true) this.#openDueAtMs = dueAtMs;
       },
     });
@@ -94,10 +94,17 @@ export class OffSiteUploader {
   }
 
   /** Applies the upload assignment from each heartbeat response. */
-  follow({ spec, context, guidance, postgres }: UploadAssignment): void {
+  follow({ spec, context, retentionContext, postgres }: UploadAssignment): void {
     const { clusterUid = null, primary = null, drill } = context ?? {};
     const end = primary ?? getReportedWalEndPosition(postgres);
-    const facts = { clusterUid, primary, drill, end, guidance, receivedAtMs: performance.now() };
+    const facts = {
+      clusterUid,
+      primary,
+      drill,
+      end,
+      retentionContext,
+      receivedAtMs: performance.now(),
+    };
     this.#order = spec === null ? null : { spec, facts };
     const target = JSON.stringify([spec, this.#options.archive.database?.systemIdentifier]);
     if (target === this.#target) {

@@ -51,11 +51,11 @@ export class OpenSegmentUploader {
    * failed PUT may still have created the object.
    */
   #unconfirmed: { part: UploadPart; content: Buffer; sinceMs: number } | null = null;
-  readonly #confirmEveryMs: number;
+  readonly #confirmIntervalMs: number;
   #confirmedAtMs = performance.now();
 
-  constructor(location: OffSiteLocation, confirmEveryMs = CONFIRM_EVERY_MS) {
-    this.#confirmEveryMs = confirmEveryMs;
+  constructor(location: OffSiteLocation, confirmIntervalMs = CONFIRM_EVERY_MS) {
+    this.#confirmIntervalMs = confirmIntervalMs;
     this.#location = location;
   }
 
@@ -96,7 +96,7 @@ export class OpenSegmentUploader {
   async confirmIfDue(work: WorkerRunContext): Promise<void> {
     const { own } = this;
     const nowMs = performance.now();
-    if (own === undefined || nowMs - this.#confirmedAtMs < this.#confirmEveryMs) return;
+    if (own === undefined || nowMs - this.#confirmedAtMs < this.#confirmIntervalMs) return;
     await this.#location.confirm(own, work);
     this.#confirmedAtMs = nowMs;
   }

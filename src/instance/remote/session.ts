@@ -49,16 +49,16 @@ import { applyOffSiteRetention, listUnreadableBackups } from './store-retention'
 import { WalUploader } from './wal-upload';
 
 export interface OffSiteSessionOptions {
-  readonly archive: Pick<Archive, 'database' | 'isQuiet' | 'stored' | 'segmentInUse' | 'bring'>;
+  readonly archive: Pick<Archive, 'database' | 'isQuiet' | 'stored' | 'segmentInUse' | 'fetchFile'>;
   readonly backups: Pick<BackupManager, 'ids' | 'listed' | 'files' | 'openFile' | 'wasIntactAfter'>;
   /** A directory for temporary files. */
   readonly spoolDirectory: string;
   /** The base interval between store listings. Large stores are listed less often. */
-  readonly listEveryMs: number;
+  readonly listIntervalMs: number;
   /** How often to verify that the uploaded parts of the open WAL segment still exist. */
-  readonly confirmEveryMs?: number;
+  readonly confirmIntervalMs?: number;
   /** The interval between downloads that verify a part of a dump. */
-  readonly scrubEveryMs?: number;
+  readonly scrubIntervalMs?: number;
   readonly log: Log;
 }
 
@@ -70,7 +70,7 @@ export interface OffSiteClusterContext {
   readonly drill: DrillCorruptionReport | undefined;
   /** The end of the primary's WAL or, if that is unknown, the end of this server's WAL. */
   readonly end: WalEndPosition | null;
-  readonly guidance: RetentionContext;
+  readonly retentionContext: RetentionContext;
   /** When the response was received, on the monotonic clock. */
   readonly receivedAtMs: number;
 }
@@ -124,8 +124,8 @@ export class OffSiteSession {
       archive: async () => await this.#currentArchive(),
       firstUrgentSegment: () => this.#firstUrgentSegment(),
     });
-    this.scrubber = new DumpScrubber(location, options.scrubEveryMs);
-    this.#open = new OpenSegmentUploader(location, options.confirmEveryMs);
+    this.scrubber = new DumpScrubber(location, options.scrubIntervalMs);
+    this.#open = new OpenSegmentUploader(location, options.confirmIntervalMs);
     this.#openRepair = new OpenSegmentRepairer(location, this.#open);
     this.#backups = new BackupUploader({ ...options, location, localIds: () => this.#localIds });
     const isPermitted = (): boolean =>
@@ -275,7 +275,7 @@ export class OffSiteSession {
 
   #intervalMs({ objects }: StoreListingStats): number {
     const intervals = Math.min(INTERVALS_MAX, Math.max(1, objects / OBJECTS_PER_INTERVAL));
-    return this.#options.listEveryMs * intervals;
+    return this.#options.listIntervalMs * intervals;
   }
 
   #contents(): OffSiteStoreContents {
@@ -336,9 +336,10 @@ export class OffSiteSession {
   async #retain(work: TransferRunContext): Promise<void> {
     const { location } = this;
     const { listing } = location;
-    const { guidance } = this.#facts;
+    const { retentionContext } = this.#facts;
     const deletions = this.#expiry;
-    if (listing === this.#retained || deletions.isSuspended || guidance.timeline === null) return;
+    if (listing === this.#retained || deletions.isSuspended || retentionContext.timeline === null)
+      return;
     const archive = await this.#currentArchive();
     const localIds = this.#localIds;
     await applyOffSiteRetention({
@@ -346,7 +347,7 @@ export class OffSiteSession {
       deletions,
       archive,
       localIds,
-      guidance,
+      retentionContext,
       log: this.#options.log,
       work,
     });
@@ -393,7 +394,7 @@ export class OffSiteSession {
     if (!isArchived && open?.name === name) return await readFile(open.path);
     const path = join(spoolDirectory, `${name}.compare`);
     try {
-      return (await archive.bring(file, path)) ? await readFile(path) : null;
+      return (await archive.fetchFile(file, path)) ? await readFile(path) : null;
     } finally {
       await rm(path, { force: true });
     }

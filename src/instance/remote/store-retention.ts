@@ -25,7 +25,7 @@ export interface OffSiteRetentionContext {
   readonly deletions: OffSiteObjectDeleter;
   readonly archive: WalArchiveReader;
   readonly localIds: readonly string[];
-  readonly guidance: RetentionContext;
+  readonly retentionContext: RetentionContext;
   readonly log: Log;
   readonly work: TransferRunContext;
 }
@@ -40,7 +40,7 @@ export async function applyOffSiteRetention(pass: OffSiteRetentionContext): Prom
     signal: pass.work.signal,
     log: pass.log,
   });
-  retention.setContext(pass.guidance);
+  retention.setContext(pass.retentionContext);
   if (retention.hasRules) await retention.apply(createRetentionCatalogue(pass), []);
 }
 
@@ -95,11 +95,11 @@ function createRetentionCatalogue({
 function createWalRetentionPort(pass: OffSiteRetentionContext): WalRetentionPort {
   const { systemIdentifier, segmentBytes, histories } = pass.archive;
   const { inventory } = pass.location.index;
-  const contents = { systemIdentifier, segmentBytes, inventory, everywhere: inventory };
+  const contents = { systemIdentifier, segmentBytes, inventory, clusterInventory: inventory };
   return {
     isPaused: false,
     retained: async () => await Promise.resolve({ ...contents, histories: histories() }),
-    keepFrom: () => undefined,
+    setRetentionCutoffs: () => undefined,
     discard: async (_, verdicts) => await discard(pass, verdicts),
   };
 }

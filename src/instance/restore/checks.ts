@@ -25,7 +25,7 @@ export interface ValidationQueryCheck {
 
 export interface RestoreCheckResult {
   readonly name: string;
-  readonly isGood: boolean;
+  readonly passed: boolean;
   /** A summary of what was checked, or the error. */
   readonly detail: string;
 }
@@ -85,14 +85,14 @@ export async function runValidationQuery(
   try {
     await grantReadAccess(server, role);
     const printed = (await run(server, 'psql', options, { signal, settings, kind: 'user' })).trim();
-    const isGood = printed === expect.trim();
-    const detail = isGood
+    const passed = printed === expect.trim();
+    const detail = passed
       ? printed
       : `the query returned ${short(printed)}, expected ${short(expect)}`;
-    return { name, isGood, detail };
+    return { name, passed, detail };
   } catch (error) {
     signal.throwIfAborted();
-    return { name, isGood: false, detail: errorMessage(error) };
+    return { name, passed: false, detail: errorMessage(error) };
   }
 }
 
@@ -115,10 +115,10 @@ async function runAmcheck(
   const name = 'table and index integrity check (pg_amcheck)';
   try {
     await run(server, 'pg_amcheck', ['--all', '--install-missing'], { signal });
-    return { name, isGood: true, detail: `${databases} databases` };
+    return { name, passed: true, detail: `${databases} databases` };
   } catch (error) {
     signal.throwIfAborted();
-    return { name, isGood: false, detail: errorMessage(error) };
+    return { name, passed: false, detail: errorMessage(error) };
   }
 }
 
@@ -145,14 +145,14 @@ async function readTables(
         problems.push(`${table}: ${errorMessage(error)}`);
       });
     }
-    if (problems.length === 0) return { name, isGood: true, detail: `${tables.length} tables` };
+    if (problems.length === 0) return { name, passed: true, detail: `${tables.length} tables` };
   } catch (error) {
     problems.push(errorMessage(error));
   } finally {
     connection.close();
   }
   signal.throwIfAborted();
-  return { name, isGood: false, detail: summary(problems) };
+  return { name, passed: false, detail: summary(problems) };
 }
 
 async function queryDatabase<Row extends object>(

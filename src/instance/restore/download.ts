@@ -75,7 +75,7 @@ export async function downloadPlannedFiles(
   const { folder, items } = reader;
   const count = (ids: readonly string[], segments: readonly string[]): number =>
     [...ids.map((id) => `backups/${id}`), ...segments].reduce(
-      (sum, item) => sum + (items.get(item)?.whole?.parts ?? 0),
+      (sum, item) => sum + (items.get(item)?.completeUpload?.parts ?? 0),
       0,
     );
   await rm(join(folder, 'unpacking'), { recursive: true, force: true });
@@ -87,10 +87,10 @@ export async function downloadPlannedFiles(
   let done = total - count(backups, segments);
   for (const id of backups) done += (await listDirectory(join(folder, 'parts', id))).length;
   await requireDiskSpace(folder, {
-    what: 'could not download the backup and WAL',
-    where: 'the archive volume',
+    errorPrefix: 'could not download the backup and WAL',
+    volumeLabel: 'the archive volume',
     bytes: (total - done) * UPLOAD_PART_SIZE_BYTES,
-    advice: 'Enlarge the volume, or specify a different `backup`',
+    hint: 'Enlarge the volume, or specify a different `backup`',
   });
   const advance = (parts: number): void => {
     done = Math.min(done + parts, total);

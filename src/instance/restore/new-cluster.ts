@@ -239,7 +239,7 @@ function recoveryOrder(
     openEndLsn,
     isBehindAll,
     parameters,
-    isKept: true,
+    keepsData: true,
     inspectArchive: () => ({ histories: wal.histories, damaged: archive.damaged() }),
     restoreCommand: `exec ${machine.wal.command} ${socket} recover "%f" "%p"`,
     onProgress: (progress) => onProgress(formatReplayProgress(progress)),

@@ -23,7 +23,7 @@ import { createRestoreSourceError, SourceArchive } from './source-archive';
 export interface OffSiteSourceOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
   readonly cluster: string;
   /** The archive volume, which provides the disk space for the download. */
-  readonly room: string;
+  readonly archiveVolume: string;
   readonly archive: Pick<Archive, 'database'>;
   readonly log: Log;
 }
@@ -49,14 +49,14 @@ export async function withOffSiteSource<T>(
   { spec, primary, damaged, signal, onProgress }: DownloadContext,
   work: (source: SourceArchive) => Promise<T>,
 ): Promise<T> {
-  const { cluster, room, archive, log, ...repositoryOptions } = options;
+  const { cluster, archiveVolume, archive, log, ...repositoryOptions } = options;
   if (spec === undefined) {
     const message = 'could not restore from the off-site store: spec.archive.remote is not set';
     throw new OperatingError('refused', 'RemoteMissing', message);
   }
   const order = { volume: '', remoteOf: cluster, target, backup };
-  const directory = join(scratchRootDirectory(room), 'fetched');
-  const spoolDirectory = join(scratchRootDirectory(room), 'fetched-wal');
+  const directory = join(scratchRootDirectory(archiveVolume), 'fetched');
+  const spoolDirectory = join(scratchRootDirectory(archiveVolume), 'fetched-wal');
   try {
     const remote = await openOffSiteRepository({ ...repositoryOptions, spec });
     await retryUntilCaughtUp(async () => {

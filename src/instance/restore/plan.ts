@@ -158,12 +158,12 @@ function buildPlan(
   caveat: string | null,
 ): RestorePlan {
   const { segmentBytes, histories } = archive;
-  const { backup, older, timeline, reach } = choice;
+  const { backup, fallbacks, timeline, replayRange } = choice;
   const { segments, ...ends } = computeWalReplayRange(target, choice, archive);
   const wal = { segmentBytes, segments, histories };
-  const ids = [backup, ...older].map(({ id }) => id);
+  const ids = [backup, ...fallbacks].map(({ id }) => id);
   const basePlan = { backups: ids, target: { ...target, timeline }, wal, ...ends };
-  return { ...basePlan, reachableLsn: reach.untilLsn, caveat, isBehindAll: false };
+  return { ...basePlan, reachableLsn: replayRange.untilLsn, caveat, isBehindAll: false };
 }
 
 const unreachable = (

@@ -12,7 +12,7 @@ export interface RestorePreviewOptions {
   readonly backup: string;
   readonly recovery: RecoveryRequest;
   readonly access: ScratchServerAccess;
-  readonly say: (description: string) => void;
+  readonly reportProgress: (description: string) => void;
   /** Called when the preview accepts connections. */
   readonly onReady: (description: string, outcome: ScratchRestoreOutcome) => void;
 }
@@ -25,11 +25,11 @@ export async function runRestorePreview(
   options: RestorePreviewOptions,
   signal: AbortSignal,
 ): Promise<ScratchRestoreOutcome> {
-  const { copy, backup, access, say, onReady } = options;
+  const { copy, backup, access, reportProgress, onReady } = options;
   const server = new ScratchServer({ ...copy.options, access });
   try {
     const beganMs = performance.now();
-    await copy.materialise(signal, say);
+    await copy.unpackBackup(signal, reportProgress);
     const unpackedMs = performance.now();
     const recovery = await server.recover(options.recovery, signal);
     const durations = {

@@ -49,7 +49,7 @@ export async function resolveRecoveryTarget(
     return { kind: 'refused', because };
   }
   // The LSN of a transaction or named restore point is unknown, and may precede the newest backup.
-  const backups = [choice.backup, ...choice.older];
+  const backups = [choice.backup, ...choice.fallbacks];
   for (const [index, backup] of backups.entries()) {
     const range = buildSearchRange(backup, backups[index - 1] ?? null, context);
     const stop = await findRecoveryStopPoint(records, range, target);
@@ -67,13 +67,13 @@ function buildSearchRange(
   next: BaseBackup | null,
   { choice, segmentBytes }: ResolutionContext,
 ): WalSearchRange {
-  const endLsn = next?.stopLsn ?? choice.reach.untilLsn;
+  const endLsn = next?.stopLsn ?? choice.replayRange.untilLsn;
   const { segments } = choice;
   return { fromLsn, last: segmentNumberBeforeLsn(endLsn, segmentBytes), segments, segmentBytes };
 }
 
 function justBefore(
-  { what, beforeLsn, commits }: UncommittedDestructiveOperation,
+  { operation, beforeLsn, commits }: UncommittedDestructiveOperation,
   request: RestoreRequest,
   stop: RecoveryStopPoint,
 ): RecoveryTargetResolution {
@@ -87,7 +87,7 @@ function justBefore(
     1: '1 transaction committed between that LSN and the recovery target is excluded from the restore',
   }[commits];
   const caveat =
-    `a ${what} was in progress at the recovery target (LSN ${stop.lsn}) and had already destroyed data, ` +
+    `a ${operation} was in progress at the recovery target (LSN ${stop.lsn}) and had already destroyed data, ` +
     `so recovery stops just before that operation, at ${beforeLsn}; ` +
     (missing ??
       `${commits} transactions committed between that LSN and the recovery target are excluded from the restore`);
@@ -101,19 +101,19 @@ function resolveTargetPastEnd(
 ): RecoveryTargetResolution {
   const { target } = request;
   const { choice, segmentBytes, completeUntilMs } = context;
-  const { untilLsn, hole } = choice.reach;
+  const { untilLsn, missingSegments } = choice.replayRange;
   const targetDescription = describeRecoveryTarget(target);
   if (target.point.kind === 'xid' || target.point.kind === 'name') {
     const what = target.point.kind === 'xid' ? 'completed' : 'created';
     const because = `${targetDescription} was not found in the WAL: it was not ${what} between the oldest backup and ${untilLsn}`;
     return { kind: 'refused', because };
   }
-  if (hole !== null && target.point.kind === 'lsn') {
+  if (missingSegments !== null && target.point.kind === 'lsn') {
     const caveat = `WAL after ${untilLsn} is not replayed`;
     return { kind: 'placed', request, caveat, isBehindAll: true };
   }
-  if (hole !== null) {
-    const because = `${targetDescription} is unreachable: replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(hole, segmentBytes)}`;
+  if (missingSegments !== null) {
+    const because = `${targetDescription} is unreachable: replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(missingSegments, segmentBytes)}`;
     return { kind: 'refused', because };
   }
   if (target.point.kind === 'time' && completeUntilMs === null) {

@@ -50,22 +50,22 @@ export type ConfigWriter = (directory: string) => Promise<void>;
 /** Replaces the data directory with a copy of a backup, configured for recovery to the target. */
 export async function restoreDataDirectory(
   context: ActionDependencies<
-    'archive' | 'backups' | 'environment' | 'machine' | 'postgres' | 'restoring' | 'state'
+    'archive' | 'backups' | 'environment' | 'machine' | 'postgres' | 'restoreMonitor' | 'state'
   >,
   { order }: Extract<InstanceAction, { kind: 'restore' }>,
   signal: AbortSignal,
   configure: ConfigWriter,
 ): Promise<void> {
-  const { environment, state, postgres, restoring, backups } = context;
+  const { environment, state, postgres, restoreMonitor, backups } = context;
   const { dataVolume, binDirectory } = environment;
   const onProgress = (message: string): void => state.set({ busy: `restoring: ${message}` });
   try {
-    if (state.values.marks.restored === null) {
+    if (state.values.markers.restored === null) {
       onProgress('archiving the remaining WAL');
       await archiveRemainingWal(context);
     }
     onProgress('verifying the backup');
-    const plan = await restoring.plan(order, signal);
+    const plan = await restoreMonitor.plan(order, signal);
     const backup = plan.backups[0] ?? '';
     // Promote the copy so that the user can inspect it. If recovery were only paused, transactions
     // in progress at the recovery target would keep their locks. For example, a table that was
@@ -86,7 +86,7 @@ export async function restoreDataDirectory(
       await prepareRecovery(directory, settings);
       signal.throwIfAborted();
     } catch (error) {
-      restoring.recheck();
+      restoreMonitor.recheck();
       await removeStagingDirectory(dataVolume);
       throw error;
     } finally {
@@ -96,7 +96,7 @@ export async function restoreDataDirectory(
     const { walEndsAtLsn, caveat, isBehindAll } = plan;
     const recoveryPlan = { target, walEndsAtLsn, caveat, isBehindAll };
     await restoreInPlace(dataVolume, { id, backup, startedAt, ...recoveryPlan });
-    state.set({ marks: await readVolumeMarkers(dataVolume), upstream: null, rejoin: null });
+    state.set({ markers: await readVolumeMarkers(dataVolume), upstream: null, rejoin: null });
     await postgres.inspect();
   } finally {
     state.set({ busy: null });
@@ -124,7 +124,7 @@ export async function discardRestoredData(
   const { environment, state, postgres } = context;
   await rollBackRestore(environment.dataVolume);
   state.set({
-    marks: await readVolumeMarkers(environment.dataVolume),
+    markers: await readVolumeMarkers(environment.dataVolume),
     upstream: null,
     rejoin: null,
   });
@@ -170,7 +170,7 @@ export async function startRestoredServer(
       await startRestoredServer(context, { id }, signal, start);
       return;
     }
-    state.set({ missed: id });
+    state.set({ unreachedRestoreId: id });
   }
   const message = `PostgreSQL exited while recovering the restored data: ${postgres.exitLogMessages}`;
   throw new OperatingError('transient', 'RecoveryEnded', message);
@@ -212,7 +212,7 @@ export async function acceptRestoredData({
 }: ActionDependencies<'archive' | 'environment' | 'state'>): Promise<void> {
   archive.replayTo(null);
   await acceptRestore(environment.dataVolume);
-  state.set({ marks: await readVolumeMarkers(environment.dataVolume) });
+  state.set({ markers: await readVolumeMarkers(environment.dataVolume) });
 }
 
 /**

@@ -28,7 +28,7 @@ export interface DrillRequest extends RecoveryRequest {
 
 export interface RestoreDrillOptions extends ScratchServerOptions {
   /** Unpacks the backup into `dataDirectory`, ready for recovery. No fsync is required. */
-  readonly materialise: (dataDirectory: string, signal: AbortSignal) => Promise<void>;
+  readonly unpackBackup: (dataDirectory: string, signal: AbortSignal) => Promise<void>;
 }
 
 export interface DrillReport {
@@ -103,7 +103,7 @@ class Drill {
     signal: AbortSignal,
   ): Promise<void> {
     const { dataDirectory } = options.scratch;
-    await this.#timed('unpackMs', async () => await options.materialise(dataDirectory, signal));
+    await this.#timed('unpackMs', async () => await options.unpackBackup(dataDirectory, signal));
     this.#report = { ...this.#report, bytes: await measureDirectorySize(dataDirectory) };
     const recovery = await this.#timed('recoverMs', async () => {
       return await scratchServer.recover(this.#recoveryOrder(), signal);
@@ -130,8 +130,8 @@ class Drill {
 
   #recordCheck(result: RestoreCheckResult): void {
     this.#report = { ...this.#report, checks: [...this.#report.checks, result] };
-    const { name, detail, isGood } = result;
-    if (!isGood) this.fail({ reason: 'CheckFailed', message: `${name} failed: ${detail}` });
+    const { name, detail, passed } = result;
+    if (!passed) this.fail({ reason: 'CheckFailed', message: `${name} failed: ${detail}` });
   }
 
   async #timed<T>(name: keyof DrillReport['durations'], work: () => Promise<T>): Promise<T> {
@@ -151,7 +151,7 @@ const isRunning = ({ end }: RecoveryResult): boolean => end === 'promoted' || en
 function problemOf(error: unknown): RecoveryProblem {
   const explained = explainPostgresFailure(error, {
     attempted: 'could not restore the backup into a temporary server',
-    otherwise: 'DrillFailed',
+    fallbackReason: 'DrillFailed',
   });
   const reason = explained instanceof OperatingError ? explained.code : 'DrillFailed';
   return { reason, message: errorMessage(explained) };

@@ -28,7 +28,7 @@ import { INVALID_DATABASES_SQL, RECOVERY_STATUS_SQL, type RecoveryStatusRow } fr
 import { type Worker } from '../workers/worker';
 
 export interface RestoreMonitorOptions {
-  readonly archive: Pick<Archive, 'contents' | 'bring' | 'requestedLsn' | 'damaged'>;
+  readonly archive: Pick<Archive, 'contents' | 'fetchFile' | 'requestedLsn' | 'damaged'>;
   /** A scratch directory for WAL segments fetched while searching for the recovery target. */
   readonly scratch: string;
   readonly binDirectory: string;
@@ -40,7 +40,7 @@ export interface RestoreMonitorOptions {
   /** Returns the ID of the restore that produced the current data directory, or null. */
   readonly restored: () => string | null;
   /** ID of a restore that reached the end of WAL before its target. */
-  readonly missed: () => string | null;
+  readonly unreachedRestoreId: () => string | null;
   readonly onChange: () => void;
 }
 
@@ -80,7 +80,7 @@ export class RestoreMonitor implements Worker {
     const isRunning = this.#options.postgres.report.state === 'primary';
     if (id === null) return null;
     if (this.#progress?.id === id && isRunning) return this.#progress;
-    const state = this.#options.missed() === id ? 'ended' : 'replaying';
+    const state = this.#options.unreachedRestoreId() === id ? 'ended' : 'replaying';
     return { id, state, lsn: this.#options.archive.requestedLsn, lastCommitAt: null };
   }
 
@@ -203,11 +203,10 @@ export class RestoreMonitor implements Worker {
     const { chain, release } = await catalogue.leaseChain(backup);
     try {
       await requireDiskSpace(this.#options.volume, {
-        what: `could not restore backup ${backup}`,
-        where: 'the data volume',
+        errorPrefix: `could not restore backup ${backup}`,
+        volumeLabel: 'the data volume',
         bytes: await estimateBackupChainBytes(chain),
-        advice:
-          'Nothing was written. Free up disk space on the volume, or restore the backup into a new cluster',
+        hint: 'Nothing was written. Free up disk space on the volume, or restore the backup into a new cluster',
       });
     } finally {
       release();
@@ -215,7 +214,7 @@ export class RestoreMonitor implements Worker {
   }
 
   /** Warnings that the user should see before accepting the restore. */
-  async #remark(): Promise<string> {
+  async #describeWarnings(): Promise<string> {
     const { volume, postgres } = this.#options;
     const caveat = (await readRestoreState(volume))?.caveat ?? null;
     const invalid = await postgres.connection.query<{ database: string }>(INVALID_DATABASES_SQL, {
@@ -242,7 +241,7 @@ export class RestoreMonitor implements Worker {
     if (row === undefined || restored() !== id) return;
     const before = JSON.stringify(this.#progress);
     const state = row.is_recovering ? 'replaying' : 'reached';
-    const remark = state === 'reached' ? await this.#remark() : '';
+    const remark = state === 'reached' ? await this.#describeWarnings() : '';
     const remarkField = remark === '' ? {} : { remark };
     const early =
       state === 'reached' ? await detectIncompleteReplay(this.#options, row.timeline) : null;

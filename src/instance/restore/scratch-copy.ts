@@ -39,7 +39,7 @@ export interface ScratchCopyInputs {
   readonly restoreCommand: string;
   readonly inspectArchive: NonNullable<RecoveryRequest['inspectArchive']>;
   /** Unpacks the backup into the data directory. */
-  readonly materialise: (
+  readonly unpackBackup: (
     signal: AbortSignal,
     onProgress: (message: string) => void,
   ) => Promise<void>;
@@ -83,13 +83,13 @@ export async function withScratchCopy<T>(
         histories: plan.wal.histories,
         damaged: environment.archive.damaged(),
       }),
-      materialise: async (signal, onProgress) => {
+      unpackBackup: async (signal, onProgress) => {
         await createDataDirectoryFromBackup(lease.chain, scratch.dataDirectory, {
           binDirectory,
           signal,
           onProgress,
           scratch: await unpackingFolder(scratch),
-          isThrowaway: true,
+          isTemporary: true,
         });
         const damage = shouldVerify
           ? await compareWithManifest(scratch.dataDirectory, { binDirectory, signal })

@@ -39,9 +39,12 @@ import { type RecoveryRequest } from './scratch-server';
 import { withWalReader } from './wal-records';
 
 export interface ScratchRestoreRunnerOptions extends ScratchCopyEnvironment {
-  readonly archive: Pick<Archive, 'contents' | 'bring' | 'recoverySource' | 'database' | 'damaged'>;
+  readonly archive: Pick<
+    Archive,
+    'contents' | 'fetchFile' | 'recoverySource' | 'database' | 'damaged'
+  >;
   readonly backups: Pick<BackupManager, 'catalogue' | 'suspect'>;
-  readonly remote: Omit<OffSiteSourceOptions, 'room' | 'archive' | 'log'>;
+  readonly remote: Omit<OffSiteSourceOptions, 'archiveVolume' | 'archive' | 'log'>;
   /** The port on which a preview server listens. */
   readonly previewPort: number;
 }
@@ -56,7 +59,7 @@ interface ActiveRestore {
 
 /** The backups and WAL to restore from, either local or downloaded from the off-site store. */
 interface Source {
-  readonly archive: Pick<Archive, 'contents' | 'bring' | 'recoverySource' | 'damaged'>;
+  readonly archive: Pick<Archive, 'contents' | 'fetchFile' | 'recoverySource' | 'damaged'>;
   readonly catalogue: BackupCatalogue;
 }
 
@@ -76,7 +79,7 @@ export class ScratchRestoreRunner {
   readonly #options: ScratchRestoreRunnerOptions;
   #active: ActiveRestore | null = null;
   #walSwitcher: WalSegmentSwitcher | null = null;
-  #work: ScratchRestoreProgress | null = null;
+  #progress: ScratchRestoreProgress | null = null;
   /** Serializes the restores, because they share one scratch directory. */
   #last: Promise<void>;
 
@@ -102,13 +105,13 @@ export class ScratchRestoreRunner {
   }
 
   report(): Pick<Report, 'rehearsal'> {
-    return { rehearsal: this.#work };
+    return { rehearsal: this.#progress };
   }
 
   applyOrder(order: ScratchRestoreInstruction | null, settings: InstanceSettings): void {
     if (order?.id === this.#active?.order.id) return;
-    this.giveWay('the request was cancelled');
-    if (order === null || this.#work?.id === order.id) return;
+    this.abortBackgroundWork('the request was cancelled');
+    if (order === null || this.#progress?.id === order.id) return;
     const active = {
       order,
       settings,
@@ -120,7 +123,7 @@ export class ScratchRestoreRunner {
     this.#last = this.#last.then(async () => await this.#execute(active));
   }
 
-  giveWay(because: string): void {
+  abortBackgroundWork(because: string): void {
     if (this.#active === null) return;
     const { order, abort } = this.#active;
     this.#setStatus(order, { state: 'given up', words: because });
@@ -130,7 +133,7 @@ export class ScratchRestoreRunner {
 
   /** Aborts the current restore and waits for its cleanup. */
   async close(): Promise<void> {
-    this.giveWay('the instance manager is shutting down');
+    this.abortBackgroundWork('the instance manager is shutting down');
     await this.#last;
   }
 
@@ -165,7 +168,7 @@ export class ScratchRestoreRunner {
       }
       return await withOffSiteSource(
         order,
-        { ...remote, room: volume, archive, log },
+        { ...remote, archiveVolume: volume, archive, log },
         {
           spec: settings.archive.remote,
           damaged: active.damaged,
@@ -244,7 +247,7 @@ export class ScratchRestoreRunner {
         );
       } finally {
         lease.release();
-        if (outcome?.problem !== null) this.#suspect(active, lease);
+        if (outcome?.problem !== null) this.#scheduleVerification(active, lease);
       }
       if (outcome.problem?.reason !== 'TargetNotReached') return outcome;
     }
@@ -256,7 +259,7 @@ export class ScratchRestoreRunner {
    * Schedules a verification of the local backups after any failure, because a damaged backup can
    * cause errors at any stage.
    */
-  #suspect({ order, abort }: ActiveRestore, { chain }: BackupPin): void {
+  #scheduleVerification({ order, abort }: ActiveRestore, { chain }: BackupPin): void {
     if (order.isRemote === true || abort.signal.aborted) return;
     for (const { backup } of chain) this.#options.backups.suspect(backup.id);
   }
@@ -289,7 +292,7 @@ export class ScratchRestoreRunner {
       },
       {
         ...copy.options,
-        materialise: async () => await copy.materialise(signal, this.#progressReporter(order)),
+        unpackBackup: async () => await copy.unpackBackup(signal, this.#progressReporter(order)),
       },
       signal,
     );
@@ -307,7 +310,7 @@ export class ScratchRestoreRunner {
       backup,
       recovery: this.#recoveryOf(order, { plan, copy }),
       access: { port: this.#options.previewPort, hba: settings.hba },
-      say: this.#progressReporter(order),
+      reportProgress: this.#progressReporter(order),
       onReady: (message: string, outcome: ScratchRestoreOutcome) => {
         const words = plan.caveat === null ? message : `${message}; ${plan.caveat}`;
         this.#setStatus(order, { state: 'ready', words, outcome });
@@ -345,7 +348,7 @@ export class ScratchRestoreRunner {
     { id }: ScratchRestoreInstruction,
     status: Pick<ScratchRestoreProgress, 'state' | 'words'> & Partial<ScratchRestoreProgress>,
   ): void {
-    if (this.#active?.order.id === id) this.#work = { id, outcome: null, ...status };
+    if (this.#active?.order.id === id) this.#progress = { id, outcome: null, ...status };
   }
 }
 

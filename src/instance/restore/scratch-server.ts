@@ -71,7 +71,7 @@ export interface RecoveryRequest {
   /** Parameters required to read the data. The original server's other settings are not used. */
   readonly parameters?: Readonly<Record<string, string>>;
   /** Whether the data directory will be kept after a successful recovery. See `keep`. */
-  readonly isKept?: boolean;
+  readonly keepsData?: boolean;
   /** The end of the archived WAL, which may contain gaps. Null if unknown. */
   readonly walEndsAtLsn: Lsn | null;
   /** The end of the WAL in a partially archived open segment. See `ReplayRange`. */
@@ -158,7 +158,7 @@ export class ScratchServer {
     for (let starts = 1; ; starts += 1) {
       await this.#prepare(order, minimums);
       const observation = await this.#run(order, control.segmentBytes, signal);
-      const recovery = this.#conclude(observation);
+      const recovery = this.#evaluateResult(observation);
       const isTooLow = recovery.problem?.reason === 'ParameterTooLow';
       const isMissed = recovery.problem?.reason === 'TargetNotReached';
       const isAtEnd = isMissed && order.isBehindAll === true;
@@ -245,7 +245,7 @@ export class ScratchServer {
       target: order.target,
       minimums,
       parameters: order.parameters ?? {},
-      isKept: order.isKept ?? false,
+      keepsData: order.keepsData ?? false,
     });
     await rm(socketDirectory, { recursive: true, force: true });
     await mkdir(socketDirectory, { recursive: true, mode: 0o700 });
@@ -272,7 +272,7 @@ export class ScratchServer {
     this.#startedAtMs = performance.now();
     const onLog = (entry: LogEntry): void => this.#read(entry, order);
     const directory = scratch.dataDirectory;
-    const postmaster = new Postmaster({ directory, binDirectory, onLog, isNice: true });
+    const postmaster = new Postmaster({ directory, binDirectory, onLog, isLowPriority: true });
     this.#postmaster = postmaster;
     // Killing the postmaster is enough to abort, because every wait below also ends on its exit.
     const onAbort = (): void => void postmaster.kill();
@@ -346,13 +346,13 @@ export class ScratchServer {
    * Evaluates the recovery result. Failures that `evaluateRecovery` does not recognize are
    * classified as general PostgreSQL errors.
    */
-  #conclude(observation: RecoveryObservation): RecoveryResult {
+  #evaluateResult(observation: RecoveryObservation): RecoveryResult {
     const recovery = evaluateRecovery(observation);
     if (recovery.problem?.reason !== 'RecoveryFailed') return recovery;
     const failure = new OperatingError('transient', 'ProgramFailed', recovery.problem.message);
     const explained = explainPostgresFailure(failure, {
       attempted: 'could not replay WAL on the restored copy',
-      otherwise: 'RecoveryFailed',
+      fallbackReason: 'RecoveryFailed',
     }) as OperatingError;
     const { code: reason, message } = explained;
     return { ...recovery, message, problem: { reason, message } };

@@ -148,14 +148,18 @@ export class SourceArchive {
     });
     const whole = createSegmentInventory(segments);
     const inventory = createSegmentInventory([...segments, ...ends.map(({ segment }) => segment)]);
-    const begun = ends.map(({ segment: { timeline }, lsn, atMs }) => ({ timeline, lsn, atMs }));
+    const partialSegmentEnds = ends.map(({ segment: { timeline }, lsn, atMs }) => ({
+      timeline,
+      lsn,
+      atMs,
+    }));
     const milestones = [
       ...(await readSegmentTimestamps(this.#store, whole, segmentBytes)),
-      ...begun,
+      ...partialSegmentEnds,
     ];
     const { backups } = await this.catalogue.list();
     const histories = withBackupTimelines(this.#histories, selectBaseBackups(backups));
-    return { segmentBytes, inventory, begun, histories, milestones, evidence };
+    return { segmentBytes, inventory, partialSegmentEnds, histories, milestones, evidence };
   }
 
   async #evidence(): Promise<readonly KnownWalPosition[]> {
@@ -187,7 +191,7 @@ export class SourceArchive {
   }
 
   /** Extracts a file to `path`. Returns false if it is not in the archive. */
-  async bring(file: WalFile, path: string): Promise<boolean> {
+  async fetchFile(file: WalFile, path: string): Promise<boolean> {
     if (await this.#store.get(file, path)) return true;
     const begun = this.#partialSegments.find(
       (each) => formatWalFileName(each.file) === formatWalFileName(file),
@@ -220,7 +224,8 @@ export class SourceArchive {
       store: this.#readable,
       spoolDirectory: this.#spoolDirectory,
       segmentBytes: DEFAULT_WAL_SEGMENT_BYTES,
-      belongs: (file) => isOnRecoveryPath(file, (segment) => containsSegment(segments, segment)),
+      isInHistory: (file) =>
+        isOnRecoveryPath(file, (segment) => containsSegment(segments, segment)),
       mayAskPeers: () => false,
       fetchFromPeer: async () => await Promise.resolve('absent'),
       prepare,
@@ -243,7 +248,7 @@ export class SourceArchive {
   get #readable(): WalRestorerOptions['store'] {
     return {
       has: (file) => this.#store.has(file),
-      get: async (file, path) => await this.bring(file, path),
+      get: async (file, path) => await this.fetchFile(file, path),
     };
   }
 

@@ -27,7 +27,7 @@ export interface WalSearchRange extends WalRecoveryPath {
 
 /** An operation that had destroyed data but not yet committed at the stopping point. */
 export interface UncommittedDestructiveOperation {
-  readonly what: string;
+  readonly operation: string;
   readonly beforeLsn: Lsn;
   /**
    * The number of commits that are lost by stopping at `beforeLsn` instead of at the requested
@@ -93,7 +93,7 @@ export async function findUncommittedDestructiveOperation(
   const last = segmentNumberAtLsn(stop.lsn, recoveryPath.segmentBytes);
   for (let to = last; to >= 0 && to > last - MAX_LOOKBACK_SEGMENTS; to -= BATCH_SEGMENTS) {
     const from = Math.max(0, to - BATCH_SEGMENTS + 1);
-    const more = await records.marks(recoveryPath, { from, to }, RELEVANT_RESOURCE_MANAGERS);
+    const more = await records.readEvents(recoveryPath, { from, to }, RELEVANT_RESOURCE_MANAGERS);
     marks = [...more, ...marks];
     for (;;) {
       const verdict = checkRecoveryStopPoint(marks, stopBefore(found) ?? stop);
@@ -122,8 +122,8 @@ function withCommits(
 ): UncommittedDestructiveOperation | null {
   const from = stopBefore(found);
   if (found === null || from === null) return null;
-  const { what, beforeLsn } = found;
-  return { what, beforeLsn, commits: countCommitsBetween(marks, from, stop) };
+  const { operation, beforeLsn } = found;
+  return { operation, beforeLsn, commits: countCommitsBetween(marks, from, stop) };
 }
 
 /**
@@ -157,7 +157,9 @@ async function firstEnd(
   { from, to }: { readonly from: number; readonly to: number },
 ): Promise<WalEvent | null> {
   for (let number = from; number <= to; number += 1) {
-    const marks = await records.marks(recoveryPath, { from: number, to: number }, ['Transaction']);
+    const marks = await records.readEvents(recoveryPath, { from: number, to: number }, [
+      'Transaction',
+    ]);
     const end = marks.find(({ kind }) => kind === 'end');
     if (end !== undefined) return end;
   }
@@ -198,7 +200,7 @@ async function findMark(
   const first = range.first ?? segmentNumberAtLsn(fromLsn, segmentBytes);
   for (let from = first; from <= last; from += BATCH_SEGMENTS) {
     const to = Math.min(from + BATCH_SEGMENTS - 1, last);
-    const marks = await records.marks(range, { from, to }, managers);
+    const marks = await records.readEvents(range, { from, to }, managers);
     const found = marks.find((mark) => compareLsn(mark.lsn, fromLsn) >= 0 && isMet(mark));
     if (found !== undefined) return { lsn: found.lsn, isIncluded };
   }

@@ -46,7 +46,7 @@ export interface StoreLocation {
   readonly signal: AbortSignal;
 }
 
-type Run = NonNullable<RemoteFile['whole']>;
+type Run = NonNullable<RemoteFile['completeUpload']>;
 
 export const hasErrorCode = (error: unknown, ...codes: readonly string[]): boolean =>
   error instanceof OperatingError && codes.includes(error.code);
@@ -117,12 +117,12 @@ export class OffSiteStoreReader implements RemoteDatabaseArchive {
 
   /** Calls `read` with each complete upload of an item until it finds a readable upload. */
   async withRun(item: string, read: (run: Run) => Promise<void>): Promise<void> {
-    const { whole = null, alternatives = [] } = this.items.get(item) ?? {};
+    const { completeUpload = null, alternatives = [] } = this.items.get(item) ?? {};
     let problem = `${item} is missing or incomplete`;
     // Try uploads that use an old key last, because they are deleted after re-encryption.
     const rank = ({ run }: Run): number =>
       this.#location.remote.keyOfRun(run) === 'current' ? 0 : 1;
-    const runs = whole === null ? [] : [whole, ...alternatives];
+    const runs = completeUpload === null ? [] : [completeUpload, ...alternatives];
     for (const run of runs.toSorted((a, b) => rank(a) - rank(b))) {
       try {
         await read(run);

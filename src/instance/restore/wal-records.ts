@@ -25,7 +25,7 @@ import {
 
 export interface WalRecordReaderOptions {
   /** Extracts an archived file to `path`. Returns false if no archive has it. */
-  readonly bring: (file: WalFile, path: string) => Promise<boolean>;
+  readonly fetchFile: (file: WalFile, path: string) => Promise<boolean>;
   /** A scratch directory, removed by `close`. */
   readonly directory: string;
   readonly binDirectory: string;
@@ -37,7 +37,7 @@ export interface WalRecoveryPath {
   readonly segmentBytes: number;
 }
 
-export type WalReader = Pick<WalRecordReader, 'marks' | 'firstFrom'>;
+export type WalReader = Pick<WalRecordReader, 'readEvents' | 'firstFrom'>;
 
 /** Size of the segment cache. A search reads the same segments repeatedly. */
 const MAX_CACHED_SEGMENTS = 12;
@@ -51,7 +51,7 @@ const TIMELINE = 1;
 /** Runs `work` with a WAL reader, and deletes the fetched segments afterwards. */
 export async function withWalReader<T>(
   from: {
-    readonly archive: { readonly bring: WalRecordReaderOptions['bring'] };
+    readonly archive: { readonly fetchFile: WalRecordReaderOptions['fetchFile'] };
     /** The directory in which the reader creates its private subdirectory. */
     readonly scratch: string;
     readonly binDirectory: string;
@@ -60,7 +60,7 @@ export async function withWalReader<T>(
 ): Promise<T> {
   const { archive, scratch, binDirectory } = from;
   const records = new WalRecordReader({
-    bring: async (file, path) => await archive.bring(file, path),
+    fetchFile: async (file, path) => await archive.fetchFile(file, path),
     directory: join(scratch, `wal-${randomUUID()}`),
     binDirectory,
   });
@@ -84,7 +84,7 @@ export class WalRecordReader {
    * Returns the WAL events that the given resource managers logged in a segment range, in order. If
    * the range has gaps, reading starts after the last gap.
    */
-  async marks(
+  async readEvents(
     recoveryPath: WalRecoveryPath,
     { from, to }: { readonly from: number; readonly to: number },
     managers: readonly WalResourceManager[],
@@ -152,7 +152,7 @@ export class WalRecordReader {
     if (!this.#cachedSegments.includes(number)) {
       const name = formatSegmentName({ timeline: range.timeline, number }, segmentBytes);
       const file = parseWalFileName(name);
-      if (file === null || !(await this.#options.bring(file, path))) return;
+      if (file === null || !(await this.#options.fetchFile(file, path))) return;
     }
     const held = [...this.#cachedSegments.filter((each) => each !== number), number];
     this.#cachedSegments = held.slice(-MAX_CACHED_SEGMENTS);

@@ -49,7 +49,7 @@ export interface WalRetentionPort {
   /** Returns the local WAL inventory, or null if the system identifier is not yet known. */
   retained(): Promise<LocalWalInventory | null>;
   /** Prevents WAL older than these per-timeline cutoffs from being fetched again from peers. */
-  keepFrom(floors: readonly WalRetentionDecision[]): void;
+  setRetentionCutoffs(floors: readonly WalRetentionDecision[]): void;
   /** Deletes WAL older than the per-timeline cutoffs, and returns the number of deleted files. */
   discard(
     here: LocalWalInventory,
@@ -64,7 +64,7 @@ export interface LocalWalInventory {
   readonly segmentBytes: number;
   readonly inventory: SegmentInventory;
   /** The WAL segments available on this server or any of its peers. */
-  readonly everywhere: SegmentInventory;
+  readonly clusterInventory: SegmentInventory;
   readonly histories: TimelineHistoryFiles;
 }
 
@@ -76,16 +76,16 @@ export type RetentionCatalogue = Pick<
 
 export interface RetentionResult {
   /** Whether a peer's backup would be retained here, and is therefore worth copying. */
-  readonly isWanted: (id: string) => boolean;
+  readonly wouldRetain: (id: string) => boolean;
   /** Why each backup is kept or deleted, by backup ID. */
-  readonly words: ReadonlyMap<string, string>;
+  readonly reasons: ReadonlyMap<string, string>;
 }
 
 interface Verdicts {
-  readonly here: LocalWalInventory;
+  readonly localWal: LocalWalInventory;
   readonly listing: BackupListing;
-  readonly wanted: readonly BackupRetentionDecision[];
-  readonly doomed: readonly BackupRetentionDecision[];
+  readonly retained: readonly BackupRetentionDecision[];
+  readonly expired: readonly BackupRetentionDecision[];
 }
 
 export interface RetentionOptions {
@@ -147,21 +147,24 @@ export class RetentionEnforcer {
     offered: readonly BackupSummary[],
     run: WorkerRunContext = { signal: this.#options.signal, progress: () => undefined },
   ): Promise<RetentionResult> {
-    const { here, listing, wanted, doomed } = await this.#evaluate(catalogue, offered);
-    const obstacle = this.#logSuspension(this.#findSuspensionReason(here, listing));
-    const expired = obstacle === null ? doomed.map(({ id }) => id) : [];
+    const { localWal, listing, retained, expired } = await this.#evaluate(catalogue, offered);
+    const obstacle = this.#logSuspension(this.#findSuspensionReason(localWal, listing));
+    const expiredIds = obstacle === null ? expired.map(({ id }) => id) : [];
     // Publish the WAL cutoffs first, because WAL repair needs them and must not wait for backup
     // verification.
-    if (expired.length > 0) await this.#pruneWal(catalogue, here, false, run);
-    if ((await this.#options.checkNextSuccessor?.(expired, run)) === true) {
+    if (expiredIds.length > 0) await this.#pruneWal(catalogue, localWal, false, run);
+    if ((await this.#options.checkNextSuccessor?.(expiredIds, run)) === true) {
       // Evaluate the policy again, because the verification may have taken hours or found damage.
       return await this.apply(catalogue, offered, run);
     }
-    if (obstacle === null) await this.#remove(catalogue, doomed, run);
-    await this.#pruneWal(catalogue, here, obstacle === null, run);
+    if (obstacle === null) await this.#remove(catalogue, expired, run);
+    await this.#pruneWal(catalogue, localWal, obstacle === null, run);
     return {
-      isWanted: (id) => wanted.some((each) => each.id === id),
-      words: new Map([...doomed.map(describeExpired(obstacle)), ...wanted.map(describeRetained)]),
+      wouldRetain: (id) => retained.some((each) => each.id === id),
+      reasons: new Map([
+        ...expired.map(describeExpired(obstacle)),
+        ...retained.map(describeRetained),
+      ]),
     };
   }
 
@@ -169,11 +172,11 @@ export class RetentionEnforcer {
    * Returns the IDs of the backups that the policy would retain, including backups on peers.
    * Nothing is deleted.
    */
-  async wanted(
+  async listRetainedIds(
     catalogue: RetentionCatalogue,
     offered: readonly BackupSummary[],
   ): Promise<ReadonlySet<string>> {
-    const retained = this.hasRules ? (await this.#evaluate(catalogue, offered)).wanted : offered;
+    const retained = this.hasRules ? (await this.#evaluate(catalogue, offered)).retained : offered;
     return new Set(retained.map(({ id }) => id));
   }
 
@@ -182,8 +185,8 @@ export class RetentionEnforcer {
     offered: readonly BackupSummary[],
   ): Promise<Verdicts> {
     const { wal } = this.#options;
-    const here = await wal.retained();
-    if (here?.systemIdentifier !== catalogue.systemIdentifier || this.#context === null) {
+    const localWal = await wal.retained();
+    if (localWal?.systemIdentifier !== catalogue.systemIdentifier || this.#context === null) {
       throw new OperatingError(
         'transient',
         'NoDatabase',
@@ -192,17 +195,19 @@ export class RetentionEnforcer {
     }
     const { rules } = this.#context;
     const listing = await catalogue.list();
-    const archive = { ...here, backups: listing.backups.map((each) => summarizeBackup(each)) };
+    const archive = { ...localWal, backups: listing.backups.map((each) => summarizeBackup(each)) };
     const policy = { rules, nowMs: this.#nowMs };
     const own = decideBackupRetention(archive, catalogue.inUse, policy);
     // A peer's backup may have been copied to this server since it was discovered, and must not be
     // counted twice.
     const missing = offered.filter(({ id }) => listing.backups.every((each) => each.id !== id));
     const all = { ...archive, backups: [...archive.backups, ...missing] };
-    const wanted = decideBackupRetention(all, catalogue.inUse, policy).filter(isKept);
+    const retained = decideBackupRetention(all, catalogue.inUse, policy).filter(isKept);
     // Keep an expired backup if a backup that is about to be copied from a peer depends on it.
-    const doomed = own.filter((each) => !isKept(each) && !wanted.some(({ id }) => id === each.id));
-    return { here, listing, wanted, doomed };
+    const expired = own.filter(
+      (each) => !isKept(each) && !retained.some(({ id }) => id === each.id),
+    );
+    return { localWal, listing, retained, expired };
   }
 
   /** Why deletion is currently suspended, or null if it is allowed. */
@@ -234,11 +239,11 @@ export class RetentionEnforcer {
    */
   async #remove(
     catalogue: RetentionCatalogue,
-    doomed: readonly BackupRetentionDecision[],
+    expired: readonly BackupRetentionDecision[],
     { signal, progress }: WorkerRunContext,
   ): Promise<void> {
     const { log } = this.#options;
-    for (const { id, because } of doomed.toSorted((a, b) => (a.id < b.id ? 1 : -1))) {
+    for (const { id, because } of expired.toSorted((a, b) => (a.id < b.id ? 1 : -1))) {
       // Stop if the run was aborted after a stall, because the retention decisions may be out of
       // date.
       if (signal.aborted) return;
@@ -270,8 +275,8 @@ export class RetentionEnforcer {
       backups: backups.map((each) => summarizeBackup(each)),
     };
     const { replayedLsn = null } = this.#context ?? {};
-    const everywhere = { ...left, inventory: here.everywhere };
-    wal.keepFrom(this.hasRules ? computeWalCutoffs(everywhere, replayedLsn) : []);
+    const everywhere = { ...left, inventory: here.clusterInventory };
+    wal.setRetentionCutoffs(this.hasRules ? computeWalCutoffs(everywhere, replayedLsn) : []);
     if (!mayDelete || !this.hasRules || broken.length > 0) return;
     const floors = computeWalCutoffs(left, replayedLsn);
     const files = await wal.discard(here, floors, signal, progress);

@@ -76,6 +76,6 @@ export async function discardOutdatedData(
   await postgres.inspect();
   state.set({
     volume: await openDataVolume(dataVolume, environment),
-    marks: await readVolumeMarkers(dataVolume),
+    markers: await readVolumeMarkers(dataVolume),
   });
 }

@@ -20,7 +20,7 @@ import {
 export interface InitialVolumeState {
   readonly volume: VolumeReport;
   /** The state that earlier runs of the instance manager persisted on the volume. */
-  readonly remembered: PersistedVolumeState;
+  readonly persisted: PersistedVolumeState;
 }
 
 const RECHECK_EVERY_MS = 3000;
@@ -30,7 +30,7 @@ const RECHECK_EVERY_MS = 3000;
  * it started.
  */
 const REMOUNT_MS = 30_000;
-const NOTHING: PersistedVolumeState = { marks: EMPTY_VOLUME_MARKERS, divergence: null };
+const NOTHING: PersistedVolumeState = { markers: EMPTY_VOLUME_MARKERS, divergence: null };
 
 export const isVolumeRejected = ({ kind }: VolumeReport): boolean =>
   kind === 'foreign' || kind === 'unusable';
@@ -44,7 +44,7 @@ export async function inspectDataVolume(
     volumeProblem === null
       ? await openDataVolume(dataVolume, environment)
       : { kind: 'unusable', detail: volumeProblem };
-  if (isVolumeRejected(volume)) return { volume, remembered: NOTHING };
+  if (isVolumeRejected(volume)) return { volume, persisted: NOTHING };
   const divergence = await readLatestDivergence(dataVolume).catch((error: unknown) => {
     log.warn('Could not read the metadata for the saved diverged WAL', {
       error: errorMessage(error),
@@ -52,12 +52,12 @@ export async function inspectDataVolume(
     return null;
   });
   try {
-    return { volume, remembered: { marks: await readVolumeMarkers(dataVolume), divergence } };
+    return { volume, persisted: { markers: await readVolumeMarkers(dataVolume), divergence } };
   } catch (error) {
     // Reject the volume, because an unreadable marker might forbid starting PostgreSQL, for example
     // after an interrupted pg_rewind.
     const detail = `could not read the marker files in ${dataVolume}: ${errorMessage(error)}`;
-    return { volume: { kind: 'unusable', detail }, remembered: NOTHING };
+    return { volume: { kind: 'unusable', detail }, persisted: NOTHING };
   }
 }
 

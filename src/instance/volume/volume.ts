@@ -107,7 +107,7 @@ export interface VolumeMarkers {
   /** The data directory from before the last reclone still exists. */
   readonly hasOldCopy: boolean;
   /** A rewind was interrupted, so the data directory can be neither started nor rewound again. */
-  readonly isHalfRewound: boolean;
+  readonly isRewindInterrupted: boolean;
   /**
    * The LSN from which the server replayed WAL that its upstream never wrote. Absent if none is
    * known.
@@ -134,7 +134,7 @@ export interface VolumeMarkers {
 
 export const EMPTY_VOLUME_MARKERS: VolumeMarkers = {
   hasOldCopy: false,
-  isHalfRewound: false,
+  isRewindInterrupted: false,
   primaryTerm: null,
   restored: null,
 };
@@ -235,7 +235,7 @@ export async function readVolumeMarkers(volume: string): Promise<VolumeMarkers> 
     ...(strayLsn === undefined ? {} : { strayLsn }),
     ...(reclonedFor === undefined ? {} : { reclonedFor }),
     hasOldCopy: names.includes(OLD),
-    isHalfRewound: names.includes(REWINDING),
+    isRewindInterrupted: names.includes(REWINDING),
     primaryTerm: Number.isSafeInteger(term) ? term : null,
     restored: (await readRestoreState(volume))?.id ?? null,
   };

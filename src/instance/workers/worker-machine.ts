@@ -44,7 +44,7 @@ interface WorkerContext extends WorkerInput {
   readonly failure: Failure | null;
   readonly lastSuccessAtMs: number | null;
   /** Another run was requested during the current one. */
-  readonly isWoken: boolean;
+  readonly isRerunRequested: boolean;
 }
 
 type WorkerEvent = { readonly type: 'WAKE' | 'RESTART' | 'STOP' };
@@ -86,7 +86,7 @@ export const workerMachine = setup({
     }),
   },
   delays: {
-    interval: ({ context }) => (context.isWoken ? 0 : context.worker.intervalMs),
+    interval: ({ context }) => (context.isRerunRequested ? 0 : context.worker.intervalMs),
     backoff: ({ context: { worker, failure } }) =>
       backoffMs(failure?.attempts ?? 0, FIRST_BACKOFF_MS, worker.maxBackoffMs ?? MAX_BACKOFF_MS),
     stallTimeout: ({ context }) => Math.max(1, untilStallMs(context)),
@@ -98,10 +98,10 @@ export const workerMachine = setup({
     wasAborted: ({ context }) => context.attempt.abort.signal.aborted,
   },
   actions: {
-    begin: assign({ attempt: newAttempt, isWoken: false }),
+    begin: assign({ attempt: newAttempt, isRerunRequested: false }),
     abort: ({ context }) => context.attempt.abort.abort(),
-    requestRun: assign({ isWoken: true }),
-    forgetRequest: assign({ isWoken: false }),
+    requestRun: assign({ isRerunRequested: true }),
+    forgetRequest: assign({ isRerunRequested: false }),
     forgetFailure: assign({ failure: null }),
     forgetResults: assign({ failure: null, lastSuccessAtMs: null }),
     recordSuccess: assign(({ context: { worker, log, failure } }) => {
@@ -126,7 +126,7 @@ export const workerMachine = setup({
     attempt: newAttempt(),
     failure: null,
     lastSuccessAtMs: null,
-    isWoken: true,
+    isRerunRequested: true,
   }),
   initial: 'idle',
   on: {

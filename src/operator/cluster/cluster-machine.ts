@@ -36,11 +36,11 @@ export const MAX_CONSECUTIVE_STALE_ERRORS = 5;
 interface Context {
   readonly hasSteps: boolean;
   /** True if `decide` threw an exception. */
-  readonly isUndecided: boolean;
+  readonly hasDecisionFailed: boolean;
   readonly failures: number;
   readonly failure: ErrorKind | null;
   /** True if an event arrived while the loop was busy. */
-  readonly isLookWanted: boolean;
+  readonly isReconcilePending: boolean;
 }
 
 type Events = { readonly type: 'LOOK' };
@@ -51,10 +51,10 @@ type Events = { readonly type: 'LOOK' };
  */
 function tryDecide(loop: ClusterReconcileLoop, failures: number): Partial<Context> {
   try {
-    return { hasSteps: loop.decide().hasSteps, isUndecided: false };
+    return { hasSteps: loop.decide().hasSteps, hasDecisionFailed: false };
   } catch (error) {
     const failure = loop.failed(error, failures + 1);
-    return { hasSteps: false, isUndecided: true, failure, failures: failures + 1 };
+    return { hasSteps: false, hasDecisionFailed: true, failure, failures: failures + 1 };
   }
 }
 
@@ -66,9 +66,9 @@ export function createClusterStateMachine(loop: ClusterReconcileLoop) {
       apply: fromPromise<ReconcileStepResult>(() => loop.apply()),
     },
     guards: {
-      isUndecided: ({ context }) => context.isUndecided,
+      hasDecisionFailed: ({ context }) => context.hasDecisionFailed,
       hasSteps: ({ context }) => context.hasSteps,
-      isLookWanted: ({ context }) => context.isLookWanted,
+      isReconcilePending: ({ context }) => context.isReconcilePending,
       isStale: ({ context }) =>
         context.failure === 'stale' && context.failures < MAX_CONSECUTIVE_STALE_ERRORS,
     },
@@ -79,8 +79,8 @@ export function createClusterStateMachine(loop: ClusterReconcileLoop) {
         failures: context.failures + 1,
       })),
       noteSuccess: assign({ failures: 0, failure: null }),
-      wantLook: assign({ isLookWanted: true }),
-      clearLook: assign({ isLookWanted: false }),
+      wantLook: assign({ isReconcilePending: true }),
+      clearLook: assign({ isReconcilePending: false }),
     },
     delays: {
       rest: IDLE_INTERVAL_MS,
@@ -91,10 +91,10 @@ export function createClusterStateMachine(loop: ClusterReconcileLoop) {
     initial: 'observing',
     context: {
       hasSteps: false,
-      isUndecided: false,
+      hasDecisionFailed: false,
       failures: 0,
       failure: null,
-      isLookWanted: false,
+      isReconcilePending: false,
     },
     on: { LOOK: { actions: 'wantLook' } },
     states: {
@@ -109,7 +109,7 @@ export function createClusterStateMachine(loop: ClusterReconcileLoop) {
       deciding: {
         entry: 'decide',
         always: [
-          { guard: 'isUndecided', target: 'failed' },
+          { guard: 'hasDecisionFailed', target: 'failed' },
           { guard: 'hasSteps', target: 'applying' },
           { target: 'resting', actions: 'noteSuccess' },
         ],
@@ -125,7 +125,7 @@ export function createClusterStateMachine(loop: ClusterReconcileLoop) {
         always: [{ guard: 'isStale', target: 'observing' }, { target: 'backingOff' }],
       },
       resting: {
-        always: { guard: 'isLookWanted', target: 'observing' },
+        always: { guard: 'isReconcilePending', target: 'observing' },
         on: { LOOK: 'observing' },
         after: { rest: 'observing' },
       },

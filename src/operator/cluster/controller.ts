@@ -76,15 +76,15 @@ export interface ControllerPorts {
   /** Long-term event history. If absent, only the events in the state record are kept. */
   readonly journal?: EventJournal;
   /** Called when the cluster's records have been deleted. */
-  readonly onForgotten: (cluster: string) => void;
+  readonly onDeleted: (cluster: string) => void;
   /** The recorder for reconciliation metrics. If absent, no metrics are collected. */
-  readonly meter?: Pick<OperatorMetricsRecorder, 'round' | 'decided'>;
+  readonly meter?: Pick<OperatorMetricsRecorder, 'recordIteration' | 'decided'>;
 }
 
 export class ClusterController implements ClusterReconcileLoop {
   readonly cluster: string;
   readonly #ports: ControllerPorts;
-  readonly #leadership: { readonly epoch: number; readonly areLeasesOver: boolean };
+  readonly #leadership: { readonly epoch: number; readonly haveLeasesExpired: boolean };
   readonly #memory: ClusterObservationTracker;
   readonly #recorder = new DecisionRecorder();
   readonly #records: ClusterRecords;
@@ -107,7 +107,7 @@ export class ClusterController implements ClusterReconcileLoop {
 
   constructor(
     cluster: string,
-    leadership: { readonly epoch: number; readonly areLeasesOver: boolean },
+    leadership: { readonly epoch: number; readonly haveLeasesExpired: boolean },
     ports: ControllerPorts,
   ) {
     this.cluster = cluster;
@@ -120,7 +120,7 @@ export class ClusterController implements ClusterReconcileLoop {
       ...ports,
       leaderEpoch: leadership.epoch,
       fingerprints: (uid) => ports.fingerprints(cluster, uid),
-      onLeasesOver: reconcileAgain,
+      onLeasesExpired: reconcileAgain,
       recorder: this.#recorder,
     });
     this.#instances = new HeartbeatHandler({
@@ -129,37 +129,37 @@ export class ClusterController implements ClusterReconcileLoop {
       log,
       memory: this.#memory,
       leadingLeftMs: ports.leadingLeftMs,
-      isCertain: () => this.#records.isCertain,
-      onNews: reconcileAgain,
-      onHangUp: (server) => this.#handleDisconnect(server),
+      areWritesConfirmed: () => this.#records.areWritesConfirmed,
+      onSignificantReport: reconcileAgain,
+      onDisconnect: (server) => this.#handleDisconnect(server),
     });
     this.#records = new ClusterRecords({
       cluster,
       store,
       assertLeading: (state) => this.#assertLeading(state),
-      onKnown: (record, state) => {
-        this.#memory.note({ kind: 'records', record, state });
+      onRecordsUpdated: (record, state) => {
+        this.#memory.applyEvent({ kind: 'records', record, state });
         this.#instances.wake();
       },
     });
-    const onSeen = (seen: ClusterObservation['swarm'] & object): void =>
-      this.#memory.note({ kind: 'swarm', seen });
+    const onObserved = (seen: ClusterObservation['swarm'] & object): void =>
+      this.#memory.applyEvent({ kind: 'swarm', seen });
     const onFailure = (message: string): void =>
       void this.#ports.log.warn('Could not read the Swarm state', { cluster, message });
     this.#swarm = new SwarmView({
       cluster,
       swarm,
       clock,
-      onSeen,
+      onObserved,
       onFailure,
-      onLate: reconcileAgain,
+      onLateResponse: reconcileAgain,
     });
     this.#exitPoller = new PrimaryExitPoller({
       clock,
-      heardAtMs: (server) => this.#memory.now.reports.newest[server]?.seenAtMs ?? null,
+      lastReportAtMs: (server) => this.#memory.current.reports.newest[server]?.seenAtMs ?? null,
       isPrimary: (server) => server === this.#records.state?.primary && this.#hasTakenOver,
       hasEnded: async (server) => {
-        const taskId = this.#memory.now.reports.newest[server]?.report.taskId ?? null;
+        const taskId = this.#memory.current.reports.newest[server]?.report.taskId ?? null;
         return taskId !== null && (await swarm.hasEnded(taskId));
       },
       onEnded: () => this.reconcile('swarm'),
@@ -176,7 +176,7 @@ export class ClusterController implements ClusterReconcileLoop {
     this.#assertLeading();
     const { spec, state } = this.#records;
     if (spec === null) return;
-    const { epoch, areLeasesOver } = this.#leadership;
+    const { epoch, haveLeasesExpired } = this.#leadership;
     if (state !== null && state.leaderEpoch !== epoch) {
       await this.#records.write(recordLeaderTakeover(state, epoch));
     }
@@ -185,7 +185,7 @@ export class ClusterController implements ClusterReconcileLoop {
     const ttlMs = this.#records.state?.contract?.ttlMs ?? 0;
     // An operator never grants a lease that extends beyond its own leader lease.
     const longestMs = Math.min(ttlMs, LEADERSHIP_TIMING.leaseMs);
-    this.#memory.note({ kind: 'taken-over', leasesForMs: areLeasesOver ? 0 : longestMs });
+    this.#memory.applyEvent({ kind: 'taken-over', leasesForMs: haveLeasesExpired ? 0 : longestMs });
     this.#actor.start();
   }
 
@@ -334,7 +334,7 @@ export class ClusterController implements ClusterReconcileLoop {
     const situation = this.#memory.situation();
     if (situation === null) return { hasSteps: false };
     const decision = decide(situation);
-    this.#recorder.recordDecision(this.#memory.now, decision, situation);
+    this.#recorder.recordDecision(this.#memory.current, decision, situation);
     if (decision.rule !== this.#decision?.rule || decision.because !== this.#decision.because) {
       const { rule, because } = decision;
       const level = decision.steps.length > 0 || rule === 'steady' ? 'info' : 'debug';
@@ -402,7 +402,7 @@ export class ClusterController implements ClusterReconcileLoop {
   #trackIfDue(): void {
     // Skip the evaluation during the first second of each switchover or failover phase, so that it
     // does not delay the role change.
-    const lastMs = Math.max(this.#trackedAtMs, this.#memory.now.phase?.sinceMs ?? -Infinity);
+    const lastMs = Math.max(this.#trackedAtMs, this.#memory.current.phase?.sinceMs ?? -Infinity);
     if (this.#ports.clock.monotonicMs() - lastMs < TRACK_EVERY_MS) return;
     const view = this.#memory.view();
     if (view !== null) this.#track(view);
@@ -423,27 +423,27 @@ export class ClusterController implements ClusterReconcileLoop {
         return;
       case 'forget':
         await this.#records.remove();
-        this.#ports.onForgotten(this.cluster);
+        this.#ports.onDeleted(this.cluster);
         return;
       default:
         await this.#ports.swarm.apply(step);
         this.#swarm.markStale();
-        this.#noteDone(step);
+        this.#recordCompletedStep(step);
     }
   }
 
-  #noteDone(step: ReconcileStep): void {
+  #recordCompletedStep(step: ReconcileStep): void {
     if (step.kind === 'remove-volumes') {
-      this.#memory.note({ kind: 'volumes-removed', server: step.server });
+      this.#memory.applyEvent({ kind: 'volumes-removed', server: step.server });
     }
     if (step.kind === 'update-service') {
-      this.#memory.note({ kind: 'service-updated', server: step.service.server });
+      this.#memory.applyEvent({ kind: 'service-updated', server: step.service.server });
     }
   }
 
   async #reload(): Promise<void> {
     await this.#records.refresh(this.#isTimeCritical());
-    if (this.#records.spec === null) this.#ports.onForgotten(this.cluster);
+    if (this.#records.spec === null) this.#ports.onDeleted(this.cluster);
     // Assignments depend on the current time, so they can change even if the records have not.
     this.#instances.wake();
   }
@@ -470,7 +470,7 @@ export class ClusterController implements ClusterReconcileLoop {
 
   /** True at the start of a switchover or failover phase in which no server accepts writes. */
   #isTimeCritical(): boolean {
-    const sinceMs = this.#memory.now.phase?.sinceMs ?? -Infinity;
+    const sinceMs = this.#memory.current.phase?.sinceMs ?? -Infinity;
     return this.#isRoleChanging() && this.#ports.clock.monotonicMs() - sinceMs < RELOAD_DEFERRAL_MS;
   }
 

@@ -24,15 +24,15 @@ export interface HeartbeatHandlerPorts {
    * Returns true if all of this operator's store writes have been confirmed. Only then is it safe
    * to grant a lease based on the cached state record.
    */
-  readonly isCertain: () => boolean;
+  readonly areWritesConfirmed: () => boolean;
   /**
    * Returns how long this operator is guaranteed to remain the leader. A lease granted to the
    * primary must not last longer than that.
    */
   readonly leadingLeftMs: () => number;
   /** Called when a report requires a new decision. */
-  readonly onNews: () => void;
-  readonly onHangUp: (server: string) => void;
+  readonly onSignificantReport: () => void;
+  readonly onDisconnect: (server: string) => void;
 }
 
 export class HeartbeatHandler {
@@ -42,7 +42,7 @@ export class HeartbeatHandler {
   constructor(ports: HeartbeatHandlerPorts) {
     this.#ports = ports;
     this.#watchers = new AssignmentWatchers((bootIds) =>
-      ports.memory.note({ kind: 'connected', bootIds }),
+      ports.memory.applyEvent({ kind: 'connected', bootIds }),
     );
   }
 
@@ -57,7 +57,7 @@ export class HeartbeatHandler {
     const isAwaited = outcome === 'same' && view.state.change !== null;
     if (outcome === 'news' || isAwaited) {
       this.wake();
-      this.#ports.onNews();
+      this.#ports.onSignificantReport();
     }
     return this.#buildResponse(view, assignment, leaseMs);
   }
@@ -70,7 +70,7 @@ export class HeartbeatHandler {
   changedAssignment({ server, bootId, digest }: AssignmentPollRequest): HeartbeatResponse | null {
     const view = this.#ports.memory.view();
     const assignment = findAssignment(view, server);
-    const report = this.#ports.memory.now.reports.newest[server]?.report;
+    const report = this.#ports.memory.current.reports.newest[server]?.report;
     if (view === null || assignment === null || report === undefined) return null;
     if (report.bootId !== bootId) return null;
     if (report.obeys?.task === 'primary' && assignment.task.kind === 'primary') return null;
@@ -84,7 +84,7 @@ export class HeartbeatHandler {
     leaseMs: number | null,
   ): HeartbeatResponse {
     const { memory, clock } = this.#ports;
-    if (assignment.task.kind === 'stop') memory.note({ kind: 'stop-ordered' });
+    if (assignment.task.kind === 'stop') memory.applyEvent({ kind: 'stop-ordered' });
     const { state, situation } = view;
     const { server } = assignment;
     const archivePauseMs = archivePauseRemainingMs(state.archivePauses, server, situation.now);
@@ -103,19 +103,19 @@ export class HeartbeatHandler {
    */
   #storeReport(report: Report): 'repeated' | 'same' | 'news' {
     const { memory } = this.#ports;
-    const { reports } = memory.now;
+    const { reports } = memory.current;
     const candidate = this.#prepareUpdate(report);
     const next = candidate.memory.reports;
     if (next === reports) return 'repeated';
     const isNews = next.news !== reports.news;
     if (isNews) this.#validateReport(report, memory.view(candidate.memory));
-    memory.take(candidate);
+    memory.commit(candidate);
     return isNews ? 'news' : 'same';
   }
 
   #prepareUpdate(report: Report): PendingObservationUpdate {
     try {
-      return this.#ports.memory.after({ kind: 'report', report });
+      return this.#ports.memory.prepare({ kind: 'report', report });
     } catch (error) {
       return this.#refuse(report, errorMessage(error));
     }
@@ -137,7 +137,7 @@ export class HeartbeatHandler {
   #refuse(report: Report, problem: string): never {
     const { server } = report;
     const { memory, cluster, log } = this.#ports;
-    memory.note({ kind: 'report-refused', report });
+    memory.applyEvent({ kind: 'report-refused', report });
     const text = `Could not process the report from ${server} (${problem}): the server runs a pgswarm version that this operator does not support. Upgrade the operator and the server to the same version.`;
     log.error(text, { cluster, server });
     throw new OperatingError('refused', 'ReportNotUnderstood', text);
@@ -154,7 +154,7 @@ export class HeartbeatHandler {
     { task }: Assignment,
   ): number | null {
     // Never grant a lease while the contents of the state record are uncertain.
-    if (server !== view.state.primary || !this.#ports.isCertain()) return null;
+    if (server !== view.state.primary || !this.#ports.areWritesConfirmed()) return null;
     const isDeleted = view.situation.record.deletion !== null;
     const isStopping =
       isDeleted || (view.state.change?.phase === 'stopping' && task.kind === 'stop');
@@ -163,7 +163,7 @@ export class HeartbeatHandler {
     const leaseMs = Math.floor(Math.min(contract.ttlMs, this.#ports.leadingLeftMs()));
     if (leaseMs <= 0) return null;
     const isPrimary = postgres.state === 'primary';
-    this.#ports.memory.note({ kind: 'lease', taskId, leaseMs, isPrimary });
+    this.#ports.memory.applyEvent({ kind: 'lease', taskId, leaseMs, isPrimary });
     return leaseMs;
   }
 
@@ -171,8 +171,8 @@ export class HeartbeatHandler {
   waitForChange(request: AssignmentPollRequest, signal: AbortSignal): Promise<void> {
     const { server, bootId = '' } = request;
     const watching = this.#watchers.wait(request, signal, () => {
-      this.#ports.memory.note({ kind: 'hung-up', bootId });
-      this.#ports.onHangUp(server);
+      this.#ports.memory.applyEvent({ kind: 'hung-up', bootId });
+      this.#ports.onDisconnect(server);
     });
     this.wake();
     return watching;

@@ -26,11 +26,11 @@ export interface ClusterObservationTrackerPorts {
    * Called when the last lease granted to a primary expires, so that a decision is made promptly
    * even if no other event arrives.
    */
-  readonly onLeasesOver: () => void;
+  readonly onLeasesExpired: () => void;
   readonly recorder: DecisionRecorder;
 }
 
-/** An event and the in-memory state that would result from it. `take` commits the update. */
+/** An event and the in-memory state that would result from it. `commit` commits the update. */
 export interface PendingObservationUpdate {
   readonly event: ClusterCacheEvent;
   readonly atMs: number;
@@ -47,20 +47,20 @@ export class ClusterObservationTracker {
     this.#memory = createEmptyClusterCache(ports.clock.monotonicMs());
   }
 
-  get now(): ClusterCacheState {
+  get current(): ClusterCacheState {
     return this.#memory;
   }
 
-  note(event: ClusterCacheEvent): void {
-    this.take(this.after(event));
+  applyEvent(event: ClusterCacheEvent): void {
+    this.commit(this.prepare(event));
   }
 
-  after(event: ClusterCacheEvent): PendingObservationUpdate {
+  prepare(event: ClusterCacheEvent): PendingObservationUpdate {
     const atMs = this.#ports.clock.monotonicMs();
     return { event, atMs, memory: applyCacheEvent(this.#memory, event, atMs) };
   }
 
-  take({ event, atMs, memory }: PendingObservationUpdate): void {
+  commit({ event, atMs, memory }: PendingObservationUpdate): void {
     const before = this.#memory;
     this.#ports.recorder.recordEvent(before, event, atMs);
     this.#memory = memory;
@@ -103,6 +103,6 @@ export class ClusterObservationTracker {
   #awaitLeases(): void {
     this.close();
     const leftMs = lastLeaseExpiryMs(this.#memory) - this.#ports.clock.monotonicMs();
-    this.#leaseTimer = setTimeout(this.#ports.onLeasesOver, Math.max(0, Math.ceil(leftMs)));
+    this.#leaseTimer = setTimeout(this.#ports.onLeasesExpired, Math.max(0, Math.ceil(leftMs)));
   }
 }

@@ -21,7 +21,7 @@ const POLL_AFTER_EXIT_MS = 500;
 export interface PrimaryExitPollerPorts {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   /** Returns the time of the server's last report, or null if it has never reported. */
-  readonly heardAtMs: (server: string) => number | null;
+  readonly lastReportAtMs: (server: string) => number | null;
   readonly isPrimary: (server: string) => boolean;
   /** Asks Swarm whether the server's container has exited. */
   readonly hasEnded: (server: string) => Promise<boolean>;
@@ -48,13 +48,13 @@ export class PrimaryExitPoller {
   }
 
   async #poll(server: string, signal: AbortSignal): Promise<void> {
-    const { clock, heardAtMs, isPrimary, hasEnded, onEnded } = this.#ports;
+    const { clock, lastReportAtMs, isPrimary, hasEnded, onEnded } = this.#ports;
     const sinceMs = clock.monotonicMs();
     const shouldPoll = (): boolean =>
       !signal.aborted &&
       clock.monotonicMs() <= sinceMs + POLL_DURATION_MS &&
       isPrimary(server) &&
-      (heardAtMs(server) ?? 0) <= sinceMs;
+      (lastReportAtMs(server) ?? 0) <= sinceMs;
     for (let pollMs = POLL_MS; shouldPoll(); pollMs *= POLL_GROWTH) {
       // A failed query is not evidence that the container has exited.
       const isEnded = await hasEnded(server).catch(() => false);

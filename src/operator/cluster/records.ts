@@ -29,7 +29,7 @@ export interface ClusterRecordsPorts {
   /** Throws if this operator is no longer allowed to write. */
   readonly assertLeading: (state: ClusterState) => void;
   /** Called synchronously after each read or write, before other code can use the old state. */
-  readonly onKnown: (record: SpecRecord | null, state: ClusterState | null) => void;
+  readonly onRecordsUpdated: (record: SpecRecord | null, state: ClusterState | null) => void;
 }
 
 export class ClusterRecords {
@@ -39,9 +39,9 @@ export class ClusterRecords {
   #isStale = true;
   /** True if Docker reported a change, which may be this operator's own write. */
   #mayBeStale = false;
-  #isCertain = true;
+  #areWritesConfirmed = true;
   /** True if a failed write may still take effect. */
-  #isUnsettled = false;
+  #hasWriteInFlight = false;
 
   constructor(ports: ClusterRecordsPorts) {
     this.#ports = ports;
@@ -59,8 +59,8 @@ export class ClusterRecords {
    * True if all of this operator's store writes have been confirmed. Only then is it safe to grant
    * a lease based on the cached state record.
    */
-  get isCertain(): boolean {
-    return this.#isCertain;
+  get areWritesConfirmed(): boolean {
+    return this.#areWritesConfirmed;
   }
 
   /** Forces a reload before the next decision, because the records may have changed. */
@@ -95,13 +95,13 @@ export class ClusterRecords {
 
   /** Writes by compare-and-set. Rejects with `stale` if the record changed since it was read. */
   async write(next: ClusterState): Promise<void> {
-    this.#isCertain = false;
+    this.#areWritesConfirmed = false;
     try {
       this.#updateCache(await withStoreTimeout(this.#put(next)));
-      this.#isCertain = true;
+      this.#areWritesConfirmed = true;
     } catch (error) {
       this.#isStale = true;
-      this.#isUnsettled ||= !(error instanceof OperatingError) || error.kind !== 'stale';
+      this.#hasWriteInFlight ||= !(error instanceof OperatingError) || error.kind !== 'stale';
       throw error;
     }
   }
@@ -144,20 +144,21 @@ export class ClusterRecords {
     this.#spec = spec;
     const state = await withStoreTimeout(store.read<ClusterState>(stateRecordName(cluster)));
     this.#updateCache(state);
-    if (this.#isUnsettled && this.#state !== null) await this.#settle(this.#state);
-    this.#isUnsettled = false;
-    this.#isCertain = true;
+    if (this.#hasWriteInFlight && this.#state !== null)
+      await this.#invalidatePendingWrites(this.#state);
+    this.#hasWriteInFlight = false;
+    this.#areWritesConfirmed = true;
   }
 
   /** Rewrites the record to advance its version, so that any write still in flight fails. */
-  async #settle(state: StoredRecord<ClusterState>): Promise<void> {
+  async #invalidatePendingWrites(state: StoredRecord<ClusterState>): Promise<void> {
     this.#ports.assertLeading(state.value);
     this.#updateCache(await withStoreTimeout(this.#ports.store.update(state, state.value)));
   }
 
   #updateCache(state: StoredRecord<ClusterState> | null): void {
     this.#state = state;
-    this.#ports.onKnown(this.#spec?.value ?? null, state?.value ?? null);
+    this.#ports.onRecordsUpdated(this.#spec?.value ?? null, state?.value ?? null);
   }
 }
 

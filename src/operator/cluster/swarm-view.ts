@@ -15,9 +15,9 @@ export interface SwarmViewPorts {
   readonly cluster: string;
   readonly swarm: Pick<Swarm, 'observe'>;
   readonly clock: Clock;
-  readonly onSeen: (seen: ObservedSwarm) => void;
+  readonly onObserved: (seen: ObservedSwarm) => void;
   /** Called when a response arrives after `refresh` has stopped waiting for it. */
-  readonly onLate: () => void;
+  readonly onLateResponse: () => void;
   /** Called when a request fails, unless the previous one failed in the same way. */
   readonly onFailure: (message: string) => void;
 }
@@ -55,7 +55,7 @@ export class SwarmView {
     try {
       const outcome = await Promise.race([query, late]);
       // If the query fails after the timeout, the next `refresh` call reports the error.
-      if (outcome === 'late') query.then(this.#ports.onLate, () => undefined);
+      if (outcome === 'late') query.then(this.#ports.onLateResponse, () => undefined);
       return this.#failure;
     } catch (error) {
       return errorMessage(error);
@@ -70,7 +70,7 @@ export class SwarmView {
       const seen = await swarm.observe(cluster, sinceMs);
       this.#failure = null;
       this.#seenAtMs = seen.seenAtMs;
-      this.#ports.onSeen(seen);
+      this.#ports.onObserved(seen);
     } catch (error) {
       this.#isStale = true;
       const message = errorMessage(error);

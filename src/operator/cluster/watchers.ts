@@ -15,17 +15,21 @@ export class AssignmentWatchers {
   }
 
   /**
-   * Resolves when the server's assignment changes or `signal` is aborted. Calls `onHangUp` if the
-   * abort was caused by a closed connection rather than a timeout.
+   * Resolves when the server's assignment changes or `signal` is aborted. Calls `onDisconnect` if
+   * the abort was caused by a closed connection rather than a timeout.
    */
-  wait(request: AssignmentPollRequest, signal: AbortSignal, onHangUp: () => void): Promise<void> {
+  wait(
+    request: AssignmentPollRequest,
+    signal: AbortSignal,
+    onDisconnect: () => void,
+  ): Promise<void> {
     return new Promise((resolve) => {
       const watcher: Watcher = { ...request, resolve };
       this.#waiting.add(watcher);
       this.#notifyConnected();
       signal.addEventListener('abort', () => {
         const hasHungUp = (signal.reason as Error).name !== 'TimeoutError';
-        if (this.#forget(watcher) && hasHungUp) onHangUp();
+        if (this.#forget(watcher) && hasHungUp) onDisconnect();
         resolve();
       });
     });

@@ -16,13 +16,13 @@ import { type GitSyncResult } from './sync';
 export interface GitWriteBackPorts {
   readonly repository: GitRepository;
   readonly state: (cluster: string) => Promise<ClusterState | null>;
-  readonly note: (cluster: string, rule: string, message: string) => Promise<void>;
+  readonly recordEvent: (cluster: string, rule: string, message: string) => Promise<void>;
 }
 
 export interface GitWriteBackResult {
   /** True if this operator or another writer advanced the branch, so it must be fetched again. */
-  readonly isMoved: boolean;
-  readonly troubles: ReadonlyMap<string, GitSourceProblem>;
+  readonly hasBranchAdvanced: boolean;
+  readonly problems: ReadonlyMap<string, GitSourceProblem>;
 }
 
 /**
@@ -31,13 +31,13 @@ export interface GitWriteBackResult {
  */
 export async function writePrimariesBackToGit(
   ports: GitWriteBackPorts,
-  { commit, fates, files, records }: GitSyncResult,
+  { commit, fileOutcomes, files, records }: GitSyncResult,
   signal: AbortSignal,
 ): Promise<GitWriteBackResult> {
-  const troubles = new Map<string, GitSourceProblem>();
+  const problems = new Map<string, GitSourceProblem>();
   for (const record of records) {
     const { cluster } = record.spec;
-    const isSettled = fates.some(
+    const isSettled = fileOutcomes.some(
       (fileResult) => fileResult.cluster === cluster && fileResult.outcome === 'unchanged',
     );
     const adoption = isSettled ? planGitWriteBack(record, await ports.state(cluster)) : null;
@@ -47,26 +47,26 @@ export async function writePrimariesBackToGit(
       // Push only one commit per poll, because any further commit must be based on the new branch
       // head.
       await adopt(ports, adoption, { file, head: commit.id }, signal);
-      return { isMoved: true, troubles };
+      return { hasBranchAdvanced: true, problems };
     } catch (error) {
       signal.throwIfAborted();
       if (error instanceof OperatingError && error.code === 'GitOutrun') {
-        return { isMoved: true, troubles };
+        return { hasBranchAdvanced: true, problems };
       }
       const message = `could not set \`primary: ${adoption.to}\` in ${file.path} (failback: adopt): ${errorMessage(error)}`;
       const reason = error instanceof OperatingError ? error.code : 'AdoptionFailed';
-      await ports.note(cluster, 'git-adopt', message);
-      troubles.set(cluster, { reason, message });
+      await ports.recordEvent(cluster, 'git-adopt', message);
+      problems.set(cluster, { reason, message });
     }
   }
-  return { isMoved: false, troubles };
+  return { hasBranchAdvanced: false, problems };
 }
 
 const isApplied = ({ blob }: ParsedGitFile, { followed }: SpecRecord): boolean =>
   followed?.blob === blob;
 
 async function adopt(
-  { repository, note }: GitWriteBackPorts,
+  { repository, recordEvent }: GitWriteBackPorts,
   { cluster, from, to, message }: GitWriteBack,
   { file, head }: { readonly file: ParsedGitFile; readonly head: string },
   signal: AbortSignal,
@@ -80,7 +80,7 @@ async function adopt(
     { head, entry: file, text: edited.text, message },
     signal,
   );
-  await note(
+  await recordEvent(
     cluster,
     'git-adopt',
     `${describeCommit(pushed)} declares ${to} as the primary in ${file.path}`,

@@ -15,12 +15,12 @@ import { ignoreAbortError } from '../../adapters/abort';
 export interface GitPollerPorts {
   readonly log: Log;
   readonly pollMs: number;
-  readonly look: (signal: AbortSignal) => Promise<GitSyncResult>;
+  readonly sync: (signal: AbortSignal) => Promise<GitSyncResult>;
   readonly adopt: (round: GitSyncResult, signal: AbortSignal) => Promise<GitWriteBackResult>;
   /** Reports a problem with the repository, which affects all clusters defined in it. */
-  readonly troubled: (problem: GitSourceProblem) => void;
+  readonly onProblem: (problem: GitSourceProblem) => void;
   /** Reports the per-cluster results of a successful poll. */
-  readonly seen: (round: GitSyncResult, adopted: GitWriteBackResult) => void;
+  readonly onPolled: (round: GitSyncResult, adopted: GitWriteBackResult) => void;
   /** Publishes the sync result for a commit. Called only when the commit or the result changes. */
   readonly report: (round: GitSyncResult) => void;
 }
@@ -61,7 +61,7 @@ export class GitPoller {
   }
 
   /** Requests an immediate poll after a push. */
-  look(): void {
+  requestPoll(): void {
     this.#isPollRequested = true;
     this.#wake?.abort();
   }
@@ -91,16 +91,16 @@ export class GitPoller {
   }
 
   async #pollOnce(signal: AbortSignal): Promise<'done' | 'moved' | 'failed'> {
-    const { look, adopt, seen, troubled, log } = this.#ports;
+    const { sync, adopt, onPolled, onProblem, log } = this.#ports;
     try {
-      const round = await look(signal);
+      const round = await sync(signal);
       const adopted = await adopt(round, signal);
       signal.throwIfAborted();
-      seen(round, adopted);
+      onPolled(round, adopted);
       this.#reportOutcome(round);
       if (this.#lastError !== null) log.info('Resumed syncing with the Git repository');
       this.#lastError = null;
-      return adopted.isMoved ? 'moved' : 'done';
+      return adopted.hasBranchAdvanced ? 'moved' : 'done';
     } catch (error) {
       // A concurrent write needs a retry but does not count as a failure.
       if (error instanceof OperatingError && error.kind === 'stale') return 'moved';
@@ -114,23 +114,23 @@ export class GitPoller {
         });
       }
       this.#lastError = message;
-      troubled({ reason, message });
+      onProblem({ reason, message });
       return 'failed';
     }
   }
 
   #reportOutcome(round: GitSyncResult): void {
-    const { commit, fates } = round;
+    const { commit, fileOutcomes } = round;
     const isNews = (fileResult: FileSyncOutcome): boolean => fileResult.outcome !== 'unchanged';
     // Leave `applied` outcomes out of the deduplication key. They become `unchanged` at the next
     // poll, which would change the key and report the same commit again.
-    const notableOutcomes = fates.filter(
+    const notableOutcomes = fileOutcomes.filter(
       (fileResult) => isNews(fileResult) && fileResult.outcome !== 'applied',
     );
     const key = JSON.stringify([commit.id, notableOutcomes]);
     if (key === this.#reported) return;
     this.#reported = key;
-    for (const { cluster, path, outcome, generation, message } of fates.filter(isNews)) {
+    for (const { cluster, path, outcome, generation, message } of fileOutcomes.filter(isNews)) {
       const fields = { cluster, path, commit: shortCommitId(commit.id), author: commit.author };
       const level = outcome === 'applied' ? 'info' : 'warn';
       this.#ports.log.log(level, `A cluster file from Git was ${outcome}`, {

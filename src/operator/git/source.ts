@@ -55,15 +55,15 @@ export function createGitPoller(
   return new GitPoller({
     ...idle,
     log: dependencies.log,
-    look: () => Promise.reject(problem),
-    troubled: (sourceProblem) => reportSourceProblem(dependencies, sourceProblem),
+    sync: () => Promise.reject(problem),
+    onProblem: (sourceProblem) => reportSourceProblem(dependencies, sourceProblem),
   });
 }
 
 const idle = {
   pollMs: 30_000,
   adopt: () => Promise.reject(new Error('the Git settings are invalid')),
-  seen: () => undefined,
+  onPolled: () => undefined,
   report: () => undefined,
 };
 
@@ -78,11 +78,11 @@ function buildPoller(settings: GitSettings, dependencies: GitSourceDependencies)
   return new GitPoller({
     log,
     pollMs: settings.pollMs,
-    look: (signal) => syncRepository(ports, signal),
+    sync: (signal) => syncRepository(ports, signal),
     adopt: (round, signal) =>
-      writePrimariesBackToGit({ repository, state, note: ports.note }, round, signal),
-    troubled: (sourceProblem) => reportSourceProblem(dependencies, sourceProblem),
-    seen: (round, adopted) => reportSyncResult(dependencies, round, adopted),
+      writePrimariesBackToGit({ repository, state, recordEvent: ports.recordEvent }, round, signal),
+    onProblem: (sourceProblem) => reportSourceProblem(dependencies, sourceProblem),
+    onPolled: (round, adopted) => reportSyncResult(dependencies, round, adopted),
     report: (round) => void report(settings, log, round),
   });
 }
@@ -105,7 +105,7 @@ function syncPorts(
       }),
     accept: async (offer) => acceptSpec(store, { ...offer, digest: null, now: now() }),
     remove: async (cluster, followed) => markDeleted(store, cluster, followed),
-    note: async (cluster, rule, message) => {
+    recordEvent: async (cluster, rule, message) => {
       const event = { at: now(), rule, message };
       if (await recordClusterEvent(store, cluster, event)) operator.written(cluster);
     },
@@ -161,13 +161,13 @@ function reportSyncResult(
   adopted: GitWriteBackResult,
 ): void {
   const names = operator.clusters();
-  const common = summarizeUnmatchedFiles(round.fates, names);
+  const common = summarizeUnmatchedFiles(round.fileOutcomes, names);
   for (const cluster of names) {
-    const own = round.fates.filter((fileResult) => fileResult.cluster === cluster);
+    const own = round.fileOutcomes.filter((fileResult) => fileResult.cluster === cluster);
     const refused = own.find(({ outcome }) => outcome === 'refused');
     operator.refuseSpec(cluster, refused?.message ?? null, 'git');
-    const sourceProblem = own.find((fileResult) => fileResult.trouble !== null)?.trouble;
-    operator.setSourceProblem(cluster, sourceProblem ?? adopted.troubles.get(cluster) ?? common);
+    const sourceProblem = own.find((fileResult) => fileResult.problem !== null)?.problem;
+    operator.setSourceProblem(cluster, sourceProblem ?? adopted.problems.get(cluster) ?? common);
   }
 }
 
@@ -176,15 +176,15 @@ function reportSyncResult(
 async function report(
   { repository, branch, statusUrl, statusHeaderFile }: GitSettings,
   log: Log,
-  { commit, fates }: GitSyncResult,
+  { commit, fileOutcomes }: GitSyncResult,
 ): Promise<void> {
   if (statusUrl === null) return;
-  const files = fates.map(({ trouble: _, ...fileResult }) => fileResult);
+  const files = fileOutcomes.map(({ problem: _, ...fileResult }) => fileResult);
   const commitStatus: CommitStatus = {
     repository,
     branch,
     commit,
-    ...summarizeOutcomes(fates),
+    ...summarizeOutcomes(fileOutcomes),
     files,
   };
   try {
@@ -196,10 +196,10 @@ async function report(
 }
 
 function summarizeOutcomes(
-  fates: readonly FileSyncOutcome[],
+  fileOutcomes: readonly FileSyncOutcome[],
 ): Pick<CommitStatus, 'state' | 'description'> {
   const of = (outcome: FileSyncOutcome['outcome']): readonly FileSyncOutcome[] =>
-    fates.filter((fileResult) => fileResult.outcome === outcome);
+    fileOutcomes.filter((fileResult) => fileResult.outcome === outcome);
   const refused = of('refused').map(({ path }) => path);
   if (refused.length > 0) return { state: 'failure', ...line(`refused: ${refused.join(', ')}`) };
   const [held] = of('held');

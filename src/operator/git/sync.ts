@@ -37,12 +37,12 @@ export interface FileSyncOutcome {
    * A problem with the Git source to report in the cluster's status, or null. It is reported
    * separately from a rejected spec.
    */
-  readonly trouble: GitSourceProblem | null;
+  readonly problem: GitSourceProblem | null;
 }
 
 export interface GitSyncResult {
   readonly commit: Commit;
-  readonly fates: readonly FileSyncOutcome[];
+  readonly fileOutcomes: readonly FileSyncOutcome[];
   readonly files: readonly ParsedGitFile[];
   readonly records: readonly SpecRecord[];
 }
@@ -58,7 +58,7 @@ export interface GitSyncPorts {
   /** Marks a cluster for deletion. Rejects with `stale` if its Git origin or policy has changed. */
   readonly remove: (cluster: string, followed: AppliedGitRevision | null) => Promise<void>;
   /** Adds an event to the cluster's history. */
-  readonly note: (cluster: string, rule: string, message: string) => Promise<void>;
+  readonly recordEvent: (cluster: string, rule: string, message: string) => Promise<void>;
 }
 
 /** Fetches the branch and syncs each cluster file. Rejects if the repository cannot be read. */
@@ -73,7 +73,7 @@ export async function syncRepository(
   const files = await ports.files.at(commit.id, ours, signal);
   const { branch, path, repository: url } = ports.settings;
   const head: BranchHead = { repository: url, branch, path, commit, files };
-  const fates: FileSyncOutcome[] = [];
+  const fileOutcomes: FileSyncOutcome[] = [];
   const names = new Set([
     ...files.flatMap(({ cluster }) => cluster ?? []),
     ...records.map(({ spec }) => spec.cluster),
@@ -85,13 +85,18 @@ export async function syncRepository(
     const known =
       record === undefined ? null : await loadKnownCluster(ports, record, { commit, signal });
     const context = { ports, head, files, cluster, followed: record?.followed ?? null, signal };
-    fates.push(...(await act(context, chooseGitSyncAction(head, cluster, known))));
+    fileOutcomes.push(...(await act(context, chooseGitSyncAction(head, cluster, known))));
   }
-  const handledPaths = new Set(fates.map(({ path }) => path));
+  const handledPaths = new Set(fileOutcomes.map(({ path }) => path));
   const unnamedFiles = files.filter(
     ({ cluster, path }) => cluster === null && !handledPaths.has(path),
   );
-  return { commit, records, files, fates: [...fates, ...unnamedFiles.map(rejectUnnamedFile)] };
+  return {
+    commit,
+    records,
+    files,
+    fileOutcomes: [...fileOutcomes, ...unnamedFiles.map(rejectUnnamedFile)],
+  };
 }
 
 async function loadKnownCluster(
@@ -101,7 +106,7 @@ async function loadKnownCluster(
 ): Promise<ClusterGitState> {
   const before = followed?.head.id ?? commit.id;
   const isDescendant =
-    before === commit.id || (await repository.descends(commit.id, before, signal));
+    before === commit.id || (await repository.isDescendant(commit.id, before, signal));
   const deletionPolicy = spec.deletionPolicy ?? 'retain';
   return { cluster: spec.cluster, followed: followed ?? null, isDescendant, deletionPolicy };
 }
@@ -134,12 +139,16 @@ async function act(
       ];
     case 'hold': {
       const { reason, because: message } = action;
-      await ports.note(cluster, 'git-held', message);
-      const trouble = { reason, message };
-      return [fileOutcome(context, followed?.path ?? '', { outcome: 'held', message, trouble })];
+      await ports.recordEvent(cluster, 'git-held', message);
+      const problem = { reason, message };
+      return [fileOutcome(context, followed?.path ?? '', { outcome: 'held', message, problem })];
     }
     case 'delete':
-      await ports.note(cluster, 'git-delete', `${action.because} (${describe(head.commit)})`);
+      await ports.recordEvent(
+        cluster,
+        'git-delete',
+        `${action.because} (${describe(head.commit)})`,
+      );
       signal.throwIfAborted();
       await ports.remove(cluster, followed);
       return [
@@ -175,9 +184,9 @@ async function applyFile(
     return refuse(context, path, error.message);
   }
   const { outcome, generation } = accepted;
-  if (action.remark !== null) await ports.note(cluster, 'git-rewritten', action.remark);
+  if (action.remark !== null) await ports.recordEvent(cluster, 'git-rewritten', action.remark);
   if (outcome !== 'unchanged') {
-    await ports.note(
+    await ports.recordEvent(
       cluster,
       'git-commit',
       `generation ${generation}: ${describe(commit)}, ${path}`,
@@ -198,7 +207,7 @@ async function refuse(
     ? await ports.repository.lastChange(head.commit.id, path, signal)
     : head.commit;
   const message = `${path}, ${describe(commit)}: ${because}`;
-  await ports.note(cluster, 'git-refused', `refused: ${message.slice(0, MAX_NOTE_LENGTH)}`);
+  await ports.recordEvent(cluster, 'git-refused', `refused: ${message.slice(0, MAX_NOTE_LENGTH)}`);
   return fileOutcome(context, path, { outcome: 'refused', message });
 }
 
@@ -219,7 +228,7 @@ const fileOutcome = (
   { cluster }: SyncContext,
   path: string,
   what: Pick<FileSyncOutcome, 'outcome'> & Partial<FileSyncOutcome>,
-): FileSyncOutcome => ({ cluster, path, generation: null, message: null, trouble: null, ...what });
+): FileSyncOutcome => ({ cluster, path, generation: null, message: null, problem: null, ...what });
 
 /** Rejects an invalid cluster file that cannot be attributed to any cluster. */
 function rejectUnnamedFile({ path, findings, document }: ParsedGitFile): FileSyncOutcome {
@@ -230,9 +239,9 @@ function rejectUnnamedFile({ path, findings, document }: ParsedGitFile): FileSyn
   );
   const found = findings.length > 0 || extractClusterName(document) !== null ? findings : [unnamed];
   const message = formatFindings(found);
-  const trouble = { reason: 'FileRefused', message };
+  const problem = { reason: 'FileRefused', message };
   const outcome = 'refused' as const;
-  return { cluster: null, path, generation: null, outcome, message, trouble };
+  return { cluster: null, path, generation: null, outcome, message, problem };
 }
 
 /** The maximum number of rejected files to list in a condition message. */
@@ -243,10 +252,10 @@ const MAX_LISTED_FILES = 10;
  * every cluster's status.
  */
 export function summarizeUnmatchedFiles(
-  fates: readonly FileSyncOutcome[],
+  fileOutcomes: readonly FileSyncOutcome[],
   clusters: readonly string[],
 ): GitSourceProblem | null {
-  const unmatched = fates.filter(
+  const unmatched = fileOutcomes.filter(
     ({ cluster, outcome }) => outcome === 'refused' && !clusters.includes(cluster ?? ''),
   );
   if (unmatched.length === 0) return null;

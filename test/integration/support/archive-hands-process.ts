@@ -32,7 +32,7 @@ const archiver = new Archiver({
 const restorer = new WalRestorer({
   store,
   ...{ spoolDirectory: options.spoolDirectory, segmentBytes },
-  belongs: () => true,
+  isInHistory: () => true,
   mayAskPeers: () => false,
   fetchFromPeer: async () => await Promise.resolve('absent'),
 });

@@ -46,7 +46,7 @@ async function obey(call: Call): Promise<void> {
       break;
     }
     case 'hold':
-      watchdog.hold(nowMs + call.inMs);
+      watchdog.setDeadline(nowMs + call.inMs);
       break;
     case 'release':
       watchdog.release();

@@ -50,8 +50,8 @@ export async function startInProcessOperator(
   const leadership: LeaderElection = new LeaderElection({
     ...{ store, clock, log },
     self: { holder: 'here', address: '127.0.0.1:0', node: 'n1' },
-    onLead: (epoch, areLeasesOver) => void operator.lead(epoch, areLeasesOver),
-    onLose: () => operator.lose(),
+    onElected: (epoch, haveLeasesExpired) => void operator.startLeading(epoch, haveLeasesExpired),
+    onLeadershipLost: () => operator.stopLeading(),
   });
   const operator: Operator = new Operator({
     ...{ store, clock, log, leadership, swarm: modelled(declared) },

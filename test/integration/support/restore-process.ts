@@ -38,7 +38,7 @@ async function obey(call: Call): Promise<unknown> {
       const { backup } = call.copy;
       const options = {
         ...(await optionsOf(call.copy)),
-        materialise: async (path: string) => await materialise(backup, path),
+        unpackBackup: async (path: string) => await materialise(backup, path),
       };
       return await runRestoreDrill({ ...call.order, backup: 'b1' }, options, calling.signal);
     }

@@ -55,8 +55,8 @@ export async function startOperator(options: OperatorOptions): Promise<LocalOper
     ...{ store, clock, log },
     timing: PATIENT,
     self: { holder: 'here', address: `127.0.0.1:${port}`, node: 'n4' },
-    onLead: (epoch, areLeasesOver) => void operator.lead(epoch, areLeasesOver),
-    onLose: () => operator.lose(),
+    onElected: (epoch, haveLeasesExpired) => void operator.startLeading(epoch, haveLeasesExpired),
+    onLeadershipLost: () => operator.stopLeading(),
   });
   const operator: Operator = new Operator({
     ...{ store, clock, log, leadership, swarm },
@@ -83,7 +83,7 @@ export async function startOperator(options: OperatorOptions): Promise<LocalOper
     ask: () => detour.ask(),
     stop: async () => {
       unwatch();
-      operator.lose();
+      operator.stopLeading();
       await leadership.release();
       control.close();
       control.closeAllConnections();

@@ -196,9 +196,9 @@ export class Place {
     const name = stateRecordName(CLUSTER);
     const { value } = (await store.read<ClusterState>(name))!;
     return async () => {
-      operator.lose();
+      operator.stopLeading();
       await store.update((await store.read(name))!, value);
-      await operator.lead(value.leaderEpoch, false);
+      await operator.startLeading(value.leaderEpoch, false);
     };
   }
 
@@ -281,7 +281,7 @@ export class Place {
   async examine(): Promise<string> {
     const { operator } = this.#local;
     const seen = await Promise.resolve()
-      .then(() => JSON.stringify(operator.answer(CLUSTER), null, 1))
+      .then(() => JSON.stringify(operator.getStatus(CLUSTER), null, 1))
       .catch(errorMessage);
     const answers = SERVERS.map(async (server) => {
       const answer = Promise.resolve().then(() =>
@@ -322,7 +322,7 @@ export class Place {
       connect: () => ({
         store,
         operator: {
-          cluster: (name) => Promise.resolve().then(() => operator.answer(name)),
+          cluster: (name) => Promise.resolve().then(() => operator.getStatus(name)),
           history: async (name, since) => await operator.controller(name).history(since ?? ''),
           recordings: never,
           credentials: never,
@@ -338,7 +338,7 @@ export class Place {
         operatorImage: () => Promise.resolve(IMAGE),
         serviceLog: never,
         facts: () => Promise.resolve([]),
-        examine: never,
+        collectDiagnostics: never,
         createSecret: never,
         attachedTo: () => Promise.resolve(null),
         execute: never,

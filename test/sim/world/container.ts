@@ -30,7 +30,7 @@ import { type VolumeLedger } from '../../../src/core/rollback/ledger';
 export interface Volume {
   readonly postgres: Postgres;
   tag: VolumeTag | null;
-  marks: VolumeMarkers;
+  markers: VolumeMarkers;
   ledger: VolumeLedger | null;
   divergence: WalDivergence | null;
   /** The previous data directory, kept until the new copy is streaming. */
@@ -52,7 +52,7 @@ export interface ContainerOptions {
   readonly log: Log;
   readonly newProcess: (name: string, runsCode: boolean) => SimProcess;
   readonly newSystemIdentifier: () => string;
-  readonly onReport: (report: Parameters<ControlClient['beat']>[0]) => void;
+  readonly onReport: (report: Parameters<ControlClient['sendHeartbeat']>[0]) => void;
   readonly onExit: () => void;
 }
 
@@ -165,7 +165,7 @@ export class Container {
       identity: { cluster, server, bootId },
       taskId,
       volume: volume.tag === null ? { kind: 'empty' } : { kind: 'tagged', tag: volume.tag },
-      remembered: { marks: volume.marks, divergence: volume.divergence },
+      persisted: { markers: volume.markers, divergence: volume.divergence },
       ledger: {
         initial: volume.ledger,
         write: async (ledger) => {
@@ -232,10 +232,10 @@ export class Container {
   /** Notifies the checkers when a report is created, regardless of when it arrives. */
   #observed(control: ControlClient): ConstructorParameters<typeof Instance>[0]['control'] {
     return {
-      beat: (report) => {
+      sendHeartbeat: (report) => {
         this.#isTold = report.obeys !== null;
         this.#options.onReport(report);
-        return control.beat(report);
+        return control.sendHeartbeat(report);
       },
       watch: (question, signal) => control.watch(question, signal),
       close: () => control.close(),

@@ -45,7 +45,7 @@ export class Exchange {
     this.#listeners.set(`${host}:${port}`, listener);
   }
 
-  async ask({ host, port }: HostPort, question: SignedRequestOptions): Promise<SignedResponse> {
+  async request({ host, port }: HostPort, question: SignedRequestOptions): Promise<SignedResponse> {
     const caller = this.#scheduler.current;
     if (caller === null) throw new Error('requests must be sent from a simulated process');
     const gone = new AbortController();
@@ -125,9 +125,9 @@ export function enterExchange(exchange: Exchange): void {
 }
 
 class SimSignedExchange {
-  async ask(endpoint: HostPort, question: SignedRequestOptions): Promise<SignedResponse> {
+  async request(endpoint: HostPort, question: SignedRequestOptions): Promise<SignedResponse> {
     if (present === null) throw new Error('no simulation is active');
-    return await present.ask(endpoint, question);
+    return await present.request(endpoint, question);
   }
 
   close(): void {

@@ -31,8 +31,8 @@ const STREAM_PROBLEM_MS = 2_000;
 export class SimLocalPostgres implements PostgresPort {
   /** The simulation treats every reload as observed immediately. */
   readonly hasSeenReload = true;
-  readonly isOutOfReach = false;
-  readonly silence = null;
+  readonly isUpstreamUnreachable = false;
+  readonly queryProblem = null;
   readonly #model: Postgres;
   readonly #newProcess: () => SimProcess;
   readonly #manager: SimProcess;
@@ -73,7 +73,7 @@ export class SimLocalPostgres implements PostgresPort {
    * Reports a primary as stopped once its shutdown checkpoint is written, even if it is still
    * sending WAL.
    */
-  get announced(): PostgresReport {
+  get externalReport(): PostgresReport {
     const isPrimary = this.#isStopping && this.#model.role === 'primary';
     const control = isPrimary ? this.#control : null;
     return control?.clusterState === 'shut down'
@@ -81,7 +81,7 @@ export class SimLocalPostgres implements PostgresPort {
       : this.report;
   }
 
-  get rare(): ServerDetails | null {
+  get details(): ServerDetails | null {
     return this.#observed === null ? null : this.#rare;
   }
 
@@ -98,7 +98,7 @@ export class SimLocalPostgres implements PostgresPort {
     return this.#ended === null && this.#hasReadFailed;
   }
 
-  readonly isSecluded = false;
+  readonly isClientAccessDisabled = false;
 
   readonly hasRun = true;
 
@@ -106,7 +106,7 @@ export class SimLocalPostgres implements PostgresPort {
     return this.#mayWrite;
   }
 
-  set pollEveryMs(value: number) {
+  set pollIntervalMs(value: number) {
     this.#everyMs = Math.max(POLL_MIN_MS, value);
     this.#wake();
   }
@@ -121,7 +121,7 @@ export class SimLocalPostgres implements PostgresPort {
     this.#onChange();
   }
 
-  async look(): Promise<void> {
+  async refreshStatus(): Promise<void> {
     await pause(QUERY_MS);
     this.#look();
   }

@@ -230,7 +230,7 @@ export class SimNode {
       postgres: new Postgres(service.server, this.name, this.#world.postgresWorld(service.server)),
       tag: null,
       ledger: null,
-      marks: EMPTY_VOLUME_MARKERS,
+      markers: EMPTY_VOLUME_MARKERS,
       divergence: null,
       oldCopy: null,
     };

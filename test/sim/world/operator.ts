@@ -47,8 +47,8 @@ export function startOperator(options: OperatorOptions): RunningOperator {
     clock,
     log,
     self: { holder, address: `${address}:${OPERATOR_PORT}`, node },
-    onLead: (epoch, areLeasesOver) => void operator.lead(epoch, areLeasesOver),
-    onLose: () => operator.lose(),
+    onElected: (epoch, haveLeasesExpired) => void operator.startLeading(epoch, haveLeasesExpired),
+    onLeadershipLost: () => operator.stopLeading(),
   });
   const operator: Operator = new Operator({
     store,
@@ -80,7 +80,7 @@ async function leave(
   leadership: LeaderElection,
   process: SimProcess,
 ): Promise<void> {
-  operator.lose();
+  operator.stopLeading();
   await leadership.release();
   process.kill();
 }

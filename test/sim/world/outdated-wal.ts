@@ -16,14 +16,14 @@ export function preserveOutdatedWal(
   }
   const { end, isStandby: standbySignal } = model.data;
   const keep = planWalPreservation({ ...lineageOf(end), standbySignal }, lineageOf(current.end));
-  const term = findPrimaryTermWithIntactWal(postgres.report, volume.marks);
-  volume.marks = { ...volume.marks, primaryTerm: null };
+  const term = findPrimaryTermWithIntactWal(postgres.report, volume.markers);
+  volume.markers = { ...volume.markers, primaryTerm: null };
   if (keep.kind !== 'after-fork') return keep.kind === 'all' ? { savedFromLsn: '0/0' } : {};
   const { timeline, endLsn: fromLsn } = keep.fork;
   const toLsn = lsnText(end.lsn);
   const bytes = lagBytes(toLsn, fromLsn);
   if (bytes <= 0) {
-    if (term !== null) volume.marks = { ...volume.marks, losslessTerm: term };
+    if (term !== null) volume.markers = { ...volume.markers, losslessTerm: term };
     return {};
   }
   volume.divergence = {

@@ -60,9 +60,9 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
   },
   clone,
   'take-over': takeOver,
-  'get-ready': async ({ state }, { isAboutToChange }) => {
+  'get-ready': async ({ state }, { isRoleChangeImminent }) => {
     await pause(NOTE_MS);
-    state.set({ isReadyToChange: isAboutToChange });
+    state.set({ isPreparedForSwitchover: isRoleChangeImminent });
   },
   'discard-data': async (performer, { holder }) => {
     const { model, postgres, state, volume, world } = performer;
@@ -73,12 +73,18 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     volume.tag = null;
     volume.ledger = null;
     await postgres.inspect();
-    state.set({ volume: { kind: 'empty' }, marks: volume.marks, divergence: volume.divergence });
+    state.set({
+      volume: { kind: 'empty' },
+      markers: volume.markers,
+      divergence: volume.divergence,
+    });
   },
-  compare: async (performer, { upstream, suspicion }, signal) => {
+  compare: async (performer, { upstream, replicationError }, signal) => {
     const standing = await standingTo(performer, upstream, signal);
     const before = getRejoinState(performer.state.values.rejoin, upstream);
-    performer.state.set({ rejoin: applyComparisonResult({ ...before, suspicion }, standing) });
+    performer.state.set({
+      rejoin: applyComparisonResult({ ...before, replicationError }, standing),
+    });
   },
   rewind,
   reclone,
@@ -95,8 +101,8 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
   },
   'note-term': async ({ state, volume }, { term }) => {
     await pause(NOTE_MS);
-    const { losslessTerm: _, ...marks } = volume.marks;
-    volume.marks = marks;
+    const { losslessTerm: _, ...marks } = volume.markers;
+    volume.markers = marks;
     mark(volume, state, { primaryTerm: term });
   },
   'measure-wal': async ({ model, state }) => {
@@ -114,7 +120,7 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
   inspect: async ({ postgres }) => await postgres.inspect(),
   follow: async ({ model, postgres, state }, { upstream }) => {
     if (model.data !== null) model.data.upstream = upstream;
-    state.set({ upstream, hasLeft: false });
+    state.set({ upstream, isDetached: false });
     await postgres.reload();
   },
   'leave-upstream': async (performer, _, signal) => {
@@ -124,8 +130,8 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     await takes(performer, 2, 20, signal);
     await postgres.reload();
     while (model.receiver?.isStreaming === true) await pause(2, undefined, { signal });
-    await postgres.look();
-    state.set({ hasLeft: true });
+    await postgres.refreshStatus();
+    state.set({ isDetached: true });
   },
   reconfigure: async (performer) => {
     await takes(performer, 5, 20);
@@ -145,7 +151,7 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     const seen = performer.model.data?.slots;
     for (const name of seen ?? []) if (!slots.includes(name)) seen?.delete(name);
     for (const name of slots) seen?.add(name);
-    await performer.postgres.look();
+    await performer.postgres.refreshStatus();
   },
   'advance-slots': async (performer) => await takes(performer, 2, 10),
   'set-sync': async (performer, { sync }) => {
@@ -154,12 +160,12 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     if (model.data !== null) model.data.sync = sync;
     await postgres.reload();
     state.set({ syncApplied: renderSynchronousStandbyNames(sync) });
-    await postgres.look();
+    await postgres.refreshStatus();
   },
   'set-awaited': async ({ model, postgres, state }, { slots }) => {
     await postgres.reload();
     model.awaitedSlots = slots;
-    state.set({ awaited: slots });
+    state.set({ synchronizedSlots: slots });
   },
   'drop-outdated-slots': notSubscribed,
   restart: async ({ postgres, state }, { requestId }) => {
@@ -201,10 +207,10 @@ async function start(performer: Performer, _: unknown, signal: AbortSignal): Pro
     rolesEnsured: null,
     settingsApplied: null,
     syncApplied,
-    hasLeft: false,
-    isReadyToChange: false,
+    isDetached: false,
+    isPreparedForSwitchover: false,
   });
-  state.noteRestart();
+  state.recordRestart();
   if (assignment !== null && model.data !== null) {
     model.data.parameters = assignment.settings.parameters;
   }
@@ -226,7 +232,7 @@ async function startStandby(
   }
   model.data.isStandby = true;
   const known = upstream === null ? null : getRejoinState(state.values.rejoin, upstream);
-  state.set({ rejoin: known && { ...known, standing: null, suspicion: null } });
+  state.set({ rejoin: known && { ...known, comparison: null, replicationError: null } });
   const stuck = new AbortController();
   const watch = setInterval(() => {
     if (postgres.streamProblem !== null) stuck.abort();
@@ -240,7 +246,7 @@ async function startStandby(
       error instanceof OperatingError &&
       PERMANENT_STREAMING_FAILURES.includes(error.code)
     ) {
-      state.set({ rejoin: { ...known, standing: null, suspicion: error.message } });
+      state.set({ rejoin: { ...known, comparison: null, replicationError: error.message } });
     }
     throw error;
   } finally {
@@ -294,7 +300,7 @@ async function reclone(
 ): Promise<void> {
   const { model, postgres, state, volume } = performer;
   if (requestId !== undefined) await postgres.stop(STOP_LIMITS);
-  else if (!volume.marks.isHalfRewound) await standingTo(performer, upstream, signal);
+  else if (!volume.markers.isRewindInterrupted) await standingTo(performer, upstream, signal);
   if (volume.oldCopy !== null && model.data?.isStandby === false) {
     throw new OperatingError('refused', 'OldCopyInTheWay', 'an old copy already exists');
   }
@@ -302,7 +308,7 @@ async function reclone(
   volume.oldCopy ??= model.data;
   model.data = copy;
   if (requestId !== undefined) mark(volume, state, { reclonedFor: requestId });
-  mark(volume, state, { hasOldCopy: true, isHalfRewound: false, primaryTerm: null });
+  mark(volume, state, { hasOldCopy: true, isRewindInterrupted: false, primaryTerm: null });
   await postgres.inspect();
   state.set({ rejoin: null, upstream });
 }
@@ -313,13 +319,13 @@ async function rewind(
   signal: AbortSignal,
 ): Promise<void> {
   const { model, postgres, state, volume, world } = performer;
-  const standing = await standingTo(performer, upstream, signal);
-  state.set({ rejoin: { ...getRejoinState(state.values.rejoin, upstream), standing } });
-  if (standing.kind !== 'diverged' || model.data === null) return;
+  const comparison = await standingTo(performer, upstream, signal);
+  state.set({ rejoin: { ...getRejoinState(state.values.rejoin, upstream), comparison } });
+  if (comparison.kind !== 'diverged' || model.data === null) return;
   await takes(performer, 100, 600, signal);
   const source = primaryOn(performer, upstream);
   const had = model.data.end;
-  mark(volume, state, { isHalfRewound: true });
+  mark(volume, state, { isRewindInterrupted: true });
   const has = commonAncestor(had, source.end);
   // The data directory is unusable until the rewind completes.
   model.data = { ...model.data, end: has, isStandby: true, upstream, slots: new Set() };
@@ -328,7 +334,7 @@ async function rewind(
     await takes(performer, 100, 1_500);
     model.data.consistentFrom = primaryOn(performer, upstream).end;
     model.data.clusterState = 'in archive recovery';
-    mark(volume, state, { isHalfRewound: false });
+    mark(volume, state, { isRewindInterrupted: false });
     state.set({ rejoin: null });
   } finally {
     await postgres.inspect();
@@ -371,7 +377,7 @@ async function standingTo(
 }
 
 function noteLossless({ postgres, state, volume }: Performer): void {
-  const losslessTerm = findPrimaryTermWithIntactWal(postgres.report, volume.marks);
+  const losslessTerm = findPrimaryTermWithIntactWal(postgres.report, volume.markers);
   if (losslessTerm !== null) mark(volume, state, { losslessTerm, primaryTerm: null });
 }
 
@@ -414,8 +420,8 @@ async function fill(performer: Performer, volumeId: string): Promise<void> {
 }
 
 function mark(volume: Volume, state: LocalState, marks: Partial<VolumeMarkers>): void {
-  volume.marks = { ...volume.marks, ...marks };
-  state.set({ marks: volume.marks });
+  volume.markers = { ...volume.markers, ...marks };
+  state.set({ markers: volume.markers });
 }
 
 async function takes(

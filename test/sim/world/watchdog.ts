@@ -35,14 +35,14 @@ export class SimWatchdog implements Watchdog {
     return this.#isReady;
   }
 
-  hold(deadlineMs: number): void {
+  setDeadline(deadlineMs: number): void {
     if (deadlineMs === this.#deadlineMs) return;
     this.#deadlineMs = deadlineMs;
     if (this.#isReady) this.#arm();
   }
 
   release(): void {
-    this.hold(Infinity);
+    this.setDeadline(Infinity);
   }
 
   close(): void {
