@@ -43,6 +43,11 @@ const NOTHING_TO_DO = /no rewind required/;
  * may not be installed.
  */
 const SINGLE_USER_OPTIONS = ['-c', 'session_preload_libraries=', '-c', 'local_preload_libraries='];
+/**
+ * Prevents the checkpoint at the end of recovery from removing WAL. pg_rewind reads the WAL back to
+ * the last checkpoint before the fork.
+ */
+const KEEP_WAL_OPTIONS = ['-c', 'wal_keep_size=1TB'];
 
 /**
  * Runs crash recovery in single-user mode. pg_rewind can do this itself, but it disables fsync
@@ -60,7 +65,7 @@ export async function recoverInSingleUserMode(
   try {
     await runProgram(
       'postgres',
-      ['--single', ...SINGLE_USER_OPTIONS, '-D', directory, 'template0'],
+      ['--single', ...SINGLE_USER_OPTIONS, ...KEEP_WAL_OPTIONS, '-D', directory, 'template0'],
       {
         binDirectory,
       },
