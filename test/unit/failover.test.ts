@@ -452,6 +452,18 @@ const CASES: readonly Case[] = [
     rule: 'failover-promote',
     because: /pg3 has received/,
   },
+  ...[
+    { name: 'the smaller replay backlog breaks a tie', replayedLsn: '0/1000000', winner: 'pg3' },
+    { name: 'a momentary replay lag is ignored', replayedLsn: '0/FFFFF000', winner: 'pg2' },
+  ].map(({ name, replayedLsn, winner }) => ({
+    name,
+    situation: answering(answering(electing, 'pg2', { receivedLsn: '1/0', replayedLsn }), 'pg3', {
+      receivedLsn: '1/0',
+      replayedLsn: '1/0',
+    }),
+    rule: 'failover-promote',
+    because: new RegExp(`${winner} has received`),
+  })),
   {
     name: 'priority breaks a tie',
     situation: withSpec(answered, {

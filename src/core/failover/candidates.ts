@@ -104,13 +104,26 @@ function evaluateOnSharedStorage(view: ClusterView, knownLsn: Lsn | null): Candi
   return { eligible: fit.toSorted((a, b) => rankOf(b) - rankOf(a)), rejected, knownLsn };
 }
 
-/** Ranks by highest received LSN, then fewest lost logical slots, then priority, then name. */
+/** Replay backlogs are compared in these units, so that a momentary lag does not affect the rank. */
+const REPLAY_BACKLOG_UNIT_BYTES = 16 * 1024 ** 2;
+
+/** The amount of WAL that the candidate must replay before it can accept writes, in units. */
+const replayBacklog = ({ server, receivedLsn }: FailoverCandidate): number =>
+  Math.floor(
+    lagBytes(receivedLsn, server.asStandby?.replayedLsn ?? receivedLsn) / REPLAY_BACKLOG_UNIT_BYTES,
+  );
+
+/**
+ * Ranks by highest received LSN, then fewest lost logical slots, then priority, then smallest
+ * replay backlog, then name.
+ */
 const byRank =
   (view: ClusterView) =>
   (a: FailoverCandidate, b: FailoverCandidate): number =>
     compareLsn(b.receivedLsn, a.receivedLsn) ||
     countMissingFailoverSlots(view, a.server) - countMissingFailoverSlots(view, b.server) ||
     b.priority - a.priority ||
+    replayBacklog(a) - replayBacklog(b) ||
     a.server.name.localeCompare(b.server.name);
 
 /**
