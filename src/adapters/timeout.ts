@@ -2,6 +2,7 @@
  * Timeouts that process pending I/O before they fire. Node runs timers before polling sockets, so a
  * CPU-starved process could otherwise time out and discard a response that arrived in time.
  */
+import { setMaxListeners } from 'node:events';
 
 /** Runs `act` after pending I/O events have been processed. */
 export function runAfterPendingIo(act: () => void): void {
@@ -10,12 +11,7 @@ export function runAfterPendingIo(act: () => void): void {
   setImmediate(() => setImmediate(act));
 }
 
-/**
- * Returns a signal that aborts when the timeout expires or any of `signals` aborts. Unlike
- * `AbortSignal.timeout`, this implementation holds a strong reference to the timeout signal. On
- * Node 20, `AbortSignal.any` references its sources only weakly, so the signal could otherwise be
- * garbage-collected before it fires.
- */
+/** Returns a signal that aborts when the timeout expires or any of `signals` aborts. */
 export function createTimeoutSignal(
   milliseconds: number,
   ...signals: readonly AbortSignal[]
@@ -29,25 +25,43 @@ export async function runWithTimeout<T>(
   signals: readonly AbortSignal[],
   ask: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const { signal, timer } = createClearableTimeoutSignal(milliseconds, signals);
+  const { signal, clear } = createClearableTimeoutSignal(milliseconds, signals);
   try {
     return await ask(signal);
   } finally {
-    clearTimeout(timer);
+    clear();
   }
 }
 
-/** Like `createTimeoutSignal`, but also returns the timer so that the caller can clear it. */
+/**
+ * Like `createTimeoutSignal`, but also returns a function that cancels the timeout and stops
+ * following `signals`. This does not use `AbortSignal.any`, which on Node 20 leaks memory for as
+ * long as any of its sources lives.
+ */
 export function createClearableTimeoutSignal(
   milliseconds: number,
   signals: readonly AbortSignal[],
-): { readonly signal: AbortSignal; readonly timer: NodeJS.Timeout } {
+): { readonly signal: AbortSignal; readonly clear: () => void } {
   const limit = new AbortController();
+  const clear = (): void => {
+    clearTimeout(timer);
+    for (const source of signals) source.removeEventListener('abort', follow);
+  };
+  const abort = (reason: unknown): void => {
+    clear();
+    limit.abort(reason);
+  };
+  const follow = (): void => abort(signals.find(({ aborted }) => aborted)?.reason);
   const onTimeout = (): void =>
-    limit.abort(new DOMException(`timed out after ${milliseconds} ms`, 'TimeoutError'));
+    abort(new DOMException(`timed out after ${milliseconds} ms`, 'TimeoutError'));
   const timer = setTimeout(() => runAfterPendingIo(onTimeout), milliseconds).unref();
-  limit.signal.addEventListener('abort', () => undefined);
-  return { signal: AbortSignal.any([...signals, limit.signal]), timer };
+  for (const source of signals) {
+    // Many concurrent requests can share one source, so disable the warning about listener leaks.
+    setMaxListeners(0, source);
+    source.addEventListener('abort', follow);
+  }
+  if (signals.some(({ aborted }) => aborted)) follow();
+  return { signal: limit.signal, clear };
 }
 
 /** Waits for a promise. On timeout, rejects with the error that the callback returns. */

@@ -2,7 +2,7 @@
  * Regression: an unanswered watch never timed out because its signal had been garbage-collected.
  */
 import { expect } from 'chai';
-import { once } from 'node:events';
+import { getEventListeners, once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -51,6 +51,19 @@ describe('a timeout combined with other signals', () => {
     const limited = createTimeoutSignal(60_000, one.signal, other.signal);
     other.abort('hung up');
     expect(limited.reason).to.equal('hung up');
+  });
+
+  it('aborts immediately if a signal has already aborted', () => {
+    expect(createTimeoutSignal(60_000, AbortSignal.abort('hung up')).reason).to.equal('hung up');
+  });
+
+  it('leaves no reference on a long-lived signal', async () => {
+    const source = new AbortController();
+    const finished = await runWithTimeout(60_000, [source.signal], (each) => Promise.resolve(each));
+    await runWithTimeout(1, [source.signal], (each) => once(each, 'abort'));
+    expect(getEventListeners(source.signal, 'abort')).to.deep.equal([]);
+    source.abort();
+    expect(finished.aborted).to.equal(false);
   });
 
   it('is cancelled by a result and fires otherwise', async () => {

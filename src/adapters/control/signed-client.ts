@@ -122,7 +122,7 @@ export class SignedHttpClient {
     options: SignedRequestOptions,
   ): Promise<SignedResponse & { readonly content: Readable | null }> {
     // The timeout also covers reading the content.
-    const { signal, timer } = createClearableTimeoutSignal(options.timeoutMs, signalsOf(options));
+    const { signal, clear } = createClearableTimeoutSignal(options.timeoutMs, signalsOf(options));
     return await this.#exchange(endpoint, options, signal, async (response, nonce, key) => {
       const metadata = response.headers[FILE_METADATA_HEADER];
       const isFile = typeof metadata === 'string';
@@ -131,7 +131,7 @@ export class SignedHttpClient {
         const answer = verifyResponse(response, { endpoint, nonce, body, key });
         // Clear the timer. Otherwise, copying a backup would leave a 24-hour timer pending for
         // every file.
-        response.once('close', () => clearTimeout(timer));
+        response.once('close', clear);
         return { ...answer, content: isFile ? response : null };
       } catch (error) {
         response.destroy();
