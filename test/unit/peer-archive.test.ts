@@ -5,6 +5,7 @@ import { type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
+import { isDeepStrictEqual } from 'node:util';
 import { createLogger } from 'winston';
 import { PeerClient } from '../../src/adapters/control/peer-client';
 import {
@@ -14,6 +15,7 @@ import {
 } from '../../src/adapters/control/peer-server';
 import { type ArchivedWalInventory } from '../../src/core/protocol';
 import { errorMessage } from '../../src/core/errors';
+import { timelineEnd } from './archive-world';
 
 const key = Buffer.alloc(32, 1);
 const NO_BACKUPS: BackupReaderPort = {
@@ -89,6 +91,16 @@ describe('the peer archive client', () => {
     expect(await client.listArchive('pg3').catch((error: unknown) => error)).to.include({
       code: 'PeerUnknown',
     });
+  });
+
+  it('lists an archive with 1,000 timelines', async () => {
+    const ends = Array.from({ length: 999 }, (_, index) => timelineEnd(index + 1, index + 2));
+    const histories = Object.fromEntries(
+      ends.map((_, index) => [index + 2, ends.slice(0, index + 1)]),
+    );
+    await peer({ ...whole, walInventory: () => ({ ...holdings, histories }) });
+    const listed = await client.listArchive('pg2');
+    expect(isDeepStrictEqual(listed?.histories, histories)).to.equal(true);
   });
 
   it("finds a peer's new address after caching the old address as primary", async () => {

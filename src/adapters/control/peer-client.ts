@@ -6,6 +6,7 @@
  * response from either address.
  */
 import { type Readable } from 'node:stream';
+import { expandHistories, type CompactHistories } from '../../core/archive/compact-histories';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { PEER_PORT } from '../../core/names';
 import {
@@ -160,13 +161,13 @@ export class PeerClient {
    * if the peer does not respond.
    */
   async listArchive(peer: string): Promise<ArchivedWalInventory | null> {
-    const body = JSON.stringify({ to: peer });
+    const body = JSON.stringify({ to: peer, acceptsCompactHistories: true });
     const query = { path: ARCHIVE_LIST_API_PATH, body, timeoutMs: PEER_TIMEOUT_MS };
     const causes: string[] = [];
     for (const host of await this.#resolveAddresses(peer)) {
       try {
         const answer = await this.#exchange.request({ host, port: this.#port }, query);
-        if (answer.status === OK) return JSON.parse(answer.body) as ArchivedWalInventory | null;
+        if (answer.status === OK) return parseInventory(answer.body);
         causes.push(`${host} returned HTTP ${answer.status}`);
       } catch (error) {
         causes.push(errorMessage(error));
@@ -377,3 +378,11 @@ const collectErrorMessages = (error: unknown): readonly string[] =>
   error instanceof AggregateError
     ? error.errors.flatMap(collectErrorMessages)
     : [errorMessage(error)];
+
+function parseInventory(body: string): ArchivedWalInventory | null {
+  const inventory = JSON.parse(body) as
+    (Omit<ArchivedWalInventory, 'histories'> & { readonly histories: CompactHistories }) | null;
+  return inventory === null
+    ? null
+    : { ...inventory, histories: expandHistories(inventory.histories) };
+}

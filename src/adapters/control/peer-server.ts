@@ -11,6 +11,7 @@
  */
 import { type Server } from 'node:http';
 import { type Readable } from 'node:stream';
+import { compactHistories } from '../../core/archive/compact-histories';
 import { type FileListScope, type BackupFileList } from '../../core/backup/file-list';
 import { type ServerRoutingReport } from '../../core/endpoint/route';
 import { OperatingError } from '../../core/errors';
@@ -200,7 +201,7 @@ async function handlePeerRequest(
     case LEASE_EXTENSION_API_PATH:
       return jsonResponse(onPromise(parsePromiseRequest(payload)));
     case ARCHIVE_LIST_API_PATH:
-      return jsonResponse(archive.walInventory());
+      return serveInventory(archive.walInventory(), payload['acceptsCompactHistories'] === true);
     case ARCHIVED_FILE_API_PATH:
       return await serveArchivedFile(archive, payload);
     case BACKUP_LIST_API_PATH:
@@ -229,6 +230,14 @@ async function handlePeerRequest(
       );
   }
 }
+
+/** Sends compact histories only on request, because versions before 0.3.0 cannot read them. */
+const serveInventory = (inventory: ArchivedWalInventory | null, isCompact: boolean): JsonResponse =>
+  jsonResponse(
+    inventory !== null && isCompact
+      ? { ...inventory, histories: compactHistories(inventory.histories) }
+      : inventory,
+  );
 
 async function serveArchivedFile(
   archive: ArchiveReaderPort,
