@@ -232,10 +232,6 @@ describe('pruning', () => {
       peers: [{ ranges: archive([1, 0, 12]), histories: {} }],
       retentionCutoffs: [{ timeline: 1, below: 7 }],
     });
-    expect(lacking.map((file) => file.kind === 'segment' && file.segment.slice(-2))).to.deep.equal([
-      '07',
-      '0B',
-      '0C',
-    ]);
+    expect(lacking.segments).to.deep.equal(archive([1, 7, 7], [1, 11, 12]));
   });
 });

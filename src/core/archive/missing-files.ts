@@ -28,26 +28,26 @@ export interface MissingWalCheckInput {
   readonly retentionCutoffs: readonly Pick<WalRetentionDecision, 'timeline' | 'below'>[];
 }
 
+export interface MissingWal {
+  /** The timelines whose history files the peers offer. The archive may already have them. */
+  readonly timelines: readonly number[];
+  readonly segments: SegmentInventory;
+}
+
 /**
- * Lists the files to fetch from peers. History files come first, because they determine which
- * segments belong to the current timeline history.
+ * Finds the files to fetch from peers.
  *
- * Segments outside that history are not fetched. The last segment of an abandoned timeline has
+ * Segments outside the current timeline history are not fetched. The last segment of an abandoned timeline has
  * different contents on each server, so fetching a peer's copy would prevent this server from
  * archiving its own copy.
  */
-export function findMissingWalFiles(archive: MissingWalCheckInput): readonly WalFile[] {
+export function findMissingWalFiles(archive: MissingWalCheckInput): MissingWal {
   const { segmentBytes, own, peers } = archive;
   const lineageSegments = filterSegmentsByTimelineHistory(
     newestTimelineHistory(archive.histories),
     segmentBytes,
   );
-  const histories = peers.flatMap((peer) =>
-    Object.keys(peer.histories).map((timeline): WalFile => ({
-      kind: 'history',
-      timeline: Number(timeline),
-    })),
-  );
+  const timelines = new Set(peers.flatMap((peer) => Object.keys(peer.histories).map(Number)));
   const unwanted = mergeSegmentInventories(
     archive.retentionCutoffs.flatMap(({ timeline, below }) =>
       below > 0 ? [{ timeline, from: 0, to: below - 1 }] : [],
@@ -59,11 +59,23 @@ export function findMissingWalFiles(archive: MissingWalCheckInput): readonly Wal
   const segments = subtractSegmentInventory(
     intersectSegmentInventories(findMissingSegments(own, ranges, 0), lineageSegments),
     unwanted,
-  ).flatMap(({ timeline, from, to }) =>
-    Array.from({ length: to - from + 1 }, (_, index): WalFile => {
-      const segment = formatSegmentName({ timeline, number: from + index }, segmentBytes);
-      return { kind: 'segment', timeline, segment };
-    }),
   );
-  return [...histories, ...segments];
+  return { timelines: [...timelines], segments };
+}
+
+/**
+ * Yields the files one at a time, because a new server can be missing a million segments. History
+ * files come first, because they determine which segments belong to the current timeline history.
+ */
+export function* iterateMissingWalFiles(
+  { timelines, segments }: MissingWal,
+  segmentBytes: number,
+): Generator<WalFile> {
+  for (const timeline of timelines) yield { kind: 'history', timeline };
+  for (const { timeline, from, to } of segments) {
+    for (let number = from; number <= to; number += 1) {
+      const segment = formatSegmentName({ timeline, number }, segmentBytes);
+      yield { kind: 'segment', timeline, segment };
+    }
+  }
 }

@@ -4,7 +4,13 @@
  * identical content has the same name on every server.
  */
 import { type Compression } from '../spec/spec';
-import { parseWalFileName, formatWalFileName, type WalFile } from './wal-files';
+import {
+  parseWalFileName,
+  formatWalFileName,
+  parseWalSegmentName,
+  type WalFile,
+  type WalSegment,
+} from './wal-files';
 
 export type { Compression };
 
@@ -25,6 +31,7 @@ const EXTENSIONS: Readonly<Record<Compression, string>> = {
 };
 
 const COMPRESSIONS = Object.keys(EXTENSIONS) as Compression[];
+export const HISTORY_SUBDIRECTORY = 'histories';
 const HASH_DIGITS = 32;
 const FORM = /^([0-9A-Za-z.]+)-([0-9a-f]{32})(|\.[a-z0-9]+)$/;
 
@@ -51,4 +58,10 @@ export const formatStoredWalFileName = ({ file, hash, compression }: StoredWalFi
  * timeline, which is 256 segments of the default size.
  */
 export const walSubdirectory = (file: WalFile): string =>
-  file.kind === 'history' ? 'histories' : file.segment.slice(0, 16);
+  file.kind === 'history' ? HISTORY_SUBDIRECTORY : file.segment.slice(0, 16);
+
+/** The lowest segment that a subdirectory can hold, or null if it does not hold segments. */
+export const firstSegmentOfSubdirectory = (
+  folder: string,
+  segmentBytes: number,
+): WalSegment | null => parseWalSegmentName(`${folder}00000000`, segmentBytes);

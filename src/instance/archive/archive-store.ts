@@ -14,6 +14,7 @@ import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 
 import { dirname, join } from 'node:path';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { syncDirectory, syncFile } from '../../adapters/postgres/durable-files';
+import { type SegmentInventory } from '../../core/archive/inventory';
 import {
   walSubdirectory,
   truncateFileHash,
@@ -77,7 +78,7 @@ export class ArchiveStore {
   readonly losses: LostWalFileTracker;
   compression: Compression;
   readonly #options: ArchiveStoreOptions;
-  #catalogue = new WalCatalogue();
+  #catalogue: WalCatalogue;
   /** The current or completed directory scan. Null forces a rescan before the next operation. */
   #opening: Promise<void> | null = null;
   #wasOpened = false;
@@ -92,6 +93,7 @@ export class ArchiveStore {
 
   constructor(options: ArchiveStoreOptions) {
     this.#options = options;
+    this.#catalogue = new WalCatalogue(options.segmentBytes);
     this.losses = new LostWalFileTracker(options.segmentBytes);
     this.directory = join(options.volume, options.systemIdentifier);
     this.compression = options.compression;
@@ -196,9 +198,21 @@ export class ArchiveStore {
     return `${this.#scanCount}.${this.#catalogue.changes}`;
   }
 
-  /** Yields the segments in name order, then the timeline history files. */
-  files(): Generator<StoredWalFile> {
-    return this.#catalogue.files();
+  /** The complete segments in the archive. Empty until the archive has been opened. */
+  get inventory(): SegmentInventory {
+    return this.#catalogue.inventory;
+  }
+
+  /**
+   * Yields the segments in name order, then the timeline history files. Periodic tasks must pass a
+   * filter, because iterating over a large archive blocks the event loop for seconds.
+   */
+  files(includesFolder?: (folder: string) => boolean): Generator<StoredWalFile> {
+    return this.#catalogue.files(includesFolder);
+  }
+
+  historyFiles(): readonly StoredWalFile[] {
+    return this.#catalogue.historyFiles();
   }
 
   /**
@@ -242,7 +256,8 @@ export class ArchiveStore {
     await assertSupportedArchiveFormat(this.directory);
     if (this.#options.isReadOnly !== true) await this.#prepare();
     this.#folders.clear();
-    this.#catalogue = await WalCatalogue.read(join(this.directory, WAL), this.#options.isReadOnly);
+    const { segmentBytes, isReadOnly } = this.#options;
+    this.#catalogue = await WalCatalogue.read(join(this.directory, WAL), segmentBytes, isReadOnly);
     this.#scanCount += 1;
     await this.losses.read(join(this.directory, CORRUPT), (file) => this.has(file));
     this.#wasOpened = true;

@@ -67,7 +67,7 @@ import {
   type RecoverySource,
   type RecoverySourceOptions,
 } from './recovery-source';
-import { buildSegmentInventory, computeArchiveRecoveryWindow } from './recovery-window';
+import { computeArchiveRecoveryWindow } from './recovery-window';
 import { ArchiveRepairer } from './repair';
 import { WalRestorer, type WalRestorerOptions } from './restorer';
 import { ArchiveScrubber, SCRUB_INTERVAL_MS } from './scrub';
@@ -155,7 +155,6 @@ export class Archive implements WalRetentionPort {
   #workers: readonly SupervisedWorker[] = [];
   #isStopping = false;
   readonly #replayTracker = new ArchiveReplayTracker();
-  #inventoryCache: { readonly revision: string; readonly segments: SegmentInventory } | null = null;
   #space: VolumeSpace | null = null;
   readonly #growth = new GrowthRateEstimator(GROWTH_KNOWN_AFTER_MS);
   #window: RecoveryWindowReport | null = null;
@@ -376,7 +375,6 @@ export class Archive implements WalRetentionPort {
     this.#components = this.#createComponents(database);
     this.#histories.forget();
     this.#repair.setRetentionCutoffs(null);
-    this.#inventoryCache = null;
     this.#window = null;
     this.#gap = null;
   }
@@ -500,7 +498,7 @@ export class Archive implements WalRetentionPort {
     const { systemIdentifier } = this.#components.database;
     return {
       systemIdentifier,
-      ranges: this.#inventory(this.#components),
+      ranges: this.#components.store.inventory,
       histories: this.#histories.own,
     };
   }
@@ -516,7 +514,7 @@ export class Archive implements WalRetentionPort {
     await store.open();
     await this.#histories.read(parts.store);
     await this.#peers.refresh(database);
-    const own = this.#inventory(parts);
+    const own = parts.store.inventory;
     const inventory = mergeSegmentInventories(
       own,
       ...this.#peers.walInventories.map(({ ranges }) => ranges),
@@ -580,7 +578,7 @@ export class Archive implements WalRetentionPort {
     if (parts === null) return null;
     await parts.store.open();
     await this.#histories.read(parts.store);
-    const inventory = this.#inventory(parts);
+    const inventory = parts.store.inventory;
     return {
       ...parts.database,
       inventory,
@@ -710,7 +708,7 @@ export class Archive implements WalRetentionPort {
     if (!this.isPaused && !parts.archiver.isQuiet) {
       await parts.store.open();
       await this.#histories.read(parts.store);
-      await this.#repair.run(parts, this.#inventory(parts), signal);
+      await this.#repair.run(parts, signal);
     }
     if (errors.length > 0) {
       throw new OperatingError('transient', 'PeerUnreachable', errors.join('; '));
@@ -719,7 +717,7 @@ export class Archive implements WalRetentionPort {
 
   #trackGap(parts: ArchiveComponents): void {
     const { store, database } = parts;
-    const inventory = this.#inventory(parts);
+    const inventory = parts.store.inventory;
     const peerInventories = this.#peers.walInventories.map(({ ranges }) => ranges);
     const gap = findArchiveGap({
       segmentBytes: database.segmentBytes,
@@ -745,33 +743,15 @@ export class Archive implements WalRetentionPort {
     );
   }
 
-  /**
-   * Computes the recovery window. Runs during maintenance, which scans the archive anyway, rather
-   * than for every report.
-   */
+  /** Computes the recovery window. Runs during maintenance rather than for every report. */
   #computeRecoveryWindow(parts: ArchiveComponents): RecoveryWindowReport {
     const { segmentBytes } = parts.database;
     const contents = {
       segmentBytes,
-      inventory: this.#inventory(parts),
+      inventory: parts.store.inventory,
       backups: this.#options.backups(),
     };
     return computeArchiveRecoveryWindow(contents, this.#histories.all);
-  }
-
-  /**
-   * Returns the segment inventory. It is cached until the set of files changes, because an archive
-   * may contain 200,000 segments.
-   */
-  #inventory(parts: ArchiveComponents): SegmentInventory {
-    const { revision } = parts.store;
-    if (this.#inventoryCache?.revision !== revision) {
-      this.#inventoryCache = {
-        revision,
-        segments: buildSegmentInventory(parts.store, parts.database.segmentBytes),
-      };
-    }
-    return this.#inventoryCache.segments;
   }
 }
 

@@ -1,34 +1,52 @@
 /**
- * In-memory index of an archive's directories. It holds only file names, because there may be
- * 200,000 files.
+ * In-memory index of an archive's directories. An archive may hold a million files, so the index
+ * keeps only their names, and updates the segment inventory as files are added and removed.
  */
 import { readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import {
+  createSegmentInventory,
+  mergeSegmentInventories,
+  subtractSegmentInventory,
+  type SegmentInventory,
+} from '../../core/archive/inventory';
+import {
+  HISTORY_SUBDIRECTORY,
   walSubdirectory,
   parseStoredWalFileName,
   formatStoredWalFileName,
   type StoredWalFile,
 } from '../../core/archive/stored-files';
-import { formatWalFileName, type WalFile } from '../../core/archive/wal-files';
+import { formatWalFileName, parseWalSegmentName, type WalFile } from '../../core/archive/wal-files';
 
 /** The number of directories to read in parallel. A higher value does not improve throughput. */
 const READ_CONCURRENCY = 16;
 
 export class WalCatalogue {
   readonly #folders = new Map<string, string[]>();
+  readonly #segmentBytes: number;
+  #inventory: SegmentInventory = [];
   #changes = 0;
 
+  constructor(segmentBytes: number) {
+    this.#segmentBytes = segmentBytes;
+  }
+
   /** Scans the directory. Removes empty subdirectories unless the archive is read-only. */
-  static async read(directory: string, isReadOnly = false): Promise<WalCatalogue> {
-    const catalogue = new WalCatalogue();
+  static async read(
+    directory: string,
+    segmentBytes: number,
+    isReadOnly = false,
+  ): Promise<WalCatalogue> {
+    const catalogue = new WalCatalogue(segmentBytes);
     const folders = await readdir(directory);
     for (let at = 0; at < folders.length; at += READ_CONCURRENCY) {
       const batch = folders.slice(at, at + READ_CONCURRENCY);
-      await Promise.all(
+      const found = await Promise.all(
         batch.map(async (each) => await catalogue.#readFolder(directory, each, isReadOnly)),
       );
+      catalogue.#inventory = mergeSegmentInventories(catalogue.#inventory, ...found);
     }
     return catalogue;
   }
@@ -38,14 +56,23 @@ export class WalCatalogue {
     return this.#changes;
   }
 
-  /** Yields the segments in name order, then the timeline history files. */
-  *files(): Generator<StoredWalFile> {
-    for (const folder of [...this.#folders.keys()].toSorted()) {
-      for (const name of this.#folders.get(folder)?.toSorted() ?? []) {
-        const stored = parseStoredWalFileName(name);
-        if (stored !== null) yield stored;
-      }
+  /** The complete segments in the index. */
+  get inventory(): SegmentInventory {
+    return this.#inventory;
+  }
+
+  /**
+   * Yields the segments in name order, then the timeline history files. Subdirectories that
+   * `includesFolder` rejects are skipped without parsing their files.
+   */
+  *files(includesFolder: (folder: string) => boolean = () => true): Generator<StoredWalFile> {
+    for (const folder of [...this.#folders.keys()].filter(includesFolder).toSorted()) {
+      yield* this.#indexedIn(folder);
     }
+  }
+
+  historyFiles(): readonly StoredWalFile[] {
+    return this.#indexedIn(HISTORY_SUBDIRECTORY);
   }
 
   /**
@@ -91,6 +118,7 @@ export class WalCatalogue {
     const names = this.#folders.get(folder);
     if (names === undefined) this.#folders.set(folder, [formatStoredWalFileName(stored)]);
     else names.push(formatStoredWalFileName(stored));
+    this.#inventory = mergeSegmentInventories(this.#inventory, this.#segmentsOf([stored]));
   }
 
   remove(stored: StoredWalFile): void {
@@ -98,19 +126,43 @@ export class WalCatalogue {
     const names = this.#folders.get(walSubdirectory(stored.file)) ?? [];
     const at = names.indexOf(formatStoredWalFileName(stored));
     if (at >= 0) names.splice(at, 1);
+    if (names.length === 0) this.#folders.delete(walSubdirectory(stored.file));
+    // Another version of the file may remain.
+    if (this.find(stored.file).length > 0) return;
+    this.#inventory = subtractSegmentInventory(this.#inventory, this.#segmentsOf([stored]));
   }
 
-  async #readFolder(directory: string, folder: string, isReadOnly: boolean): Promise<void> {
+  #indexedIn(folder: string): readonly StoredWalFile[] {
+    const names = this.#folders.get(folder)?.toSorted() ?? [];
+    return names.flatMap((name) => parseStoredWalFileName(name) ?? []);
+  }
+
+  #segmentsOf(files: readonly StoredWalFile[]): SegmentInventory {
+    return createSegmentInventory(
+      files.flatMap(
+        ({ file }) => parseWalSegmentName(formatWalFileName(file), this.#segmentBytes) ?? [],
+      ),
+    );
+  }
+
+  /** Adds a subdirectory's files to the index and returns the segments among them. */
+  async #readFolder(
+    directory: string,
+    folder: string,
+    isReadOnly: boolean,
+  ): Promise<SegmentInventory> {
     const names = await readdir(join(directory, folder));
     // Ignore errors, because an empty directory is harmless and a read-only volume must stay
     // readable.
     if (names.length === 0 && !isReadOnly) {
       await rmdir(join(directory, folder)).catch(() => undefined);
     }
-    const known = names.filter((name) => {
+    const known = new Map<string, StoredWalFile>();
+    for (const name of names) {
       const stored = parseStoredWalFileName(name);
-      return stored !== null && walSubdirectory(stored.file) === folder;
-    });
-    if (known.length > 0) this.#folders.set(folder, known);
+      if (stored !== null && walSubdirectory(stored.file) === folder) known.set(name, stored);
+    }
+    if (known.size > 0) this.#folders.set(folder, [...known.keys()]);
+    return this.#segmentsOf([...known.values()]);
   }
 }

@@ -170,8 +170,8 @@ export class TimelineHistoryCache {
   async read(store: ArchiveStore): Promise<void> {
     const { revision } = store;
     if (this.#scannedRevision === revision) return;
-    for (const { file } of store.files()) {
-      if (file.kind !== 'history' || file.timeline in this.#own) continue;
+    for (const { file } of store.historyFiles()) {
+      if (file.timeline in this.#own) continue;
       // Use a unique temporary name, because several workers may read the same file concurrently.
       const name = `${formatWalFileName(file)}.${randomUUID()}.read`;
       const path = join(this.#options.spoolDirectory, name);

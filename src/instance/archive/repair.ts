@@ -3,8 +3,8 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
 import { createTimeoutSignal } from '../../adapters/timeout';
-import { type SegmentInventory } from '../../core/archive/inventory';
-import { findMissingWalFiles } from '../../core/archive/missing-files';
+import { intersectSegmentInventories, type SegmentInventory } from '../../core/archive/inventory';
+import { findMissingWalFiles, iterateMissingWalFiles } from '../../core/archive/missing-files';
 import { formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { type WalRetentionDecision } from '../../core/retention/wal';
@@ -39,10 +39,10 @@ const FREE_BYTES_MIN = 256 * 1024 ** 2;
 export class ArchiveRepairer {
   readonly #options: ArchiveRepairerOptions;
   /**
-   * The files that were missing in the previous pass. A segment is fetched only if it is missing in
+   * The segments that were missing in the previous pass. A segment is fetched only if it is missing in
    * two consecutive passes, because this server may be about to archive it.
    */
-  #previouslyMissing: ReadonlySet<string> = new Set();
+  #previouslyMissing: SegmentInventory = [];
   /**
    * The oldest segment to retain on each timeline. Older segments are not fetched. No segments are
    * fetched at all until the retention policy has been evaluated.
@@ -62,33 +62,30 @@ export class ArchiveRepairer {
    * and archiving is not delayed. If a file cannot be fetched, the remaining files are tried before
    * the error is thrown.
    */
-  async run(target: RepairTarget, own: SegmentInventory, signal: AbortSignal): Promise<void> {
+  async run(target: RepairTarget, signal: AbortSignal): Promise<void> {
     const { store, database } = target;
     const { peers, histories } = this.#options;
-    const missing = findMissingWalFiles({
-      segmentBytes: database.segmentBytes,
-      own,
+    const { segmentBytes } = database;
+    const { timelines, segments } = findMissingWalFiles({
+      segmentBytes,
+      own: store.inventory,
       histories: histories.all,
       peers: peers.walInventories,
       retentionCutoffs: this.#retentionCutoffs ?? [],
-    }).filter(
-      (file) => !store.has(file) && (file.kind === 'history' || this.#retentionCutoffs !== null),
-    );
+    });
+    const missing = this.#retentionCutoffs === null ? [] : segments;
+    const due = intersectSegmentInventories(missing, this.#previouslyMissing);
     const untilMs = performance.now() + REPAIR_MAX_MS;
-    const unavailable: string[] = [];
-    for (const file of missing) {
-      // Skip segments that this server may be about to archive itself.
-      if (file.kind !== 'history' && !this.#previouslyMissing.has(formatWalFileName(file))) {
-        continue;
-      }
+    let first: string | null = null;
+    for (const file of iterateMissingWalFiles({ timelines, segments: due }, segmentBytes)) {
       if (signal.aborted || performance.now() > untilMs) break;
+      if (store.has(file)) continue;
       if ((await store.space()).freeBytes < FREE_BYTES_MIN) break;
       const answer = await this.#fetchFile(file, target, createTimeoutSignal(FETCH_MAX_MS, signal));
-      if (answer === 'unreachable') unavailable.push(formatWalFileName(file));
+      if (answer === 'unreachable') first ??= formatWalFileName(file);
     }
-    this.#previouslyMissing = new Set(missing.map(formatWalFileName));
-    const [first] = unavailable;
-    if (first === undefined) return;
+    this.#previouslyMissing = missing;
+    if (first === null) return;
     const message = `could not fetch the missing WAL file ${first} from another server's archive`;
     throw new OperatingError('transient', 'PeerUnreachable', message);
   }

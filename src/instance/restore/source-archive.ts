@@ -10,6 +10,7 @@ import { selectBaseBackups } from '../../core/archive/backups';
 import {
   containsSegment,
   createSegmentInventory,
+  mergeSegmentInventories,
   type SegmentInventory,
 } from '../../core/archive/inventory';
 import { parseStoredWalFileName, formatStoredWalFileName } from '../../core/archive/stored-files';
@@ -138,16 +139,16 @@ export class SourceArchive {
     // corrupt ones from the file list.
     const evidence = await this.#evidence();
     await this.#readHistories();
-    const segments = [...this.#store.files()].flatMap(
-      ({ file }) => parseWalSegmentName(formatWalFileName(file), segmentBytes) ?? [],
-    );
+    const whole = this.#store.inventory;
     this.#partialSegments = await listPartialSegments(this.#store);
     const ends = this.#partialSegments.flatMap(({ file, bytes, atMs }) => {
       const segment = parseWalSegmentName(file.segment, segmentBytes);
       return segment === null ? [] : [{ segment, lsn: positionIn(segment, bytes), atMs }];
     });
-    const whole = createSegmentInventory(segments);
-    const inventory = createSegmentInventory([...segments, ...ends.map(({ segment }) => segment)]);
+    const inventory = mergeSegmentInventories(
+      whole,
+      createSegmentInventory(ends.map(({ segment }) => segment)),
+    );
     const partialSegmentEnds = ends.map(({ segment: { timeline }, lsn, atMs }) => ({
       timeline,
       lsn,
@@ -193,7 +194,7 @@ export class SourceArchive {
   /** Extracts a file to `path`. Returns false if it is not in the archive. */
   async fetchFile(file: WalFile, path: string): Promise<boolean> {
     if (await this.#store.get(file, path)) return true;
-    const begun = this.#partialSegments.find(
+    const partialSegmentEnds = this.#partialSegments.find(
       (each) => formatWalFileName(each.file) === formatWalFileName(file),
     );
     if (begun === undefined) return false;
@@ -254,8 +255,8 @@ export class SourceArchive {
 
   async #readHistories(): Promise<void> {
     await mkdir(this.#spoolDirectory, { recursive: true, mode: 0o700 });
-    for (const { file } of this.#store.files()) {
-      if (file.kind !== 'history' || file.timeline in this.#histories) continue;
+    for (const { file } of this.#store.historyFiles()) {
+      if (file.timeline in this.#histories) continue;
       const path = join(this.#spoolDirectory, `${formatWalFileName(file)}.read`);
       if (!(await this.#store.get(file, path))) continue;
       const history = parseTimelineHistory(await readFile(path, 'utf8'));

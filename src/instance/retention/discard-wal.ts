@@ -1,5 +1,6 @@
 /** Deletes archived WAL that is no longer needed by any backup. */
-import { parseWalSegmentName, type WalFile } from '../../core/archive/wal-files';
+import { firstSegmentOfSubdirectory } from '../../core/archive/stored-files';
+import { parseWalSegmentName, type WalSegment } from '../../core/archive/wal-files';
 import { type WalRetentionDecision } from '../../core/retention/wal';
 import { type ArchiveStore } from '../archive/archive-store';
 
@@ -20,15 +21,16 @@ export async function discardWal(
   { segmentBytes, verdicts, signal, progress }: DiscardWalOptions,
 ): Promise<number> {
   const floors = new Map(verdicts.map(({ timeline, below }) => [timeline, below]));
-  const isBelow = (file: WalFile): boolean => {
-    if (file.kind === 'history') return false;
-    const segment = parseWalSegmentName(file.segment, segmentBytes);
-    return segment !== null && segment.number < (floors.get(segment.timeline) ?? 0);
-  };
+  const isBelow = (segment: WalSegment | null): boolean =>
+    segment !== null && segment.number < (floors.get(segment.timeline) ?? 0);
+  const candidates = store.files((folder) =>
+    isBelow(firstSegmentOfSubdirectory(folder, segmentBytes)),
+  );
   let count = 0;
-  for (const { file } of store.files()) {
+  for (const { file } of candidates) {
     if (signal.aborted) break;
-    if (!isBelow(file)) continue;
+    if (file.kind === 'history' || !isBelow(parseWalSegmentName(file.segment, segmentBytes)))
+      continue;
     await store.remove(file);
     progress?.();
     count += 1;
