@@ -50,7 +50,7 @@ interface LocalStateValues {
   readonly positions: Readonly<Record<string, Lsn>>;
   readonly volume: VolumeReport;
   readonly markers: VolumeMarkers;
-  /** The progress of rejoining the upstream, or null if no progress has been recorded. */
+  /** The state of the attempt to rejoin the upstream, or null if none has been recorded. */
   readonly rejoin: RejoinState | null;
   /** The upstream that this process last configured, or null if it has not configured one. */
   readonly upstream: Upstream | null;

@@ -146,7 +146,7 @@ describe('declared publications and subscriptions', function () {
     expect(await publish(publication())).to.deep.include({ problems: [] });
     expect((await publish(publication())).done).to.deep.equal([]);
     expect(await problemOf(sales)).to.match(
-      /table "public"."orders" does not exist in database \w+\. Create each missing table/,
+      /tables are missing from database \w+: "public"."orders"\. Create each one/,
     );
     expect(slots()).to.equal('0');
   });
@@ -186,7 +186,7 @@ describe('declared publications and subscriptions', function () {
     subscriber.sql("insert into notes values ('one')");
     await publish(publication({ tables: ['public.notes', 'public.orders'] }));
     expect(await problemOf(sales)).to.match(
-      /table "public"."notes" in database postgres is not empty and has no primary key/,
+      /database postgres that are not empty and have no primary key: "public"."notes"/,
     );
     subscriber.sql('truncate notes');
     expect((await subscribe(sales)).done).to.deep.equal([

@@ -183,14 +183,13 @@ const SUBSCRIPTIONS: readonly {
     what: 'waits for its tables',
     tables: { ...BEGIN, missing: [orders] },
     statements: [],
-    problem:
-      /^table "public"."orders" does not exist in database reports\. Create each missing table/,
+    problem: /^tables are missing from database reports: "public"."orders"\. Create each one/,
   },
   {
     what: 'does not copy into a non-empty table without a key',
     tables: { ...BEGIN, filled: [orders] },
     statements: [],
-    problem: /^table "public"."orders" in database reports is not empty and has no primary key/,
+    problem: /database reports that are not empty and have no primary key: "public"."orders"/,
   },
   { what: 'that matches the spec is unchanged', observed: {}, statements: [] },
   {

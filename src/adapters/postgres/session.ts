@@ -39,8 +39,9 @@ let version = VERSION_MAX;
 
 /**
  * Connects to the `postgres` database. If it is unavailable, connects to `template1` to look up a
- * fallback database. All callers choose the same fallback, because function privileges are per
- * database. If `template1` is unavailable too, the original error is thrown.
+ * fallback database. All callers must choose the same fallback, because function privileges granted
+ * in one database do not apply in another. If `template1` is unavailable too, the original error is
+ * thrown.
  */
 export async function connectWithFallback<Session extends { readonly client: Client }>(
   kind: SessionKind,

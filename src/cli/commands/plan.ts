@@ -127,7 +127,7 @@ function printPlan(ports: CliPorts, proposal: SpecProposal, plan: Reconciliation
   for (const line of stepLines(ports, plan.lines)) output.print(line);
   if (plan.lines.some(({ rule }) => rule === 'initialise')) {
     output.print(
-      '\nThis plan assumes empty volumes. Existing data is reused, never reinitialized.',
+      '\nThis plan assumes empty volumes. If they contain data, it will be reused, not reinitialized.',
     );
   }
   if (plan.lines.length === 0 && isSteady(plan)) {

@@ -158,10 +158,10 @@ function tablesProblem(
 ): string | null {
   const named = (tables: readonly TableName[]): string => tables.map(formatTableName).join(', ');
   if (missing.length > 0) {
-    return `table ${named(missing)} does not exist in database ${database}. Create each missing table with the same definition as on the publisher`;
+    return `tables are missing from database ${database}: ${named(missing)}. Create each one with the same definition as on the publisher`;
   }
   if (filled.length === 0) return null;
-  return `table ${named(filled)} in database ${database} is not empty and has no primary key, so the initial copy could duplicate rows. TRUNCATE the table or add a primary key`;
+  return `the initial copy could duplicate rows in tables of database ${database} that are not empty and have no primary key: ${named(filled)}. TRUNCATE each table or add a primary key`;
 }
 
 /**
