@@ -144,6 +144,48 @@ describe('endpoints', () => {
   });
 });
 
+describe('an endpoint that is not running', () => {
+  const stopped = 'pgswarm-orders-pg2_rw';
+  const withPendingTask = (situation: ClusterSnapshot): ClusterSnapshot =>
+    withSwarm(situation, {
+      tasks: tasks.map((task) =>
+        task.service === stopped ? { ...task, state: 'pending', nodeId: null } : task,
+      ),
+    });
+  const updatedServices = (situation: ClusterSnapshot): readonly string[] =>
+    decide(situation).steps.flatMap((step) =>
+      step.kind === 'update-service' ? step.service.name : [],
+    );
+  const otherChanged = withPendingTask(
+    edited('pgswarm-orders-pg1_rw', (text) => text.replace('6432', '6000')),
+  );
+
+  it('is moved when its node has rejoined the Swarm with a new ID', () => {
+    const pinnedToOldId = edited(stopped, (text) => text.replace('==id-n2', '==removed'));
+    expect(updatedServices(withPendingTask(pinnedToOldId))).to.deep.equal([stopped]);
+  });
+
+  it('is updated first when the port changes', () => {
+    const moved = withSpec(with_, { endpoint: { ...endpoint, port: 6000 } });
+    expect(updatedServices(withPendingTask(moved))).to.deep.equal([stopped]);
+  });
+
+  it('delays the update of a running endpoint', () => {
+    expect(updatedServices(otherChanged)).to.deep.equal([]);
+  });
+
+  for (const unavailable of [{ state: 'down' }, { availability: 'drain' }]) {
+    it(`delays no update if its node has ${JSON.stringify(unavailable)}`, () => {
+      const nodes = with_.observation.swarm!.nodes.map((node) =>
+        node.hostname === 'n2' ? { ...node, ...unavailable } : node,
+      );
+      expect(updatedServices(withSwarm(otherChanged, { nodes }))).to.deep.equal([
+        'pgswarm-orders-pg1_rw',
+      ]);
+    });
+  }
+});
+
 describe('an endpoint that lists only an unavailable server', () => {
   const name = 'pgswarm-orders-pg1_rw';
   const outdated = edited(name, (text) => text.replace('SERVERS=pg1,pg2', 'SERVERS=pg2'));

@@ -6,7 +6,11 @@ import { type ServerView, type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
 import { diffServiceSpec } from '../swarm/diff';
 import { resolveNode } from '../swarm/nodes';
-import { listEndpointServers, preserveEndpointServerList } from '../swarm/endpoints';
+import {
+  isPinnedToNode,
+  listEndpointServers,
+  preserveEndpointServerList,
+} from '../swarm/endpoints';
 import { rule, type FailedCondition, type Rule } from './rule';
 
 const notReady = (reason: string): FailedCondition => ({ type: 'EndpointReady', reason });
@@ -70,16 +74,26 @@ export const hasEndpointWithOldKey = (view: ClusterView): boolean =>
  * not block the rest.
  */
 function nextUpdate(view: ClusterView): Drift | null {
-  // An endpoint that cannot discover the cluster serves no clients, so it can be updated
-  // immediately.
-  const stranded = drifts(view).find(({ cannotDiscoverCluster }) => cannotDiscoverCluster);
-  if (stranded !== undefined) return stranded;
+  // An endpoint that is not running or cannot discover the cluster serves no clients, and the update
+  // may be what it needs in order to start.
+  const unusable = drifts(view).find(
+    ({ desired, cannotDiscoverCluster }) =>
+      cannotDiscoverCluster || !isRunning(taskOf(view, desired)),
+  );
+  if (unusable !== undefined) return unusable;
   const services = endpointsOf(view)?.services ?? [];
-  return services.some((each) => isStarting(view, taskOf(view, each))) ? null : drift(view);
+  return services.some((each) => isStarting(view, each)) ? null : drift(view);
 }
 
-const isStarting = ({ swarm }: ClusterView, task: ObservedTask | undefined): boolean =>
-  !isRunning(task) && swarm?.nodes.find(({ id }) => id === task?.nodeId)?.state !== 'down';
+/**
+ * Whether the endpoint is not running although its node can run tasks. The node is taken from the
+ * service, because a task that cannot be scheduled has no node.
+ */
+function isStarting(view: ClusterView, service: DesiredService): boolean {
+  const node = view.swarm?.nodes.find(({ id }) => isPinnedToNode(service, id));
+  const isNodeUnavailable = node?.state === 'down' || node?.availability === 'drain';
+  return !isRunning(taskOf(view, service)) && !isNodeUnavailable;
+}
 
 function drifts(view: ClusterView): readonly Drift[] {
   const services = endpointsOf(view)?.services ?? [];

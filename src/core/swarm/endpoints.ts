@@ -155,7 +155,7 @@ function serviceOf(
             ...userCertificateMounts(spec),
           ],
         },
-        Placement: { Constraints: [`node.id==${nodeId}`] },
+        Placement: { Constraints: [nodeConstraint(nodeId)] },
         RestartPolicy: { Condition: 'any', Delay: RESTART_DELAY_MS * NANOSECONDS, MaxAttempts: 0 },
         Networks: [
           { Target: applicationNetworkName(cluster), Aliases: [endpointAlias(cluster, kind)] },
@@ -179,6 +179,11 @@ function serviceOf(
     },
   };
 }
+
+const nodeConstraint = (nodeId: string): string => `node.id==${nodeId}`;
+
+export const isPinnedToNode = ({ spec }: DesiredService, nodeId: string): boolean =>
+  spec.TaskTemplate.Placement.Constraints.includes(nodeConstraint(nodeId));
 
 const SERVERS = 'PGSWARM_SERVERS=';
 
