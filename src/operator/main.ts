@@ -41,7 +41,7 @@ import { OperatorMetrics } from './operator-metrics';
 import { SwarmLeadershipBalancer } from './swarm-leadership-balancer';
 import { createWebUiAccess, serveWebUi, type WebUiAccess } from './page';
 import { type Clock, type Swarm } from '../core/ports';
-import { resolveInstanceImage, findControlNetworkAddress, retryUntilSuccess } from './startup';
+import { resolveInstanceImage, retryUntilSuccess, waitForControlNetworkAddress } from './startup';
 import { watchSpecDirectory } from './folder/watched-folder';
 import { keepRootKeyMounted } from './root-key-mount';
 
@@ -64,7 +64,7 @@ export async function runOperator(
   const log = createLog({ component: 'operator', node: environment.node });
   const docker = createDockerClient();
   await retryUntilSuccess(log, () => requireSwarmManager(docker));
-  const address = await retryUntilSuccess(log, findControlNetworkAddress);
+  const address = await waitForControlNetworkAddress(log);
   const image = await retryUntilSuccess(log, () => resolveInstanceImage(docker, environment.image));
   const parts = assemble(docker, log, { address, image, environment });
   const close = await serve(parts, { address, metricsAt: environment.metricsPort });

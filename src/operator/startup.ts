@@ -11,13 +11,28 @@ import { OPERATOR_PORT, OPERATOR_SERVICE } from '../core/names';
 /** Retry interval for dependencies that are not yet available after a node boots. */
 const RETRY_MS = 2_000;
 
-/** Retries until `attempt` succeeds, logging an error only when it changes. */
-export async function retryUntilSuccess<T>(log: Log, attempt: () => Promise<T>): Promise<T> {
+/**
+ * How long to wait for this container to appear in Swarm's DNS. Docker may never register a
+ * container that started while its daemon was restarting, but it does register a replacement.
+ */
+const DNS_REGISTRATION_TIMEOUT_MS = 30_000;
+
+/**
+ * Retries until `attempt` succeeds, logging an error only when it changes. Throws the last error
+ * once the timeout has expired.
+ */
+export async function retryUntilSuccess<T>(
+  log: Log,
+  attempt: () => Promise<T>,
+  timeoutMs = Infinity,
+): Promise<T> {
+  const deadlineMs = performance.now() + timeoutMs;
   let lastError: string | null = null;
   for (;;) {
     try {
       return await attempt();
     } catch (error) {
+      if (performance.now() >= deadlineMs) throw error;
       const message = errorMessage(error);
       if (message !== lastError) {
         log.warn('Could not complete operator startup; retrying', { message });
@@ -28,8 +43,20 @@ export async function retryUntilSuccess<T>(log: Log, attempt: () => Promise<T>):
   }
 }
 
-/** Returns this operator's `host:port` on the control network. */
-export async function findControlNetworkAddress(): Promise<string> {
+/**
+ * Returns this operator's `host:port` on the control network. Throws on timeout, so that the
+ * operator exits and Swarm replaces its container.
+ */
+export async function waitForControlNetworkAddress(log: Log): Promise<string> {
+  return await retryUntilSuccess(log, findControlNetworkAddress, DNS_REGISTRATION_TIMEOUT_MS).catch(
+    (error: unknown) => {
+      const message = `could not find this operator in Swarm's DNS: ${errorMessage(error)}. Exiting so that Swarm replaces the container`;
+      throw new OperatingError('fatal', 'NoControlAddress', message, error);
+    },
+  );
+}
+
+async function findControlNetworkAddress(): Promise<string> {
   const own = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
   const operators = await lookup(`tasks.${OPERATOR_SERVICE}`, { all: true, family: 4 });
   const mine = operators.find(({ address }) => own.some((each) => each.address === address));
