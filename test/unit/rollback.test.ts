@@ -210,7 +210,14 @@ describe('pgswarm resolve', () => {
   const KEEP = ['--keep', 'pg2', '--accept-data-loss', '--yes', '--wait', '1'];
 
   const refusals = [
-    ['no server is named', held, [], '--keep pg2'],
+    ['no server is named', held, [], '--keep pg2 --accept-data-loss'],
+    ['it lists what could be lost', held, [], 'pg1 may have commits that pg2 lacks'],
+    [
+      'a standby cannot be examined',
+      () => withReport(running(), 'pg2', null),
+      [],
+      'could have newer data: pg2',
+    ],
     ['data loss is not accepted', held, ['--keep', 'pg1', '--yes'], 'pg2 has the newest data'],
     ['the choice is not confirmed', held, KEEP.slice(0, 3), 'Use --yes'],
     ['the server is down', () => withReport(held(), 'pg2', null), KEEP, 'pg2 is not responding'],

@@ -40,7 +40,7 @@ export async function run(
   }
   const kept = view.servers.find(({ name }) => name === options.keep);
   if (rollback === undefined) {
-    const text = `No rollback has been detected in ${cluster}.`;
+    const text = `No rollback has been detected in ${cluster}.${describeUnexaminedServers(view)}`;
     if (kept !== undefined) throw createCommandError('CannotResolve', text);
     ports.output.print(text);
   } else if (options.cancel === true) {
@@ -72,7 +72,25 @@ function printChoices({ output }: CliPorts, view: ClusterView, evidence: string)
     output.print(`  ${server.name}: ${describeServerData(server, view)}${suffix}`);
   }
   const command = `pgswarm resolve ${view.spec.cluster} --keep ${newest?.name ?? 'SERVER'}`;
-  output.print(`To continue, run: ${command}`);
+  const risks = newest === null ? [] : listDataLossRisks(view, newest);
+  if (newest === null || risks.length === 0) {
+    output.print(`To continue, run: ${command}`);
+    return;
+  }
+  output.print(describeDataLoss(newest, risks));
+  output.print('If you may need those commits, copy the data volumes of the other servers first.');
+  output.print(`To continue, run: ${command} --accept-data-loss`);
+}
+
+const describeDataLoss = ({ name }: ServerView, risks: readonly string[]): string =>
+  `Keeping ${name} may discard committed transactions: ${risks.join('; ')}.`;
+
+/** Warns that a rollback cannot be ruled out if some servers are not responding. */
+function describeUnexaminedServers({ servers }: ClusterView): string {
+  const names = servers.filter(({ report }) => report === null).map(({ name }) => name);
+  return names.length === 0
+    ? ''
+    : ` However, servers that are not responding could have newer data: ${names.join(', ')}.`;
 }
 
 async function obtainConsent(
@@ -87,7 +105,7 @@ async function obtainConsent(
     throw createCommandError('CannotResolve', text);
   }
   const risks = listDataLossRisks(view, kept);
-  const loss = `Keeping ${kept.name} may discard committed transactions: ${risks.join('; ')}.`;
+  const loss = describeDataLoss(kept, risks);
   if (risks.length > 0 && acceptDataLoss !== true) {
     throw createCommandError('CannotResolve', `${loss} To continue, add --accept-data-loss.`);
   }
@@ -132,6 +150,6 @@ async function keep(
     },
   });
   ports.output.print(
-    `${kept.name} is the primary, and the standbys are rejoining. The spec may also have been rolled back, so apply your current cluster file.`,
+    `${kept.name} is the primary, and the standbys are rejoining. If the Swarm was rolled back, apply your current cluster file.`,
   );
 }

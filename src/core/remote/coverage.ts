@@ -107,7 +107,7 @@ function intactCoverage(
     (entry) => entry.endsWith('.history') && (entry > history || index.hashes(entry).size > 1),
   );
   if (foreign !== undefined) {
-    const message = `${foreign} in the store does not match the cluster's timeline ${timeline}`;
+    const message = `${foreign} in the store does not match the cluster's timeline ${timeline}. The store may contain commits that this cluster lacks, for example after a rollback of the Swarm, so do not delete it`;
     return blocked('HistoryConflict', message);
   }
   const contents = { segmentBytes, backups, inventory: index.inventory };

@@ -182,8 +182,8 @@ const conflict = ({ base }: OffSiteLocation, detail: string): OperatingError =>
   new OperatingError(
     'refused',
     'HistoryConflict',
-    `could not upload to ${base}: the location contains a different WAL history, probably from an earlier cluster with the same name (${detail}). ` +
-      'Set a different prefix or volume in archive.remote, or move that directory out of the store',
+    `could not upload to ${base}: the location contains a different WAL history, from an earlier cluster with the same name or from before a rollback (${detail}). ` +
+      'It may contain commits that this cluster lacks. To resume uploads, set a different prefix or volume in archive.remote',
   );
 
 const notArchived = (what: string): OperatingError =>
