@@ -103,6 +103,15 @@ describe('self-renewal of the lease', () => {
 });
 
 describe('the predictions for a small Swarm', () => {
+  it('promise no limit on loss or downtime that depends on the expiry of a self-renewed lease', () => {
+    const estimates = (managers: string) =>
+      computeReliabilityEstimates(pairSpec, null, plannedLayout(pairSpec, nodesWith(managers)));
+    const { loss, caveat } = estimates('n1 n2');
+    expect(loss.because).to.include('keeps accepting writes').and.not.include('plus up to');
+    expect(caveat).to.include('even beyond the worst-case time');
+    expect(estimates('n1 n2 n3').loss.because).to.include('plus up to 4.9s of commits');
+  });
+
   it('include only the failover times that the Swarm can deliver', () => {
     const faults = (managers: string) =>
       computeReliabilityEstimates(pairSpec, null, plannedLayout(pairSpec, nodesWith(managers)))

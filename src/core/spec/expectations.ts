@@ -7,6 +7,7 @@ import { DEFAULT_FAILOVER_PRIORITY } from '../failover/priority';
 import { hasDelayedReplay } from '../replication/delayed';
 import { LEADERSHIP_TIMING } from '../failover/leadership';
 import { computeLeaseTimings } from '../failover/lease';
+import { isSelfRenewalPossible } from '../failover/self-renewal';
 import { HEARTBEAT_INTERVAL_MS } from '../protocol';
 import { formatDuration, formatSize, parseSize } from './quantities';
 import { SLOW_CANDIDATE_TIMEOUT_MS } from '../failover/timing';
@@ -115,7 +116,7 @@ export function computeReliabilityEstimates(
     outages: outages.filter(({ fault }) => canFailOver(fault, layout)),
     caveat: caveatOf(spec, successors, hasCandidateOnOtherNode) ?? quorumCaveat(layout),
     ...(quorum === null ? {} : { quorum }),
-    loss: estimateLoss(spec, isAutomatic),
+    loss: estimateLoss(spec, isAutomatic, layout),
     wal: estimateWalSpace(spec, dataVolumeBytes),
     archive: estimateArchiveSpace(spec),
   };
@@ -133,10 +134,15 @@ function canFailOver(fault: FailureScenario, layout: ClusterLayout | null): bool
 function quorumCaveat(layout: ClusterLayout | null): string | null {
   if (layout === null) return null;
   const node = findPrimaryNode(layout);
-  return node !== undefined && isNeededForQuorum(node, layout.nodes)
-    ? `not possible if node ${node.hostname} fails, because the Swarm would lose quorum`
-    : null;
+  if (node === undefined || !isNeededForQuorum(node, layout.nodes)) return null;
+  const caveat = `not possible if node ${node.hostname} fails, because the Swarm would lose quorum`;
+  return renewsOwnLease(layout)
+    ? `${caveat}. If the container exits, the failover waits until Swarm reports the exit, even beyond the worst-case time`
+    : caveat;
 }
+
+const renewsOwnLease = (layout: ClusterLayout | null): boolean =>
+  isSelfRenewalPossible(layout?.contract ?? null);
 
 const primaryOf = ({ servers, primary }: Spec): ServerSpec | undefined =>
   servers.find(({ name }) => name === primary);
@@ -273,12 +279,16 @@ export function describeSharedStorageDataLoss(spec: Spec): string {
   return `${usual}. If the primary's machine freezes or its storage hangs until the lease expires, any commits that the primary acknowledges after resuming are silently lost`;
 }
 
-function estimateLoss(spec: Spec, isAutomatic: boolean): DataLossEstimate {
+function estimateLoss(
+  spec: Spec,
+  isAutomatic: boolean,
+  layout: ClusterLayout | null,
+): DataLossEstimate {
   if (spec.sharedStorage !== undefined) {
     return { bytesMax: null, because: describeSharedStorageDataLoss(spec) };
   }
   const { synchronous } = spec.replication;
-  const asynchronousLoss = lossOfAsynchronous(spec, isAutomatic);
+  const asynchronousLoss = lossOfAsynchronous(spec, isAutomatic, layout);
   if (synchronous === null) return asynchronousLoss;
   const { number, durability } = synchronous;
   const awaited = number === 1 ? 'a standby' : `${number} standbys`;
@@ -299,13 +309,19 @@ function estimateLoss(spec: Spec, isAutomatic: boolean): DataLossEstimate {
       };
 }
 
-function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): DataLossEstimate {
+function lossOfAsynchronous(
+  { failover }: Spec,
+  isAutomatic: boolean,
+  layout: ClusterLayout | null,
+): DataLossEstimate {
   if (!isAutomatic) {
     return { bytesMax: 0, because: 'a failover that would lose data requires user confirmation' };
   }
   const partitionWindow = formatDuration(computeLeaseTimings(failover.ttlMs).exitDeadlineMs);
   const known = `up to ${formatSize(failover.lagBytesMax)} of WAL (failover.maxLag)`;
-  const because = `${known}, plus up to ${partitionWindow} of commits if a network partition isolates the primary`;
+  const because = renewsOwnLease(layout)
+    ? `${known}. An isolated primary keeps accepting writes on this Swarm, and a manual failover loses all of them`
+    : `${known}, plus up to ${partitionWindow} of commits if a network partition isolates the primary`;
   return { bytesMax: null, because };
 }
 
