@@ -84,6 +84,7 @@ describe('storage locations', () => {
     for (const [data, message] of [
       [{}, 'exactly one'],
       [{ ...DISK, driver: 'local' }, 'exactly one'],
+      [{ path: '/' }, 'at least 2 characters'],
       [{ path: '/mnt/../etc' }, 'invalid path'],
       [{ path: '/mnt/{{.Task.ID}}' }, 'invalid path'],
       [{ driver: 'local' }, 'requires the options'],

@@ -257,7 +257,10 @@ const BOUNDS: Readonly<
 > = {
   minimum: (limit) => [`must be at least ${limit}`, 'use a larger number'],
   maximum: (limit) => [`must be at most ${limit}`, 'use a smaller number'],
-  minLength: () => ['must not be empty', 'specify a value'],
+  minLength: (limit) =>
+    limit === 1
+      ? ['must not be empty', 'specify a value']
+      : [`must have at least ${limit} characters`, 'use a longer value'],
   maxLength: (limit) => [`must not be longer than ${limit} characters`, 'use a shorter value'],
   minItems: (limit) => [`must have ${limit} or more items`, 'add an item'],
   maxItems: (limit) => [`must not have more than ${limit} items`, 'remove some items'],

@@ -33,9 +33,11 @@ export async function createLocalFile(path: string, text: string): Promise<void>
       await file.close();
     }
   } catch (error) {
+    const isPresent = (error as NodeJS.ErrnoException).code === 'EEXIST';
+    const cause = isPresent ? 'the file already exists and was not changed' : errorMessage(error);
     throw createCommandError(
       'FileNotCreated',
-      `Could not create ${path}: ${errorMessage(error)}. Specify a different path.`,
+      `Could not create ${path}: ${cause}. Specify a different path.`,
     );
   }
 }
