@@ -29,7 +29,7 @@ describeInFullRun('disaster recovery', function () {
   let bucket: Bucket;
   let folder: string;
   let uri: string;
-  let ca: string;
+  let caFile: string;
   let rows = 0;
 
   const pgswarm = async (line: string): Promise<string> =>
@@ -69,6 +69,13 @@ spec:
     });
     await run(psql('insert into marks default values'));
     rows += 1;
+  }
+
+  /** Checks that a client can verify the server with the CA certificate from before the disaster. */
+  async function checkOriginalCa(): Promise<void> {
+    const verifying = `${uri}&sslmode=verify-ca&sslrootcert=${caFile}`;
+    const query = 'select ssl from pg_stat_ssl where pid = pg_backend_pid()';
+    expect((await run(['psql', verifying, '-qAtc', query])).trim()).to.equal('t');
   }
 
   async function waitForUpload(): Promise<void> {
@@ -124,7 +131,7 @@ spec:
     await deployment.secret(SECRET, keys);
     await pgswarm(`apply -f ${clusterFile('pg1', 'first')} --wait=180`);
     uri = await pgswarm('connect orders --with-password');
-    ca = await pgswarm('connect orders --ca');
+    caFile = deployment.file('ca.pem', await pgswarm('connect orders --ca'));
     await run(psql('create table marks (id serial)'));
     await pgswarm('backup orders');
     await pgswarm(
@@ -174,7 +181,7 @@ spec:
     await recover();
     await checkApplication();
     expect(await pgswarm('connect orders --with-password')).to.equal(uri);
-    expect(await pgswarm('connect orders --ca')).to.equal(ca);
+    await checkOriginalCa();
   });
 
   it('keeps rows, passwords and the CA after the loss of the site', async () => {
@@ -182,7 +189,7 @@ spec:
     await replaceSwarm('lost');
     await recover(' --from-off-site');
     await checkApplication();
-    expect(await pgswarm('connect orders --ca')).to.equal(ca);
+    await checkOriginalCa();
     await pgswarm(`apply -f ${clusterFile('pg1', 'second')} --wait=240`);
     await pgswarm('backup orders');
     await waitForUpload();
