@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs';
 import { describeSpecSource } from '../core/history';
 import { isSameSpec } from '../core/spec/compare';
-import { listSpecChangeImpacts, type SpecChangeImpact } from '../core/spec/consequences';
+import { listSpecChangeImpacts, type SpecChangeImpact } from '../core/spec/change-impacts';
 import { hasErrors } from '../core/spec/findings';
 import { NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/names';
 import { type Spec, type SpecRecord } from '../core/spec/spec';

@@ -43,7 +43,7 @@ export interface ClusterObservation {
   readonly feeds?: UpstreamConnections;
   /**
    * When the operator last chose an archived LSN as each standby's replay target. An old timestamp
-   * indicates a stuck standby (see `memory/archive-goals.ts`).
+   * indicates a stuck standby (see `memory/archive-replay-targets.ts`).
    */
   readonly lateSinceMs: Readonly<Record<string, number>>;
   /**

@@ -1,7 +1,7 @@
 /**
  * The data for the web UI: a summary of every cluster and the details of the selected cluster.
  */
-import { getConditionSummary } from './conditions/headlines';
+import { getConditionSummary } from './conditions/summaries';
 import { type Decision, type RuleFinding } from './decide';
 import { formatOffSiteSummary } from './remote/summary';
 import { type ClusterEvent, type ClusterState, type RoleChange } from './state';

@@ -9,7 +9,7 @@ import {
   answerLeaseExtensionRequest,
   updateLeaseExtensionDeadline,
   remainingLeaseExtensionMs,
-} from '../core/failover/promise';
+} from '../core/failover/lease-extension';
 import {
   type Assignment,
   type LeaseExtensionResponse,

@@ -9,7 +9,7 @@ import * as contractModule from '../../src/core/failover/contract';
 import * as lossProofModule from '../../src/core/failover/loss-proof';
 import * as ruleOutModule from '../../src/core/failover/fencing-quorum';
 import * as endingsModule from '../../src/core/memory/container-exits';
-import * as promiseModule from '../../src/core/failover/promise';
+import * as promiseModule from '../../src/core/failover/lease-extension';
 import * as protocolModule from '../../src/core/protocol';
 import * as situationModule from '../../src/core/situation';
 import * as sharedStorageModule from '../../src/core/shared-storage/shared-storage';

@@ -13,7 +13,10 @@ import {
   parseBuildStep,
   updateLayerProgress,
 } from '../../src/core/building/progress';
-import { getDockerBuildArguments, type ImageBuildConfig } from '../../src/core/building/recipe';
+import {
+  getDockerBuildArguments,
+  type ImageBuildConfig,
+} from '../../src/core/building/build-config';
 import { formatLocalImageName } from '../../src/core/swarm/image-name';
 
 describe('the name of a built image', () => {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { getConditionSummary } from '../../src/core/conditions/headlines';
+import { getConditionSummary } from '../../src/core/conditions/summaries';
 
 const headline = (type: string, reason: string): string => getConditionSummary({ type, reason });
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { listSpecChangeImpacts } from '../../src/core/spec/consequences';
+import { listSpecChangeImpacts } from '../../src/core/spec/change-impacts';
 import { type RetentionSpec, type Spec } from '../../src/core/spec/spec';
 import { spec } from '../support/world';
 

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import {
   updateArchiveReplayTargets,
   EMPTY_ARCHIVE_REPLAY_TARGETS,
-} from '../../src/core/memory/archive-goals';
+} from '../../src/core/memory/archive-replay-targets';
 import { type Report } from '../../src/core/protocol';
 import { running, withReport } from '../support/world';
 

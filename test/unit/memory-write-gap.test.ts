@@ -4,7 +4,7 @@ import {
   updateWriteDowntime,
   NO_WRITE_DOWNTIME,
   type WriteDowntime,
-} from '../../src/core/memory/write-gap';
+} from '../../src/core/memory/write-downtime';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { switchover, withReport, withState } from '../support/world';
 

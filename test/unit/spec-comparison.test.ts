@@ -8,7 +8,7 @@ import { runCli } from '../../src/cli/main';
 import { listSpecChanges, type SpecChange } from '../../src/cli/text/spec-changes';
 import { specRecordName } from '../../src/core/names';
 import { listSpecDifferences } from '../../src/core/spec/compare';
-import { listSpecChangeImpacts } from '../../src/core/spec/consequences';
+import { listSpecChangeImpacts } from '../../src/core/spec/change-impacts';
 import { type SpecRecord } from '../../src/core/spec/spec';
 import { recorded, recordFolder } from '../contract/recorded';
 import { specsRead } from '../contract/spec';

@@ -4,7 +4,7 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type Readable } from 'node:stream';
 import { type PackageLocation } from '../../core/building/modules';
-import { listDockerfileFragments, type ImageBuildConfig } from '../../core/building/recipe';
+import { listDockerfileFragments, type ImageBuildConfig } from '../../core/building/build-config';
 import { OperatingError } from '../../core/errors';
 import { createTarStream, type TarEntry } from '../files/tar';
 import { PACKAGE_DIRECTORY } from '../version';

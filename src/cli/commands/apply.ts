@@ -1,5 +1,5 @@
 /** `pgswarm apply`: writes specs to the store and optionally waits until they take effect. */
-import { readFileFingerprint } from '../../adapters/files/stamp';
+import { readFileFingerprint } from '../../adapters/files/fingerprint';
 import { OperatingError } from '../../core/errors';
 import {
   acceptSpec,

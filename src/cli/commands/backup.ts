@@ -1,7 +1,7 @@
 /** `pgswarm backup` requests a backup, and `pgswarm backups` lists the existing ones. */
 import { type BackupMethod } from '../../core/backup/backup';
 import { describeScheduleFailure } from '../../core/backup/health';
-import { parseBackupWarnings } from '../../core/backup/remarks';
+import { parseBackupWarnings } from '../../core/backup/warnings';
 import { buildBackupStatuses } from '../../core/backup/status';
 import { type BackupRequest, type BackupResult } from '../../core/backup/task';
 import { type BackupStatus, type ScheduleStatus, type ClusterStatus } from '../../core/status';

@@ -16,7 +16,7 @@ import {
   getDockerBuildArguments,
   POSTGRES_VERSIONS,
   type ImageBuildConfig,
-} from '../../core/building/recipe';
+} from '../../core/building/build-config';
 import { errorMessage, OperatingError } from '../../core/errors';
 import {
   formatLocalImageName,

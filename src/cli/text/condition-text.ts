@@ -2,7 +2,7 @@
  * Formats the part of `pgswarm status` that lists failed conditions, conditions that could not be
  * checked, and warnings.
  */
-import { getConditionSummary } from '../../core/conditions/headlines';
+import { getConditionSummary } from '../../core/conditions/summaries';
 import { AWAITING_EVIDENCE_REASON } from '../../core/conditions/tracking';
 import { SERVER_UNAVAILABLE_REASON } from '../../core/conditions/verdict';
 import { type Condition, type ClusterStatus } from '../../core/status';

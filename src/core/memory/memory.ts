@@ -16,7 +16,7 @@ import {
   updateArchiveReplayTargets,
   EMPTY_ARCHIVE_REPLAY_TARGETS,
   type ArchiveReplayTargets,
-} from './archive-goals';
+} from './archive-replay-targets';
 import {
   isExitReportLate,
   recordContainerExit,
@@ -46,7 +46,7 @@ import {
   updateWriteDowntime,
   NO_WRITE_DOWNTIME,
   type WriteDowntime,
-} from './write-gap';
+} from './write-downtime';
 
 export interface ClusterCacheState {
   /** When this operator became the leader. All times in this structure use its monotonic clock. */

@@ -51,7 +51,7 @@ const MAX_LOG_SHIPPING_LAG_MS = 60_000;
 /**
  * Whether a delayed standby is running and is replaying archived WAL within the allowed time. The
  * operator leader measures how long the standby has been behind its target LSN (see
- * `memory/archive-goals.ts`).
+ * `memory/archive-replay-targets.ts`).
  */
 export function isDelayedStandbyOnSchedule(
   { name, spec, asStandby }: ServerView,

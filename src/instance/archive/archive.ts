@@ -57,7 +57,7 @@ import { type WalRetentionPort, type LocalWalInventory } from '../retention/rete
 import { discardWal } from '../retention/discard-wal';
 import { TimelineHistoryCache, type ReplayTarget } from './histories';
 import { setMarkerFile } from './marker-files';
-import { readSegmentTimestamps } from './milestones';
+import { readSegmentTimestamps } from './segment-timestamps';
 import { GrowthRateEstimator } from '../volume/growth-rate';
 import { type ArchiveMetricsRecorder } from '../instance-metrics';
 import { PeerArchives, type DatabaseSystemIdentity } from './peer-archives';

@@ -1,5 +1,5 @@
 /** Pure functions that decide whether to accept an assignment. */
-import { invalidatesLeaseExtensions } from '../../core/failover/promise';
+import { invalidatesLeaseExtensions } from '../../core/failover/lease-extension';
 import { type Assignment, type AssignedTask } from '../../core/protocol';
 import { type InstanceIdentity } from '../local-state';
 

@@ -11,7 +11,7 @@ import { type Log } from '../../adapters/log';
 import { runAfterPendingIo } from '../../adapters/timeout';
 import { maxUnreachablePeers } from '../../core/failover/contract';
 import { computeLeaseTimings } from '../../core/failover/lease';
-import { invalidatesLeaseExtensions } from '../../core/failover/promise';
+import { invalidatesLeaseExtensions } from '../../core/failover/lease-extension';
 import { type LeaseContract, type HeartbeatResponse } from '../../core/protocol';
 import { type Watchdog } from './watchdog';
 import { type InstanceIdentity } from '../local-state';

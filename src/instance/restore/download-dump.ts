@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, rename, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { syncDirectory, syncTree } from '../../adapters/postgres/durable-files';
-import { parseBackupWarnings } from '../../core/backup/remarks';
+import { parseBackupWarnings } from '../../core/backup/warnings';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { unpackBackupStream } from '../remote/packed-backup';
 import { OffSiteStoreReader, type StoreLocation } from './store-reader';

@@ -33,7 +33,7 @@ import {
 } from '../../core/restore/later-wal';
 import { parseTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';
 import { ArchiveStore } from '../archive/archive-store';
-import { readSegmentTimestamps } from '../archive/milestones';
+import { readSegmentTimestamps } from '../archive/segment-timestamps';
 import {
   listPartialSegments,
   padPartialSegment,
@@ -194,11 +194,11 @@ export class SourceArchive {
   /** Extracts a file to `path`. Returns false if it is not in the archive. */
   async fetchFile(file: WalFile, path: string): Promise<boolean> {
     if (await this.#store.get(file, path)) return true;
-    const partialSegmentEnds = this.#partialSegments.find(
+    const partial = this.#partialSegments.find(
       (each) => formatWalFileName(each.file) === formatWalFileName(file),
     );
-    if (begun === undefined) return false;
-    await padPartialSegment(begun, path, DEFAULT_WAL_SEGMENT_BYTES);
+    if (partial === undefined) return false;
+    await padPartialSegment(partial, path, DEFAULT_WAL_SEGMENT_BYTES);
     return true;
   }
 

@@ -11,7 +11,7 @@ import { type Assignment, type HeartbeatResponse, type Report } from '../../core
 import { buildUploadContext } from '../../core/remote/uploader';
 import { type ClusterView } from '../../core/situation';
 import { type PendingObservationUpdate, type ClusterObservationTracker } from './memory';
-import { validateInstanceReport } from './usable-report';
+import { validateInstanceReport } from './validate-report';
 import { AssignmentWatchers } from './watchers';
 import { selectProgressMarkersToSend } from '../../core/rollback/ledger';
 

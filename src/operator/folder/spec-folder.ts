@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { errorMessage } from '../../core/errors';
 import { type ValidationFinding, formatFindings } from '../../core/spec/findings';
 import { type Spec } from '../../core/spec/spec';
-import { readFileFingerprint } from '../../adapters/files/stamp';
+import { readFileFingerprint } from '../../adapters/files/fingerprint';
 import { type Log } from '../../adapters/log';
 
 /**

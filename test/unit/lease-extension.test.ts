@@ -6,7 +6,7 @@ import {
   updateLeaseExtensionDeadline,
   remainingLeaseExtensionMs,
   type LeaseExtensionContext,
-} from '../../src/core/failover/promise';
+} from '../../src/core/failover/lease-extension';
 import { type LeaseExtensionRequest } from '../../src/core/protocol';
 
 const request: LeaseExtensionRequest = {
@@ -24,7 +24,7 @@ const standby: LeaseExtensionContext = {
   rollCall: null,
 };
 
-describe('a promise', () => {
+describe('a lease extension', () => {
   const given: readonly {
     readonly name: string;
     readonly self?: Partial<LeaseExtensionContext>;
