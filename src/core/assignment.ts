@@ -301,8 +301,8 @@ function restoreTask({ restore }: ClusterState, server: string): AssignedTask | 
   if (server !== restore.server) {
     return { kind: 'stop', because: `${restore.server} is being restored` };
   }
-  const hasDecisionFailed = restore.decision === null || restore.decision === 'accept';
-  return hasDecisionFailed ? { kind: 'restored', order: restore.current } : null;
+  const keepsRestoredCopy = restore.decision === null || restore.decision === 'accept';
+  return keepsRestoredCopy ? { kind: 'restored', order: restore.current } : null;
 }
 
 const runsRestoredCopy = (state: ClusterState, server: string): boolean =>
