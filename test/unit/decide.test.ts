@@ -414,6 +414,15 @@ const RESTORES: readonly Case[] = [
     rule: 'restore-wait',
     because: /reverting to its original data/,
   },
+  ...[
+    { name: 'undo during a brief disk stall', stateAgeMs: 6000, rule: 'restore-wait' },
+    { name: 'undo on a hung disk', stateAgeMs: 15_000, rule: 'restore-undone' },
+  ].map(({ stateAgeMs, ...expected }) => ({
+    ...expected,
+    situation: withReport(restoring({ current: ORDER, decision: 'undo' }, asPrimary(COPY)), 'pg1', {
+      dataDisk: { state: 'stalled', stateAgeMs },
+    }),
+  })),
   {
     name: 'undo complete',
     situation: restoring({ current: ORDER, decision: 'undo' }, asPrimary(null)),

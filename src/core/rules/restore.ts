@@ -15,6 +15,7 @@ import {
   rejectRestoreRequest,
 } from '../transitions/restore';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { hasPersistentDiskFault } from '../servers/disk-health';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
 
@@ -176,12 +177,12 @@ export const restoreRules: readonly Rule[] = [
       const { lastSeenMs, report } = found.server;
       const lastContactMs = lastSeenMs ?? view.situation.observation.leadingSinceMs;
       const isGone = report === null && view.nowMs - lastContactMs > MAX_SILENCE_MS;
-      return hasAppliedDecision(found) || isGone ? found : null;
+      // A server whose disk has failed cannot revert either. The standbys stay stopped, and therefore
+      // cannot take over, until the restore has ended.
+      const isUnableToRevert = isGone || hasPersistentDiskFault(found.server);
+      return hasAppliedDecision(found) || isUnableToRevert ? found : null;
     },
-    because: ({ server }) =>
-      server.report === null
-        ? `${server.name} is not reporting and will revert to its original data when it returns`
-        : `${server.name} has reverted to its original data`,
+    because: describeUndo,
     steps: ({ server }, view) =>
       buildStateUpdateSteps(
         endRestore(view.state, 'undone', 'the restore was undone', view.situation.now),
@@ -205,6 +206,15 @@ export const restoreRules: readonly Rule[] = [
     condition: (found) => ({ type: 'Ready', reason: reasonOf(found) }),
   }),
 ];
+
+function describeUndo(found: ActiveRestore): string {
+  const { name, report } = found.server;
+  if (report === null)
+    return `${name} is not reporting and will revert to its original data when it returns`;
+  return hasAppliedDecision(found)
+    ? `${name} has reverted to its original data`
+    : `${name} has a disk fault and will revert to its original data when the disk recovers`;
+}
 
 const describeResult = ({ target }: InPlaceRestoreRequest): string =>
   `restored to ${describeRecoveryTarget(target)}`;
