@@ -222,6 +222,21 @@ Warning: switchover is blocked (for 12 s)
     expected: 'archives: all are less than 5s behind',
   },
   {
+    name: 'archives that are current but have a gap or no backup',
+    text: () => {
+      const point = { lsn: '0/3000000', at: null };
+      const points = { earliest: point, latest: point };
+      const whole = { timeline: 3, points, because: null, isDisturbed: false };
+      const windows = [whole, { ...whole, isDisturbed: true }, { ...whole, points: null }];
+      const servers = windows.map((recoveryWindow, index) =>
+        server({ name: `pg${index + 1}`, archive: { ...ARCHIVE, behindMs: 0, recoveryWindow } }),
+      );
+      const view = { status: { ...READY, servers }, operatorError: null };
+      return /^archives: .*/m.exec(formatClusterStatus(view, NOW, plainTextStyler))?.[0] ?? '';
+    },
+    expected: 'archives: pg1 is less than 5s behind, pg2 is incomplete, pg3 is incomplete',
+  },
+  {
     name: 'lagging archives',
     text: () => archivesLine(240_400, 1200, 7000),
     expected: 'archives: pg1 is 4m behind, pg3 is 7s behind',

@@ -194,14 +194,34 @@ function archivesText({ servers }: ClusterStatus): readonly string[] {
   const unknown = servers.filter(
     ({ archive, state }) => archive?.behindMs == null && state !== 'ready to take over',
   );
-  if (lagging.length + unknown.length === 0) return [`archives: all are ${current}`];
+  const incomplete = listIncompleteArchives(servers);
+  if (lagging.length + unknown.length + incomplete.length === 0)
+    return [`archives: all are ${current}`];
   const phrases = [
     ...(lagging.length === 0
-      ? known.map(({ name }) => `${name} is ${current}`)
+      ? known
+          .filter(({ name }) => !incomplete.includes(name))
+          .map(({ name }) => `${name} is ${current}`)
       : lagging.map(({ name, behindMs }) => `${name} is ${seconds(behindMs)} behind`)),
+    ...incomplete.map((name) => `${name} is incomplete`),
     ...unknown.map(({ name }) => `the lag on ${name} is unknown`),
   ];
   return [`archives: ${phrases.join(', ')}`];
+}
+
+/**
+ * Lists the servers whose archive has a gap or lacks a base backup that another archive has. Such
+ * an archive cannot restore the cluster on its own, however recent its newest WAL is.
+ */
+function listIncompleteArchives(servers: ClusterStatus['servers']): readonly string[] {
+  const hasBackup = servers.some(({ archive }) => archive?.recoveryWindow?.points != null);
+  return servers.flatMap(({ name, archive }) => {
+    // A server that has no WAL to archive, such as an idle one on shared storage, reports no lag.
+    const window = archive?.behindMs == null ? null : archive.recoveryWindow;
+    return window !== null && (window.isDisturbed || (hasBackup && window.points === null))
+      ? name
+      : [];
+  });
 }
 
 function offSiteText({ offSite }: ClusterStatus): readonly string[] {
