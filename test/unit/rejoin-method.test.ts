@@ -92,10 +92,12 @@ describe('rejoin method selection', () => {
       for (const failed of failures) {
         for (const isRewindInterrupted of [false, true]) {
           const { name } = chooseRejoinMethod(facts({ comparison, failed, isRewindInterrupted }));
-          if (name === 'start')
+          if (name === 'start') {
             expect([comparison.kind, isRewindInterrupted]).to.eql(['aligned', false]);
-          if (name === 'rewind')
+          }
+          if (name === 'rewind') {
             expect([comparison.kind, isRewindInterrupted]).to.eql(['diverged', false]);
+          }
           if (name !== 'reclone') expect(failed[name]).to.equal(undefined);
         }
       }

@@ -146,8 +146,9 @@ async function ensureOwner(
   const role = await find(connection, owner);
   const present = role?.rolpassword ?? null;
   if (verifierMatchesPassword(present, password)) return present;
-  if (role !== undefined && (keepsPassword || isSetByUser(present, lastVerifierDigest)))
+  if (role !== undefined && (keepsPassword || isSetByUser(present, lastVerifierDigest))) {
     return null;
+  }
   const verifier = buildScramVerifier(password);
   const verb = role === undefined ? 'create' : 'alter';
   // Grant LOGIN only during initial setup, to avoid overriding a user who revokes it later.

@@ -27,8 +27,9 @@ export async function run(
 ): Promise<ExitCode> {
   const known = await loadClusterWithReports(ports, cluster);
   const { situation, view } = known;
-  if (situation.state === null || known.operatorError !== null)
+  if (situation.state === null || known.operatorError !== null) {
     throw unknownStateError(known, cluster);
+  }
   const found = resolveFailureTargets(view, lose);
   if (found.kind === 'problem') throw createCommandError('UnknownNode', found.message);
   const { store } = ports.connect();

@@ -78,8 +78,9 @@ async function pollRollout(
     }
     const tasks = await installation.tasks();
     const progress = getRolloutProgress(service, tasks);
-    if (progress.kind === 'stopped')
+    if (progress.kind === 'stopped') {
       return { progress, taskError: findTaskError(tasks, existingTaskIds) };
+    }
     const isRollingBack = service.update?.state === 'rollback_started';
     return {
       progress,

@@ -195,8 +195,9 @@ function archivesText({ servers }: ClusterStatus): readonly string[] {
     ({ archive, state }) => archive?.behindMs == null && state !== 'ready to take over',
   );
   const incomplete = listIncompleteArchives(servers);
-  if (lagging.length + unknown.length + incomplete.length === 0)
+  if (lagging.length + unknown.length + incomplete.length === 0) {
     return [`archives: all are ${current}`];
+  }
   const phrases = [
     ...(lagging.length === 0
       ? known

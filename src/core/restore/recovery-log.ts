@@ -109,8 +109,9 @@ const LOG_MATCHERS: readonly LogMatcher[] = [
 /** Updates the recovery state with one log message. */
 export function applyRecoveryLogEntry(log: RecoveryLog, entry: RecoveryLogEntry): RecoveryLog {
   const { level, message, fields } = entry;
-  if (fields['pid'] === undefined && level === 'LOG')
+  if (fields['pid'] === undefined && level === 'LOG') {
     return { ...log, restoreCommandOutput: message };
+  }
   // Ignore other backends. A connection rejected during startup is not a server failure.
   if (!['startup', 'postmaster', undefined].includes(fields['backend'])) return log;
   const isFailure = level === 'FATAL' || level === 'PANIC';

@@ -44,8 +44,9 @@ export function computeWalReplayRange(
   const shorter = open.filter(({ lsn }) => compareLsn(lsn, backup.stopLsn) < 0);
   const segments = subtractSegmentInventory(all, createSegmentInventory(shorter));
   const openEndLsn = open.some(({ lsn }) => lsn === untilLsn) ? untilLsn : null;
-  if (missingSegments === null || point.kind !== 'lsn')
+  if (missingSegments === null || point.kind !== 'lsn') {
     return { segments, walEndsAtLsn, openEndLsn };
+  }
   // The archive has a gap, but the target LSN precedes it, so recovery is not expected to replay
   // any WAL after the gap.
   const lastStart = segmentStartLsn(segmentNumberAtLsn(untilLsn, segmentBytes), segmentBytes);

@@ -48,8 +48,9 @@ export function checkRecoveryStopPoint(
   const [first] = findDropOperations(events)
     .filter((each) => isReplayed(each.fromLsn, stop) && isInProgress(each, replayed))
     .toSorted((a, b) => compareLsn(a.fromLsn, b.fromLsn));
-  if (first !== undefined)
+  if (first !== undefined) {
     return { kind: 'half done', operation: first.operation, beforeLsn: first.fromLsn };
+  }
   return coversOpenTransactions(replayed) ? { kind: 'whole' } : { kind: 'unknown' };
 }
 

@@ -209,8 +209,9 @@ export const restoreRules: readonly Rule[] = [
 
 function describeUndo(found: ActiveRestore): string {
   const { name, report } = found.server;
-  if (report === null)
+  if (report === null) {
     return `${name} is not reporting and will revert to its original data when it returns`;
+  }
   return hasAppliedDecision(found)
     ? `${name} has reverted to its original data`
     : `${name} has a disk fault and will revert to its original data when the disk recovers`;

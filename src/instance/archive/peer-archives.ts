@@ -47,8 +47,9 @@ export class PeerArchives {
     const refreshOne = async (peer: string): Promise<void> => {
       try {
         const holdings = await this.#client.listArchive(peer);
-        if (holdings?.systemIdentifier === systemIdentifier)
+        if (holdings?.systemIdentifier === systemIdentifier) {
           this.#walInventories.set(peer, holdings);
+        }
       } catch (error) {
         const isDown = error instanceof OperatingError && error.code === 'PeerUnknown';
         if (!isDown) errors.push(errorMessage(error));

@@ -43,8 +43,9 @@ export class DumpLoader {
    * partially restored database.
    */
   applyOrder(order: DumpLoadInstruction | null): void {
-    if (order === null || order.id === this.#progress?.id || this.#progress?.state === 'running')
+    if (order === null || order.id === this.#progress?.id || this.#progress?.state === 'running') {
       return;
+    }
     void this.#execute(order);
   }
 

@@ -233,8 +233,9 @@ async function restoreOne(
       ...programOptions,
     });
     // If only the schema was restored, at least check that the table data is readable.
-    if (!restoresRows)
+    if (!restoresRows) {
       await runProgram('pg_restore', ['--file=/dev/null', directory], programOptions);
+    }
     return null;
   } catch (error) {
     signal.throwIfAborted();

@@ -100,8 +100,9 @@ async function refuseSecondOldCopy({
   state,
 }: ActionDependencies<'environment' | 'state'>): Promise<void> {
   const { markers } = state.values;
-  if (!markers.hasOldCopy || (await hasStandbySignal(dataDirectory(environment.dataVolume))))
+  if (!markers.hasOldCopy || (await hasStandbySignal(dataDirectory(environment.dataVolume)))) {
     return;
+  }
   const message =
     'could not reclone: the data volume already contains a previous data directory, pgdata.old, and the server has run as primary since that directory was saved. ' +
     'Nothing was changed. Inspect pgdata and pgdata.old, and remove pgdata.old if it is no longer needed';

@@ -338,8 +338,9 @@ export class OffSiteSession {
     const { listing } = location;
     const { retentionContext } = this.#facts;
     const deletions = this.#expiry;
-    if (listing === this.#retained || deletions.isSuspended || retentionContext.timeline === null)
+    if (listing === this.#retained || deletions.isSuspended || retentionContext.timeline === null) {
       return;
+    }
     const archive = await this.#currentArchive();
     const localIds = this.#localIds;
     await applyOffSiteRetention({

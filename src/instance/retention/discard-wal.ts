@@ -29,8 +29,9 @@ export async function discardWal(
   let count = 0;
   for (const { file } of candidates) {
     if (signal.aborted) break;
-    if (file.kind === 'history' || !isBelow(parseWalSegmentName(file.segment, segmentBytes)))
+    if (file.kind === 'history' || !isBelow(parseWalSegmentName(file.segment, segmentBytes))) {
       continue;
+    }
     await store.remove(file);
     progress?.();
     count += 1;

@@ -144,8 +144,9 @@ export class ClusterRecords {
     this.#spec = spec;
     const state = await withStoreTimeout(store.read<ClusterState>(stateRecordName(cluster)));
     this.#updateCache(state);
-    if (this.#hasWriteInFlight && this.#state !== null)
+    if (this.#hasWriteInFlight && this.#state !== null) {
       await this.#invalidatePendingWrites(this.#state);
+    }
     this.#hasWriteInFlight = false;
     this.#areWritesConfirmed = true;
   }
