@@ -124,8 +124,12 @@ export class Container {
     this.manager.after(STOP_GRACE_MS, () => this.kill());
   }
 
+  /**
+   * Does nothing while the instance manager is frozen. No process could fence PostgreSQL then,
+   * which docs/manual/replication.md lists as a known limitation.
+   */
   killWatchdog(): void {
-    this.#watchdog?.killed();
+    if (!this.manager.isFrozen) this.#watchdog?.killed();
   }
 
   /** Freezes all processes in the container, including PostgreSQL. */
