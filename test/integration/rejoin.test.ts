@@ -217,14 +217,18 @@ describe('a rejoining server', function () {
     'recovers if its rewind source is replaced before it becomes consistent',
     async () => {
       const [old, next] = [primary, other(primary)];
-      await cutOff(next);
+      // Cut off pg3 first, so that it cannot receive WAL that the next primary lacks.
       await cutOff('pg3');
+      await untilReplayed(next, old);
+      await cutOff(next);
       await write(old, 2);
       await crash(old);
       // The old primary gets no slot, so it cannot receive the WAL written during its rewind.
       await promote(next, ['pg3']);
       assignStandby('pg3');
-      await streams('pg3');
+      // A WAL receiver that is between two timelines can keep its connection across a reload.
+      await write(next, 1);
+      await untilReplayed('pg3', next);
       await cutOff('pg3');
       assignStandby(old);
       await until(old, ({ busy }) => /rewind/.test(busy ?? ''));
