@@ -98,11 +98,18 @@ spec:
     );
   }
 
-  const leaveSwarm = (nodes = deployment.lab.nodes()): Promise<void> =>
-    onNodes(
+  async function restartDocker(node: string): Promise<void> {
+    await deployment.lab.kill(node);
+    await deployment.lab.start(node);
+  }
+
+  async function leaveSwarm(nodes = deployment.lab.nodes()): Promise<void> {
+    await onNodes(
       nodes,
       'docker swarm leave --force; docker info | grep -q "Swarm: inactive" && docker ps -aq | xargs -r docker rm -f',
     );
+    await Promise.all(nodes.map(restartDocker));
+  }
 
   async function replaceSwarm(volumes: 'kept' | 'lost'): Promise<void> {
     await leaveSwarm();
@@ -163,9 +170,7 @@ spec:
       ['n1'],
       `docker swarm init --force-new-cluster --advertise-addr ${lab.address('n1')}`,
     );
-    // Restarting a lab node restarts its Docker daemon.
-    await lab.kill('n1');
-    await lab.start('n1');
+    await restartDocker('n1');
     await onNodes(['n1'], 'docker node rm --force n2 n3');
     await deployment.until(CLUSTER, 'a failover to pg1', ({ primary }) => primary === 'pg1');
     await checkApplication();
