@@ -12,7 +12,7 @@ import { loadCustomCertificate } from '../adapters/tls/custom-certificate';
 import { CERTIFICATE_FILE } from '../core/names';
 import { errorMessage } from '../core/errors';
 import { createLog, type Log } from '../adapters/log';
-import { chooseRoute, type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
+import { chooseRoute, type ServerRoutingReport } from '../core/endpoint/route';
 import { parseEndpointEnvironment, readEndpointKey, type EndpointEnvironment } from './environment';
 import { RouteWatcher } from './route-watcher';
 import { Pooler } from './pooler';
@@ -89,6 +89,9 @@ interface RouterDependencies {
   readonly log: Log;
 }
 
+/** How long a read-only endpoint waits for an unresponsive server before choosing other servers. */
+const SLOW_SERVER_GRACE_MS = 2000;
+
 /** Watches all servers in the cluster and recomputes the route when a report changes. */
 class Router {
   readonly #environment: EndpointEnvironment;
@@ -98,6 +101,10 @@ class Router {
   readonly #watchers = new Map<string, RouteWatcher>();
   readonly #reports = new Map<string, ServerRoutingReport>();
   #route = '';
+  /** The servers in the last open route. */
+  #destinations: readonly string[] = [];
+  /** Timers for the destinations that have only just stopped responding. */
+  readonly #slow = new Map<string, NodeJS.Timeout>();
 
   constructor(environment: EndpointEnvironment, parts: RouterDependencies) {
     this.#environment = environment;
@@ -113,6 +120,7 @@ class Router {
 
   close(): void {
     for (const watcher of this.#watchers.values()) watcher.close();
+    for (const timer of this.#slow.values()) clearTimeout(timer);
     this.#exchange.close();
   }
 
@@ -139,17 +147,38 @@ class Router {
   }
 
   #handleReport(server: string, report: ServerRoutingReport | null, because: string): void {
+    this.#trackSlowness(server, report);
     if (report === null) {
       const { log } = this.#dependencies;
       if (this.#reports.delete(server)) log.warn('Lost contact with a server', { server, because });
     } else this.#reports.set(server, report);
-    const reports = [...this.#reports.values()];
-    this.#applyRoute(chooseRoute(this.#environment.kind, reports));
-    const newest = reports.toSorted((a, b) => b.term - a.term)[0];
+    this.#applyRoute();
+    const newest = [...this.#reports.values()].toSorted((a, b) => b.term - a.term)[0];
     if (newest !== undefined) this.#watchServers(newest.servers);
   }
 
-  #applyRoute(route: EndpointRoute): void {
+  #trackSlowness(server: string, report: ServerRoutingReport | null): void {
+    const isResponsive = (each: ServerRoutingReport | null | undefined): boolean =>
+      each != null && each.isUnresponsive !== true;
+    if (isResponsive(report)) {
+      clearTimeout(this.#slow.get(server));
+      this.#slow.delete(server);
+    } else if (isResponsive(this.#reports.get(server)) && this.#destinations.includes(server)) {
+      const giveUp = (): void => {
+        this.#slow.delete(server);
+        this.#applyRoute();
+      };
+      this.#slow.set(server, setTimeout(giveUp, SLOW_SERVER_GRACE_MS));
+    }
+  }
+
+  #applyRoute(): void {
+    const route = chooseRoute(
+      this.#environment.kind,
+      [...this.#reports.values()],
+      [...this.#slow.keys()],
+    );
+    if (route.kind === 'open') this.#destinations = route.to.map(({ server }) => server);
     const text = JSON.stringify(route);
     if (text === this.#route) return;
     this.#route = text;

@@ -154,7 +154,7 @@ export class Pooler {
     while (this.#applied !== this.#desiredRoute) {
       const route = this.#desiredRoute;
       try {
-        if (route.kind === 'held') await this.#pause();
+        if (route.kind === 'held') await this.#hold(route.closesSessions === true);
         else await this.#open(route.to);
         this.#applied = route;
         if (route.kind === 'open') this.#options.onDrained();
@@ -169,8 +169,16 @@ export class Pooler {
     this.#isApplying = false;
   }
 
-  async #pause(): Promise<void> {
-    if (this.#isPaused) return;
+  async #hold(closesSessions: boolean): Promise<void> {
+    if (!this.#isPaused) this.#pause();
+    if (!closesSessions) return;
+    // With session pooling, a client holds its server connection until it disconnects, which would
+    // block the pause. Close the server connections that are not in a transaction.
+    await this.#console.query('RECONNECT');
+    void this.#waitUntilDrained();
+  }
+
+  #pause(): void {
     this.#isPaused = true;
     const pausing = this.#pauseConnection;
     void pausing.query('PAUSE').then(
@@ -182,10 +190,6 @@ export class Pooler {
         this.#options.log.warn('Could not pause PgBouncer', { error: errorMessage(error) });
       },
     );
-    // With session pooling, a client holds its server connection until it disconnects, which would
-    // block the pause. Close the server connections that are not in a transaction.
-    await this.#console.query('RECONNECT');
-    void this.#waitUntilDrained();
   }
 
   /**

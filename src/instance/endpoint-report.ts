@@ -29,6 +29,9 @@ export function buildRouteReport(input: RouteReportInput): ServerRoutingReport |
     term,
     serves: determineServedTraffic(input, assignment),
     isEnding: task.kind === 'stop',
+    ...(input.postgres.state === 'unknown' && input.postgres.hasExited !== true
+      ? { isUnresponsive: true }
+      : {}),
     address,
     port,
     servers: [server, ...others],

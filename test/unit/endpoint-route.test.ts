@@ -80,4 +80,24 @@ describe('endpoint routing', () => {
       expect([said('rw', ...reports), said('ro', ...reports)]).to.deep.equal([rw, ro]);
     });
   }
+
+  it('closes sessions only if the primary is about to stop or has been replaced', () => {
+    const closes = (...reports: readonly ServerRoutingReport[]): boolean => {
+      const route = chooseRoute('rw', reports);
+      return route.kind === 'held' && route.closesSessions === true;
+    };
+    expect({
+      silent: closes(report('pg2')),
+      slow: closes(report('pg1', { serves: 'nothing', isUnresponsive: true })),
+      stopping: closes(primary('pg1', { isEnding: true })),
+      replaced: closes(primary('pg1'), report('pg2', { term: 2 })),
+    }).to.deep.equal({ silent: false, slow: false, stopping: true, replaced: true });
+  });
+
+  it('waits for a slow standby without closing the sessions of readers', () => {
+    expect(chooseRoute('ro', [primary('pg1'), report('pg3')], ['pg2'])).to.deep.equal({
+      kind: 'held',
+      because: 'waiting for a response from pg2',
+    });
+  });
 });

@@ -27,6 +27,8 @@ export interface ServerRoutingReport {
   readonly serves: 'writes' | 'reads' | 'nothing';
   /** PostgreSQL is about to stop. Open transactions may finish, but no new ones may start. */
   readonly isEnding: boolean;
+  /** Set if PostgreSQL is running but did not answer the last status query in time. */
+  readonly isUnresponsive?: true;
   readonly address: string;
   readonly port: number;
   /** The names of all servers in the cluster. */
@@ -39,17 +41,31 @@ export interface ServerRoutingReport {
 export type EndpointRoute =
   | { readonly kind: 'open'; readonly to: readonly ServerRoutingReport[] }
   /** No server is ready to serve clients, so PgBouncer is paused and the clients wait. */
-  | { readonly kind: 'held'; readonly because: string };
+  | {
+      readonly kind: 'held';
+      readonly because: string;
+      /**
+       * Set if the current server is about to stop or has been replaced. Otherwise it may only be
+       * slow, and its sessions are kept.
+       */
+      readonly closesSessions?: true;
+    };
 
 /**
  * Chooses the servers to route clients to. `reports` must include only servers that are responding.
+ * `slow` names servers in the current route that have only just stopped responding. Clients wait for
+ * those, because a change of the route closes sessions.
  */
 export function chooseRoute(
   kind: EndpointKind,
   reports: readonly ServerRoutingReport[],
+  slow: readonly string[] = [],
 ): EndpointRoute {
   const primary = routeToPrimary(reports);
   if (kind === 'rw') return primary;
+  if (slow.length > 0 && !reports.some(({ isEnding }) => isEnding)) {
+    return { kind: 'held', because: `waiting for a response from ${slow.join(', ')}` };
+  }
   const standbys = reports.filter(({ serves, isEnding }) => serves === 'reads' && !isEnding);
   return standbys.length === 0 ? primary : { kind: 'open', to: standbys.toSorted(byName) };
 }
@@ -58,9 +74,14 @@ function routeToPrimary(reports: readonly ServerRoutingReport[]): EndpointRoute 
   const primary = reports
     .filter(({ serves }) => serves === 'writes')
     .toSorted((a, b) => b.term - a.term)[0];
-  if (primary === undefined) return { kind: 'held', because: 'no server is accepting writes' };
+  if (primary === undefined) {
+    // Sessions that PostgreSQL has not closed itself are closed when a new primary is found.
+    return { kind: 'held', because: 'no server is accepting writes' };
+  }
   const { server, term, isEnding } = primary;
-  if (isEnding) return { kind: 'held', because: `${server} is about to stop` };
+  if (isEnding) {
+    return { kind: 'held', because: `${server} is about to stop`, closesSessions: true };
+  }
   // A partitioned primary may not yet know that it was replaced.
   const successor = reports.find((each) => each.term > term);
   return successor === undefined
@@ -68,6 +89,7 @@ function routeToPrimary(reports: readonly ServerRoutingReport[]): EndpointRoute 
     : {
         kind: 'held',
         because: `${server} is no longer the primary, and the new primary is not available yet`,
+        closesSessions: true,
       };
 }
 
