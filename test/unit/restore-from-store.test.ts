@@ -2,6 +2,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import {
   existsSync,
+  lstatSync,
   promises as files,
   mkdirSync,
   mkdtempSync,
@@ -157,9 +158,9 @@ describe('reading an off-site store', () => {
   it('downloads a backup again if a crash interrupted its deletion', async () => {
     await fetch();
     const backups = join(root, 'fetched/7/backups');
-    const remove = stub(files, 'rm').callsFake((path) => {
+    const remove = stub(files, 'lstat').callsFake((path) => {
       const file = join(String(path), 'data');
-      if (!existsSync(file)) return Promise.resolve();
+      if (!existsSync(file)) return Promise.resolve(lstatSync(path));
       rmSync(file);
       return Promise.reject(new OperatingError('transient', 'Crash', 'crash'));
     });

@@ -10,6 +10,7 @@
  */
 import { lstat, readdir, readlink, rename, rm, rmdir, symlink } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
+import { removeLargeTree } from '../files/remove-tree';
 import { fallbackIfNotFound } from '../files/missing';
 import {
   createDirectoryDurably,
@@ -122,7 +123,7 @@ export function buildTablespaceMappings(
       );
       for (const { oid, from } of places) await moveIn(dataDirectory, oid, from);
       await syncDirectory(join(dataDirectory, LINKS));
-      await rm(incoming, { recursive: true, force: true });
+      await removeLargeTree(incoming);
       await syncDirectory(dataDirectory);
     },
   };
@@ -258,7 +259,7 @@ async function moveFiles(from: string, to: string): Promise<void> {
   for (const name of names) {
     const target = join(to, name);
     if ((await entryKind(target)) !== null) {
-      await rm(`${target}${SET_ASIDE}`, { recursive: true, force: true });
+      await removeLargeTree(`${target}${SET_ASIDE}`);
       await rename(target, `${target}${SET_ASIDE}`);
     }
     await rename(join(from, name), target).catch((error: unknown) => {

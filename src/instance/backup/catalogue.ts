@@ -20,6 +20,7 @@
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
 import {
   readTextFileIfExists,
   syncDirectory,
@@ -230,7 +231,7 @@ export class BackupCatalogue {
     this.#removing.add(id);
     const removed = this.#incoming(`${REMOVED}-${id}`);
     try {
-      await rm(removed, { recursive: true, force: true });
+      await removeLargeTree(removed);
       await rename(this.folderOf(id), removed);
       this.#unsavedDamage.delete(id);
       this.#intactAtMs.delete(id);
@@ -238,7 +239,7 @@ export class BackupCatalogue {
     } finally {
       this.#removing.delete(id);
     }
-    await rm(removed, { recursive: true, force: true });
+    await removeLargeTree(removed);
   }
 
   /** Runs `work` in an empty directory under `incoming`, which is deleted afterwards. */
@@ -256,14 +257,14 @@ export class BackupCatalogue {
     this.#working.add(name);
     const directory = this.#incoming(name);
     try {
-      await rm(directory, { recursive: true, force: true });
+      await removeLargeTree(directory);
       await this.#createDirectories();
       await mkdir(directory, { mode: 0o700 });
       return await work(directory);
     } finally {
       // Ignore cleanup errors. Leftover files are removed at the next start and are never mistaken
       // for a complete backup.
-      await rm(directory, { recursive: true, force: true }).catch(() => undefined);
+      await removeLargeTree(directory).catch(() => undefined);
       this.#working.delete(name);
     }
   }
@@ -380,7 +381,7 @@ export class BackupCatalogue {
       // Rename first, so that an orphaned child process cannot create more files in the directory.
       const removed = name.startsWith(`${REMOVED}-`) ? name : `${REMOVED}-${name}`;
       await rename(this.#incoming(name), this.#incoming(removed));
-      await rm(this.#incoming(removed), { recursive: true, force: true, maxRetries: 3 });
+      await removeLargeTree(this.#incoming(removed));
     }
     await this.#syncDirectories();
   }

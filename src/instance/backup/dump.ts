@@ -6,8 +6,9 @@
  *     databases.json    maps directories to database names
  *     <oid>/            one database, in pg_dump's directory format
  */
-import { mkdir, rm } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { syncDirectory, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import { DATABASES_TO_DUMP_SQL } from '../../adapters/postgres/sql';
@@ -82,7 +83,7 @@ export async function writeDump(directory: string, context: BackupContext): Prom
       const stillExists = (await listDatabases()).some((each) => isSame(each, { folder, name }));
       if (stillExists) throw error;
       // The database was dropped or renamed concurrently. Continue with the others.
-      await rm(join(data, folder), { recursive: true, force: true });
+      await removeLargeTree(join(data, folder));
     }
     onProgress({ percent: Math.floor(((index + 1) / seen.length) * 100), bytes: 0 });
   }

@@ -1,6 +1,7 @@
 /** Builds a data directory from a full backup and any incremental backups. */
 import { lstat, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import { runProgram } from '../../adapters/postgres/programs';
@@ -54,13 +55,13 @@ export async function createDataDirectoryFromBackup(
   }
   const unfinished = `${destination}${UNFINISHED}`;
   try {
-    await rm(unfinished, { recursive: true, force: true });
+    await removeLargeTree(unfinished);
     await mkdir(unfinished, { mode: 0o700 });
     await unpackBackupChain(chain, unfinished, options);
     await rename(unfinished, destination);
     await syncDirectory(dirname(destination));
   } catch (error) {
-    await rm(unfinished, { recursive: true, force: true });
+    await removeLargeTree(unfinished);
     throw error;
   }
 }

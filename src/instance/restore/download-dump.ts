@@ -1,7 +1,8 @@
 /** Downloads and decrypts an off-site dump, for use with pg_restore. */
 import { existsSync } from 'node:fs';
-import { mkdtemp, rename, rm } from 'node:fs/promises';
+import { mkdtemp, rename } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { syncDirectory, syncTree } from '../../adapters/postgres/durable-files';
 import { parseBackupWarnings } from '../../core/backup/warnings';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -40,7 +41,7 @@ export async function downloadDump(
       await rename(partial, destination);
       await syncDirectory(dirname(partial));
     } finally {
-      await rm(partial, { recursive: true, force: true, maxRetries: 3 });
+      await removeLargeTree(partial);
     }
   });
   const problem = reader.unreadable.get(item);

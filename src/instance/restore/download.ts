@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import { readdir, readFile, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import {
   createDirectoryDurably,
@@ -53,14 +54,14 @@ export async function pruneDirectory(
   const pathOf = (index: number): string => `${removed}-${index}`;
   for (const [index, name] of unwanted.entries()) await rename(join(folder, name), pathOf(index));
   await syncDirectory(folder);
-  for (const index of unwanted.keys()) await rm(pathOf(index), { recursive: true, force: true });
+  for (const index of unwanted.keys()) await removeLargeTree(pathOf(index));
   return names.filter(isWanted);
 }
 
 /** Deletes a downloaded archive. The next download removes anything that a crash leaves behind. */
 export async function removeDownload(directory: string): Promise<void> {
   await pruneDirectory(directory, () => false);
-  await rm(directory, { recursive: true, force: true });
+  await removeLargeTree(directory);
 }
 
 /**
@@ -78,7 +79,7 @@ export async function downloadPlannedFiles(
       (sum, item) => sum + (items.get(item)?.completeUpload?.parts ?? 0),
       0,
     );
-  await rm(join(folder, 'unpacking'), { recursive: true, force: true });
+  await removeLargeTree(join(folder, 'unpacking'));
   const complete = await pruneDirectory(join(folder, 'backups'), (id) => plan.backups.includes(id));
   const backups = plan.backups.filter((id) => !complete.includes(id));
   await pruneDirectory(join(folder, 'parts'), (id) => backups.includes(id));
@@ -140,7 +141,7 @@ async function downloadBackup(
       onPart();
     });
     const [unpacking, target] = [join(reader.folder, 'unpacking'), join(reader.folder, item)];
-    await rm(unpacking, { recursive: true, force: true });
+    await removeLargeTree(unpacking);
     await unpackBackupStream(consume(parts.map(pathOf), signal), unpacking);
     const names = ['.', ...(await readdir(unpacking, { recursive: true }))];
     await forEachConcurrently(names, async (name) => await syncFile(join(unpacking, name)));

@@ -5,6 +5,7 @@
  */
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
 import {
   readTextFileIfExists,
   syncDirectory,
@@ -70,7 +71,7 @@ export async function restoreInPlace(
 ): Promise<RestoreJournal | null> {
   const filled = join(volume, RESTORE_FILE_NAMES.rubbish);
   await syncDirectory(filled);
-  await rm(join(volume, RESTORE_FILE_NAMES.restored), { recursive: true, force: true });
+  await removeLargeTree(join(volume, RESTORE_FILE_NAMES.restored));
   await executeStep(volume, { kind: 'rename', from: 'rubbish', to: 'restored' }, null);
   await writeJournal(volume, { ...journal, phase: 'swapping' });
   return await resumeInterruptedRestore(volume);
@@ -179,7 +180,7 @@ async function executeStep(
       );
       break;
     case 'remove':
-      await rm(join(volume, RESTORE_FILE_NAMES[step.name]), { recursive: true, force: true });
+      await removeLargeTree(join(volume, RESTORE_FILE_NAMES[step.name]));
       break;
     case 'note restored':
       if (journal !== null) await writeJournal(volume, { ...journal, phase: 'restored' });

@@ -5,6 +5,7 @@
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { readControlFields } from '../../adapters/postgres/control-data';
 import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
 import { runProgram } from '../../adapters/postgres/programs';
@@ -171,7 +172,7 @@ async function restoreWith(
 ): Promise<RecoveryResult> {
   const { archive, options } = attempt;
   const { directory, machine, signal, log } = options;
-  await rm(directory, { recursive: true, force: true });
+  await removeLargeTree(directory);
   await mkdir(directory, { mode: 0o700 });
   await unpack(backup, attempt);
   const server = new ScratchServer({
@@ -202,7 +203,7 @@ async function restoreWith(
 async function unpack(id: string, { archive, order, options }: Attempt): Promise<void> {
   const { directory, spoolDirectory, binDirectory, signal, onProgress, machine } = options;
   const scratch = join(spoolDirectory, 'increments');
-  await rm(scratch, { recursive: true, force: true });
+  await removeLargeTree(scratch);
   await mkdir(scratch, { recursive: true, mode: 0o700 });
   const { chain, release } = await archive.catalogue.leaseChain(id);
   try {
@@ -224,7 +225,7 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
     throw createRestoreSourceError(order, 'SegmentSizeUnknown', because);
   } finally {
     release();
-    await rm(scratch, { recursive: true, force: true });
+    await removeLargeTree(scratch);
   }
 }
 

@@ -2,8 +2,8 @@
  * Uses the off-site store as the source of a drill or preview, as if all local archives were lost.
  * The required files are downloaded to the scratch directory and deleted afterwards.
  */
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
 import {
   openOffSiteRepository,
   type OffSiteRepositoryOptions,
@@ -79,7 +79,7 @@ export async function withOffSiteSource<T>(
     throw addCorruptionDetails(error, damaged);
   } finally {
     for (const each of [directory, spoolDirectory]) {
-      await rm(each, { recursive: true, force: true });
+      await removeLargeTree(each);
     }
   }
 }

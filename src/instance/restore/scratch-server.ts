@@ -6,6 +6,7 @@
 import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { parseControlData, readControlFields } from '../../adapters/postgres/control-data';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
@@ -361,6 +362,6 @@ export class ScratchServer {
 
 async function emptyDirectory(path: string): Promise<void> {
   for (const name of await readdir(path).catch(fallbackIfNotFound([]))) {
-    await rm(join(path, name), { recursive: true });
+    await removeLargeTree(join(path, name));
   }
 }

@@ -2,8 +2,9 @@
  * Manages temporary copies of the database. Each copy has its own directory under a dedicated
  * parent, so everything under that parent can be deleted after a crash.
  */
-import { lstat, mkdir, readdir, realpath, rm } from 'node:fs/promises';
+import { lstat, mkdir, readdir, realpath } from 'node:fs/promises';
 import { join, sep } from 'node:path';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { killLeftoverProcesses } from '../../adapters/postgres/processes';
@@ -34,7 +35,7 @@ export async function removeScratchDirectory({
   dataDirectory,
 }: ScratchDirectory): Promise<void> {
   await killLeftoverProcesses(dataDirectory);
-  await rm(folder, { recursive: true, force: true });
+  await removeLargeTree(folder);
 }
 
 /** Deletes all copies. Called when the instance manager starts. */

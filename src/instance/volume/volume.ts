@@ -32,6 +32,7 @@
  */
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import {
   createDirectoryDurably,
@@ -204,7 +205,7 @@ export async function createStagingDirectory(volume: string): Promise<string> {
   // Empty an existing staging directory instead of removing it. A volume with `pgswarm.json` but no
   // data or staging directory would appear to have lost its data.
   await createDirectoryDurably(path);
-  for (const name of await readdir(path)) await rm(join(path, name), { recursive: true });
+  for (const name of await readdir(path)) await removeLargeTree(join(path, name));
   return path;
 }
 
@@ -363,7 +364,7 @@ async function renameDurably(volume: string, from: string, to: string): Promise<
 }
 
 async function remove(volume: string, name: string): Promise<void> {
-  await rm(join(volume, name), { recursive: true, force: true });
+  await removeLargeTree(join(volume, name));
   await syncDirectory(volume);
 }
 
@@ -380,7 +381,7 @@ async function removeTree(path: string, signal?: AbortSignal): Promise<void> {
 async function clearUnfinished(volume: string): Promise<void> {
   await rm(join(volume, TAG), { force: true });
   await syncDirectory(volume);
-  await rm(join(volume, UNFINISHED), { recursive: true, force: true });
+  await removeLargeTree(join(volume, UNFINISHED));
   await syncDirectory(volume);
 }
 
