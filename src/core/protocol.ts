@@ -216,6 +216,11 @@ export interface Report {
   readonly problem: ServerProblem | null;
   /** The ID of the role change or backup that requested the last completed CHECKPOINT. */
   readonly checkpointedFor: string | null;
+  /**
+   * Set while a requested checkpoint or a shutdown checkpoint that has already taken more than a
+   * second is making progress. Older versions omit this field.
+   */
+  readonly isCheckpointing?: true;
   /** The server's address on the cluster network; absent while unknown. */
   readonly address?: string;
   /**
@@ -417,6 +422,8 @@ export interface SharedStorageReport {
    */
   readonly canClone: boolean;
   readonly bytes: number;
+  /** The number of files. Absent if unknown. Older versions omit this field. */
+  readonly files?: number;
   /** Why the data cannot be copied; absent if it can. */
   readonly problem?: string;
 }

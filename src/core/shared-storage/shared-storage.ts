@@ -67,10 +67,15 @@ export const isIdleOnSharedStorage = ({ name, report }: ServerView, view: Cluste
 
 /** The largest data directory that can be copied without noticeably increasing write downtime. */
 const MAX_COPY_BYTES = 256 * 1024 ** 2;
+/** Even a file that is cloned must be opened and synced, which takes milliseconds over a network. */
+const MAX_COPY_FILES = 20_000;
 
 /** Returns a warning if copying the data would make a switchover too slow, and null otherwise. */
 export function buildSlowCopyWarning({ name, report }: ServerView): string | null {
-  const { canClone = true, bytes = 0 } = report?.shared ?? {};
+  const { canClone = true, bytes = 0, files = 0 } = report?.shared ?? {};
+  if (files > MAX_COPY_FILES) {
+    return `writes would be unavailable while ${name} copies ${files} files one at a time`;
+  }
   if (canClone || bytes <= MAX_COPY_BYTES) return null;
   const size = `${Math.round(bytes / 1024 ** 2)} MB`;
   return `the shared file system does not support file cloning, so writes would be unavailable while ${name} copies ${size}`;

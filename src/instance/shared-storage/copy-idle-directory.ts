@@ -6,6 +6,7 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { runProgram } from '../../adapters/postgres/programs';
 import { OperatingError } from '../../core/errors';
@@ -41,7 +42,9 @@ export async function copyQuiescedDataDirectory({
   }
   for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt += 1) {
     const before = await waitForStableListing(from, signal);
-    onProgress(`copying the data directory (${String(Math.round(bytesOf(before) / MEGABYTE))} MB)`);
+    onProgress(
+      `copying the data directory (${String(Math.round(sizeOf(before).bytes / MEGABYTE))} MB)`,
+    );
     // Use reflinks if the file system supports them (ioctl_ficlone(2)).
     const copied = await run('cp', ['--archive', '--reflink=auto', `${from}/.`, to], signal).then(
       () => true,
@@ -56,7 +59,7 @@ export async function copyQuiescedDataDirectory({
       return;
     }
     if (isSame) throw copied;
-    for (const name of await readdir(to)) await rm(join(to, name), { recursive: true });
+    for (const name of await readdir(to)) await removeLargeTree(join(to, name));
   }
   const text = `could not copy ${from}: another server is still writing to it. Make sure that the other server's node is powered off`;
   throw new OperatingError('transient', 'StillWritten', text);
@@ -73,16 +76,23 @@ async function waitForStableListing(from: string, signal: AbortSignal): Promise<
 }
 
 /**
- * Returns the total size of the files in bytes. Throws if the directory is unsuitable for copying,
- * for example because it has a tablespace.
+ * Returns the number of files and their total size. Throws if the directory is unsuitable for
+ * copying, for example because it has a tablespace.
  */
-export const measureDataDirectorySize = async (directory: string): Promise<number> =>
-  bytesOf(await listDirectory(directory));
+export async function measureDataDirectorySize(
+  directory: string,
+): Promise<{ bytes: number; files: number }> {
+  return sizeOf(await listDirectory(directory));
+}
 
-const bytesOf = (listing: string): number =>
-  listing
-    .split('\n')
-    .reduce((sum, line) => sum + (line.startsWith('f ') ? Number(line.split(' ')[1]) : 0), 0);
+function sizeOf(listing: string): { bytes: number; files: number } {
+  const size = { bytes: 0, files: 0 };
+  for (const [, bytes] of listing.matchAll(/^f (\d+) /gm)) {
+    size.bytes += Number(bytes);
+    size.files += 1;
+  }
+  return size;
+}
 
 /**
  * Lists the type, size, mtime and path of every entry. Each file is opened first, because only that

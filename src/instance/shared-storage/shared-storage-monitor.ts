@@ -99,7 +99,7 @@ export class SharedStorageMonitor implements InstanceComponent {
     );
     const known = { volumeId, canClone: hasReflinks };
     try {
-      return { ...known, bytes: await measureDataDirectorySize(dataDirectory(volume)) };
+      return { ...known, ...(await measureDataDirectorySize(dataDirectory(volume))) };
     } catch (error) {
       // Report a problem only if the directory is unsuitable for copying. Other errors are
       // expected, because the running server creates and deletes files during the measurement.
