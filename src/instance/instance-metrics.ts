@@ -1,6 +1,7 @@
 /** The instance manager's Prometheus metrics: current state and event counters. */
 import { type ControlClientPort } from '../adapters/control/client';
 import { MetricsRegistry } from '../adapters/metrics/exposition';
+import { monitorEventLoopDelay } from '../adapters/metrics/event-loop-delay';
 import { processMetricSource } from '../adapters/metrics/process-source';
 import {
   instanceEventMetricFamilies,
@@ -48,6 +49,7 @@ export class InstanceMetrics implements PostgresMetricsRecorder, ArchiveMetricsR
         });
       },
     });
+    monitorEventLoopDelay();
     this.exposition.add(processMetricSource);
   }
 

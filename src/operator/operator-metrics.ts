@@ -1,5 +1,6 @@
 /** Prometheus metrics for cluster status and for the operator itself. */
 import { MetricsRegistry } from '../adapters/metrics/exposition';
+import { monitorEventLoopDelay } from '../adapters/metrics/event-loop-delay';
 import { processMetricSource } from '../adapters/metrics/process-source';
 import { type ErrorKind } from '../core/errors';
 import { clusterMetricFamilies, collectClusterSamples } from '../core/metrics/cluster';
@@ -56,6 +57,7 @@ export class OperatorMetrics implements OperatorMetricsRecorder {
           return status === null ? [] : collectClusterSamples(status);
         }),
     });
+    monitorEventLoopDelay();
     this.exposition.add(processMetricSource);
   }
 

@@ -2,6 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { processMetricFamilies } from '../../core/metrics/process';
 import { buildMetricSamples } from '../../core/metrics/family';
+import { maxEventLoopDelaySeconds } from './event-loop-delay';
 import { type MetricSource } from './exposition';
 
 const MICROSECONDS = 1_000_000;
@@ -20,6 +21,7 @@ export const processMetricSource: MetricSource = {
         process_open_fds: openFiles(),
         nodejs_heap_size_used_bytes: heapUsed,
         nodejs_eventloop_active_seconds_total: performance.eventLoopUtilization().active / 1000,
+        nodejs_eventloop_lag_max_seconds: maxEventLoopDelaySeconds(),
       },
     );
   },

@@ -10,4 +10,7 @@ export const processMetricFamilies = {
   nodejs_eventloop_active_seconds_total: counter(
     'Total time during which the event loop was active.',
   ),
+  nodejs_eventloop_lag_max_seconds: gauge(
+    'Longest event loop delay in the last one to two minutes. A delay of several seconds can cost a primary its lease.',
+  ),
 } as const satisfies MetricFamilies;
