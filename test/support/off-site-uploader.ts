@@ -134,7 +134,9 @@ export class Uploader {
       return {
         ...DATABASE,
         revision: this.archive.revision,
-        files: () => this.archive.paths(),
+        inventory: this.archive.inventory,
+        otherFiles: this.archive.otherFiles,
+        locationOf: this.archive.locationOf.bind(this.archive),
         locate: this.archive.locate.bind(this.archive),
         verify: this.archive.verify.bind(this.archive),
         histories: () => this.#histories,

@@ -145,7 +145,8 @@ describe('archive repair', () => {
   it('replaces a truncated file that the scrub worker finds', async () => {
     archive.setRetentionCutoffs([]);
     await lookAfter(isWhole);
-    const { path } = [...(await archive.stored())!.files()][5]!;
+    const { locate } = (await archive.stored())!;
+    const { path } = locate({ kind: 'segment', timeline: 1, segment: segment(6) })!;
     const intact = readFileSync(path);
     truncateSync(path);
     const supervisor = new WorkerSupervisor(createLogger({ silent: true }));

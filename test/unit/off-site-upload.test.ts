@@ -3,11 +3,14 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
+import { restore, spy } from 'sinon';
 import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
 import { encryptPart, decryptPart } from '../../src/adapters/remote/encryption';
+import { formatWalFileName } from '../../src/core/archive/wal-files';
 import { errorMessage } from '../../src/core/errors';
 import { buildCorruptionReport } from '../../src/core/remote/damage';
 import { parsePartName, UPLOAD_PART_SIZE_BYTES } from '../../src/core/remote/parts';
+import { WalCatalogue } from '../../src/instance/archive/catalogue';
 import { MAX_CONCURRENT_PART_UPLOADS } from '../../src/instance/remote/item-writer';
 import { LongRunningTransfer } from '../../src/instance/remote/pacing';
 import { listUploadParts, OffSiteStoreReader } from '../../src/instance/restore/store-reader';
@@ -83,7 +86,7 @@ describe('off-site uploads', () => {
   it('skip a damaged local segment and upload its replacement', async () => {
     server.stop();
     await server.completeSegment(2);
-    const { stored, path } = [...server.archive.paths()][1]!;
+    const { stored, path } = server.archive.locationOf([...server.archive.files()][1]!);
     const intact = readFileSync(path);
     writeFileSync(path, randomBytes(intact.length));
     await server.completeSegment(3);
@@ -94,6 +97,24 @@ describe('off-site uploads', () => {
     await server.archive.put(stored.file, `${server.directory}/intact`);
     await server.untilCurrent();
     expect(Object.values(await contents(KEY)).includes(intact.toString('latin1'))).to.equal(true);
+  });
+
+  it('look up only the new segment between listings', async () => {
+    for (let number = 2; number < 30; number += 1) await server.completeSegment(number);
+    server.start(store, [KEY], HOUR_MS);
+    await server.untilCurrent();
+    await server.until(({ waiting }) => waiting === 0);
+    const find = spy(WalCatalogue.prototype, 'find');
+    const files = spy(WalCatalogue.prototype, 'files');
+    try {
+      await server.completeSegment(30);
+      await server.untilCurrent();
+      const names = find.args.map(([file]) => formatWalFileName(file));
+      expect([...new Set(names)]).to.deep.equal(['00000002000000000000001E']);
+      expect(files.callCount).to.equal(0);
+    } finally {
+      restore();
+    }
   });
 
   describe('damaged objects', () => {

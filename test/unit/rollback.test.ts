@@ -362,7 +362,7 @@ describe('an archive with a discarded history', () => {
     await cache.load({ kind: 'history', timeline: 2 }, join(root, 'history'));
     cache.limitTimeline(1);
     await cache.publish();
-    expect(readdirSync(directory)).to.deep.equal([]);
+    expect(readdirSync(directory)).to.deep.equal(['00000002.history.hidden']);
     const mayReplay = (timeline: number): boolean =>
       cache.mayReplay(
         { kind: 'segment', timeline, segment: `0000000${timeline}0000000000000005` },

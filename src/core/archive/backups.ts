@@ -2,7 +2,7 @@
 import { isPhysicalBackup } from '../backup/backup';
 import { type BackupSummary } from '../backup/task';
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
-import { timelineRanges, type TimelineHistory } from '../replication/timelines';
+import { type TimelineHistory } from '../replication/timelines';
 import {
   containsSegment,
   describeSegmentRange,
@@ -163,14 +163,15 @@ export function describeTimelineMismatch(
   { id, timeline, stopLsn }: BaseBackup,
   lineage: TimelineHistory,
 ): string | null {
-  const timelineRange = timelineRanges(lineage).find((each) => each.timeline === timeline);
-  if (timelineRange === undefined) {
+  const ancestor = lineage.history.find((each) => each.timeline === timeline);
+  if (ancestor === undefined) {
+    if (timeline === lineage.timeline) return null;
     return `backup ${id} was taken on timeline ${timeline}, which is not an ancestor of timeline ${lineage.timeline}`;
   }
-  if (timelineRange.endLsn === null || compareLsn(stopLsn, timelineRange.endLsn) <= 0) return null;
+  if (compareLsn(stopLsn, ancestor.endLsn) <= 0) return null;
   return (
     `backup ${id} ends at ${stopLsn} on timeline ${timeline}, but timeline ${lineage.timeline} ` +
-    `forked off earlier, at ${timelineRange.endLsn}`
+    `forked off earlier, at ${ancestor.endLsn}`
   );
 }
 
@@ -255,6 +256,6 @@ const usableBackup = (
 });
 
 const segmentsUpTo = (inventory: SegmentInventory, highest: number): SegmentInventory =>
-  inventory.flatMap((range) =>
-    range.from > highest ? [] : [{ ...range, to: Math.min(range.to, highest) }],
-  );
+  inventory
+    .filter(({ from }) => from <= highest)
+    .map((range) => (range.to <= highest ? range : { ...range, to: highest }));

@@ -22,10 +22,15 @@ export function compactHistories(histories: TimelineHistoryFiles): CompactHistor
     const isExtension =
       last !== undefined &&
       last.timeline < timeline &&
-      extendsByOne(history, histories[last.timeline]);
+      extendsHistoryByOne(history, histories[last.timeline]);
     compact[timeline] = isExtension ? last : history;
   }
   return compact;
+}
+
+/** Whether two sets of histories have the same contents. */
+export function areHistoriesEqual(one: TimelineHistoryFiles, other: TimelineHistoryFiles): boolean {
+  return JSON.stringify(compactHistories(one)) === JSON.stringify(compactHistories(other));
 }
 
 /** The inverse of `compactHistories`. Throws if the history of a parent timeline is missing. */
@@ -48,7 +53,7 @@ export function expandHistories(compact: CompactHistories): TimelineHistoryFiles
   return histories;
 }
 
-const extendsByOne = (history: History, parent: History | undefined): boolean =>
+export const extendsHistoryByOne = (history: History, parent: History | undefined): boolean =>
   parent?.length === history.length - 1 &&
   parent.every(({ timeline, endLsn }, index) => {
     const entry = history[index];

@@ -73,9 +73,9 @@ export function intersectSegmentInventories(
 
 /** The segments numbered `lowest` or higher, on any timeline. */
 export const filterSegmentsFrom = (inventory: SegmentInventory, lowest: number): SegmentInventory =>
-  inventory.flatMap((range) =>
-    range.to < lowest ? [] : [{ ...range, from: Math.max(range.from, lowest) }],
-  );
+  inventory
+    .filter(({ to }) => to >= lowest)
+    .map((range) => (range.from >= lowest ? range : { ...range, from: lowest }));
 
 /**
  * Returns the segments that the peer has and this server lacks. Segments numbered below `lowest`
@@ -87,20 +87,50 @@ export const findMissingSegments = (
   lowest: number,
 ): SegmentInventory => subtractSegmentInventory(filterSegmentsFrom(peer, lowest), own);
 
-export function containsSegment(
+export const containsSegment = (inventory: SegmentInventory, segment: WalSegment): boolean =>
+  searchSegment(inventory, segment).isFound;
+
+/**
+ * Adds or removes one segment without sorting the ranges again. Returns the same inventory if
+ * nothing changes.
+ */
+export function withSegment(
+  inventory: SegmentInventory,
+  segment: WalSegment,
+  isIncluded: boolean,
+): SegmentInventory {
+  const { at, isFound } = searchSegment(inventory, segment);
+  if (isFound === isIncluded) return inventory;
+  const range = [{ timeline: segment.timeline, from: segment.number, to: segment.number }];
+  const start = Math.max(0, at - 1);
+  const near = inventory.slice(start, at + 1);
+  const changed = isIncluded
+    ? mergeSegmentInventories(near, range)
+    : subtractSegmentInventory(near, range);
+  return inventory.toSpliced(start, near.length, ...changed);
+}
+
+/** Finds the range that contains a segment, or else the first range after it. */
+function searchSegment(
   inventory: SegmentInventory,
   { timeline, number }: WalSegment,
-): boolean {
+): { readonly at: number; readonly isFound: boolean } {
   let [low, high] = [0, inventory.length - 1];
   while (low <= high) {
     const middle = (low + high) >> 1;
     const range = inventory[middle];
-    if (range === undefined) return false;
+    if (range === undefined) break;
     if (isAfter(range, timeline, number)) high = middle - 1;
     else if (range.timeline < timeline || range.to < number) low = middle + 1;
-    else return true;
+    else return { at: middle, isFound: true };
   }
-  return false;
+  return { at: low, isFound: false };
+}
+
+export function* iterateSegments(inventory: SegmentInventory): Generator<WalSegment> {
+  for (const { timeline, from, to } of inventory) {
+    for (let number = from; number <= to; number += 1) yield { timeline, number };
+  }
 }
 
 export const countSegments = (inventory: SegmentInventory): number =>

@@ -16,6 +16,22 @@ export function filterSegmentsByTimelineHistory(
   lineage: TimelineHistory,
   segmentBytes: number,
 ): SegmentInventory {
+  const known = lineageSegmentsCache.get(lineage.history);
+  if (known?.timeline === lineage.timeline && known.segmentBytes === segmentBytes) {
+    return known.segments;
+  }
+  const segments = computeLineageSegments(lineage, segmentBytes);
+  lineageSegmentsCache.set(lineage.history, { timeline: lineage.timeline, segmentBytes, segments });
+  return segments;
+}
+
+/** The result is needed for every archived or restored file, and its cost grows with each timeline. */
+const lineageSegmentsCache = new WeakMap<
+  TimelineHistory['history'],
+  { readonly timeline: number; readonly segmentBytes: number; readonly segments: SegmentInventory }
+>();
+
+function computeLineageSegments(lineage: TimelineHistory, segmentBytes: number): SegmentInventory {
   const ranges = timelineRanges(lineage).map(({ timeline, fromLsn, endLsn }) => ({
     timeline,
     from: segmentNumberAtLsn(fromLsn, segmentBytes),

@@ -7,6 +7,7 @@ import { newestTimelineHistory, type TimelineHistoryFiles } from '../replication
 import {
   intersectSegmentInventories,
   findMissingSegments,
+  iterateSegments,
   mergeSegmentInventories,
   subtractSegmentInventory,
   type SegmentInventory,
@@ -72,10 +73,11 @@ export function* iterateMissingWalFiles(
   segmentBytes: number,
 ): Generator<WalFile> {
   for (const timeline of timelines) yield { kind: 'history', timeline };
-  for (const { timeline, from, to } of segments) {
-    for (let number = from; number <= to; number += 1) {
-      const segment = formatSegmentName({ timeline, number }, segmentBytes);
-      yield { kind: 'segment', timeline, segment };
-    }
+  for (const each of iterateSegments(segments)) {
+    yield {
+      kind: 'segment',
+      timeline: each.timeline,
+      segment: formatSegmentName(each, segmentBytes),
+    };
   }
 }

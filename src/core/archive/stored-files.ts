@@ -30,9 +30,9 @@ const EXTENSIONS: Readonly<Record<Compression, string>> = {
   zstd: '.zst',
 };
 
-const COMPRESSIONS = Object.keys(EXTENSIONS) as Compression[];
+export const COMPRESSIONS = Object.keys(EXTENSIONS) as Compression[];
 export const HISTORY_SUBDIRECTORY = 'histories';
-const HASH_DIGITS = 32;
+export const HASH_DIGITS = 32;
 const FORM = /^([0-9A-Za-z.]+)-([0-9a-f]{32})(|\.[a-z0-9]+)$/;
 
 /** Truncates a hex-encoded SHA-256 hash for use in a file name. */

@@ -63,7 +63,7 @@ export function computeOffSiteCoverage(
 export function findCorruptObjects(store: OffSiteStoreContents): readonly string[] {
   const { index } = store;
   return [
-    ...[...index.unreadable].flatMap((entry) => index.runs(entry)),
+    ...[...index.damaged].flatMap((entry) => index.runs(entry)),
     ...[...index.open].flatMap((entry) => damagedOpenRuns(store, entry)),
   ].flatMap((run) =>
     run.damagedPart === null ? [] : formatPartName(getUploadPart(run, run.damagedPart)),

@@ -7,6 +7,7 @@ import { BACKUP_METADATA_PREFIX, BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './i
 import { parseReplacementMarker } from './replacements';
 import {
   getUploadContentHash,
+  isSameUpload,
   isUploadComplete,
   type FileUpload,
   type OffSiteStoreIndex,
@@ -53,7 +54,10 @@ export function findSupersededOpenSegments(
   if (own?.item === entry) {
     const isContained = (run: FileUpload): boolean =>
       run.parts === 0 || (openBytes(run) > 0 && openBytes(run) <= openBytes(own));
-    return { runs: runs.filter((run) => run !== own && isContained(run)), replacement: own };
+    return {
+      runs: runs.filter((run) => !isSameUpload(run, own) && isContained(run)),
+      replacement: own,
+    };
   }
   const segment = parseWalSegmentName(name, segmentBytes);
   if (segment === null || coverage?.obstacle !== null) return NONE;

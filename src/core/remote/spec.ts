@@ -7,6 +7,8 @@ export interface RemoteArchiveSpec {
   readonly volume?: string;
   /** The Docker secret that contains the encryption keys and credentials. */
   readonly secret: string;
+  /** The upload rate limit. If absent, there is no limit. */
+  readonly bytesPerSecondMax?: number;
 }
 
 export interface S3Location {

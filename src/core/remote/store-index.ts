@@ -2,13 +2,9 @@
  * An in-memory index of the off-site store. The store can hold a million segments, so the index is
  * modified in place and its summaries are updated incrementally.
  */
-import {
-  containsSegment,
-  mergeSegmentInventories,
-  subtractSegmentInventory,
-  type SegmentInventory,
-} from '../archive/inventory';
+import { withSegment, type SegmentInventory } from '../archive/inventory';
 import { parseWalSegmentName } from '../archive/wal-files';
+import { WalNameSet } from '../archive/wal-name-set';
 import {
   BACKUP_METADATA_PREFIX,
   BACKUPS_PREFIX,
@@ -18,33 +14,9 @@ import {
   parseRemoteWalName,
 } from './items';
 import { type UploadPartListEntry, type UploadPart } from './parts';
+import { UploadTable, type EncryptionKeyState, type FileUpload } from './upload-table';
 
-/** Whether an upload can be decrypted with the current key, with an old key, or not at all. */
-export type EncryptionKeyState = 'current' | 'old' | 'unreadable';
-
-/** A single upload of a file or backup. */
-export interface FileUpload {
-  readonly item: string;
-  readonly id: string;
-  /** Which key can decrypt this upload, or null if that is not known yet. */
-  key: EncryptionKeyState | null;
-  /** The number of consecutive parts that are stored, starting at part 0. */
-  parts: number;
-  /** The indexes of stored parts that follow a missing part. */
-  partsAfterGap: Set<number> | null;
-  /** The index of the final part, if it has been seen. */
-  last: number | null;
-  /** The payload size of the final part, if known. */
-  finalBytes: number | null;
-  /** The index of a part that is known to be damaged. */
-  damagedPart: number | null;
-}
-
-export function markPartCorrupt(run: FileUpload | undefined, index: number): void {
-  if (run === undefined) return;
-  run.key = 'unreadable';
-  run.damagedPart = index;
-}
+export type { EncryptionKeyState, FileUpload };
 
 export const isUploadComplete = ({ parts, last }: FileUpload): boolean =>
   last !== null && parts > last;
@@ -77,7 +49,7 @@ export const getUploadContentHash = ({ item }: FileUpload): string | null =>
  */
 export class OffSiteStoreIndex {
   readonly #segmentBytes: number;
-  readonly #entries = new Map<string, readonly FileUpload[]>();
+  readonly #entries = new UploadTable();
   /** A counter that increases whenever the contents change. */
   revision = 0;
   /** Segments that are complete and readable, and have no conflicting version in the store. */
@@ -89,20 +61,25 @@ export class OffSiteStoreIndex {
   /** Entries with uploads that may be obsolete. */
   readonly redundant = new Set<string>();
   /** Entries that can be decrypted only with an old key. */
-  readonly oldKey = new Set<string>();
+  readonly oldKey: WalNameSet;
   /** Entries that are complete but cannot be decrypted. */
-  readonly unreadable = new Set<string>();
+  readonly unreadable: WalNameSet;
+  /** The unreadable entries that have a damaged part. */
+  readonly damaged = new Set<string>();
 
   constructor(segmentBytes: number) {
     this.#segmentBytes = segmentBytes;
+    this.oldKey = new WalNameSet(segmentBytes);
+    this.unreadable = new WalNameSet(segmentBytes);
   }
 
+  /** Yields the entries in ascending order. */
   entries(): Iterable<string> {
     return this.#entries.keys();
   }
 
   runs(entry: string): readonly FileUpload[] {
-    return this.#entries.get(entry) ?? [];
+    return this.#entries.get(entry);
   }
 
   find(item: string, id: string): FileUpload | undefined {
@@ -110,8 +87,7 @@ export class OffSiteStoreIndex {
   }
 
   readable(entry: string): FileUpload | undefined {
-    const runs = this.runs(entry).filter(isUploadReadable);
-    return runs.find(({ key }) => key === 'current') ?? runs[0];
+    return pickReadable(this.runs(entry));
   }
 
   /** The distinct hashes under which a WAL file is stored. */
@@ -132,39 +108,44 @@ export class OffSiteStoreIndex {
     { item, run: id, index, isLast, bytes }: UploadPartListEntry,
     key: EncryptionKeyState | null,
   ): void {
-    let run = this.find(item, id);
-    if (run === undefined) {
-      run = {
-        item,
-        id,
-        key,
-        parts: 0,
-        partsAfterGap: null,
-        last: null,
-        finalBytes: null,
-        damagedPart: null,
-      };
-      const entry = getRemoteFileIndexKey(item);
-      this.#entries.set(entry, this.runs(entry).concat(run));
-    }
-    if (isLast) [run.last, run.finalBytes] = [index, bytes ?? null];
-    if (index > run.parts) (run.partsAfterGap ??= new Set()).add(index);
-    else if (index === run.parts) run.parts += 1;
-    while (run.partsAfterGap?.delete(run.parts) === true) run.parts += 1;
-    if (run.partsAfterGap?.size === 0) run.partsAfterGap = null;
+    const run = this.find(item, id) ?? { ...NO_PARTS, item, id, key };
+    const final = isLast ? { last: index, finalBytes: bytes ?? null } : {};
+    this.#store({ ...run, ...final, ...withPart(run, index) });
   }
 
   /** Removes a part from the index. The caller must call `summarize` afterwards. */
   remove({ item, run: id, index }: UploadPart): void {
     const run = this.find(item, id);
     if (run === undefined) return;
-    while (run.parts > index) (run.partsAfterGap ??= new Set()).add(--run.parts);
-    run.partsAfterGap?.delete(index);
-    if (run.parts > 0 || (run.partsAfterGap?.size ?? 0) > 0) return;
+    const rest = withoutPart(run, index);
+    if (rest.parts > 0 || rest.partsAfterGap !== null) {
+      this.#store({ ...run, ...rest });
+      return;
+    }
     const entry = getRemoteFileIndexKey(item);
-    const others = this.runs(entry).filter((each) => each !== run);
-    if (others.length > 0) this.#entries.set(entry, others);
-    else this.#entries.delete(entry);
+    this.#entries.set(
+      entry,
+      this.runs(entry).filter((each) => !isSameUpload(each, run)),
+    );
+  }
+
+  /** Records which key decrypts an upload. The caller must call `summarize` afterwards. */
+  setKey({ item, id }: Pick<FileUpload, 'item' | 'id'>, key: EncryptionKeyState): void {
+    const run = this.find(item, id);
+    if (run !== undefined) this.#store({ ...run, key });
+  }
+
+  /** Records that a part is damaged. The caller must call `summarize` afterwards. */
+  markCorrupt({ item, run: id, index }: UploadPart): void {
+    const run = this.find(item, id);
+    if (run !== undefined) this.#store({ ...run, key: 'unreadable', damagedPart: index });
+  }
+
+  #store(run: FileUpload): void {
+    const entry = getRemoteFileIndexKey(run.item);
+    const runs = this.runs(entry);
+    const at = runs.findIndex((each) => isSameUpload(each, run));
+    this.#entries.set(entry, at < 0 ? [...runs, run] : runs.with(at, run));
   }
 
   /**
@@ -174,7 +155,7 @@ export class OffSiteStoreIndex {
   summarize(entry: string): void {
     this.revision += 1;
     const runs = this.runs(entry);
-    const mark = (set: Set<string>, isMember: boolean): void => {
+    const mark = (set: Set<string> | WalNameSet, isMember: boolean): void => {
       if (isMember && runs.length > 0) set.add(entry);
       else set.delete(entry);
     };
@@ -186,10 +167,12 @@ export class OffSiteStoreIndex {
     }
     mark(this.metadata, isMetadata(entry));
     if (isMarkerObject(entry)) return;
-    const readable = this.readable(entry);
+    const readable = pickReadable(runs);
     mark(this.redundant, runs.length > 1);
     mark(this.oldKey, readable?.key === 'old');
-    mark(this.unreadable, readable === undefined && runs.some(isUploadComplete));
+    const isUnreadable = readable === undefined && runs.some(isUploadComplete);
+    mark(this.unreadable, isUnreadable);
+    mark(this.damaged, isUnreadable && runs.some(({ damagedPart }) => damagedPart !== null));
     const isUnique = runs.length === 1 || this.hashes(entry).size === 1;
     this.#summarizeSegment(entry, readable !== undefined && isUnique);
   }
@@ -197,13 +180,43 @@ export class OffSiteStoreIndex {
   #summarizeSegment(name: string, isUsable: boolean): void {
     const segment = parseWalSegmentName(name, this.#segmentBytes);
     if (segment === null) return;
-    if (this.#entries.has(OPEN_SEGMENT_PREFIX + name)) this.summarize(OPEN_SEGMENT_PREFIX + name);
-    if (containsSegment(this.inventory, segment) === isUsable) return;
-    const range = [{ timeline: segment.timeline, from: segment.number, to: segment.number }];
-    this.inventory = isUsable
-      ? mergeSegmentInventories(this.inventory, range)
-      : subtractSegmentInventory(this.inventory, range);
+    if (this.runs(OPEN_SEGMENT_PREFIX + name).length > 0) {
+      this.summarize(OPEN_SEGMENT_PREFIX + name);
+    }
+    this.inventory = withSegment(this.inventory, segment, isUsable);
   }
+}
+
+const NO_PARTS = { parts: 0, partsAfterGap: null, last: null, finalBytes: null, damagedPart: null };
+
+export const isSameUpload = (one: FileUpload, other: FileUpload): boolean =>
+  one.id === other.id && one.item === other.item;
+
+type StoredParts = Pick<FileUpload, 'parts' | 'partsAfterGap'>;
+
+/**
+ * Adds a part. The set of parts after a gap is reused instead of copied, because a backup can have
+ * half a million parts and a store may list them in any order.
+ */
+function withPart(run: StoredParts, index: number): StoredParts {
+  if (index < run.parts) return { parts: run.parts, partsAfterGap: run.partsAfterGap };
+  const afterGap = (run.partsAfterGap ?? new Set<number>()).add(index);
+  let { parts } = run;
+  while (afterGap.delete(parts)) parts += 1;
+  return { parts, partsAfterGap: afterGap.size === 0 ? null : afterGap };
+}
+
+function withoutPart(run: StoredParts, index: number): StoredParts {
+  const afterGap = run.partsAfterGap ?? new Set<number>();
+  let { parts } = run;
+  while (parts > index) afterGap.add(--parts);
+  afterGap.delete(index);
+  return { parts, partsAfterGap: afterGap.size === 0 ? null : afterGap };
+}
+
+function pickReadable(all: readonly FileUpload[]): FileUpload | undefined {
+  const runs = all.filter(isUploadReadable);
+  return runs.find(({ key }) => key === 'current') ?? runs[0];
 }
 
 const isMetadata = (entry: string): boolean =>

@@ -42,12 +42,13 @@ export function parseTimelineHistory(text: string): readonly TimelineHistoryEntr
     const match = /^\s*(\d+)\s+([0-9A-Fa-f]+\/[0-9A-Fa-f]+)/.exec(line);
     return match?.[2] === undefined ? [] : [{ timeline: Number(match[1]), endLsn: match[2] }];
   });
-  return named.reduce<readonly TimelineHistoryEntry[]>((entries, left) => {
+  let entries: TimelineHistoryEntry[] = [];
+  for (const left of named) {
     const beganLsn = entries.at(-1)?.endLsn ?? BEGINNING;
-    return compareLsn(left.endLsn, beganLsn) < 0
-      ? truncateHistory(entries, left.endLsn)
-      : [...entries, left];
-  }, []);
+    if (compareLsn(left.endLsn, beganLsn) < 0) entries = [...truncateHistory(entries, left.endLsn)];
+    else entries.push(left);
+  }
+  return entries;
 }
 
 /** Truncates a history at `endLsn`. */

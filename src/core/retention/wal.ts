@@ -9,19 +9,9 @@ import {
   newestTimelineHistory,
   type TimelineHistoryFiles,
 } from '../replication/timelines';
-import {
-  describeTimelineMismatch,
-  type ArchiveContents,
-  type BaseBackup,
-} from '../archive/backups';
-import { filterSegmentsFrom, type SegmentRange } from '../archive/inventory';
-import {
-  maxSegmentNumber,
-  formatSegmentName,
-  segmentNumberAtLsn,
-  type WalSegment,
-} from '../archive/wal-files';
-import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
+import { type ArchiveContents, type BaseBackup } from '../archive/backups';
+import { formatSegmentName, type WalSegment } from '../archive/wal-files';
+import { findNeededWal } from './needed-wal';
 
 export interface WalRetentionInput extends ArchiveContents {
   readonly histories: TimelineHistoryFiles;
@@ -46,11 +36,6 @@ export interface WalRetentionDecision {
   readonly because: string;
 }
 
-interface WalRequirement {
-  readonly id: string;
-  readonly range: SegmentRange;
-}
-
 /** For each timeline that has archived WAL, determines the oldest segment to keep. */
 export function decideWalRetention(
   archive: WalRetentionInput,
@@ -63,45 +48,15 @@ export function decideWalRetention(
   if (!retained.isAnyUsable) {
     return timelines.map((timeline) => retainAllWal(timeline, 'no backup is usable'));
   }
-  const needs = retained.kept.flatMap((backup) => neededBy(backup, archive));
+  const needs = findNeededWal(retained.kept, { ...archive, timelines });
   return timelines.map((timeline) => {
-    const first = lowest(needs.filter(({ range }) => range.timeline === timeline));
-    if (first === null) return decideUnreachableTimeline(timeline, archive);
-    const below = first.range.from;
+    const first = needs.get(timeline);
+    if (first === undefined) return decideUnreachableTimeline(timeline, archive);
+    const below = first.from;
     const name = formatSegmentName({ timeline, number: below }, archive.segmentBytes);
     return { timeline, below, because: `backup ${first.id} requires WAL starting at ${name}` };
   });
 }
-
-/**
- * Returns the WAL required to recover this backup along every timeline that it can reach, including
- * abandoned timelines.
- */
-function neededBy(backup: BaseBackup, archive: WalRetentionInput): readonly WalRequirement[] {
-  const { segmentBytes, histories, inventory } = archive;
-  const first = segmentNumberAtLsn(backup.startLsn, segmentBytes);
-  const lineages = timelinesOf(backup, histories)
-    .flatMap((timeline) => findTimelineHistory(timeline, histories) ?? [])
-    .filter((lineage) => describeTimelineMismatch(backup, lineage) === null);
-  const ranges = lineages.flatMap((way) =>
-    filterSegmentsFrom(filterSegmentsByTimelineHistory(way, segmentBytes), first),
-  );
-  // If no timeline history is known for the backup, assume that it could need any timeline.
-  const anywhere = inventory.map(({ timeline }) => ({
-    timeline,
-    from: first,
-    to: maxSegmentNumber(segmentBytes),
-  }));
-  return (lineages.length === 0 ? anywhere : ranges).map((range) => ({ id: backup.id, range }));
-}
-
-const timelinesOf = (backup: BaseBackup, histories: TimelineHistoryFiles): readonly number[] => [
-  ...new Set([
-    backup.timeline,
-    ...Object.keys(histories).map(Number),
-    ...Object.values(histories).flatMap((history) => history.map(({ timeline }) => timeline)),
-  ]),
-];
 
 /**
  * Decides retention for a timeline that is unreachable from all retained backups. Its WAL is
@@ -139,9 +94,3 @@ const retainAllWal = (timeline: number, because: string): WalRetentionDecision =
   below: 0,
   because: `all WAL is retained because ${because}`,
 });
-
-const lowest = (needs: readonly WalRequirement[]): WalRequirement | null =>
-  needs.reduce<WalRequirement | null>(
-    (low, need) => (low === null || need.range.from < low.range.from ? need : low),
-    null,
-  );

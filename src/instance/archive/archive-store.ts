@@ -182,10 +182,6 @@ export class ArchiveStore {
     return stored === undefined ? null : { stored, path: this.#pathOf(stored) };
   }
 
-  *paths(): Generator<WalFileLocation> {
-    for (const stored of this.files()) yield { stored, path: this.#pathOf(stored) };
-  }
-
   /** When the file was stored on this volume, in Unix milliseconds. Null if it is not archived. */
   async storedAtMs(file: WalFile): Promise<number | null> {
     const path = this.locate(file)?.path;
@@ -209,6 +205,16 @@ export class ArchiveStore {
    */
   files(includesFolder?: (folder: string) => boolean): Generator<StoredWalFile> {
     return this.#catalogue.files(includesFolder);
+  }
+
+  /** The files that `inventory` does not describe. Returns the same array until they change. */
+  get otherFiles(): readonly StoredWalFile[] {
+    return this.#catalogue.otherFiles;
+  }
+
+  /** The location of a particular version of a file, whether or not it exists. */
+  locationOf(stored: StoredWalFile): WalFileLocation {
+    return { stored, path: this.#pathOf(stored) };
   }
 
   historyFiles(): readonly StoredWalFile[] {

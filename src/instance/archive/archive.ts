@@ -27,7 +27,7 @@ import {
 } from '../../core/archive/inventory';
 import { type ArchiveWithKnownPositions } from '../../core/restore/later-wal';
 import { walPositionsFromLostSegments } from '../../core/restore/lost-wal';
-import { formatStoredWalFileName, type StoredWalFile } from '../../core/archive/stored-files';
+import { formatStoredWalFileName } from '../../core/archive/stored-files';
 import {
   segmentFileEndLsn,
   parseWalFileName,
@@ -101,7 +101,9 @@ export type AvailableWal = Omit<ArchiveWithKnownPositions, 'backups'>;
 export interface WalArchiveReader extends DatabaseSystemIdentity {
   /** A token that changes whenever the set of archived files changes. */
   readonly revision: string;
-  readonly files: () => Iterable<{ readonly stored: StoredWalFile; readonly path: string }>;
+  readonly inventory: SegmentInventory;
+  readonly otherFiles: ArchiveStore['otherFiles'];
+  readonly locationOf: ArchiveStore['locationOf'];
   readonly locate: ArchiveStore['locate'];
   readonly verify: ArchiveStore['verify'];
   readonly histories: () => TimelineHistoryCache['all'];
@@ -321,11 +323,13 @@ export class Archive implements WalRetentionPort {
     const parts = this.#components;
     if (parts === null) return null;
     await parts.store.open();
-    const { revision } = parts.store;
+    const { revision, inventory, otherFiles } = parts.store;
     return {
       ...parts.database,
       revision,
-      files: () => parts.store.paths(),
+      inventory,
+      otherFiles,
+      locationOf: (stored) => parts.store.locationOf(stored),
       locate: (file) => parts.store.locate(file),
       verify: async (stored) => await parts.store.verify(stored),
       histories: () => this.#histories.all,

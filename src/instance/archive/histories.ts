@@ -3,7 +3,7 @@
  * segments PostgreSQL may replay.
  */
 import { randomUUID } from 'node:crypto';
-import { readFile, rm } from 'node:fs/promises';
+import { readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
@@ -22,6 +22,7 @@ import {
   newestTimelineHistory,
   parseTimelineHistory,
   timelineHistoryFileName,
+  type TimelineHistoryEntry,
   type TimelineHistoryFiles,
 } from '../../core/replication/timelines';
 import { type ArchiveStore } from './archive-store';
@@ -50,10 +51,14 @@ export class TimelineHistoryCache {
   /** The value of `ArchiveStore.revision` at the last scan for history files. */
   #scannedRevision: string | null = null;
   #target: ReplayTarget | null = null;
-  /** The contents of the known history files, keyed by timeline. */
-  readonly #texts = new Map<number, string>();
-  /** The timelines whose history files PostgreSQL can read. */
-  readonly #published = new Set<number>();
+  /**
+   * Whether PostgreSQL can read the history file of each known timeline. A hidden file is kept on
+   * disk under a different name, because the files' total size grows quadratically.
+   */
+  readonly #isPublished = new Map<number, boolean>();
+  /** The history entries, which are shared because each history repeats those of its ancestors. */
+  readonly #entries = new Map<string, TimelineHistoryEntry>();
+  #scanning: Promise<void> | null = null;
   #limit: number | null = null;
   #isUnlimited = false;
   #loading: Promise<void> = Promise.resolve();
@@ -89,7 +94,8 @@ export class TimelineHistoryCache {
   /** Clears the cached histories. Must be called when the database system changes. */
   forget(): void {
     this.#own = {};
-    this.#texts.clear();
+    this.#isPublished.clear();
+    this.#entries.clear();
     this.#scannedRevision = null;
   }
 
@@ -132,10 +138,11 @@ export class TimelineHistoryCache {
    */
   async publish(): Promise<void> {
     await this.#serialize(async () => {
-      for (const [timeline, text] of this.#texts) {
-        if (this.#isVisible(timeline) !== this.#published.has(timeline)) {
-          await this.#publishFile(timeline, text);
-        }
+      for (const [timeline, wasVisible] of this.#isPublished) {
+        const isVisible = this.#isVisible(timeline);
+        if (isVisible === wasVisible) continue;
+        await rename(this.#pathOf(timeline, wasVisible), this.#pathOf(timeline, isVisible));
+        this.#isPublished.set(timeline, isVisible);
       }
     });
   }
@@ -168,11 +175,20 @@ export class TimelineHistoryCache {
 
   /** Loads any archived timeline history files that are not cached yet. */
   async read(store: ArchiveStore): Promise<void> {
+    // Share a running scan, because several workers start at the same time.
+    while (this.#scanning !== null) await this.#scanning;
+    if (this.#scannedRevision === store.revision) return;
+    this.#scanning = this.#scan(store).finally(() => {
+      this.#scanning = null;
+    });
+    await this.#scanning;
+  }
+
+  /** Loads the newest file first, because it determines which segments may be replayed. */
+  async #scan(store: ArchiveStore): Promise<void> {
     const { revision } = store;
-    if (this.#scannedRevision === revision) return;
-    for (const { file } of store.historyFiles()) {
+    for (const { file } of store.historyFiles().toReversed()) {
       if (file.timeline in this.#own) continue;
-      // Use a unique temporary name, because several workers may read the same file concurrently.
       const name = `${formatWalFileName(file)}.${randomUUID()}.read`;
       const path = join(this.#options.spoolDirectory, name);
       try {
@@ -209,18 +225,16 @@ export class TimelineHistoryCache {
     return this.#isUnlimited || timeline <= (this.#limit ?? Infinity);
   }
 
-  async #publishFile(timeline: number, text: string): Promise<void> {
-    const path = join(
-      timelineHistoryDirectory(this.#options.socket),
-      timelineHistoryFileName(timeline),
-    );
-    if (this.#isVisible(timeline)) {
-      await writeFileDurably(path, text);
-      this.#published.add(timeline);
-    } else {
-      await rm(path, { force: true });
-      this.#published.delete(timeline);
-    }
+  #pathOf(timeline: number, isVisible: boolean): string {
+    const name = `${timelineHistoryFileName(timeline)}${isVisible ? '' : '.hidden'}`;
+    return join(timelineHistoryDirectory(this.#options.socket), name);
+  }
+
+  #share(entry: TimelineHistoryEntry): TimelineHistoryEntry {
+    const key = `${entry.timeline} ${entry.endLsn}`;
+    const known = this.#entries.get(key) ?? entry;
+    this.#entries.set(key, known);
+    return known;
   }
 
   async #serialize(update: () => Promise<void>): Promise<void> {
@@ -234,9 +248,11 @@ export class TimelineHistoryCache {
    * cached histories, so in the reverse order a failed write would never be retried.
    */
   async #add(file: WalFile & { readonly kind: 'history' }, text: string): Promise<void> {
-    const history = parseTimelineHistory(text);
-    await this.#publishFile(file.timeline, text);
-    this.#texts.set(file.timeline, text);
+    const history = parseTimelineHistory(text).map((entry) => this.#share(entry));
+    const isVisible = this.#isVisible(file.timeline);
+    await writeFileDurably(this.#pathOf(file.timeline, isVisible), text);
+    await rm(this.#pathOf(file.timeline, !isVisible), { force: true });
+    this.#isPublished.set(file.timeline, isVisible);
     this.#own = { ...this.#own, [file.timeline]: history };
   }
 }

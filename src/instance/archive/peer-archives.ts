@@ -2,6 +2,7 @@
 import { createWriteStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
+import { areHistoriesEqual } from '../../core/archive/compact-histories';
 import { type PeerClient } from '../../adapters/control/peer-client';
 import { type Log } from '../../adapters/log';
 import { containsSegment } from '../../core/archive/inventory';
@@ -48,7 +49,10 @@ export class PeerArchives {
       try {
         const holdings = await this.#client.listArchive(peer);
         if (holdings?.systemIdentifier === systemIdentifier) {
-          this.#walInventories.set(peer, holdings);
+          // Keep unchanged histories, so that results derived from them remain cached.
+          const { histories = {} } = this.#walInventories.get(peer) ?? {};
+          const isSame = areHistoriesEqual(histories, holdings.histories);
+          this.#walInventories.set(peer, isSame ? { ...holdings, histories } : holdings);
         }
       } catch (error) {
         const isDown = error instanceof OperatingError && error.code === 'PeerUnknown';

@@ -7,11 +7,7 @@ import { hasWrongPartSize, uploadPartId } from '../../core/remote/damage';
 import { BACKUPS_PREFIX } from '../../core/remote/items';
 import { type UploadPartListEntry, type UploadPart } from '../../core/remote/parts';
 import { type DrillCorruptionReport } from '../../core/remote/report';
-import {
-  markPartCorrupt,
-  type FileUpload,
-  type OffSiteStoreIndex,
-} from '../../core/remote/store-index';
+import { type FileUpload, type OffSiteStoreIndex } from '../../core/remote/store-index';
 import { hasErrorCode, isUnreadableObjectError } from './failures';
 
 export class CorruptObjectDetector {
@@ -51,7 +47,7 @@ export class CorruptObjectDetector {
     index: OffSiteStoreIndex,
     download: (part: UploadPart, run: FileUpload) => Promise<unknown>,
   ): Promise<void> {
-    for (const part of this.#known) markPartCorrupt(index.find(part.item, part.run), part.index);
+    for (const part of this.#known) index.markCorrupt(part);
     for (const part of [...this.#suspects, ...this.#unverified]) {
       const run = index.find(part.item, part.run);
       if (run?.damagedPart !== null) continue;
@@ -60,7 +56,7 @@ export class CorruptObjectDetector {
       } catch (error) {
         if (this.#isOnlyKeyMissing(part, run, error)) continue;
         if (hasErrorCode(error, 'RemoteGone')) index.remove(part);
-        else if (isUnreadableObjectError(error)) markPartCorrupt(run, part.index);
+        else if (isUnreadableObjectError(error)) index.markCorrupt(part);
         else throw error;
       }
     }

@@ -12,7 +12,7 @@ import {
   type OffSiteStoreIndex,
 } from '../../core/remote/store-index';
 import { type WorkerRunContext } from '../workers/worker';
-import { forEachWithYield } from './pacing';
+import { yieldPeriodically } from './pacing';
 
 type Probe = (part: UploadPart) => Promise<EncryptionKeyState>;
 
@@ -27,24 +27,27 @@ export async function detectEncryptionKeys(
   probe: Probe,
   work: WorkerRunContext,
 ): Promise<void> {
-  const groups = new Map<string, FileUpload[]>();
-  await forEachWithYield(index.entries(), work, (entry) => {
-    if (entry.startsWith(OPEN_SEGMENT_PREFIX) || isMarkerObject(entry)) return;
+  let group: { name: string; runs: FileUpload[] } = { name: '', runs: [] };
+  let steps = 0;
+  // The entries are sorted, so only one group is in memory at a time.
+  for (const entry of index.entries()) {
+    await yieldPeriodically(++steps, work);
+    if (entry.startsWith(OPEN_SEGMENT_PREFIX) || isMarkerObject(entry)) continue;
     for (const run of index.runs(entry)) {
       if (run.key !== null || !isUploadComplete(run)) continue;
-      const isSampled = /^[0-9A-F]{24}$/.test(entry);
-      const name = isSampled ? entry.slice(0, GROUP_NAME_LENGTH) : `${entry}/${run.id}`;
-      const group = groups.get(name) ?? [];
-      group.push(run);
-      groups.set(name, group);
+      if (!/^[0-9A-F]{24}$/.test(entry)) {
+        index.setKey(run, await keyOf(run, probe));
+        continue;
+      }
+      const name = entry.slice(0, GROUP_NAME_LENGTH);
+      if (name !== group.name) {
+        await bisect(group.runs, index, probe);
+        group = { name, runs: [] };
+      }
+      group.runs.push(run);
     }
-  });
-  for (const group of groups.values()) {
-    await bisect(
-      group.toSorted((a, b) => (a.item < b.item ? -1 : 1)),
-      probe,
-    );
   }
+  await bisect(group.runs, index, probe);
 }
 
 /**
@@ -52,17 +55,25 @@ export async function detectEncryptionKeys(
  * Segments are uploaded in order, so if two use the same key, all segments between them are assumed
  * to use it too.
  */
-async function bisect(runs: readonly FileUpload[], probe: Probe): Promise<void> {
+async function bisect(
+  runs: readonly FileUpload[],
+  index: OffSiteStoreIndex,
+  probe: Probe,
+): Promise<void> {
   const [first, last] = [runs[0], runs.at(-1)];
   if (first === undefined || last === undefined) return;
-  first.key ??= await keyOf(first, probe);
-  last.key ??= await keyOf(last, probe);
-  if (first.key === last.key) {
-    for (const run of runs) run.key = first.key;
+  const detect = async (run: FileUpload): Promise<EncryptionKeyState> => {
+    const key = index.find(run.item, run.id)?.key ?? (await keyOf(run, probe));
+    index.setKey(run, key);
+    return key;
+  };
+  const key = await detect(first);
+  if (key === (await detect(last))) {
+    for (const run of runs) index.setKey(run, key);
   } else if (runs.length > 2) {
     const middle = runs.length >> 1;
-    await bisect(runs.slice(0, middle + 1), probe);
-    await bisect(runs.slice(middle), probe);
+    await bisect(runs.slice(0, middle + 1), index, probe);
+    await bisect(runs.slice(middle), index, probe);
   }
 }
 

@@ -19,7 +19,6 @@ import { type UploadPart } from '../../core/remote/parts';
 import { type DrillCorruptionReport } from '../../core/remote/report';
 import {
   isUploadComplete,
-  markPartCorrupt,
   getUploadPart,
   listUploadParts,
   OffSiteStoreIndex,
@@ -40,7 +39,7 @@ export interface OffSiteLocationOptions {
   readonly segmentBytes: number;
   readonly spoolDirectory: string;
   /** Awaited before each write. */
-  readonly throttle: (work: WorkerRunContext) => Promise<void>;
+  readonly throttle: (part: UploadPart, bytes: number, work: WorkerRunContext) => Promise<void>;
 }
 
 export interface StoreListingStats {
@@ -185,9 +184,8 @@ export class OffSiteLocation {
     } catch (error) {
       if (isUnreadableObjectError(error)) {
         this.#change(run.item, (index) => {
-          const failed = index.find(run.item, run.id) ?? run;
-          if (hasErrorCode(error, 'RemoteDamaged')) markPartCorrupt(failed, at);
-          else failed.key = 'unreadable';
+          if (hasErrorCode(error, 'RemoteDamaged')) index.markCorrupt(getUploadPart(run, at));
+          else index.setKey(run, 'unreadable');
         });
       }
       throw error;
@@ -202,15 +200,13 @@ export class OffSiteLocation {
       if (hasErrorCode(error, 'RemoteGone')) {
         this.#change(part.item, (index) => index.remove(part));
       } else if (isUnreadableObjectError(error)) {
-        this.#change(part.item, (index) =>
-          markPartCorrupt(index.find(part.item, part.run), part.index),
-        );
+        this.#change(part.item, (index) => index.markCorrupt(part));
       } else throw error;
     }
   }
 
   async put(part: UploadPart, bytes: Buffer, work: TransferRunContext): Promise<void> {
-    await this.#throttle(work);
+    await this.#throttle(part, bytes.length, work);
     work.signal.throwIfAborted();
     await this.remote.putPart(this.base, part, bytes, work.signal);
     const stored = { ...part, bytes: bytes.length };

@@ -12,6 +12,7 @@ import { type RetentionContext } from '../retention/retention';
 import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { OffSiteLocation } from './location';
+import { UploadRateLimiter } from './rate-limiter';
 import { OffSiteSession, type OffSiteClusterContext, type OffSiteSessionOptions } from './session';
 
 export interface OffSiteUploaderOptions extends OffSiteSessionOptions {
@@ -53,6 +54,7 @@ export class OffSiteUploader {
   #target = '';
   #session: OffSiteSession | null = null;
   #openDueAtMs = 0;
+  readonly #limiter = new UploadRateLimiter(() => this.#order?.spec.bytesPerSecondMax);
 
   constructor(options: OffSiteUploaderOptions) {
     this.#options = options;
@@ -106,7 +108,9 @@ export class OffSiteUploader {
       receivedAtMs: performance.now(),
     };
     this.#order = spec === null ? null : { spec, facts };
-    const target = JSON.stringify([spec, this.#options.archive.database?.systemIdentifier]);
+    // A new rate limit applies to the running session.
+    const destination = spec === null ? null : { ...spec, bytesPerSecondMax: undefined };
+    const target = JSON.stringify([destination, this.#options.archive.database?.systemIdentifier]);
     if (target === this.#target) {
       this.#session?.follow(facts);
       return;
@@ -172,7 +176,10 @@ export class OffSiteUploader {
       base: `${cluster}/${stored.systemIdentifier}`,
       segmentBytes: stored.segmentBytes,
       spoolDirectory: this.#options.spoolDirectory,
-      throttle: async (work) => await this.#awaitRoleChange(work),
+      throttle: async ({ item }, bytes, work) => {
+        await this.#limiter.admit(item.slice(0, item.indexOf('/')), bytes, work);
+        await this.#awaitRoleChange(work);
+      },
     });
     signal.throwIfAborted();
     this.#session = new OffSiteSession(this.#options, location, stored, order.facts);

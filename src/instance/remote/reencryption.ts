@@ -7,16 +7,22 @@ import { type MultipartUploader } from './item-writer';
 import { type OffSiteLocation } from './location';
 import { type TransferRunContext } from './pacing';
 
+/**
+ * Starts with the timeline history files, because every restore needs them and retention never
+ * deletes them.
+ */
+function* entriesToReencrypt({ metadata, oldKey }: OffSiteLocation['index']): Generator<string> {
+  if (oldKey.size === 0) return;
+  yield* [...metadata].filter((entry) => entry.endsWith('.history'));
+  yield* oldKey;
+}
+
 export async function reencryptWithCurrentKey(
   location: OffSiteLocation,
   writer: MultipartUploader,
   work: TransferRunContext,
 ): Promise<void> {
-  const { metadata, oldKey } = location.index;
-  // Start with the timeline history files, because every restore needs them and retention never
-  // deletes them.
-  const histories = [...metadata].filter((entry) => entry.endsWith('.history'));
-  for (const entry of histories.concat([...oldKey])) {
+  for (const entry of entriesToReencrypt(location.index)) {
     const run = location.index.readable(entry);
     if (run?.key !== 'old') continue;
     try {

@@ -18,7 +18,7 @@ import {
 } from '../retention/retention';
 import { type OffSiteObjectDeleter } from './deletions';
 import { type OffSiteLocation } from './location';
-import { forEachWithYield, type TransferRunContext } from './pacing';
+import { yieldPeriodically, type TransferRunContext } from './pacing';
 
 export interface OffSiteRetentionContext {
   readonly location: OffSiteLocation;
@@ -109,17 +109,18 @@ async function discard(
   verdicts: readonly WalRetentionDecision[],
 ): Promise<number> {
   const floors = new Map(verdicts.map(({ timeline, below }) => [timeline, below]));
-  const expired: string[] = [];
-  await forEachWithYield(location.index.entries(), work, (entry) => {
+  const isExpired = (entry: string): boolean => {
     const file = parseWalFileName(entry.replace(OPEN_SEGMENT_PREFIX, ''));
-    if (file === null || file.kind === 'history') return;
+    if (file === null || file.kind === 'history') return false;
     const segment = parseWalSegmentName(file.segment, archive.segmentBytes);
-    const isExpired = segment !== null && segment.number < (floors.get(segment.timeline) ?? 0);
-    if (isExpired && archive.locate(file) === null) expired.push(entry);
-  });
-  let count = 0;
-  // Delete the oldest files first, because their object locks expire first.
-  for (const entry of expired.sort()) {
+    const isBelow = segment !== null && segment.number < (floors.get(segment.timeline) ?? 0);
+    return isBelow && archive.locate(file) === null;
+  };
+  let [steps, count] = [0, 0];
+  // The oldest files are deleted first, because their object locks expire first.
+  for (const entry of location.index.entries()) {
+    await yieldPeriodically(++steps, work);
+    if (!isExpired(entry)) continue;
     if (deletions.isSuspended) break;
     if (await deletions.remove({ runs: location.index.runs(entry) }, work)) count += 1;
   }

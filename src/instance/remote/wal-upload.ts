@@ -1,13 +1,16 @@
 /** Uploads archived WAL files. Segments are sent in order, so an interruption leaves no gap. */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
+import {
+  intersectSegmentInventories,
+  iterateSegments,
+  subtractSegmentInventory,
+} from '../../core/archive/inventory';
 import { type StoredWalFile } from '../../core/archive/stored-files';
 import {
   formatSegmentName,
-  nextSegment,
-  parseWalSegmentName,
-  parseWalFileName,
   formatWalFileName,
   type WalSegment,
 } from '../../core/archive/wal-files';
@@ -15,11 +18,13 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { formatRemoteWalName } from '../../core/remote/items';
 import { isUploadReadable } from '../../core/remote/store-index';
 import { type WalArchiveReader } from '../archive/archive';
+import { type WalFileLocation } from '../archive/archive-store';
 import { type WorkerRunContext } from '../workers/worker';
 import { hasErrorCode } from './failures';
 import { MultipartUploader } from './item-writer';
 import { type StoreListingStats, type OffSiteLocation } from './location';
 import { forEachWithYield } from './pacing';
+import { WalUploadQueue, type QueuedWal } from './wal-queue';
 
 export interface WalUploaderOptions {
   readonly location: OffSiteLocation;
@@ -28,26 +33,21 @@ export interface WalUploaderOptions {
   readonly firstUrgentSegment: () => number;
 }
 
-interface LocalFile {
-  readonly stored: StoredWalFile;
-  readonly path: string;
-}
-
 const PASS_MS = 5000;
-/** Ensures that at most 1/20 of the time is spent scanning the archive. */
-const SCAN_SHARE = 20;
+
+/** The state of the archive and the store when the queue was last updated. */
+interface Snapshot extends Pick<WalArchiveReader, 'revision' | 'inventory' | 'otherFiles'> {
+  readonly listing: StoreListingStats | null;
+}
 
 export class WalUploader {
   readonly #options: WalUploaderOptions;
   readonly #writer: MultipartUploader;
-  /**
-   * The queue of high-priority uploads. In both upload queues, the last element is uploaded first.
-   */
-  #urgent: LocalFile[] = [];
-  #backlog: LocalFile[] = [];
-  #newest: WalSegment | null = null;
-  #scan: { revision: string; listing: StoreListingStats | null; nextAtMs: number } | null = null;
+  #queue = new WalUploadQueue();
+  #snapshot: Snapshot | null = null;
   #waitingSinceMs: number | null = null;
+  /** Files that could not be read during this pass. They are retried in the next pass. */
+  readonly #deferred = new Map<string, { item: QueuedWal; error: unknown }>();
 
   constructor(options: WalUploaderOptions) {
     this.#options = options;
@@ -56,7 +56,7 @@ export class WalUploader {
 
   /** The number of files waiting to be uploaded, or null before the first scan. */
   get waiting(): number | null {
-    return this.#scan === null ? null : this.#urgent.length + this.#backlog.length;
+    return this.#snapshot === null ? null : this.#queue.size + this.#deferred.size;
   }
 
   /** The time at which the next file in the queue was archived, in Unix milliseconds. */
@@ -65,38 +65,56 @@ export class WalUploader {
   }
 
   async run(work: WorkerRunContext): Promise<void> {
-    const unreadable = new Map<string, { file: LocalFile; error: unknown }>();
     try {
       for (const endsAtMs = performance.now() + PASS_MS; performance.now() < endsAtMs;) {
-        await this.#refresh(work);
-        const queue = this.#urgent.length > 0 ? this.#urgent : this.#backlog;
-        const file = queue.at(-1);
-        if (file === undefined) break;
-        await this.#upload(file, work).catch((error: unknown) => {
-          if (!hasErrorCode(error, 'WalFileUnreadable')) throw error;
-          unreadable.set(file.path, { file, error });
-        });
-        queue.pop();
+        const archive = await this.#options.archive();
+        await this.#refresh(archive, work);
+        const item = this.#queue.peek(this.#options.firstUrgentSegment());
+        if (item === null) break;
+        await this.#process(item, archive, work);
+        this.#queue.delete(item);
       }
+      if (this.waiting === 0) this.#waitingSinceMs = null;
+      const [first] = this.#deferred.values();
+      if (first !== undefined) throw first.error;
     } finally {
-      for (const { file } of unreadable.values()) this.#backlog.push(file);
+      for (const { item } of this.#deferred.values()) this.#queue.add(item);
+      this.#deferred.clear();
     }
-    if (this.waiting === 0) this.#waitingSinceMs = null;
-    const [first] = unreadable.values();
-    if (first !== undefined) throw first.error;
   }
 
-  async #upload({ stored, path }: LocalFile, work: WorkerRunContext): Promise<void> {
-    if (this.#isStored(stored)) return;
+  async #process(
+    item: QueuedWal,
+    archive: WalArchiveReader,
+    work: WorkerRunContext,
+  ): Promise<void> {
+    const file = 'file' in item ? item.file : locateSegment(item.segment, archive);
+    if (file === null || this.#isStored(file.stored) || this.#deferred.has(file.path)) {
+      // There is no I/O to wait for, and retention may have deleted many queued files.
+      await nextTurn(undefined, { signal: work.signal });
+      return;
+    }
+    try {
+      await this.#upload(file, archive, work);
+    } catch (error) {
+      if (!hasErrorCode(error, 'WalFileUnreadable')) throw error;
+      this.#deferred.set(file.path, { item, error });
+    }
+  }
+
+  async #upload(
+    { stored, path }: WalFileLocation,
+    { verify }: WalArchiveReader,
+    work: WorkerRunContext,
+  ): Promise<void> {
     // Retention may have deleted the file. If it was needed, the status reports the gap.
     const stats = await stat(path).catch(fallbackIfNotFound(null));
     if (stats === null) return;
     this.#waitingSinceMs = stats.mtimeMs;
-    const { verify } = await this.#options.archive();
     const isIntact = await verify(stored).catch((error: unknown) => {
       throw unreadableFile(path, error);
     });
-    // The verification has quarantined the damaged file. A later scan will find its replacement.
+    // The verification has quarantined the damaged file. Its replacement will be queued.
     if (!isIntact) return;
     await this.#writer.write(formatRemoteWalName(stored), contentOf(path), work);
   }
@@ -106,55 +124,50 @@ export class WalUploader {
     return runs.some((run) => isUploadReadable(run) && run.item.includes(hash));
   }
 
-  async #refresh(work: WorkerRunContext): Promise<void> {
-    const archive = await this.#options.archive();
-    const scan = this.#scan;
-    if (scan?.revision === archive.revision && scan.listing === this.#options.location.listing) {
-      return;
+  /**
+   * Updates the queue. The hashes of all files are compared once after each listing of the store.
+   * In between, only segment ranges are compared, so the cost does not depend on their length.
+   */
+  async #refresh(archive: WalArchiveReader, work: WorkerRunContext): Promise<void> {
+    const { revision, inventory, otherFiles } = archive;
+    const { listing, index } = this.#options.location;
+    const before = this.#snapshot;
+    if (before?.listing !== listing) this.#queue = await this.#findMissing(archive, work);
+    else if (before.revision === revision) return;
+    else {
+      const settled = intersectSegmentInventories(before.inventory, index.inventory);
+      this.#queue.addSegments(subtractSegmentInventory(inventory, settled));
     }
-    if (scan === null || performance.now() >= scan.nextAtMs) await this.#scanAll(archive, work);
-    else this.#findSuccessors(archive);
+    if (before?.listing !== listing || before.otherFiles !== otherFiles) {
+      await forEachWithYield(otherFiles, work, (stored) => {
+        if (!this.#isStored(stored)) this.#queue.add({ file: archive.locationOf(stored) });
+      });
+    }
+    this.#snapshot = { revision, inventory, otherFiles, listing };
   }
 
-  async #scanAll(
-    { revision, files, segmentBytes }: WalArchiveReader,
-    work: WorkerRunContext,
-  ): Promise<void> {
-    const startedAtMs = performance.now();
-    const { listing } = this.#options.location;
-    const firstUrgent = this.#options.firstUrgentSegment();
-    const histories: LocalFile[] = [];
-    const urgent: LocalFile[] = [];
-    const backlog: LocalFile[] = [];
-    let newest = '';
-    await forEachWithYield(files(), work, (each) => {
-      const { file } = each.stored;
-      if (file.kind === 'segment') newest = file.segment;
-      if (this.#isStored(each.stored)) return;
-      if (file.kind === 'history') histories.push(each);
-      else if ((parseWalSegmentName(file.segment, segmentBytes)?.number ?? 0) < firstUrgent) {
-        backlog.push(each);
-      } else urgent.push(each);
+  async #findMissing(archive: WalArchiveReader, work: WorkerRunContext): Promise<WalUploadQueue> {
+    const queue = new WalUploadQueue();
+    const { inventory } = this.#options.location.index;
+    queue.addSegments(subtractSegmentInventory(archive.inventory, inventory));
+    const common = intersectSegmentInventories(archive.inventory, inventory);
+    await forEachWithYield(iterateSegments(common), work, (segment) => {
+      const file = locateSegment(segment, archive);
+      if (file !== null && !this.#isStored(file.stored)) queue.add({ segment });
     });
-    this.#urgent = histories.concat(urgent).reverse();
-    this.#backlog = backlog;
-    this.#newest = parseWalSegmentName(newest, segmentBytes);
-    const nextAtMs = startedAtMs + (performance.now() - startedAtMs) * SCAN_SHARE;
-    this.#scan = { revision, listing, nextAtMs };
-  }
-
-  /** Finds new segments of the current timeline between scans. */
-  #findSuccessors({ locate, segmentBytes }: WalArchiveReader): void {
-    while (this.#newest !== null) {
-      const next = nextSegment(this.#newest);
-      const file = parseWalFileName(formatSegmentName(next, segmentBytes));
-      const found = file === null ? null : locate(file);
-      if (found === null) return;
-      this.#urgent.unshift(found);
-      this.#newest = next;
-    }
+    return queue;
   }
 }
+
+const locateSegment = (
+  segment: WalSegment,
+  { locate, segmentBytes }: WalArchiveReader,
+): WalFileLocation | null =>
+  locate({
+    kind: 'segment',
+    timeline: segment.timeline,
+    segment: formatSegmentName(segment, segmentBytes),
+  });
 
 async function* contentOf(path: string): AsyncGenerator<Buffer> {
   try {
