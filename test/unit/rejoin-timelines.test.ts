@@ -3,7 +3,7 @@ import {
   addWalRecordToSummary,
   type DivergedWalSummary,
 } from '../../src/adapters/postgres/diverged-wal';
-import { parseRewindProgress } from '../../src/adapters/postgres/rewind';
+import { createCopyProgressParser } from '../../src/adapters/postgres/backup-progress';
 import {
   timelineRangesAfterFork,
   findForkPoint,
@@ -184,7 +184,7 @@ describe('WAL segments', () => {
 
 describe('the progress of pg_rewind', () => {
   it('is shown in megabytes', () => {
-    expect(parseRewindProgress('  12288/30720 kB (40%) copied')).to.equal('12 of 30 MB');
-    expect(parseRewindProgress('pg_rewind: connected to server')).to.equal(null);
+    expect(createCopyProgressParser()('  12288/30720 kB (40%) copied')).to.equal('12 of 30 MB');
+    expect(createCopyProgressParser()('pg_rewind: connected to server')).to.equal(null);
   });
 });

@@ -1,12 +1,15 @@
+import { createRemainingTimeEstimator } from '../remaining-time';
+
 /**
- * Converts a pg_basebackup progress line (`123456/307200 kB (40%), 0/1 tablespace …`) to `121 of
- * 300 MB`. Returns null for other lines.
+ * Returns a function that converts a progress line of pg_basebackup or pg_rewind (`123456/307200 kB
+ * (40%) …`) to `121 of 300 MB, about 2 min left`. The function returns null for other lines.
  */
-export function parseBackupProgress(line: string): string | null {
-  const match = /^\s*(\d+)\/(\d+) kB \(\d+%\)/.exec(line);
-  if (match === null) return null;
-  const [done, total] = [match[1], match[2]].map((kilobytes) =>
-    Math.round(Number(kilobytes) / 1024),
-  );
-  return `${String(done)} of ${String(total)} MB`;
+export function createCopyProgressParser(): (line: string) => string | null {
+  const estimate = createRemainingTimeEstimator();
+  return (line) => {
+    const match = /^\s*(\d+)\/(\d+) kB \(\d+%\)/.exec(line);
+    if (match === null) return null;
+    const [done, total] = [Number(match[1]), Number(match[2])];
+    return `${Math.round(done / 1024)} of ${Math.round(total / 1024)} MB${estimate(done, total)}`;
+  };
 }

@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import { OperatingError } from '../../core/errors';
 import { renderClientToolConninfo, type ServerEnvironment } from '../../core/postgres/settings';
 import { type Upstream } from '../../core/protocol';
-import { parseBackupProgress } from './backup-progress';
+import { createCopyProgressParser } from './backup-progress';
 import { runProgram } from './programs';
 import { explainPostgresFailure } from './failures';
 import { CLONE_APPLICATION_NAME } from './sql';
@@ -67,6 +67,7 @@ export async function cloneDataDirectory(
     directory,
     tablespaces.filter((location) => isPathInVolume(volume, location)),
   );
+  const parseProgress = createCopyProgressParser();
   const copying = ['--checkpoint=fast', '--wal-method=stream', ...slot, '--progress'];
   try {
     await runProgram(
@@ -76,7 +77,7 @@ export async function cloneDataDirectory(
         binDirectory,
         signal,
         onLine: (line) => {
-          const progress = parseBackupProgress(line);
+          const progress = parseProgress(line);
           if (progress !== null) onProgress(`cloning from ${from.server}, ${progress}`);
         },
       },

@@ -2,6 +2,7 @@
 import { errorMessage, OperatingError } from '../../core/errors';
 import { renderClientToolConninfo, type ServerEnvironment } from '../../core/postgres/settings';
 import { type Upstream } from '../../core/protocol';
+import { createCopyProgressParser } from './backup-progress';
 import { explainPostgresFailure } from './failures';
 import { killLeftoverProcesses } from './processes';
 import { runProgram } from './programs';
@@ -34,7 +35,6 @@ export class RewindError extends OperatingError {
 
 /** Matches the message that pg_rewind prints just before it starts modifying files. */
 const POINT_OF_NO_RETURN = /need to copy (\d+) MB/;
-const PROGRESS = /^\s*(\d+)\/(\d+) kB \(\d+%\) copied/;
 const ERROR_LINE = /^pg_rewind: (?:error|detail|hint): (.*)/;
 const NOTHING_TO_DO = /no rewind required/;
 
@@ -48,6 +48,9 @@ const SINGLE_USER_OPTIONS = ['-c', 'session_preload_libraries=', '-c', 'local_pr
  * the last checkpoint before the fork.
  */
 const KEEP_WAL_OPTIONS = ['-c', 'wal_keep_size=1TB'];
+
+/** WAL from before the fork may have been recycled, so let pg_rewind read it from the archive. */
+const REWIND_OPTIONS = ['--progress', '--restore-target-wal'];
 
 /**
  * Runs crash recovery in single-user mode. pg_rewind can do this itself, but it disables fsync
@@ -87,15 +90,16 @@ export async function rewindDataDirectory(to: Upstream, options: RewindOptions):
   const applicationName = UPSTREAM_APPLICATION_NAME;
   const connection = renderClientToolConninfo(to, machine, { applicationName, database });
   const outputLines: string[] = [];
+  const parseProgress = createCopyProgressParser();
   const onLine = (line: string): void => {
-    const progress = parseRewindProgress(line);
+    const progress = parseProgress(line);
     if (progress === null) outputLines.push(line);
     else onProgress(progress);
   };
   try {
     await runProgram(
       'pg_rewind',
-      [`--target-pgdata=${directory}`, `--source-server=${connection}`, '--progress'],
+      [`--target-pgdata=${directory}`, `--source-server=${connection}`, ...REWIND_OPTIONS],
       { binDirectory, onLine },
     );
   } catch (error) {
@@ -105,16 +109,6 @@ export async function rewindDataDirectory(to: Upstream, options: RewindOptions):
   if (!outputLines.some((line) => NOTHING_TO_DO.test(line))) return;
   const message = `pg_rewind reported that no rewind is required, although this server's WAL has diverged from ${to.server}`;
   throw new RewindError(new OperatingError('refused', 'RewindFailed', message), false);
-}
-
-/** Converts a `--progress` line to the form `12 of 30 MB`. Returns null for other lines. */
-export function parseRewindProgress(line: string): string | null {
-  const [, done, total] = PROGRESS.exec(line) ?? [];
-  if (done === undefined || total === undefined) return null;
-  const [doneMegabytes, totalMegabytes] = [done, total].map((kilobytes) =>
-    Math.round(Number(kilobytes) / 1024),
-  );
-  return `${String(doneMegabytes)} of ${String(totalMegabytes)} MB`;
 }
 
 /** Builds an error from pg_rewind's output, keeping only the error, detail and hint lines. */

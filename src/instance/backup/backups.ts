@@ -2,6 +2,7 @@
  * Takes the backups that the operator assigns to this server, and reports the backups stored on the
  * server's archive volume. A backup that is interrupted by a restart starts over.
  */
+import { createRemainingTimeEstimator } from '../../adapters/remaining-time';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { type Log } from '../../adapters/log';
 import { type BackupInstruction } from '../../core/backup/backup';
@@ -277,8 +278,9 @@ export class BackupManager {
         connection,
         spec: order.spec ?? null,
       };
+      const estimate = createRemainingTimeEstimator();
       const onProgress = ({ percent }: { readonly percent: number }): void =>
-        setProgress(`${percent}% written`);
+        setProgress(`${percent}% written${estimate(percent, 100)}`);
       await takeBackupWithFallback(
         { order, source, catalogue, signal, onProgress },
         this.#options.log,

@@ -21,6 +21,7 @@ import {
   writeStandbySignal,
   writeUpstreamConfig,
 } from '../postgres/data-directory';
+import { openArchive } from '../postgres/starting';
 import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';
 import {
@@ -52,7 +53,7 @@ const PERMANENT_FAILURE_CODES: readonly string[] = ['RewindFailed', 'RecoveryFai
  */
 export async function rewindToUpstream(
   context: ActionDependencies<
-    'archive' | 'environment' | 'log' | 'machine' | 'postgres' | 'secrets' | 'state'
+    'archive' | 'backups' | 'environment' | 'log' | 'machine' | 'postgres' | 'secrets' | 'state'
   >,
   { upstream, because }: Extract<InstanceAction, { kind: 'rewind' }>,
   signal: AbortSignal,
@@ -76,6 +77,8 @@ export async function rewindToUpstream(
     // pg_rewind creates the tablespace symlinks, but not their target directories.
     const locations = await listUpstreamTablespaces(upstream, secrets.replication);
     await createTablespaceDirectories(directory, locations);
+    await openArchive(context);
+    context.archive.withhold(false);
     signal.throwIfAborted();
     await rewindMarked(context, upstream, {
       because,

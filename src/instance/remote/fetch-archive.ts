@@ -3,6 +3,7 @@
  * of an archive volume. Both restores and restore drills use this module, which depends only on the
  * store and the keys.
  */
+import { createRemainingTimeEstimator } from '../../adapters/remaining-time';
 import { type Log } from '../../adapters/log';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -73,11 +74,14 @@ async function fetchWithRetries(
   options: ArchiveDownloadOptions,
 ): Promise<DownloadedArchive> {
   let furthest = 0;
+  const estimate = createRemainingTimeEstimator();
   const onParts = (done: number, total: number): void => {
     furthest = Math.max(furthest, done);
     const percent = Math.floor((100 * done) / total);
     const megabytes = Math.ceil((total * UPLOAD_PART_SIZE_BYTES) / 1024 ** 2);
-    options.onProgress(`downloading from the off-site store: ${percent}% of about ${megabytes} MB`);
+    options.onProgress(
+      `downloading from the off-site store: ${percent}% of about ${megabytes} MB${estimate(done, total)}`,
+    );
   };
   for (let attempt = 1; ; attempt += 1) {
     const before = furthest;

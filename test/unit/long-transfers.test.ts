@@ -1,0 +1,76 @@
+import { expect } from 'chai';
+import { useFakeTimers, type SinonFakeTimers } from 'sinon';
+import { createCopyProgressParser } from '../../src/adapters/postgres/backup-progress';
+import { UploadRateLimiter } from '../../src/instance/remote/rate-limiter';
+
+const MEGABYTE = 1024 ** 2;
+
+describe('long transfers', () => {
+  let clock: SinonFakeTimers;
+  beforeEach(() => {
+    clock = useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+  });
+  afterEach(() => clock.restore());
+
+  it('show the remaining time once the rate is known', () => {
+    const parse = createCopyProgressParser();
+    const after = (seconds: number, megabytes: number): string | null => {
+      clock.tick(seconds * 1000);
+      return parse(`${megabytes * 1024}/${10_000 * 1024} kB (1%), 0/1 tablespace`);
+    };
+    expect([
+      after(0, 0),
+      after(300, 0),
+      after(5, 5),
+      after(5, 10),
+      after(990, 5000),
+      after(10, 9900),
+    ]).to.deep.equal([
+      '0 of 10000 MB',
+      '0 of 10000 MB',
+      '5 of 10000 MB',
+      '10 of 10000 MB, about 2 h 47 min left',
+      '5000 of 10000 MB, about 17 min left',
+      '9900 of 10000 MB, less than 1 min left',
+    ]);
+  });
+
+  describe('with an upload rate limit', () => {
+    const work = { signal: new AbortController().signal, progress: () => undefined };
+    let limit: number | undefined;
+    let limiter: UploadRateLimiter;
+    let sent: string[];
+    beforeEach(() => {
+      [limit, limiter, sent] = [MEGABYTE, new UploadRateLimiter(() => limit), []];
+    });
+
+    function send(...kinds: readonly string[]): void {
+      for (const kind of kinds) {
+        void limiter
+          .admit(kind, 4 * MEGABYTE, work)
+          .then(() => sent.push(`${kind} ${Math.round(performance.now() / 1000)}`));
+      }
+    }
+
+    it('let WAL overtake the queued parts of a backup', async () => {
+      send('backups', 'backups', 'backups', 'wal', 'wal');
+      await clock.tickAsync(20_000);
+      expect(sent).to.deep.equal(['backups 0', 'wal 4', 'backups 8', 'wal 12', 'backups 16']);
+    });
+
+    it('do not send a burst after an idle period', async () => {
+      await clock.tickAsync(100_000);
+      send('wal', 'wal');
+      await clock.tickAsync(20_000);
+      expect(sent).to.deep.equal(['wal 100', 'wal 104']);
+    });
+
+    it('continue at once when the limit is removed', async () => {
+      send('wal', 'wal', 'wal');
+      await clock.tickAsync(500);
+      limit = undefined;
+      await clock.tickAsync(20_000);
+      expect(sent).to.deep.equal(['wal 0', 'wal 1', 'wal 1']);
+    });
+  });
+});
