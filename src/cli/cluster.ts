@@ -171,6 +171,9 @@ export function convertObservationToLocalClock(
       ]),
     ),
     phaseSinceMs: shiftIfAny(observation.phaseSinceMs),
+    ...(observation.phaseProgressedAtMs === undefined
+      ? {}
+      : { phaseProgressedAtMs: shift(observation.phaseProgressedAtMs) }),
     grants: observation.grants.map((each) => ({ ...each, endsAtMs: shift(each.endsAtMs) })),
     acceptedAtMs: shiftIfAny(observation.acceptedAtMs),
     obeyingSinceMs: shiftIfAny(observation.obeyingSinceMs),

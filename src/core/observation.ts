@@ -17,6 +17,8 @@ export interface ClusterObservation {
    * failover.
    */
   readonly phaseSinceMs: number | null;
+  /** When the primary last reported checkpoint progress during that phase, if it has. */
+  readonly phaseProgressedAtMs?: number;
   /**
    * The write downtime, or null if it was not observed. It runs from the old primary's stop until
    * commits are acknowledged again. If commits are still waiting for a synchronous standby, the

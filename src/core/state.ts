@@ -396,6 +396,8 @@ export interface AbortedSwitchover {
   readonly at: string;
   /** The number of aborted attempts for this generation. */
   readonly attempts: number;
+  /** Set if the primary was stopped for the attempt. Such an attempt is not retried automatically. */
+  readonly hasCausedDowntime?: true;
 }
 
 export interface LastRoleChange {

@@ -16,6 +16,7 @@ import {
   type LeaseExtensionRequest,
   type Report,
 } from '../core/protocol';
+import { DEFAULT_SHUTDOWN_TIMEOUTS } from './postgres/stopping';
 import { HeartbeatSender } from './lease/heartbeats';
 import { type InstanceHealth } from './health-server';
 import { lifecycleMachine, type LifecyclePorts } from './lifecycle-machine';
@@ -45,8 +46,12 @@ const FAST_MIN_MS = 1000;
 const URGENT_REPORT_MS = 200;
 const URGENT_POLL_MS = 5;
 
-/** How long a primary that has been asked to shut down waits for a switchover. */
-const SHUTDOWN_SWITCHOVER_TIMEOUT_MS = 15_000;
+/**
+ * The part of the grace period that a primary may spend on a switchover or on checkpoints before it
+ * starts to shut down.
+ */
+const SHUTDOWN_PREPARATION_SHARE = 0.25;
+const SHUTDOWN_PREPARATION_MIN_MS = 15_000;
 const VOLATILE_SPACE_FIELDS: readonly string[] = ['freeBytes', 'fullInMs'];
 /** Report fields that change with every WAL file. */
 const VOLATILE_ARCHIVE_FIELDS: readonly string[] = [
@@ -83,6 +88,8 @@ export class Instance {
   readonly #bootedAtMs = performance.now();
   #promisedUntilMs: number | null = null;
   #handover: NodeJS.Timeout | null = null;
+  /** When the container was asked to stop, which starts the grace period. */
+  #terminatedAtMs: number | null = null;
   #lastFingerprint = '';
   /**
    * True while an assignment is being applied. Decisions are deferred until every component has
@@ -173,12 +180,13 @@ export class Instance {
    * shutdown does not cause a failover. A second call stops PostgreSQL without waiting.
    */
   terminate(): void {
+    this.#terminatedAtMs ??= performance.now();
     if (this.#handover !== null || !this.#canSwitchOver) {
       this.#end();
       return;
     }
     this.#options.log.info('Requesting a switchover before shutting down the primary');
-    this.#handover = setTimeout(() => this.#end(), SHUTDOWN_SWITCHOVER_TIMEOUT_MS);
+    this.#handover = setTimeout(() => this.#end(), this.#shutdownPreparationMs);
     this.#state.set({ isLeaving: true });
   }
 
@@ -322,6 +330,15 @@ export class Instance {
     return isPrimary && (task.contract?.peers.length ?? 0) > 0;
   }
 
+  get #shutdownPreparationMs(): number {
+    const { stopGraceMs } = this.#options;
+    const preferredMs = Math.max(
+      stopGraceMs * SHUTDOWN_PREPARATION_SHARE,
+      SHUTDOWN_PREPARATION_MIN_MS,
+    );
+    return Math.min(preferredMs, stopGraceMs / 2);
+  }
+
   get #isAlive(): boolean {
     return this.#lifecycle.getSnapshot().status === 'active';
   }
@@ -386,7 +403,12 @@ export class Instance {
         chooseNextAction(this.#facts(), [...heldBack, ...this.#ledger.blockedActions]),
       isSuperseded: (action) => {
         const task = this.#state.values.assignment?.task;
-        return task !== undefined && isActionSuperseded(action, task);
+        if (task === undefined) return false;
+        if (isActionSuperseded(action, task)) return true;
+        // A long checkpoint must not delay a more urgent action, such as replacing a failed
+        // synchronous standby. The checkpoint is requested again afterwards.
+        const isCheckpoint = action.kind === 'checkpoint' || action.kind === 'restart';
+        return isCheckpoint && chooseNextAction(this.#facts(), []).action?.kind !== action.kind;
       },
       perform: async (action, signal) => await this.#perform(action, signal),
       shutDown: async () => await this.#shutDown(),
@@ -447,10 +469,29 @@ export class Instance {
   async #shutDown(): Promise<void> {
     const { stopGraceMs } = this.#options;
     this.#preemptBackgroundWork('the instance manager is shutting down');
+    if (this.#handover === null) await this.#checkpointBeforeShutdown();
+    const elapsedMs = performance.now() - (this.#terminatedAtMs ?? performance.now());
+    const totalMs = Math.max(stopGraceMs - elapsedMs - ESCALATION_MS, FAST_MIN_MS);
     await this.#runtime.postgres.stop({
-      fastMs: Math.max(stopGraceMs - ESCALATION_MS, FAST_MIN_MS),
+      fast: { ...DEFAULT_SHUTDOWN_TIMEOUTS.fast, totalMs },
       immediateMs: IMMEDIATE_MS,
     });
+  }
+
+  /** Shortens the downtime of a primary that cannot hand over its role. */
+  async #checkpointBeforeShutdown(): Promise<void> {
+    if (this.#runtime.postgres.report.state !== 'primary') return;
+    const timeout = new AbortController();
+    const timer = setTimeout(() => timeout.abort(), this.#shutdownPreparationMs);
+    try {
+      await this.#runtime.perform({ kind: 'checkpoint-before-exit' }, timeout.signal);
+    } catch (error) {
+      this.#options.log.warn('Could not complete a checkpoint before shutting down', {
+        error: errorMessage(error),
+      });
+    } finally {
+      clearTimeout(timer);
+    }
   }
 }
 

@@ -97,6 +97,7 @@ interface LocalStateValues {
     | (Omit<LogicalReplicationReport, 'isDone'> & { readonly settings: LogicalReplicationSettings })
     | null;
   readonly checkpointedFor: string | null;
+  readonly isCheckpointing: boolean;
   readonly restartedFor: string | null;
   /**
    * The ID of the failover roll call that this server can answer. It is set once PostgreSQL's state
@@ -212,6 +213,7 @@ export class LocalState {
       declared: null,
       logical: null,
       checkpointedFor: null,
+      isCheckpointing: false,
       restartedFor: null,
       rollCall: null,
       syncApplied: null,
@@ -464,8 +466,9 @@ export class LocalState {
   /** The current report, with the next sequence number. */
   report(postgres: PostgresReport): Report {
     this.#sequence += 1;
-    const { walEndLsn } = this.#values;
+    const { walEndLsn, isCheckpointing } = this.#values;
     const measured = walEndLsn === null ? {} : { walEndLsn };
-    return { ...this.snapshot(postgres), ...measured, sequence: this.#sequence };
+    const progress = isCheckpointing ? { isCheckpointing } : {};
+    return { ...this.snapshot(postgres), ...measured, ...progress, sequence: this.#sequence };
   }
 }

@@ -272,6 +272,7 @@ function assemble(
     log,
     onInterruption: (reason, message) => state.interrupted(reason, message),
     isDiskHung: () => isDiskHung(diskHealth.report().dataDisk),
+    onCheckpointProgress: (isCheckpointing) => state.set({ isCheckpointing }),
     withClientsPaused: async (stop) => await endpoints.drainAndRun(stop),
     onChange: () => {
       archive.stopping(postgres.report.state === 'stopping');

@@ -1,16 +1,13 @@
 /**
  * Implements the actions. Each is idempotent, because an earlier attempt may have been interrupted.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
-import { explainPostgresFailure } from '../adapters/postgres/failures';
 import { clearSlotXmins } from '../adapters/postgres/feedback';
-import { LocalConnection } from '../adapters/postgres/local-connection';
 import { initDataDirectory } from '../adapters/postgres/new-data-directory';
 import { advanceSlots, dropStaleLogicalSlots, reconcileSlots } from '../adapters/postgres/slots';
-import { CHECKPOINT_SQL, FILL_WAL_SEGMENT_SQL } from '../adapters/postgres/sql';
 import { errorMessage } from '../core/errors';
 import { renderSettings } from '../core/postgres/settings';
 import { renderSynchronousStandbyNames } from '../core/replication/sync';
+import { checkpointBeforeShutdown, runRequestedCheckpoint } from './postgres/checkpoint';
 import {
   reconfigurePostgres,
   renderAssignedHba,
@@ -56,11 +53,6 @@ import {
 } from './rollback/timeline-fork';
 import { quarantineDiscardedArchive } from './rollback/discarded-archive';
 import { measureWalEnd } from './rollback/measure-wal';
-
-/** Timeouts for escalating a shutdown. A switchover is abandoned long before they expire. */
-const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
-const CHECKPOINT_MAX_MS = 60 * 60_000;
-const FILL_MAX_MS = 10_000;
 
 type ActionHandler<Kind extends InstanceAction['kind']> = (
   context: ActionContext,
@@ -144,7 +136,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
       log.info('Could not query the WAL summarizer', { error: errorMessage(error) });
     });
   },
-  stop: async ({ postgres }) => await postgres.stop(STOP_LIMITS),
+  stop: async ({ postgres }) => await postgres.stop(),
   inspect: async ({ postgres }) => await postgres.inspect(),
   follow: async (context, { upstream, unreachableAddress }) => {
     if (unreachableAddress !== undefined) context.state.set({ unreachableAddress });
@@ -195,13 +187,17 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     );
     await postgres.observe();
   },
-  restart: async ({ postgres, state }, { requestId }) => {
-    await postgres.stop(STOP_LIMITS);
+  restart: async (context, { requestId }, signal) => {
+    const { postgres, state } = context;
+    await checkpointBeforeShutdown(context, signal);
+    await postgres.stop();
     // A restart also retries previously rejected settings, because the user may have fixed the
     // cause.
     state.set({ restartedFor: requestId, refused: null });
   },
-  checkpoint,
+  checkpoint: runRequestedCheckpoint,
+  'checkpoint-before-exit': async (context, _, signal) =>
+    await checkpointBeforeShutdown(context, signal),
   restore: async (context, action, signal) => {
     const { environment, machine, state } = context;
     const settings = getAssignedSettings(state);
@@ -250,66 +246,4 @@ async function setSync(
   await postgres.reload();
   await postgres.waitForSetting('synchronous_standby_names', renderSynchronousStandbyNames(sync));
   state.set({ syncApplied: renderSynchronousStandbyNames(sync) });
-}
-
-/** Time for the operator leader to receive a report and respond. */
-const OPERATOR_ROUND_TRIP_MS = 1500;
-
-/**
- * Gives the operator time to learn about failover slots that were created in the last few seconds.
- * If there are any, the operator postpones the shutdown until the next primary has copies of those
- * slots.
- */
-async function reportNewSlots(
-  { postgres }: ActionDependencies<'postgres'>,
-  signal: AbortSignal,
-): Promise<void> {
-  const failoverSlots = (): readonly string[] =>
-    (postgres.details?.logicalSlots ?? [])
-      .filter(({ failover }) => failover)
-      .map(({ name }) => name);
-  const known = failoverSlots();
-  await postgres.observe();
-  const isNew = failoverSlots().some((name) => !known.includes(name));
-  if (isNew) await sleep(OPERATOR_ROUND_TRIP_MS, undefined, { signal });
-}
-
-/**
- * Runs CHECKPOINT on a separate connection, so that a long checkpoint does not block monitoring
- * queries.
- */
-async function checkpoint(
-  context: ActionDependencies<'environment' | 'log' | 'machine' | 'postgres' | 'state'>,
-  { changeId, isAboutToStop }: Extract<InstanceAction, { kind: 'checkpoint' }>,
-  signal: AbortSignal,
-): Promise<void> {
-  const { environment, log, machine, state } = context;
-  if (isAboutToStop === true) await reportNewSlots(context, signal);
-  const { socketDirectory, port } = machine;
-  const connection = new LocalConnection({ socketDirectory, port });
-  const onAbort = (): void => connection.close();
-  signal.addEventListener('abort', onAbort, { once: true });
-  try {
-    await connection.query(CHECKPOINT_SQL, { timeoutMs: CHECKPOINT_MAX_MS });
-    if (isAboutToStop === true) {
-      await connection
-        .query(FILL_WAL_SEGMENT_SQL, { timeoutMs: FILL_MAX_MS })
-        .catch((error: unknown) => {
-          // This error is not fatal. Without the padding, the shutdown just takes slightly longer.
-          log.info('Could not pad the current WAL segment before shutdown', {
-            error: errorMessage(error),
-          });
-        });
-    }
-    state.set({ checkpointedFor: changeId });
-  } catch (error) {
-    signal.throwIfAborted();
-    throw explainPostgresFailure(error, {
-      attempted: `could not run CHECKPOINT on ${environment.server}`,
-      fallbackReason: 'CheckpointFailed',
-    });
-  } finally {
-    signal.removeEventListener('abort', onAbort);
-    connection.close();
-  }
 }

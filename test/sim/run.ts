@@ -185,8 +185,15 @@ async function waitForConvergence(
       fail(what);
       return;
     }
+    retryHeldSwitchover(world);
     await world.scheduler.runFor(LOOK_MS);
   }
+}
+
+/** Acts as the user who must approve a switchover whose last attempt interrupted writes. */
+function retryHeldSwitchover(world: World): void {
+  if (world.state?.refusal?.hasCausedDowntime !== true) return;
+  world.changeState((state) => ({ ...state, refusal: null }));
 }
 
 /**

@@ -81,10 +81,10 @@ const sharedUntaken = withReport(
   },
 );
 /** The lag is below `switchover.maxLag`, but too large to keep write downtime short. */
-const behindBy2MB = withReport(checkpointing, 'pg2', {
+const behindBy2MB = withReport(checkpointing, 'pg1', {
   postgres: {
-    ...pair.observation.reports['pg2']!.report.postgres,
-    replayedLsn: '0/2E00000',
+    ...checkpointing.observation.reports['pg1']!.report.postgres,
+    lsn: '0/3200000',
   } as never,
 });
 
@@ -1150,11 +1150,8 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'the switchover target is lagging',
-    situation: withReport(asked, 'pg2', {
-      postgres: {
-        ...pair.observation.reports['pg2']!.report.postgres,
-        replayedLsn: '0/1000000',
-      } as never,
+    situation: withReport(asked, 'pg1', {
+      postgres: { ...pair.observation.reports['pg1']!.report.postgres, lsn: '0/5000000' } as never,
     }),
     rule: 'switchover-refused',
     because: /33554432 bytes behind/,
@@ -1223,7 +1220,7 @@ const CASES: readonly Case[] = [
     name: 'the CHECKPOINT has not ended in five minutes',
     situation: later(withReport(checkpointing, 'pg1', { checkpointedFor: null }), 300_001),
     rule: 'switchover-give-up',
-    because: /^the CHECKPOINT took more than five minutes/,
+    because: /^the CHECKPOINT made no progress for five minutes/,
   },
   {
     name: 'the target fails before shutdown',

@@ -212,7 +212,7 @@ const TEXTS = [
     text: `${HEAD}${SPEC}  zzzzzz: 1\n  fail-over: {}\n`,
     findings: [
       'spec.fail-over: unknown field "fail-over" → did you mean `failover`?',
-      'spec.zzzzzz: unknown field "zzzzzz" → valid fields are: image, postgres, roles, databases, publications, subscriptions, network, primary, servers, sharedStorage, endpoint, tls, bootstrap, replication, switchover, update, failover, archive, resources, ulimits, logging, deletionPolicy, backup',
+      'spec.zzzzzz: unknown field "zzzzzz" → valid fields are: image, postgres, roles, databases, publications, subscriptions, network, primary, servers, sharedStorage, endpoint, tls, bootstrap, replication, switchover, update, failover, archive, resources, stopGracePeriod, ulimits, logging, deletionPolicy, backup',
     ],
   },
   {

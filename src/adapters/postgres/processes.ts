@@ -31,6 +31,7 @@ const STANDARD_STREAMS = [0, 1, 2];
  * Matches a WAL receiver's process title, with an optional `cluster_name` prefix (see ps_status.c).
  */
 const WALRECEIVER = /^postgres: (\S+: )?walreceiver\b/;
+const CHECKPOINTER = /^postgres: (\S+: )?checkpointer\b/;
 
 /** Returns the PIDs of all PostgreSQL processes running in the given data directory. */
 export function findServerProcesses(dataDirectory: string): readonly number[] {
@@ -41,18 +42,25 @@ export function findServerProcesses(dataDirectory: string): readonly number[] {
  * Returns the PIDs of WAL receivers. PostgreSQL runs at most one at a time. Reading a process title
  * can block while that process waits for the disk, so fencing must not use this function.
  */
-export async function findWalReceivers(dataDirectory: string): Promise<readonly number[]> {
-  const receivers: number[] = [];
+export const findWalReceivers = async (dataDirectory: string): Promise<readonly number[]> =>
+  await findByTitle(dataDirectory, WALRECEIVER);
+
+/** Like `findWalReceivers`, for the checkpointer. */
+export const findCheckpointers = async (dataDirectory: string): Promise<readonly number[]> =>
+  await findByTitle(dataDirectory, CHECKPOINTER);
+
+async function findByTitle(dataDirectory: string, title: RegExp): Promise<readonly number[]> {
+  const found: number[] = [];
   for (const pid of findServerProcesses(dataDirectory)) {
-    if (WALRECEIVER.test(await readProcessTitle(pid))) receivers.push(pid);
+    if (title.test(await readProcessFile(pid, 'cmdline'))) found.push(pid);
   }
-  return receivers;
+  return found;
 }
 
-/** Returns the process title, or an empty string if the process has exited. */
-async function readProcessTitle(pid: number): Promise<string> {
+/** Reads a file in `/proc/PID`. Returns an empty string if the process has exited. */
+export async function readProcessFile(pid: number, name: string): Promise<string> {
   try {
-    return await readFile(`/proc/${String(pid)}/cmdline`, 'utf8');
+    return await readFile(`/proc/${String(pid)}/${name}`, 'utf8');
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ESRCH') return '';

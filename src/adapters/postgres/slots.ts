@@ -10,7 +10,7 @@ import {
   CREATE_SLOT_SQL,
   DROP_STALE_LOGICAL_SLOT_SQL,
   DROP_SLOT_SQL,
-  DISCONNECT_SUBSCRIBERS_SQL,
+  DISCONNECT_WAL_CONSUMERS_SQL,
 } from './sql';
 
 const TIMEOUT_MS = 10_000;
@@ -80,10 +80,11 @@ export function findSlotsToAdvance(
 /**
  * Disconnects logical subscribers before a shutdown. Otherwise, PostgreSQL would first send every
  * pending change to the subscribers, which can mean waiting for standbys that are down. The next
- * primary can send those changes without delaying clients.
+ * primary can send those changes without delaying clients. Clones and base backups are disconnected
+ * too, because PostgreSQL would wait for a stalled one until its long `wal_sender_timeout` expires.
  */
-export async function disconnectSubscribers(connection: LocalConnection): Promise<void> {
-  await connection.query(DISCONNECT_SUBSCRIBERS_SQL, { timeoutMs: END_TIMEOUT_MS });
+export async function disconnectWalConsumers(connection: LocalConnection): Promise<void> {
+  await connection.query(DISCONNECT_WAL_CONSUMERS_SQL, { timeoutMs: END_TIMEOUT_MS });
 }
 
 /**

@@ -211,9 +211,13 @@ select pg_drop_replication_slot(slot_name)
    and (to_jsonb(slot) ->> 'synced')::boolean is not true`;
 
 /** Disconnects logical subscribers, which reconnect automatically. */
-export const DISCONNECT_SUBSCRIBERS_SQL = `
+export const DISCONNECT_WAL_CONSUMERS_SQL = `
 select pg_terminate_backend(active_pid)
-  from pg_replication_slots where slot_type = 'logical' and active`;
+  from pg_replication_slots where slot_type = 'logical' and active and not pg_is_in_recovery()
+union all
+select pg_terminate_backend(pid)
+  from pg_stat_activity
+ where backend_type = 'walsender' and application_name = '${CLONE_APPLICATION_NAME}'`;
 
 export const ADVANCE_SLOT_SQL = `
 select pg_replication_slot_advance(slot_name, $2::pg_lsn)

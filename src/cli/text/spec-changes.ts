@@ -78,7 +78,7 @@ function flattenSpec(spec: Spec): Field[] {
     ...flattenFields('spec.tls', spec.tls ?? {}),
     ['spec.archive.compression', spec.archive.compression],
     ['spec.archive.timeout', formatDuration(spec.archive.timeoutMs)],
-    ...flattenFields('spec.archive.remote', spec.archive.remote ?? {}),
+    ...offSiteFields(spec.archive),
     ...flattenFields('spec.sharedStorage', spec.sharedStorage ?? {}),
     ...backupFields(spec.backup),
     ...containerFields(spec),
@@ -126,7 +126,14 @@ function endpointFields({ endpoint }: Spec): Field[] {
   ];
 }
 
-function containerFields({ resources, ulimits, logging }: Spec): Field[] {
+function offSiteFields({ remote }: Spec['archive']): Field[] {
+  if (remote === undefined) return [];
+  const { bytesPerSecondMax: rate, ...rest } = remote;
+  const maxRate = rate === undefined ? {} : { maxRate: formatSize(rate) };
+  return flattenFields('spec.archive.remote', { ...rest, ...maxRate });
+}
+
+function containerFields({ resources, ulimits, logging, stopGracePeriodMs }: Spec): Field[] {
   const amounts = (at: string, { cpus, memoryBytes }: ResourceQuantities): Field[] => [
     ...(cpus === 0 ? [] : [[`${at}.cpus`, String(cpus)] as const]),
     ...(memoryBytes === 0 ? [] : [[`${at}.memory`, formatSize(memoryBytes)] as const]),
@@ -138,6 +145,9 @@ function containerFields({ resources, ulimits, logging }: Spec): Field[] {
           ...amounts('spec.resources.limits', resources.limits),
           ...amounts('spec.resources.reservations', resources.reservations),
         ]),
+    ...(stopGracePeriodMs === undefined
+      ? []
+      : [['spec.stopGracePeriod', formatDuration(stopGracePeriodMs)] as const]),
     ...flattenFields('spec.ulimits', ulimits ?? {}),
     ...(logging === undefined ? [] : [['spec.logging.driver', logging.driver] as const]),
     ...flattenFields('spec.logging.options', logging?.options ?? {}),

@@ -261,7 +261,10 @@ const hasPrimaryTask = ({ term }: ClusterState, { obeys }: Report): boolean =>
   obeys?.term === term && obeys.task === 'primary';
 
 const isPlannedDowntime = (state: ClusterState, report: Report): boolean =>
-  state.change !== null || isBeingRestarted(state, report);
+  state.change !== null || isBeingRestarted(state, report) || isWritingShutdownCheckpoint(report);
+
+const isWritingShutdownCheckpoint = ({ postgres, isCheckpointing }: Report): boolean =>
+  postgres.state === 'stopping' && isCheckpointing === true;
 
 /**
  * Whether the primary is restarting at the operator's request and has reported no problem that

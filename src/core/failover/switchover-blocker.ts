@@ -148,12 +148,29 @@ function transientObstacle(
   return { reason: 'TargetPromised', because };
 }
 
-function lagObstacle(
-  { lsn }: PrimaryReport,
+/**
+ * Measures a standby's replay lag. The primary's row in `pg_stat_replication` was sampled together
+ * with its LSN, whereas the standby's own report may be much older. That report is used only if it
+ * is further ahead.
+ */
+export function measureReplayLag(
+  { lsn, standbys }: PrimaryReport,
+  name: string,
   { replayedLsn }: StandbyReport,
+): { readonly bytes: number; readonly delayMs: number | null } {
+  const row = standbys.find(({ server }) => server === name);
+  return {
+    bytes: Math.min(lagBytes(lsn, replayedLsn), lagBytes(lsn, row?.replayedLsn ?? replayedLsn)),
+    delayMs: row?.replayDelayMs ?? null,
+  };
+}
+
+function lagObstacle(
+  primary: PrimaryReport,
+  standby: StandbyReport,
   { limit, name }: { readonly limit: number; readonly name: string },
 ): SwitchoverBlocker | null {
-  const lag = lagBytes(lsn, replayedLsn);
+  const lag = measureReplayLag(primary, name, standby).bytes;
   if (lag > limit) {
     const because = `${name} is ${lag} bytes behind, which exceeds switchover.maxLag (${limit} bytes)`;
     return { reason: 'TargetLagging', because };

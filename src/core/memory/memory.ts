@@ -56,7 +56,12 @@ export interface ClusterCacheState {
   readonly record: SpecRecord | null;
   readonly state: ClusterState | null;
   /** The current phase of the role change in progress. */
-  readonly phase: { readonly id: string; readonly sinceMs: number } | null;
+  readonly phase: {
+    readonly id: string;
+    readonly sinceMs: number;
+    /** When the old primary last reported that its checkpoint was making progress. */
+    readonly progressedAtMs?: number;
+  } | null;
   readonly swarm: ObservedSwarm | null;
   readonly reports: TrackedReports;
   /**
@@ -148,8 +153,12 @@ function dispatchEvent(
 function applyReport(memory: ClusterCacheState, report: Report, nowMs: number): ClusterCacheState {
   const reports = recordServerReport(memory.reports, report, nowMs);
   if (reports === memory.reports) return memory;
+  const hasProgressed = report.isCheckpointing === true && report.server === memory.state?.primary;
   return {
     ...memory,
+    ...(hasProgressed && memory.phase !== null
+      ? { phase: { ...memory.phase, progressedAtMs: nowMs } }
+      : {}),
     reports,
     primaryPosition: advancePrimaryPosition(memory.primaryPosition ?? null, report, memory.state),
     gap: updateWriteDowntime(
@@ -212,7 +221,7 @@ export function buildObservation(memory: ClusterCacheState, nowMs: number): Clus
   const { gap, archive, volumes } = memory;
   return {
     ...reportsAndSwarm(memory),
-    phaseSinceMs: memory.phase?.sinceMs ?? null,
+    ...phaseTimes(memory),
     writeGapMs: gap.answeredMs ?? gap.measuredMs,
     grants: currentGrants(withContainerExits(memory, nowMs), nowMs),
     ...(memory.primaryPosition == null ? {} : { primaryPosition: memory.primaryPosition }),
@@ -229,6 +238,13 @@ export function buildObservation(memory: ClusterCacheState, nowMs: number): Clus
     leadingSinceMs: memory.leadingSinceMs,
   };
 }
+
+const phaseTimes = ({
+  phase,
+}: ClusterCacheState): Pick<ClusterObservation, 'phaseSinceMs' | 'phaseProgressedAtMs'> => ({
+  phaseSinceMs: phase?.sinceMs ?? null,
+  ...(phase?.progressedAtMs === undefined ? {} : { phaseProgressedAtMs: phase.progressedAtMs }),
+});
 
 const currentGrants = (memory: ClusterCacheState, nowMs: number): readonly LeaseGrant[] =>
   memory.leases.map((grant) => {

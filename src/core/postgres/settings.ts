@@ -543,7 +543,14 @@ export function renderClientToolConninfo(
   { applicationName, database }: { readonly applicationName: string; readonly database?: string },
 ): string {
   const more = {
-    options: buildSessionOptions('replication', machine.majorVersion),
+    // The short timeouts that suit a standby would abort a clone, rewind or backup after a stall of
+    // a few seconds. Allow a minute for the network, and five for the program or its disk.
+    tcp_user_timeout: '60000',
+    keepalives_count: '60',
+    options: buildSessionOptions('replication', machine.majorVersion, {
+      tcp_keepalives_count: '30',
+      wal_sender_timeout: '5min',
+    }),
     ...(database === undefined ? {} : { dbname: database }),
   };
   const pairs = Object.entries(more).map(

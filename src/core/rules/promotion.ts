@@ -23,6 +23,8 @@ export interface ActiveRoleChange {
   readonly to: ServerView | null;
   /** The time since the operator leader first observed the current phase. */
   readonly phaseAgeMs: number;
+  /** Like `phaseAgeMs`, but restarts whenever a checkpoint on the old primary makes progress. */
+  readonly stalledMs: number;
 }
 
 /** The role change in progress, if it is in the given phase. */
@@ -40,6 +42,7 @@ export function findRoleChangeInPhase(
     from: byName(change.from),
     to: byName(change.to),
     phaseAgeMs: view.nowMs - since,
+    stalledMs: view.nowMs - (view.situation.observation.phaseProgressedAtMs ?? since),
   };
 }
 

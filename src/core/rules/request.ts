@@ -143,18 +143,36 @@ function handoverRequest(view: ClusterView): Request | null {
   const handover = findHandoverReason(view);
   if (handover === null) return null;
   const { isUrgent, isDiskFull, ...why } = handover;
-  const obstacleTo = isUrgent ? findSwitchoverBlocker : obstacleOf;
+  const obstacleTo = isUrgent ? findSwitchoverBlocker : findTargetObstacle;
   const target = view.servers
     .filter((server) => server !== primary && failoverPriority(server.name, view) > 0)
     .filter((server) => !isDiskFull || hasSpaceForSwitchover(server))
     .filter((server) => obstacleTo(view, server) === null)
     .toSorted((a, b) => failoverPriority(b.name, view) - failoverPriority(a.name, view))[0];
-  return target === undefined ? null : { target, ...why, obstacle: null };
+  if (target === undefined) return null;
+  return { target, ...why, obstacle: isUrgent ? null : findDowntimeObstacle(view, target) };
 }
 
-function obstacleOf(view: ClusterView, target: ServerView): SwitchoverBlocker | null {
+const obstacleOf = (view: ClusterView, target: ServerView): SwitchoverBlocker | null =>
+  findDowntimeObstacle(view, target) ?? findTargetObstacle(view, target);
+
+/**
+ * After an attempt that interrupted writes, switchovers to any server wait for a user. A spec
+ * change or `pgswarm promote` ends the wait.
+ */
+function findDowntimeObstacle(
+  { state: { refusal, cluster }, generation }: ClusterView,
+  target: ServerView,
+): SwitchoverBlocker | null {
+  if (refusal?.generation !== generation || refusal.hasCausedDowntime !== true) return null;
+  const because = `the last attempt was aborted: ${refusal.because}. It interrupted writes, so it will not be retried automatically. To retry, change the spec or run: pgswarm promote ${cluster} ${target.name}`;
+  return { reason: 'SwitchoverGivenUp', because };
+}
+
+function findTargetObstacle(view: ClusterView, target: ServerView): SwitchoverBlocker | null {
   const { refusal } = view.state;
-  if (refusal?.generation === view.generation && refusal.to === target.name) {
+  const isRetried = refusal?.generation === view.generation && refusal.hasCausedDowntime !== true;
+  if (isRetried && refusal.to === target.name) {
     const nextMs = Date.parse(refusal.at) + switchoverRetryDelayMs(refusal.attempts);
     if (Date.parse(view.situation.now) < nextMs) {
       const at = new Date(nextMs).toISOString();

@@ -10,7 +10,7 @@
  */
 import { hasDelayedReplay } from '../replication/delayed';
 import { listSlotsPendingSync, formatMissingSlotsWarning } from '../replication/subscribers';
-import { compareLsn, lagBytes, type Lsn } from '../postgres/lsn';
+import { compareLsn, type Lsn } from '../postgres/lsn';
 import {
   usesSharedStorage,
   findSharedStorageTakeoverBlocker,
@@ -23,17 +23,19 @@ import {
   findConfirmedShutdownReport,
   type ActiveRoleChange,
 } from './promotion';
-import { findSwitchoverBlocker } from '../failover/switchover-blocker';
+import { findSwitchoverBlocker, measureReplayLag } from '../failover/switchover-blocker';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 
-/**
- * The primary is stopped only when the target standby's replication lag is at most this value, so
- * that the standby can catch up within milliseconds.
- */
+/** With at most this much replication lag, the target catches up within milliseconds. */
 export const MAX_LAG_BEFORE_SHUTDOWN_BYTES = 1024 * 1024;
 /**
- * The timeout for the CHECKPOINT before a switchover. It is generous because a checkpoint can be
- * slow on a busy server and does not interrupt writes.
+ * At high WAL rates the lag in bytes is never that small. The primary is then stopped once the
+ * target replays WAL within this time, provided that the lag is within `switchover.maxLag`.
+ */
+const MAX_REPLAY_DELAY_BEFORE_SHUTDOWN_MS = 500;
+/**
+ * How long the CHECKPOINT may make no progress, and how long the target may then take to catch up.
+ * The limit is generous because the primary still accepts writes.
  */
 export const CHECKPOINT_TIMEOUT_MS = 5 * 60_000;
 
@@ -62,14 +64,16 @@ const hasTargetBecomeDelayed = ({ to }: ActiveRoleChange): boolean =>
 
 /** Why the switchover must be aborted and the old primary restarted; null if it can continue. */
 function stopFailure(found: ActiveRoleChange, view: ClusterView): string | null {
-  const { from, to, phaseAgeMs } = found;
+  const { from, to, stalledMs } = found;
   const stopped = findConfirmedShutdownReport(from, found.change);
   const seconds = view.spec.switchover.timeoutMs / 1000;
   if (stopped !== null && endOfWal(found) === null) {
     return `${found.change.from} did not shut down cleanly (${stopped.control?.clusterState ?? 'no data directory'})`;
   }
   if (hasTargetBecomeDelayed(found)) return `${found.change.to} has become a delayed standby`;
-  if (phaseAgeMs <= view.spec.switchover.timeoutMs) return null;
+  // A shutdown cannot be cancelled, so aborting during its checkpoint would not end the downtime
+  // any sooner.
+  if (stalledMs <= view.spec.switchover.timeoutMs) return null;
   if (endOfWal(found) === null) return `${found.change.from} did not stop within ${seconds} s`;
   return to?.asStandby == null
     ? `${found.change.to} is no longer running as a standby`
@@ -135,7 +139,7 @@ export const switchoverRules: readonly Rule[] = [
     id: 'switchover-give-up',
     section: 'switchover',
     about:
-      'Aborts the switchover if the target becomes ineligible or keeps lagging, or if the CHECKPOINT times out. The primary has not been stopped at this point.',
+      'Aborts the switchover if the target becomes ineligible or keeps lagging, or if the CHECKPOINT stops making progress. The primary has not been stopped at this point.',
     when: (view) => {
       const found = findRoleChangeInPhase(view, 'checkpointing');
       if (found === null) return null;
@@ -160,7 +164,7 @@ export const switchoverRules: readonly Rule[] = [
     when: (view) => {
       const found = findRoleChangeInPhase(view, 'checkpointing');
       if (found?.from?.report?.checkpointedFor !== found?.change.id) return null;
-      return found !== null && (usesSharedStorage(view) || isClose(found)) ? found : null;
+      return found !== null && (usesSharedStorage(view) || isClose(found, view)) ? found : null;
     },
     because: ({ change }) =>
       `${change.from} has completed its CHECKPOINT and ${change.to} has nearly caught up`,
@@ -196,21 +200,29 @@ export const switchoverRules: readonly Rule[] = [
  * accepts writes during this phase.
  */
 function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string | null {
-  const { change, from, to, phaseAgeMs } = found;
-  if (phaseAgeMs > CHECKPOINT_TIMEOUT_MS) {
-    return from?.report?.checkpointedFor === change.id
+  const { change, from, to, phaseAgeMs, stalledMs } = found;
+  const { timeoutMs } = view.spec.switchover;
+  const isCheckpointed = from?.report?.checkpointedFor === change.id;
+  if (stalledMs > CHECKPOINT_TIMEOUT_MS) {
+    return isCheckpointed
       ? `${change.to} did not catch up with ${change.from} within five minutes`
-      : 'the CHECKPOINT took more than five minutes';
+      : 'the CHECKPOINT made no progress for five minutes';
   }
-  if (phaseAgeMs <= view.spec.switchover.timeoutMs || !hasReportGracePeriodElapsed(view)) {
-    return null;
-  }
+  if (phaseAgeMs <= timeoutMs || !hasReportGracePeriodElapsed(view)) return null;
   if (to === null) return 'the switchover target is no longer in the spec';
-  return findSwitchoverBlocker(view, to)?.because ?? null;
+  const blocker = findSwitchoverBlocker(view, to);
+  // The checkpoint itself causes lag, so lag counts only if it persists afterwards.
+  const mayCatchUp = !isCheckpointed || stalledMs <= timeoutMs;
+  return blocker === null || (blocker.reason === 'TargetLagging' && mayCatchUp)
+    ? null
+    : blocker.because;
 }
 
-function isClose({ from, to }: ActiveRoleChange): boolean {
+function isClose({ from, to }: ActiveRoleChange, { spec }: ClusterView): boolean {
   if (from?.asPrimary == null || to?.asStandby == null) return false;
   if (to.asStandby.heldBy !== undefined) return false;
-  return lagBytes(from.asPrimary.lsn, to.asStandby.replayedLsn) <= MAX_LAG_BEFORE_SHUTDOWN_BYTES;
+  const { bytes, delayMs } = measureReplayLag(from.asPrimary, to.name, to.asStandby);
+  if (bytes <= MAX_LAG_BEFORE_SHUTDOWN_BYTES) return true;
+  const isPrompt = delayMs !== null && delayMs <= MAX_REPLAY_DELAY_BEFORE_SHUTDOWN_MS;
+  return isPrompt && bytes <= spec.switchover.lagBytesMax;
 }

@@ -104,6 +104,14 @@ const WINDOW: Range = {
   defaultValue: '2h',
 };
 
+const STOP_GRACE_PERIOD: Range = {
+  minMs: 30_000,
+  maxMs: 24 * HOUR_MS,
+  tooShort: 'the grace period is too short for a switchover followed by a clean shutdown',
+  tooLong: 'the grace period exceeds the supported maximum',
+  defaultValue: '1m',
+};
+
 /** Checks the syntax and range of the sizes and durations in a spec. */
 export function checkSpecValueRanges({
   switchover,
@@ -112,6 +120,7 @@ export function checkSpecValueRanges({
   backup,
   servers,
   update,
+  stopGracePeriod,
 }: SpecDraft): ValidationFinding[] {
   return [
     ...(servers ?? []).flatMap((server, index) =>
@@ -136,7 +145,14 @@ export function checkSpecValueRanges({
       failover?.failbackAfter,
       within(FAILBACK_AFTER),
     ),
+    ...checkDuration('spec.stopGracePeriod', stopGracePeriod, within(STOP_GRACE_PERIOD)),
     ...checkDuration('spec.update.window.duration', update?.window?.duration, within(WINDOW)),
+    ...checkQuantity(
+      'spec.archive.remote.maxRate',
+      archive?.remote?.maxRate,
+      parseSize,
+      checkUploadRate,
+    ),
     ...checkDuration('spec.archive.timeout', archive?.timeout, unlessZero(within(ARCHIVE_TIMEOUT))),
     ...checkDuration(
       'spec.backup.retention.maxAge',
@@ -145,6 +161,20 @@ export function checkSpecValueRanges({
     ),
   ];
 }
+
+/** At lower rates, uploading a single part would take more than half a minute. */
+const MIN_UPLOAD_BYTES_PER_SECOND = 128 * 1024;
+
+const checkUploadRate: Check = (at, bytes) =>
+  bytes >= MIN_UPLOAD_BYTES_PER_SECOND
+    ? []
+    : [
+        createFieldError(
+          at,
+          'the upload rate is too low',
+          'use at least 128kB, or omit `maxRate` for no limit',
+        ),
+      ];
 
 type Check = (at: string, value: number) => ValidationFinding[];
 

@@ -104,15 +104,24 @@ export function applySpecDefaults(
     },
     backup: backupOf(spec.backup),
     ...containerOf(spec),
+    ...stopGracePeriodOf(spec),
     ...(spec.deletionPolicy === 'delete' ? { deletionPolicy: 'delete' } : {}),
   };
 }
 
+const stopGracePeriodOf = ({
+  stopGracePeriod,
+}: PostgresCluster['spec']): Pick<Spec, 'stopGracePeriodMs'> =>
+  stopGracePeriod === undefined
+    ? {}
+    : { stopGracePeriodMs: valueOf(parseDuration(stopGracePeriod)) };
+
 function remoteOf(remote: RemoteArchive | undefined): Pick<ArchiveSpec, 'remote'> {
   if (remote === undefined) return {};
-  const { s3, ...rest } = remote;
+  const { s3, maxRate, ...rest } = remote;
+  const rate = maxRate === undefined ? {} : { bytesPerSecondMax: valueOf(parseSize(maxRate)) };
   const region = DEFAULTS.archive.remote.s3.region;
-  return { remote: { ...rest, ...(s3 === undefined ? {} : { s3: { region, ...s3 } }) } };
+  return { remote: { ...rest, ...rate, ...(s3 === undefined ? {} : { s3: { region, ...s3 } }) } };
 }
 
 function sharedStorageOf(

@@ -381,7 +381,7 @@ export interface PostgresCluster {
        */
       maxLag?: string;
       /**
-       * Maximum write downtime during a switchover. If the new primary is not ready in time, the old primary resumes without data loss.
+       * Maximum write downtime during a switchover, not counting the time in which the old primary's shutdown checkpoint makes progress. If the new primary is not ready in time, the old primary resumes without data loss, and the switchover is not retried automatically.
        */
       timeout?: string;
     };
@@ -498,6 +498,10 @@ export interface PostgresCluster {
         memory?: string;
       };
     };
+    /**
+     * How long Docker waits for a server's container to stop before killing it, like `stop_grace_period` in a stack file. If the shutdown checkpoint does not finish in time, PostgreSQL must perform crash recovery. The default is 1 minute.
+     */
+    stopGracePeriod?: string;
     /**
      * Process limits in each server's container, like `ulimits` in a stack file. Use -1 for no limit.
      */
@@ -755,6 +759,10 @@ export interface RestoreSource {
  * Keeps an off-site copy of all WAL and backups, so that the data survives the loss of every node. One server encrypts and uploads the contents of its archive. Specify either `s3` or `volume` as the destination.
  */
 export interface RemoteArchive {
+  /**
+   * Maximum amount of data to upload per second, averaged over parts of 4 MB. It must exceed the rate at which compressed WAL and backups are produced. By default, there is no limit.
+   */
+  maxRate?: string;
   s3?: S3Bucket;
   /**
    * Docker volume backed by off-site storage, such as NFS. The volume must have the same name on every server's node.

@@ -91,6 +91,8 @@ export interface Spec {
    */
   readonly ulimits?: Readonly<Record<string, number>>;
   readonly logging?: LoggingSpec;
+  /** The time between SIGTERM and SIGKILL for a server's container. If absent, the default applies. */
+  readonly stopGracePeriodMs?: number;
   /**
    * If set, the cluster is deleted when its file is removed from the Git repository. Otherwise, it
    * keeps running.

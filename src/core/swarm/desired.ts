@@ -46,7 +46,7 @@ export const RESTORE_SOURCE_MOUNT_PATH = '/var/lib/pgswarm/source';
 /** The mount point of the volume that holds the off-site copy (`archive.remote.volume`). */
 export const OFF_SITE_MOUNT_PATH = '/var/lib/pgswarm/remote';
 
-/** Time between SIGTERM and SIGKILL: enough for the shutdown checkpoint of a busy primary. */
+/** The default of `spec.stopGracePeriod`, the time between SIGTERM and SIGKILL. */
 export const STOP_GRACE_PERIOD_MS = 60_000;
 /** The delay before Swarm restarts an exited container. The number of restarts is unlimited. */
 const RESTART_DELAY_MS = 2_000;
@@ -254,7 +254,7 @@ function containerOf(
   inputs: DesiredSwarmObjectInputs,
   identity: Readonly<Record<string, string>>,
 ): Readonly<Record<string, unknown>> {
-  const { cluster } = spec;
+  const { cluster, stopGracePeriodMs = STOP_GRACE_PERIOD_MS } = spec;
   return {
     Image: spec.image ?? inputs.image,
     Args: ['instance'],
@@ -264,7 +264,7 @@ function containerOf(
       `PGSWARM_CLUSTER=${cluster}`,
       `PGSWARM_OPERATOR=tasks.${OPERATOR_SERVICE}`,
       `PGSWARM_SERVER=${server.name}`,
-      `PGSWARM_STOP_GRACE_MS=${STOP_GRACE_PERIOD_MS}`,
+      `PGSWARM_STOP_GRACE_MS=${stopGracePeriodMs}`,
       ...sharedStorageEnv(spec, server),
       ...buildMountPointEnv(server),
       // Docker expands this template to the task ID, which Swarm uses when it reports the
@@ -273,7 +273,7 @@ function containerOf(
     ],
     // The image has its own init process.
     Init: false,
-    StopGracePeriod: STOP_GRACE_PERIOD_MS * NANOSECONDS,
+    StopGracePeriod: stopGracePeriodMs * NANOSECONDS,
     // No capabilities are needed, because all processes run as the unprivileged owner of the
     // volumes.
     CapabilityDrop: ['ALL'],

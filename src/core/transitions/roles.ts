@@ -349,6 +349,7 @@ export function abortSwitchover(
       generation: change.generation,
       to: change.to ?? change.from,
       attempts: before + 1,
+      ...(change.phase === 'stopping' ? { hasCausedDowntime: true as const } : {}),
       ...why,
     },
   };

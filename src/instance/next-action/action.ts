@@ -87,6 +87,8 @@ export type InstanceAction =
   | { readonly kind: 'drop-outdated-slots'; readonly slots: readonly string[] }
   | { readonly kind: 'restart'; readonly requestId: string }
   | { readonly kind: 'checkpoint'; readonly changeId: string; readonly isAboutToStop?: true }
+  /** Run checkpoints because the container is about to stop. */
+  | { readonly kind: 'checkpoint-before-exit' }
   /** Recover or restart PostgreSQL on the restored data directory, with client access disabled. */
   | { readonly kind: 'start-restored'; readonly id: string }
   /** Replace the data directory with one restored from a backup, keeping the original. */

@@ -16,7 +16,8 @@ import { type LogEntry } from '../../adapters/postgres/log-line';
 import { type InitialDatabaseInfo, type ServerDetails } from '../../adapters/postgres/observe';
 import { Postmaster, type PostmasterExit } from '../../adapters/postgres/postmaster';
 import { killLeftoverProcesses, killServerProcesses } from '../../adapters/postgres/processes';
-import { disconnectSubscribers } from '../../adapters/postgres/slots';
+import { createCheckpointerProbe } from '../../adapters/postgres/checkpointer';
+import { disconnectWalConsumers } from '../../adapters/postgres/slots';
 import { PROMOTE_SQL } from '../../adapters/postgres/sql';
 import { createTablespaceDirectories } from '../../adapters/postgres/tablespaces';
 import { readStandbyControlData } from '../../adapters/postgres/standby-timeline';
@@ -25,6 +26,7 @@ import { type Log } from '../../adapters/log';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type ControlData, type PostgresReport, type ServerProblem } from '../../core/protocol';
+import { type CheckpointMonitor } from './checkpoint-progress';
 import {
   hasPostgresData,
   hasStandbySignal,
@@ -43,6 +45,7 @@ import {
   waitForSetting,
 } from './server-waits';
 import {
+  DEFAULT_SHUTDOWN_TIMEOUTS,
   fencePostmaster,
   FencingTracker,
   stopPostmaster,
@@ -81,6 +84,8 @@ export interface LocalPostgresOptions {
   readonly onInterruption?: (reason: 'Crashed' | 'SessionsEnded', message: string) => void;
   /** Whether the data disk has hung for so long that a clean shutdown cannot be expected. */
   readonly isDiskHung?: () => boolean;
+  /** Called while a checkpoint is awaited, with whether the checkpointer is making progress. */
+  readonly onCheckpointProgress?: (isCheckpointing: boolean) => void;
   /** Pauses a primary's clients and then runs `stop`. If absent, clients are not paused. */
   readonly withClientsPaused?: (stop: () => Promise<void>) => Promise<void>;
   /** Called whenever any observable property may have changed. */
@@ -95,6 +100,8 @@ const CONTROL_DATA_ERROR_CONTEXT = {
   fallbackReason: 'ControlDataUnreadable',
 };
 const SHUT_DOWN_POLL_MS = 5;
+/** During a long shutdown, the polling interval grows to this fraction of the elapsed time. */
+const SHUT_DOWN_POLL_SHARE = 0.005;
 /**
  * How long streaming must fail before the upstream's host name is resolved again. This exceeds the
  * duration of any role change.
@@ -345,7 +352,7 @@ export class LocalPostgres {
   /**
    * Escalates from fast to immediate shutdown to SIGKILL. Returns when all processes have exited.
    */
-  async stop(limits: ShutdownTimeouts): Promise<void> {
+  async stop(limits = DEFAULT_SHUTDOWN_TIMEOUTS): Promise<void> {
     const { withClientsPaused } = this.#options;
     const stop = async (): Promise<void> => await this.#stop(limits);
     if (withClientsPaused === undefined || this.report.state !== 'primary') await stop();
@@ -369,20 +376,36 @@ export class LocalPostgres {
       return;
     }
     const { report } = this;
-    if (report.state === 'primary') await this.#disconnectSubscribers();
+    if (this.details !== null) await this.#disconnectWalConsumers();
     this.#enter('stopping');
     if (report.state === 'primary') void this.#watchLastWrite(postmaster, report.lsn);
-    await stopPostmaster(postmaster, limits, this.#options.log);
+    await stopPostmaster(postmaster, limits, this.createCheckpointMonitor(), this.#options.log);
     await this.#ended;
   }
 
-  async #disconnectSubscribers(): Promise<void> {
-    if (this.details?.logicalSlots.some(({ active }) => active) !== true) return;
-    await disconnectSubscribers(this.connection).catch((error: unknown) => {
-      this.#options.log.info('Could not disconnect logical replication subscribers', {
+  async #disconnectWalConsumers(): Promise<void> {
+    await disconnectWalConsumers(this.connection).catch((error: unknown) => {
+      this.#options.log.info('Could not disconnect subscribers, clones and backups', {
         error: errorMessage(error),
       });
     });
+  }
+
+  /** Watches the checkpointer. Waiting for a hung disk does not count as progress. */
+  createCheckpointMonitor(): CheckpointMonitor {
+    const { directory, isDiskHung, onCheckpointProgress, log } = this.#options;
+    const probe = createCheckpointerProbe(directory);
+    return {
+      hasProgressed: async () => {
+        try {
+          return (await probe()) && isDiskHung?.() !== true;
+        } catch (error) {
+          log.warn('Could not observe the checkpointer', { error: errorMessage(error) });
+          return false;
+        }
+      },
+      onSample: (hasProgressed) => onCheckpointProgress?.(hasProgressed),
+    };
   }
 
   /**
@@ -548,10 +571,13 @@ export class LocalPostgres {
     if (bytes === null) return;
     const isNew = (control: ControlData | null): control is ControlData =>
       control !== null && compareLsn(control.endLsn, sinceLsn) > 0;
+    const beganAtMs = performance.now();
     try {
       let control = await readLastCheckpoint(directory, bytes);
       while (!isNew(control)) {
-        await sleep(SHUT_DOWN_POLL_MS);
+        await sleep(
+          Math.max(SHUT_DOWN_POLL_MS, (performance.now() - beganAtMs) * SHUT_DOWN_POLL_SHARE),
+        );
         if (postmaster.hasExited) return;
         control = await readLastCheckpoint(directory, bytes);
       }

@@ -2,12 +2,27 @@
 import { type Postmaster } from '../../adapters/postgres/postmaster';
 import { type Log } from '../../adapters/log';
 import { OperatingError } from '../../core/errors';
+import {
+  awaitWhileProgressing,
+  type CheckpointMonitor,
+  type ProgressLimits,
+} from './checkpoint-progress';
 
 /** Timeouts for each stage of a normal shutdown. */
 export interface ShutdownTimeouts {
-  readonly fastMs: number;
+  /** The limits of the fast shutdown. */
+  readonly fast: ProgressLimits;
   readonly immediateMs: number;
 }
+
+/**
+ * A fast shutdown is never interrupted while its checkpoint makes progress, because crash recovery
+ * would take longer than the rest of the checkpoint.
+ */
+export const DEFAULT_SHUTDOWN_TIMEOUTS: ShutdownTimeouts = {
+  fast: { stallMs: 30_000 },
+  immediateMs: 5000,
+};
 
 /** Deadlines of the fencing steps, on the `performance.now()` clock. */
 export interface FencingDeadlines {
@@ -21,14 +36,15 @@ export interface FencingDeadlines {
 export async function stopPostmaster(
   postmaster: Postmaster,
   limits: ShutdownTimeouts,
+  monitor: CheckpointMonitor,
   log: Log,
 ): Promise<void> {
   postmaster.signal('SIGINT');
-  if (await postmaster.exitsWithin(limits.fastMs)) return;
-  log.warn('Fast shutdown timed out; requesting an immediate shutdown', { ...limits });
+  if (await awaitWhileProgressing(postmaster.exited, monitor, limits.fast)) return;
+  log.warn('Fast shutdown timed out; requesting an immediate shutdown', { ...limits.fast });
   postmaster.signal('SIGQUIT');
   if (await postmaster.exitsWithin(limits.immediateMs)) return;
-  log.error('Immediate shutdown timed out; killing all PostgreSQL processes', { ...limits });
+  log.error('Immediate shutdown timed out; killing all PostgreSQL processes');
   await postmaster.kill();
 }
 

@@ -34,8 +34,6 @@ export interface LocalWalState extends TimelineHistory, Pick<WalDumpSource, 'wal
   readonly control: ControlData;
 }
 
-/** The same timeouts as for any other shutdown. */
-const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
 const MISSING_SEGMENT = /requested WAL segment ([0-9A-F]{24})/;
 
 /** Runs the WAL divergence check and stores the result, which determines the rejoin method. */
@@ -65,7 +63,7 @@ export async function compareWalWithUpstream(
     await unlessAborted(signal, queryUpstreamOrExplain(upstream, secrets.replication));
   const before = await queryUpstream();
   const isStopped = postgres.report.state === 'stopped';
-  if (!isStopped) await postgres.stop(STOP_LIMITS);
+  if (!isStopped) await postgres.stop();
   const own = await readLocalWalState(context);
   const timelineInfo = isStopped ? before : await queryUpstream();
   const fork = findForkPoint(own, timelineInfo);

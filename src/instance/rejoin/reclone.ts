@@ -30,8 +30,6 @@ export interface CloneRequest {
   readonly commit: DataDirectoryInstaller;
 }
 
-const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
-
 /** A size multiplier that allows for data and WAL written during the clone. */
 const GROWTH = 1.1;
 
@@ -80,7 +78,7 @@ async function tryCompareWithUpstream(
     context.log.warn('Could not check for diverged WAL; continuing with the requested reclone', {
       error: errorMessage(error),
     });
-    await context.postgres.stop(STOP_LIMITS).catch(ignoreUnreadableControlData);
+    await context.postgres.stop().catch(ignoreUnreadableControlData);
     return null;
   }
 }

@@ -29,15 +29,13 @@ export async function moveArchiveAside(
   await syncDirectory(volume);
 }
 
-const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
-
 export async function quarantineDiscardedArchive(
   context: ActionDependencies<'archive' | 'backups' | 'environment' | 'postgres' | 'state'>,
 ): Promise<void> {
   const { archive, backups, environment, postgres, state } = context;
   const { task, isDataDiscarded } = state.values.assignment ?? {};
   if (isDataDiscarded !== true || task?.kind !== 'standby' || task.recloneFor === undefined) return;
-  if (!postgres.isUnreadable) await postgres.stop(STOP_LIMITS);
+  if (!postgres.isUnreadable) await postgres.stop();
   const { systemIdentifier } = task.upstream;
   await moveArchiveAside(environment.archiveVolume, systemIdentifier, task.recloneFor);
   if (archive.database !== null) archive.use(archive.database);

@@ -38,7 +38,10 @@ async function obey(call: Call): Promise<void> {
       await postgres.promote();
       break;
     case 'stop':
-      await postgres.stop({ fastMs: call.fastMs, immediateMs: call.fastMs });
+      await postgres.stop({
+        fast: { stallMs: call.fastMs, totalMs: call.fastMs },
+        immediateMs: call.fastMs,
+      });
       break;
     case 'fence': {
       const { quitInMs, killInMs } = call;

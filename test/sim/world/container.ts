@@ -201,6 +201,7 @@ export class Container {
       manager: this.manager,
       newProcess: () => newProcess(`postgres@${model.server}`, false),
       onChange,
+      onCheckpointProgress: (isCheckpointing) => state.set({ isCheckpointing }),
     });
     this.#watchdog = new SimWatchdog(this.#watchdogProcess, this.manager, model, onChange);
     const performer = {

@@ -5,9 +5,10 @@ import { type PostgresReport, type ServerProblem } from '../../../src/core/proto
 import { getStreamingSource } from '../../../src/core/postgres/settings';
 import { renderSynchronousStandbyNames } from '../../../src/core/replication/sync';
 import { type ServerDetails } from '../../../src/adapters/postgres/observe';
+import { awaitWhileProgressing } from '../../../src/instance/postgres/checkpoint-progress';
 import {
+  DEFAULT_SHUTDOWN_TIMEOUTS,
   type FencingDeadlines,
-  type ShutdownTimeouts,
 } from '../../../src/instance/postgres/stopping';
 import { type PostgresPort } from '../../../src/instance/ports';
 import { slotName } from '../../../src/core/names';
@@ -37,6 +38,7 @@ export class SimLocalPostgres implements PostgresPort {
   readonly #newProcess: () => SimProcess;
   readonly #manager: SimProcess;
   readonly #onChange: () => void;
+  readonly #onCheckpointProgress: (isCheckpointing: boolean) => void;
   #stopped: Stopped | null = { state: 'stopped', control: null, standbySignal: false };
   #observed: Running | null = null;
   #rare: ServerDetails | null = null;
@@ -55,11 +57,13 @@ export class SimLocalPostgres implements PostgresPort {
     readonly manager: SimProcess;
     readonly newProcess: () => SimProcess;
     readonly onChange: () => void;
+    readonly onCheckpointProgress: (isCheckpointing: boolean) => void;
   }) {
     this.#model = options.model;
     this.#manager = options.manager;
     this.#newProcess = options.newProcess;
     this.#onChange = options.onChange;
+    this.#onCheckpointProgress = options.onCheckpointProgress;
   }
 
   get report(): PostgresReport {
@@ -178,9 +182,25 @@ export class SimLocalPostgres implements PostgresPort {
     this.#model.reload();
   }
 
-  async stop({ fastMs, immediateMs }: ShutdownTimeouts): Promise<void> {
-    const nowMs = performance.now();
-    await this.#stopBy(nowMs + fastMs, nowMs + fastMs + immediateMs);
+  async stop({ fast, immediateMs } = DEFAULT_SHUTDOWN_TIMEOUTS): Promise<void> {
+    const ended = this.#ended;
+    if (ended === null) return;
+    this.#beginStopping();
+    this.#model.stopFast();
+    const monitor = {
+      hasProgressed: async () => await Promise.resolve(this.#model.isWritingShutdownCheckpoint),
+      onSample: this.#onCheckpointProgress,
+    };
+    if (await awaitWhileProgressing(ended, monitor, fast)) return;
+    await this.#stopBy(0, performance.now() + immediateMs);
+  }
+
+  #beginStopping(): void {
+    const wasStopping = this.#isStopping;
+    this.#isStopping = true;
+    // Notify only once, because the listener may request another stop.
+    if (!wasStopping) this.#onChange();
+    this.#model.onLastWrite = () => this.#manager.after(STREAM_LOSS_MS, () => this.#onChange());
   }
 
   async fence({ quitAtMs, killAtMs }: FencingDeadlines): Promise<void> {
@@ -197,15 +217,11 @@ export class SimLocalPostgres implements PostgresPort {
   async #stopBy(quitAtMs: number, killAtMs: number): Promise<void> {
     const ended = this.#ended;
     if (ended === null) return;
-    const wasStopping = this.#isStopping;
-    this.#isStopping = true;
+    this.#beginStopping();
     const steps: readonly (readonly [() => void, number])[] = [
       [() => this.#model.stopFast(), quitAtMs],
       [() => this.#model.quit(), killAtMs],
     ];
-    // Notify only once, because the listener may request another stop.
-    if (!wasStopping) this.#onChange();
-    this.#model.onLastWrite = () => this.#manager.after(STREAM_LOSS_MS, () => this.#onChange());
     for (const [step, untilMs] of steps) {
       const leftMs = untilMs - performance.now();
       if (leftMs <= 0) continue;

@@ -36,7 +36,6 @@ export interface Performer {
 const SETTLE_MS = 50;
 const NOTE_MS = 3;
 const STUCK_POLL_MS = 200;
-const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5_000 };
 
 type Perform<Kind extends InstanceAction['kind']> = (
   performer: Performer,
@@ -116,7 +115,7 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     model.highestArchivedTimeline = task?.kind === 'primary' ? (task.forkAbove ?? 0) : 0;
     await postgres.promote();
   },
-  stop: async ({ postgres }) => await postgres.stop(STOP_LIMITS),
+  stop: async ({ postgres }) => await postgres.stop(),
   inspect: async ({ postgres }) => await postgres.inspect(),
   follow: async ({ model, postgres, state }, { upstream }) => {
     if (model.data !== null) model.data.upstream = upstream;
@@ -169,7 +168,7 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
   },
   'drop-outdated-slots': notSubscribed,
   restart: async ({ postgres, state }, { requestId }) => {
-    await postgres.stop(STOP_LIMITS);
+    await postgres.stop();
     state.set({ restartedFor: requestId });
   },
   checkpoint: async (performer, { changeId }, signal) => {
@@ -177,6 +176,7 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     if (performer.model.phase !== 'running') throw unreachable('CheckpointFailed');
     performer.state.set({ checkpointedFor: changeId });
   },
+  'checkpoint-before-exit': async () => await Promise.resolve(),
   restore: notSimulated,
   'start-restored': notSimulated,
   'leave-restored': notSimulated,
@@ -299,7 +299,7 @@ async function reclone(
   signal: AbortSignal,
 ): Promise<void> {
   const { model, postgres, state, volume } = performer;
-  if (requestId !== undefined) await postgres.stop(STOP_LIMITS);
+  if (requestId !== undefined) await postgres.stop();
   else if (!volume.markers.isRewindInterrupted) await standingTo(performer, upstream, signal);
   if (volume.oldCopy !== null && model.data?.isStandby === false) {
     throw new OperatingError('refused', 'OldCopyInTheWay', 'an old copy already exists');
@@ -353,7 +353,7 @@ async function standingTo(
   const { model, postgres } = performer;
   await takes(performer, 5, 50, signal);
   primaryOn(performer, upstream);
-  if (postgres.report.state !== 'stopped') await postgres.stop(STOP_LIMITS);
+  if (postgres.report.state !== 'stopped') await postgres.stop();
   const { end } = primaryOn(performer, upstream);
   // As in the control file, a rewound copy is positioned at its minimum recovery point.
   const own = model.data?.consistentFrom ?? model.end;

@@ -341,6 +341,11 @@ export class Postgres {
     });
   }
 
+  get isWritingShutdownCheckpoint(): boolean {
+    const isWritten = this.data?.clusterState.startsWith('shut down') ?? true;
+    return this.#run?.phase === 'stopping' && this.disk.state === 'ok' && !isWritten;
+  }
+
   #awaitStandbys(run: Run, wasRunning: boolean, leftMs: number): void {
     if (run !== this.#run || this.data === null) return;
     const isBehind = [...run.senders.values()].some(({ flushed }) => !contains(flushed, this.end));

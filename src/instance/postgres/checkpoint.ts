@@ -1,0 +1,134 @@
+/** Runs the checkpoints that precede backups, switchovers and restarts. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { explainPostgresFailure } from '../../adapters/postgres/failures';
+import { LocalConnection } from '../../adapters/postgres/local-connection';
+import { CHECKPOINT_SQL, FILL_WAL_SEGMENT_SQL } from '../../adapters/postgres/sql';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { shouldRepeatCheckpoint } from '../../core/postgres/checkpoints';
+import { type ActionDependencies } from '../action-context';
+import { type InstanceAction } from '../next-action/action';
+import { awaitWhileProgressing } from './checkpoint-progress';
+
+type Dependencies = ActionDependencies<'environment' | 'log' | 'machine' | 'postgres' | 'state'>;
+
+const CHECKPOINT_STALL_MS = 5 * 60_000;
+/** The largest value that a timer accepts. The limit that matters is `CHECKPOINT_STALL_MS`. */
+const NO_TIMEOUT_MS = 2 ** 31 - 1;
+const FILL_MAX_MS = 10_000;
+/** Time for the operator leader to receive a report and respond. */
+const OPERATOR_ROUND_TRIP_MS = 1500;
+
+/** Runs the checkpoint that the operator requested, repeating it if a shutdown follows. */
+export async function runRequestedCheckpoint(
+  context: Dependencies,
+  { changeId, isAboutToStop }: Extract<InstanceAction, { kind: 'checkpoint' }>,
+  signal: AbortSignal,
+): Promise<void> {
+  const { log, state } = context;
+  if (isAboutToStop === true) await reportNewSlots(context, signal);
+  await withConnection(context, signal, async (connection) => {
+    if (isAboutToStop !== true) {
+      await runCheckpoint(context, connection);
+      return;
+    }
+    await checkpointUntilShort(context, connection, signal);
+    await connection
+      .query(FILL_WAL_SEGMENT_SQL, { timeoutMs: FILL_MAX_MS })
+      .catch((error: unknown) => {
+        // This error is not fatal. Without the padding, the shutdown just takes slightly longer.
+        log.info('Could not pad the current WAL segment before shutdown', {
+          error: errorMessage(error),
+        });
+      });
+  });
+  state.set({ checkpointedFor: changeId });
+}
+
+/**
+ * Shortens the shutdown of a server that accepts connections. A failed checkpoint is only logged,
+ * because a restart may be intended to fix the cause.
+ */
+export async function checkpointBeforeShutdown(
+  context: Dependencies,
+  signal: AbortSignal,
+): Promise<void> {
+  const { report } = context.postgres;
+  if (report.state !== 'primary' && (report.state !== 'standby' || report.isWarm === true)) return;
+  try {
+    await withConnection(context, signal, async (connection) => {
+      await checkpointUntilShort(context, connection, signal);
+    });
+  } catch (error) {
+    signal.throwIfAborted();
+    context.log.warn('Shutting down without a preceding checkpoint', {
+      error: errorMessage(error),
+    });
+  }
+}
+
+async function checkpointUntilShort(
+  context: Dependencies,
+  connection: LocalConnection,
+  signal: AbortSignal,
+): Promise<void> {
+  const durationsMs: number[] = [];
+  while (shouldRepeatCheckpoint(durationsMs)) {
+    signal.throwIfAborted();
+    const beganAtMs = performance.now();
+    await runCheckpoint(context, connection);
+    durationsMs.push(Math.round(performance.now() - beganAtMs));
+  }
+  if (durationsMs.length > 1) context.log.info('Repeated the checkpoint', { durationsMs });
+}
+
+async function runCheckpoint(
+  { postgres }: Dependencies,
+  connection: LocalConnection,
+): Promise<void> {
+  const query = connection.query(CHECKPOINT_SQL, { timeoutMs: NO_TIMEOUT_MS });
+  const limits = { stallMs: CHECKPOINT_STALL_MS };
+  if (!(await awaitWhileProgressing(query, postgres.createCheckpointMonitor(), limits))) {
+    const message = `the checkpointer made no progress for ${CHECKPOINT_STALL_MS / 60_000} minutes`;
+    throw new OperatingError('transient', 'ProgramFailed', message);
+  }
+  await query;
+}
+
+/** Uses a separate connection, so that a long checkpoint does not block monitoring queries. */
+async function withConnection(
+  { environment, machine: { socketDirectory, port } }: Dependencies,
+  signal: AbortSignal,
+  work: (connection: LocalConnection) => Promise<void>,
+): Promise<void> {
+  const connection = new LocalConnection({ socketDirectory, port });
+  const onAbort = (): void => connection.close();
+  signal.addEventListener('abort', onAbort, { once: true });
+  try {
+    await work(connection);
+  } catch (error) {
+    signal.throwIfAborted();
+    throw explainPostgresFailure(error, {
+      attempted: `could not run CHECKPOINT on ${environment.server}`,
+      fallbackReason: 'CheckpointFailed',
+    });
+  } finally {
+    signal.removeEventListener('abort', onAbort);
+    connection.close();
+  }
+}
+
+/**
+ * Gives the operator time to learn about failover slots that were created in the last few seconds.
+ * If there are any, the operator postpones the shutdown until the next primary has copies of those
+ * slots.
+ */
+async function reportNewSlots({ postgres }: Dependencies, signal: AbortSignal): Promise<void> {
+  const failoverSlots = (): readonly string[] =>
+    (postgres.details?.logicalSlots ?? [])
+      .filter(({ failover }) => failover)
+      .map(({ name }) => name);
+  const known = failoverSlots();
+  await postgres.observe();
+  const isNew = failoverSlots().some((name) => !known.includes(name));
+  if (isNew) await sleep(OPERATOR_ROUND_TRIP_MS, undefined, { signal });
+}
