@@ -17,6 +17,8 @@ export interface LoadOptions {
   readonly clients: number;
   /** The pgbench scale factor. Each unit adds 15 MB of data. */
   readonly scale: number;
+  /** Transactions per second. By default, the clients run as fast as they can. */
+  readonly rate?: number;
 }
 
 /** A running load. */
@@ -32,7 +34,7 @@ const busyPollMs = 100;
 
 // pgbench exits when the primary changes, because it does not reconnect.
 const forever = `while :; do
-  pgbench --no-vacuum --client="$CLIENTS" --jobs=2 --time=3600 "$URI" > /dev/null 2>&1
+  pgbench --no-vacuum --client="$CLIENTS" --jobs=2 --time=3600 $RATE "$URI" > /dev/null 2>&1
   sleep 0.05
 done`;
 
@@ -48,7 +50,10 @@ export async function prepareLoad(
 
 /** Starts the load, which continues until it is stopped. */
 export async function startLoad(place: Place, uri: string, options: LoadOptions): Promise<Load> {
-  const environment = ['--env', `URI=${uri}`, '--env', `CLIENTS=${options.clients}`];
+  const rate = options.rate === undefined ? '' : `--rate=${options.rate}`;
+  const environment = [`URI=${uri}`, `CLIENTS=${options.clients}`, `RATE=${rate}`].flatMap(
+    (each) => ['--env', each],
+  );
   const command = [place.image, '--', 'bash', '-c', forever];
   const child = spawn(
     'docker',

@@ -11,7 +11,7 @@ import { Installation } from './installation';
 import { type Place } from './load';
 import { ManagedPair } from './managed-pair';
 import { PeerPair, type Tool } from './peers/pair';
-import { runPhase, type Subject } from './phase';
+import { runPhase, type PhaseOptions, type Subject } from './phase';
 import { gapSummary } from './results';
 import { table } from './table';
 
@@ -29,6 +29,11 @@ interface Pair {
   readonly switchOver: (isOver: Promise<unknown>) => Promise<unknown>;
   readonly killPrimary: (isOver: Promise<unknown>) => Promise<unknown>;
   readonly remove: () => Promise<void>;
+}
+
+interface Scenario extends Pick<PhaseOptions, 'n' | 'load'> {
+  readonly what: string;
+  readonly change: 'switchOver' | 'killPrimary';
 }
 
 const PGBENCH_SCALE = 10;
@@ -103,32 +108,47 @@ async function main(options: Options): Promise<void> {
   }
 }
 
-async function measure({ lab, n, lost, clients, only }: Options, rows: string[][]): Promise<void> {
-  const installation = await Installation.find(lab);
-  const { place } = installation;
+async function measure(options: Options, rows: string[][]): Promise<void> {
+  const installation = await Installation.find(options.lab);
+  const { n, lost, clients } = options;
   const load = { clients, scale: PGBENCH_SCALE };
-  for (const name of only) {
-    const pair = await step(`starting: ${name}`, async () => subjects[name]?.(installation));
-    if (pair === undefined) continue;
-    const phases = [
-      { what: 'switchover', n, load: null, change: pair.switchOver },
-      { what: `switchover, pgbench -c ${clients}`, n: clients && n, load, change: pair.switchOver },
-      { what: 'primary lost', n: lost, load: null, change: pair.killPrimary },
-    ];
-    try {
-      for (const { what, change, ...options } of phases.filter((phase) => phase.n > 0)) {
-        const subject: Subject<unknown> = { name, uri: pair.uri, switchOver: change };
-        const phase = await step(`${name}: ${what}`, () =>
-          runPhase(subject, { ...options, place }),
-        );
-        const { median = NaN, min = NaN, max = NaN } = gapSummary(phase) ?? {};
-        const figures = [median, min, max].map((ms) => ms.toFixed(0));
-        rows.push([what, name, String(options.n), ...figures, String(phase.lost)]);
+  const scenarios: readonly Scenario[] = [
+    { what: 'switchover', n, load: null, change: 'switchOver' },
+    { what: `switchover, pgbench -c ${clients}`, n: clients && n, load, change: 'switchOver' },
+    { what: 'primary lost', n: lost, load: null, change: 'killPrimary' },
+  ];
+  for (const name of options.only) {
+    let pair: Pair | undefined;
+    for (const scenario of scenarios.filter((each) => each.n > 0)) {
+      try {
+        pair ??= await step(`starting: ${name}`, async () => subjects[name]?.(installation));
+        if (pair !== undefined) {
+          rows.push(await measureRow(name, pair, scenario, installation.place));
+        }
+      } catch (error) {
+        // The failure may have broken the pair, so the next scenario gets a new one.
+        console.error(error);
+        rows.push([scenario.what, name, '0', 'failed', '', '', '']);
+        if (name.startsWith('pgswarm')) process.exitCode = 1;
+        await pair?.remove();
+        pair = undefined;
       }
-    } finally {
-      await pair.remove();
     }
+    await pair?.remove();
   }
+}
+
+async function measureRow(
+  name: string,
+  pair: Pair,
+  { what, n, load, change }: Scenario,
+  place: Place,
+): Promise<string[]> {
+  const subject: Subject<unknown> = { name, uri: pair.uri, switchOver: pair[change] };
+  const phase = await step(`${name}: ${what}`, () => runPhase(subject, { n, load, place }));
+  const { median = NaN, min = NaN, max = NaN } = gapSummary(phase) ?? {};
+  const figures = [median, min, max].map((ms) => ms.toFixed(0));
+  return [what, name, String(n), ...figures, String(phase.lost)];
 }
 
 main(program.parse().opts<Options>()).catch((error: unknown) => {

@@ -1,5 +1,6 @@
 /** Runs one benchmark phase: a series of switchovers with a writer and an optional load. */
 import { note } from '../lab/progress';
+import { pause } from '../lab/shell';
 import { Writer } from '../support/writer';
 import { prepareLoad, startLoad, type Load, type LoadOptions, type Place } from './load';
 
@@ -20,6 +21,10 @@ export interface PhaseOptions {
   readonly n: number;
   readonly load: LoadOptions | null;
   readonly place: Place;
+  /** Whether the tables for the load exist already. */
+  readonly isPrepared?: boolean;
+  /** How long the load runs before each switchover. */
+  readonly warmUpMs?: number;
 }
 
 export interface Phase<T> {
@@ -43,8 +48,8 @@ export interface Change<T> {
 const settleWrites = 200;
 
 export async function runPhase<T>(subject: Subject<T>, options: PhaseOptions): Promise<Phase<T>> {
-  const { load: wanted, place, n } = options;
-  if (wanted !== null) await prepareLoad(place, subject.uri, wanted);
+  const { load: wanted, place, n, isPrepared = false, warmUpMs = 0 } = options;
+  if (wanted !== null && !isPrepared) await prepareLoad(place, subject.uri, wanted);
   const load = wanted === null ? null : await startLoad(place, subject.uri, wanted);
   const writer = new Writer(subject.uri);
   try {
@@ -52,6 +57,7 @@ export async function runPhase<T>(subject: Subject<T>, options: PhaseOptions): P
     const changes: Change<T>[] = [];
     for (let left = n; left > 0; left -= 1) {
       await settle(writer, load);
+      await pause(warmUpMs);
       changes.push(await measureChange(subject, writer));
       note(`${subject.name}: ${describe(changes)}`);
     }

@@ -56,7 +56,7 @@ const password = process.env['BENCH_PASSWORD'] ?? '';
 const archiveMode = process.env['BENCH_ARCHIVE'] ?? 'always';
 const slot = 'other';
 const probeMs = 2;
-const patienceMs = 60_000;
+const patienceMs = 300_000;
 
 const first: Server = { port: 5432, directory: `${root}/first`, child: null, admin: null };
 const second: Server = { port: 5433, directory: `${root}/second`, child: null, admin: null };
@@ -87,6 +87,7 @@ wal_receiver_timeout = 5s
 jit = off
 primary_conninfo = 'host=127.0.0.1 port=${other.port} user=postgres application_name=standby'
 primary_slot_name = '${slot}'
+${process.env['BENCH_SETTINGS'] ?? ''}
 `;
 
 async function setUp(): Promise<number[]> {

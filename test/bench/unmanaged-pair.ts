@@ -12,6 +12,12 @@ import { type Answer, type CrashTimes, type SwitchTimes } from './two-postmaster
 
 const agentFile = join(__dirname, 'two-postmasters.ts');
 
+interface UnmanagedPairOptions {
+  readonly archive?: boolean;
+  /** Additional PostgreSQL parameters. */
+  readonly parameters?: Readonly<Record<string, string>>;
+}
+
 export class UnmanagedPair {
   /** A multi-host URI that selects the primary with `target_session_attrs`. */
   readonly uri: string;
@@ -23,9 +29,18 @@ export class UnmanagedPair {
   }
 
   /** Starts the container, creates both servers and waits until the standby is streaming. */
-  static async start(place: Place, { archive = true } = {}): Promise<UnmanagedPair> {
+  static async start(
+    place: Place,
+    { archive = true, parameters: extra = {} }: UnmanagedPairOptions = {},
+  ): Promise<UnmanagedPair> {
     const password = randomBytes(12).toString('hex');
-    const agent = new Agent(place, await compiledAgent(), password, archive);
+    const agent = new Agent(place, await compiledAgent(), {
+      BENCH_PASSWORD: password,
+      BENCH_ARCHIVE: archive ? 'always' : 'off',
+      BENCH_SETTINGS: Object.entries(extra)
+        .map(([name, value]) => `${name} = '${value}'`)
+        .join('\n'),
+    });
     try {
       const ports = await agent.ask<number[]>('set-up');
       const address = await agent.address();
@@ -77,9 +92,9 @@ class Agent {
   readonly #answers: AsyncIterator<string>;
   #log = '';
 
-  constructor(place: Place, program: string, password: string, archive: boolean) {
+  constructor(place: Place, program: string, variables: Readonly<Record<string, string>>) {
     this.#place = place;
-    this.#child = spawn('docker', [...this.#run(password, archive), program], {
+    this.#child = spawn('docker', [...this.#run(variables), program], {
       env: dockerEnv(place.daemon),
       stdio: ['pipe', 'pipe', 'pipe'],
     });
@@ -113,16 +128,11 @@ class Agent {
     this.#lines.close();
   }
 
-  #run(password: string, archive: boolean): string[] {
+  #run(variables: Readonly<Record<string, string>>): string[] {
     return [
       ...['run', '--rm', '--interactive', '--name', this.container],
       ...['--network', this.#place.network, '--volume', '/var/lib/pgswarm/data'],
-      ...[
-        '--env',
-        `BENCH_PASSWORD=${password}`,
-        '--env',
-        `BENCH_ARCHIVE=${archive ? 'always' : 'off'}`,
-      ],
+      ...Object.entries(variables).flatMap(([name, value]) => ['--env', `${name}=${value}`]),
       ...['--entrypoint', 'tini'],
       ...[this.#place.image, '--', 'node', '-e'],
     ];

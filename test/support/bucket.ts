@@ -1,7 +1,7 @@
 /** A local S3 server with one bucket: MinIO by default, or SeaweedFS. Both verify signatures. */
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { loadS3Client } from '../../src/adapters/remote/s3-loader';
@@ -13,10 +13,13 @@ import { freePort } from './free-port';
 const [ID, SECRET] = ['pgswarm', 'a+secret/with=signs'];
 /** The credentials that the server accepts. */
 export const BUCKET_KEYS = `access-key-id = ${ID}\nsecret-access-key = ${SECRET}\n`;
+export const BUCKET_CREDENTIALS = { id: ID, secret: SECRET };
 export const BUCKET = 'backups';
 
 export interface Bucket {
   readonly port: number;
+  /** The server's certificate in PEM format, or an empty string if it does not use TLS. */
+  readonly certificate: string;
   readonly names: () => Promise<readonly string[]>;
   readonly close: () => Promise<void>;
 }
@@ -72,12 +75,24 @@ async function argumentsOf(
   ];
 }
 
-/** `address` applies to MinIO. SeaweedFS has unauthenticated ports and listens only on loopback. */
+/** Creates a self-signed certificate where MinIO looks for it, and returns it. */
+function createCertificate(home: string): string {
+  const cwd = join(home, '.minio/certs');
+  mkdirSync(cwd, { recursive: true });
+  const names = ['-subj', '/CN=store', '-addext', 'subjectAltName=IP:127.0.0.1'];
+  const files = ['-keyout', 'private.key', '-out', 'public.crt'];
+  execFileSync('openssl', ['req', '-x509', '-nodes', ...names, ...files], { cwd, stdio: 'ignore' });
+  return readFileSync(join(cwd, 'public.crt'), 'utf8');
+}
+
+/** `address` and `hasTls` apply to MinIO. SeaweedFS has unauthenticated ports and listens only on loopback. */
 export async function openBucket({
   address = '127.0.0.1',
   server = 'minio',
-}: { address?: string; server?: StoreServer } = {}): Promise<Bucket> {
+  hasTls = false,
+}: { address?: string; server?: StoreServer; hasTls?: boolean } = {}): Promise<Bucket> {
   const directory = mkdtempSync(join(tmpdir(), 'pgswarm-bucket-'));
+  const certificate = hasTls ? createCertificate(directory) : '';
   const port = await freePort();
   const options = await argumentsOf(server, { address, port, directory });
   const store = spawn(findStore(server) ?? server, options, {
@@ -94,9 +109,11 @@ export async function openBucket({
     await ended;
     rmSync(directory, { recursive: true, force: true });
   };
-  const endpoint = `http://127.0.0.1:${port}`;
+  const endpoint = `${hasTls ? 'https' : 'http'}://127.0.0.1:${port}`;
   const place = { bucket: BUCKET, endpoint, region: 'us-east-1' };
-  const keys = parseOffSiteSecret(`${BUCKET_KEYS}encryption-key = ${'0'.repeat(64)}\n`);
+  const keys = parseOffSiteSecret(
+    `${BUCKET_KEYS}encryption-key = ${'0'.repeat(64)}\n${certificate}`,
+  );
   const client = loadS3Client().createS3Client(place, keys, DEFAULT_S3_TIMING_OPTIONS);
   await eventually(async () => await client.createBucket({ Bucket: BUCKET })).catch(
     async (error: unknown) => {
@@ -105,5 +122,10 @@ export async function openBucket({
     },
   );
   const all = new S3Store(place, keys);
-  return { port, names: async () => await all.list('', new AbortController().signal), close };
+  return {
+    port,
+    certificate,
+    names: async () => await all.list('', new AbortController().signal),
+    close,
+  };
 }

@@ -1,0 +1,300 @@
+/**
+ * `backup-process.ts DIRECTORY GIGABYTES ROUNDS` backs up and restores one pgbench database with
+ * pgswarm and with pgBackRest. Both use zstd at level 1 on two threads or processes, and encrypt
+ * what they send to S3. pgBackRest's restore is timed without the recovery that must follow it.
+ */
+import { execFile } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { chmodSync, chownSync, mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { type BackupInstruction } from '../../../src/core/backup/backup';
+import { type InstanceSettings, type Report } from '../../../src/core/protocol';
+import { buildBootstrapRestoreConfig } from '../../../src/core/restore/bootstrap';
+import { primaryWith, settingsWith } from '../../integration/support/assignments';
+import { FakeLeader } from '../../integration/support/fake-leader';
+import {
+  findBinDirectory,
+  InstanceProcess,
+  runAs,
+} from '../../integration/support/instance-process';
+import { isPrimary } from '../../integration/support/reports';
+import { note } from '../../lab/progress';
+import {
+  BUCKET,
+  BUCKET_CREDENTIALS,
+  BUCKET_KEYS,
+  openBucket,
+  type Bucket,
+} from '../../support/bucket';
+import { eventually } from '../../support/eventually';
+import { timed } from './results';
+
+type Tool = 'pgswarm' | 'pgBackRest';
+export type BackupTimes = Record<string, Partial<Record<Tool, number[]>>>;
+
+const SCALE_PER_GIGABYTE = 68;
+const PATIENCE_MS = 60 * 60_000;
+const [root = '', gigabytes = '', rounds = ''] = process.argv.slice(2);
+const binDirectory = findBinDirectory() ?? '';
+const { uid = 0, gid = 0 } = runAs() ?? {};
+const secret = `${BUCKET_KEYS}encryption-key = ${randomBytes(32).toString('hex')}\n`;
+const times: BackupTimes = {};
+
+const run = async (program: string, ...options: readonly string[]): Promise<unknown> =>
+  await promisify(execFile)(program, options, { uid, gid, cwd: '/' });
+const isFilled = ({ volume }: Report): boolean => volume.kind === 'tagged';
+
+function record(what: string, tool: Tool, seconds: number): void {
+  note(`${what}, ${tool}: ${seconds.toFixed(1)} s`);
+  ((times[what] ??= {})[tool] ??= []).push(seconds);
+}
+
+const settingsFor = (bucket: Bucket | null): InstanceSettings =>
+  settingsWith({
+    parameters: { shared_buffers: '256MB', max_wal_size: '1GB' },
+    retention: { keep: 1, maxAgeMs: null },
+    archive: {
+      ...{ compression: 'zstd', timeoutMs: 300_000 },
+      ...(bucket === null
+        ? {}
+        : {
+            remote: {
+              secret: 'keys',
+              s3: {
+                bucket: BUCKET,
+                region: 'us-east-1',
+                endpoint: `https://127.0.0.1:${bucket.port}`,
+              },
+            },
+          }),
+    },
+  });
+
+async function startManager(cluster: string, bucket: Bucket, variables = {}) {
+  mkdirSync(join(root, cluster));
+  const leader = new FakeLeader(cluster, randomBytes(32), settingsFor(bucket));
+  const leaderPort = await leader.listen();
+  const instance = new InstanceProcess({
+    root: join(root, cluster),
+    cluster,
+    server: 'pg1',
+    key: leader.key,
+    leaderPort,
+    binDirectory,
+  });
+  writeFileSync(join(instance.home, 'secrets/remote'), secret + bucket.certificate, {
+    mode: 0o644,
+  });
+  instance.variables = variables;
+  await instance.start();
+  leader.assign('pg1', { kind: 'wait', because: 'benchmark' });
+  await leader.until('pg1', ({ obeys }) => obeys?.task === 'wait');
+  return { leader, instance };
+}
+
+type Manager = Awaited<ReturnType<typeof startManager>>;
+
+async function backUp(
+  { leader, instance }: Manager,
+  id: string,
+  isOffSite: boolean,
+): Promise<void> {
+  const order: BackupInstruction = {
+    id,
+    method: 'base',
+    parent: null,
+    format: 'tar',
+    compression: 'zstd',
+    bytesPerSecondMax: null,
+    because: 'benchmark',
+  };
+  const offSite = isOffSite ? { copiesOffSite: true as const } : {};
+  const startedMs = performance.now();
+  const reach = async (what: string, isReached: (report: Report) => boolean): Promise<void> =>
+    record(
+      what,
+      'pgswarm',
+      ((await leader.until('pg1', isReached, PATIENCE_MS)).atMs - startedMs) / 1000,
+    );
+  const isVerified = ({ backup }: Report): boolean => backup?.id === id && backup.state === 'done';
+  leader.assign('pg1', primaryWith(), { backup: order, ...offSite });
+  if (isOffSite) {
+    const before = leader.last('pg1')?.remote?.backups ?? 0;
+    await reach('backup to S3', ({ remote }) => (remote?.backups ?? 0) > before);
+    await leader.until('pg1', isVerified, PATIENCE_MS);
+  } else {
+    await reach(
+      'local backup',
+      ({ backup }) =>
+        backup?.id === id && !backup.words.includes('written') && /verif/.test(backup.words),
+    );
+    await reach('local backup, including verification', isVerified);
+  }
+  await instance.sql('select pg_logical_emit_message(true, $$$$, $$$$), pg_switch_wal()');
+  leader.assign('pg1', primaryWith(), offSite);
+}
+
+async function restore(bucket: Bucket, archive: string | null): Promise<number> {
+  const { leader, instance } = await startManager(
+    'copy',
+    bucket,
+    archive === null ? {} : { PGSWARM_SOURCE_DIR: archive },
+  );
+  const source =
+    archive === null ? { from: 'orders', remote: true } : { volume: 'pgswarm.orders.pg1.archive' };
+  try {
+    return await timed(async () => {
+      leader.assign('pg1', {
+        kind: 'initialise',
+        volumeId: 'v1',
+        restore: buildBootstrapRestoreConfig({ ...source, target: { immediate: true } }),
+      });
+      const { report } = await leader.until(
+        'pg1',
+        (each) => isFilled(each) || each.problem !== null,
+        PATIENCE_MS,
+      );
+      if (report.problem !== null) throw new Error(report.problem.message);
+    });
+  } finally {
+    await instance.die();
+    leader.close();
+    await promisify(execFile)('rm', ['-rf', join(root, 'copy')]);
+  }
+}
+
+async function runPgBackRest({ instance }: Manager, bucket: Bucket | null): Promise<void> {
+  const home = join(root, 'pgbackrest');
+  mkdirSync(home);
+  chownSync(home, uid, gid);
+  const repository =
+    bucket === null
+      ? [`--repo1-path=${home}/repo`]
+      : [
+          ...[
+            '--repo1-type=s3',
+            `--repo1-path=/pgbackrest-${Date.now()}`,
+            `--repo1-s3-bucket=${BUCKET}`,
+            '--repo1-s3-region=us-east-1',
+          ],
+          ...[
+            '--repo1-s3-endpoint=127.0.0.1',
+            `--repo1-storage-port=${bucket.port}`,
+            '--repo1-s3-uri-style=path',
+          ],
+          ...['--no-repo1-storage-verify-tls', '--repo1-cipher-type=aes-256-cbc'],
+        ];
+  const secrets =
+    bucket === null
+      ? []
+      : [
+          `PGBACKREST_REPO1_S3_KEY=${BUCKET_CREDENTIALS.id}`,
+          `PGBACKREST_REPO1_S3_KEY_SECRET=${BUCKET_CREDENTIALS.secret}`,
+          'PGBACKREST_REPO1_CIPHER_PASS=benchmark',
+        ];
+  const pgBackRest = async (...options: readonly string[]): Promise<unknown> =>
+    await run(
+      'env',
+      ...secrets,
+      'pgbackrest',
+      '--no-config',
+      '--stanza=bench',
+      `--lock-path=${home}`,
+      '--log-level-file=off',
+      ...repository,
+      ...options,
+    );
+  const server = [
+    `--pg1-path=${instance.volume}/pgdata`,
+    `--pg1-socket-path=${instance.home}/run`,
+    `--pg1-port=${instance.port}`,
+  ];
+  await pgBackRest(...server, 'stanza-create');
+  const backup = [
+    '--type=full',
+    '--start-fast',
+    '--no-archive-check',
+    '--compress-type=zst',
+    '--compress-level=1',
+    '--process-max=2',
+    'backup',
+  ];
+  record(
+    bucket === null ? 'local backup' : 'backup to S3',
+    'pgBackRest',
+    await timed(async () => await pgBackRest(...server, ...backup)),
+  );
+  const restoring = [
+    `--pg1-path=${home}/restored`,
+    `--spool-path=${home}`,
+    '--process-max=2',
+    'restore',
+  ];
+  record(
+    bucket === null ? 'local restore' : 'restore from S3',
+    'pgBackRest',
+    await timed(async () => await pgBackRest(...restoring)),
+  );
+  await run('find', home, '-mindepth', '1', '-delete');
+  await promisify(execFile)('rmdir', [home]);
+}
+
+async function main(): Promise<void> {
+  chmodSync(root, 0o755);
+  const bucket = await openBucket({ hasTls: true });
+  const source = await startManager('orders', bucket);
+  const { leader, instance } = source;
+  leader.assign('pg1', { kind: 'initialise', volumeId: 'v1' });
+  await leader.until('pg1', isFilled);
+  leader.assign('pg1', primaryWith());
+  await leader.until('pg1', isPrimary);
+  await eventually(async () => await instance.sql('checkpoint', { database: 'app' }));
+  const scale = `--scale=${Math.ceil(Number(gigabytes) * SCALE_PER_GIGABYTE)}`;
+  await run(
+    join(binDirectory, 'pgbench'),
+    '-iq',
+    scale,
+    '-h',
+    `${instance.home}/run`,
+    '-p',
+    String(instance.port),
+    'app',
+  );
+  await instance.sql('checkpoint');
+  await leader.until('pg1', ({ archive }) => archive?.waiting === 0, PATIENCE_MS);
+  let backups = 0;
+  const nextId = (): string => `20260101T0000${String(backups++).padStart(2, '0')}Z`;
+  for (const isOffSite of [false, true]) {
+    for (let round = 0; round < Number(rounds); round += 1) {
+      if (isOffSite) {
+        leader.assign('pg1', primaryWith(), {
+          copiesOffSite: true,
+          settings: { ...settingsFor(bucket), retention: { keep: null, maxAgeMs: null } },
+        });
+        await leader.until(
+          'pg1',
+          ({ remote }) => remote?.waiting === 0 && remote.backups > 0,
+          PATIENCE_MS,
+        );
+      }
+      await backUp(source, nextId(), isOffSite);
+      record(
+        isOffSite ? 'restore from S3' : 'local restore',
+        'pgswarm',
+        await restore(bucket, isOffSite ? null : join(instance.home, 'archive')),
+      );
+      await runPgBackRest(source, isOffSite ? bucket : null);
+    }
+  }
+  writeFileSync(join(root, 'result.json'), JSON.stringify(times));
+}
+
+// The container ends with this process, which also ends the servers.
+main().then(
+  () => process.exit(0),
+  (error: unknown) => {
+    console.error(error);
+    process.exit(1);
+  },
+);

@@ -1,0 +1,104 @@
+/** Measures switchovers and rewinds of a busy database with large `shared_buffers`. */
+import { step } from '../../lab/progress';
+import { pause } from '../../lab/shell';
+import { prepareLoad, startLoad, type LoadOptions } from '../load';
+import { runPhase, type Phase } from '../phase';
+import { UnmanagedPair } from '../unmanaged-pair';
+import { BenchCluster, LARGE_MEMORY, SERVERS } from './cluster';
+import { atMost, median, spread, type Row, type SizeOptions } from './results';
+
+/** The pgbench scale factor that yields 1 GB. */
+export const SCALE_PER_GIGABYTE = 68;
+/** How long the load dirties buffers before each switchover or crash. */
+const WARM_UP_MS = 15_000;
+
+export async function* measureDatabase({
+  lab,
+  factors,
+  n,
+  crashes,
+}: SizeOptions): AsyncIterable<Row> {
+  for (const gigabytes of factors) {
+    const load = { clients: 4, scale: Math.ceil(gigabytes * SCALE_PER_GIGABYTE) };
+    const cluster = await BenchCluster.create(lab, {
+      postgres: { version: 17, parameters: LARGE_MEMORY },
+    });
+    try {
+      const { place, uri } = cluster;
+      const options = { n, load, place, warmUpMs: WARM_UP_MS, isPrepared: true };
+      const pair = await UnmanagedPair.start(place, { parameters: LARGE_MEMORY });
+      const baseline = await step(`${gigabytes} GB by hand`, async () => {
+        await prepareLoad(place, pair.uri, load);
+        return await runPhase(
+          { name: 'by hand', uri: pair.uri, switchOver: async () => await pair.switchOver() },
+          options,
+        );
+      }).finally(async () => await pair.remove());
+      yield { what: `${gigabytes} GB: switchover by hand`, result: spread(gaps(baseline), 'ms') };
+      await step(`loading ${gigabytes} GB`, async () => await prepareLoad(place, uri, load));
+      await cluster.caughtUp();
+      const phase = await runPhase(
+        { name: 'pgswarm', uri, switchOver: async () => await cluster.switchOver() },
+        options,
+      );
+      const ratio = median(gaps(phase)) / median(gaps(baseline));
+      yield {
+        what: `${gigabytes} GB: switchover`,
+        result: `${spread(gaps(phase), 'ms')}, ${ratio.toFixed(2)} ×`,
+        ...atMost(1.5, ratio, '× by hand'),
+      };
+      yield {
+        what: `${gigabytes} GB: writes lost in switchovers`,
+        result: String(phase.lost),
+        target: '0',
+        isMet: phase.lost === 0,
+      };
+      yield await crashRepeatedly(cluster, `${gigabytes} GB: crashed primaries`, { load, crashes });
+    } finally {
+      await cluster.remove();
+    }
+  }
+}
+
+export const gaps = ({ changes }: Phase<unknown>): readonly number[] =>
+  changes.map(({ gapMs }) => gapMs);
+
+async function crashRepeatedly(
+  cluster: BenchCluster,
+  what: string,
+  { load, crashes }: { load: LoadOptions; crashes: number },
+): Promise<Row> {
+  const running = await startLoad(cluster.place, cluster.uri, load);
+  const actions = new Set<string>();
+  try {
+    for (let count = 1; count <= crashes; count += 1) {
+      await running.busy();
+      await pause(WARM_UP_MS);
+      await cluster.caughtUp();
+      await step(`crash ${count}`, async () => await cluster.crashPrimary());
+      // Swarm keeps only the last few containers, so read the logs each time.
+      for (const line of (await cluster.logs('pg1'))
+        .concat(await cluster.logs('pg2'))
+        .split('\n')) {
+        if (line.includes('Action completed')) actions.add(line);
+      }
+    }
+  } finally {
+    await running.stop();
+  }
+  await cluster.caughtUp();
+  const contents =
+    'select (select sum(abalance::int8 * aid) from pgbench_accounts), count(*), sum(delta) from pgbench_history';
+  const [one, other] = await Promise.all(
+    SERVERS.map(async (each) => await cluster.sql(each, contents, 'app')),
+  );
+  const [rewound, cloned] = ['rewind', 'reclone'].map(
+    (kind) => [...actions].filter((line) => line.includes(`"action":"${kind}"`)).length,
+  );
+  return {
+    what,
+    result: `${rewound} of ${crashes} rewound, ${cloned} cloned, rows ${one === other ? 'equal' : 'differ'}`,
+    target: 'all rewound',
+    isMet: rewound === crashes && cloned === 0 && one === other,
+  };
+}
