@@ -10,9 +10,9 @@ ENV PATH=/usr/lib/postgresql/${PG_MAJOR}/bin:/usr/local/bin:/usr/bin:/bin \
 # Files that rarely change are copied first, so that a code change rebuilds only the last layers.
 COPY entrypoint.sh /usr/local/bin/pgswarm-entrypoint
 COPY wal-command.sh /usr/local/bin/pgswarm-wal
-# Limit V8's young generation and the number of malloc arenas. These processes are long-lived, hold
-# little data, and share their memory budget with PostgreSQL.
-RUN printf '#!/bin/sh\nMALLOC_ARENA_MAX=2 exec node --max-semi-space-size=1 --always-sparkplug /opt/pgswarm/dist/main.js "$@"\n' \
+# Limit V8's young generation, the growth of its heap and the number of malloc arenas. These
+# processes are long-lived, hold little data, and share their memory budget with PostgreSQL.
+RUN printf '#!/bin/sh\nMALLOC_ARENA_MAX=2 exec node --max-semi-space-size=1 --heap-growing-percent=20 --always-sparkplug /opt/pgswarm/dist/main.js "$@"\n' \
       > /usr/local/bin/pgswarm \
  && chmod 0755 /usr/local/bin/pgswarm /usr/local/bin/pgswarm-entrypoint /usr/local/bin/pgswarm-wal
 COPY node_modules /opt/pgswarm/node_modules

@@ -94,8 +94,8 @@ describe('a large archive', () => {
     await archive.retained();
     visited = 0;
     const files = sinon.stub(WalCatalogue.prototype, 'files');
-    files.callsFake(function* (this: WalCatalogue, filter) {
-      for (const stored of files.wrappedMethod.call(this, filter)) {
+    files.callsFake(function* (this: WalCatalogue) {
+      for (const stored of files.wrappedMethod.call(this)) {
         visited += 1;
         yield stored;
       }
@@ -116,12 +116,12 @@ describe('a large archive', () => {
     expect(visited).to.equal(0);
   });
 
-  it('visits only the subdirectories that contain expired WAL', async () => {
+  it('deletes expired WAL without visiting the other files', async () => {
     const below = SEGMENTS_PER_FOLDER + 3;
     const cutoff = { timeline: 1, below, because: 'expired' };
     expect(await archive.discard((await archive.retained())!, [cutoff], signal)).to.equal(below);
     expect(archive.walInventory()?.ranges).to.deep.equal(ranges([1, below, SEGMENTS - 1]));
-    expect(visited).to.equal(2 * SEGMENTS_PER_FOLDER);
+    expect(visited).to.equal(0);
   });
 
   it('starts a repair without listing every missing segment', async () => {

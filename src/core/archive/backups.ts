@@ -17,6 +17,7 @@ import {
   segmentNumberBeforeLsn,
   segmentEndLsn,
   segmentStartLsn,
+  type WalSegment,
 } from './wal-files';
 import { type WalEndPosition } from './archive-lag';
 import { filterSegmentsByTimelineHistory } from './lineage-segments';
@@ -106,11 +107,18 @@ export function computeReplayRanges(
   lineage: TimelineHistory,
 ): readonly BackupReplayRange[] {
   const lineageSegments = filterSegmentsByTimelineHistory(lineage, contents.segmentBytes);
+  const wal = {
+    all: lineageSegments,
+    // Timeline IDs and segment numbers both increase along a timeline history, so the last range
+    // contains the newest WAL.
+    newest: intersectSegmentInventories(lineageSegments, contents.inventory).at(-1),
+    missing: subtractSegmentInventory(lineageSegments, contents.inventory),
+  };
   return sortByStopLsn(contents.backups).map((backup): BackupReplayRange => {
     const because =
       brokenChainReason(backup, contents.backups) ?? describeTimelineMismatch(backup, lineage);
     if (because !== null) return { kind: 'unusable', backup, because };
-    return computeWalRange(backup, lineageSegments, contents);
+    return computeWalRange(backup, wal, contents);
   });
 }
 
@@ -175,26 +183,29 @@ export function describeTimelineMismatch(
   );
 }
 
+/** The segments along a timeline history, and how they relate to the archive. */
+interface LineageWal {
+  readonly all: SegmentInventory;
+  readonly newest: SegmentRange | undefined;
+  readonly missing: SegmentInventory;
+}
+
 function computeWalRange(
   backup: BaseBackup,
-  lineageSegments: SegmentInventory,
+  { all, newest, missing }: LineageWal,
   contents: ArchiveContents,
 ): BackupReplayRange {
-  const { segmentBytes, inventory } = contents;
+  const { segmentBytes } = contents;
   const stop = segmentNumberBeforeLsn(backup.stopLsn, segmentBytes);
   const first = backup.hasOwnWal ? stop : segmentNumberAtLsn(backup.startLsn, segmentBytes);
-  const needed = filterSegmentsFrom(lineageSegments, first);
-  // Timeline IDs and segment numbers both increase along a timeline history, so the last range
-  // contains the newest WAL.
-  const furthest = intersectSegmentInventories(needed, inventory).at(-1);
+  const furthest = newest !== undefined && newest.to >= first ? newest : undefined;
   const highest = furthest?.to;
   const last = Math.max(stop, highest ?? stop);
-  const [hole = null] = subtractSegmentInventory(segmentsUpTo(needed, last), inventory);
-  const truncated = findTruncatedRange(
-    backup,
-    segmentsUpTo(needed, (hole ?? { from: last }).from - 1),
-    contents,
-  );
+  const [hole = null] = segmentsUpTo(filterSegmentsFrom(missing, first), last);
+  const end = (hole ?? { from: last }).from;
+  const isReplayed = (segment: WalSegment): boolean =>
+    segment.number >= first && segment.number < end && containsSegment(all, segment);
+  const truncated = findTruncatedRange(backup, isReplayed, contents);
   if (truncated !== null) return truncated;
   if (hole === null) return usableBackup(backup, replayEndLsn(backup, furthest, contents), null);
   if (hole.from <= stop) {
@@ -211,18 +222,18 @@ function computeWalRange(
 }
 
 /**
- * Returns a replay range that ends in the first incomplete segment in `segments`, because replay
+ * Returns a replay range that ends in the first incomplete segment that is replayed, because replay
  * cannot continue beyond it. Returns null if all segments are complete.
  */
 function findTruncatedRange(
   backup: BaseBackup,
-  segments: SegmentInventory,
+  isReplayed: (segment: WalSegment) => boolean,
   { partialSegmentEnds = [], segmentBytes }: ArchiveContents,
 ): BackupReplayRange | null {
   for (const { timeline, lsn } of partialSegmentEnds.toSorted((a, b) => compareLsn(a.lsn, b.lsn))) {
     const number = segmentNumberBeforeLsn(lsn, segmentBytes);
     const isFull = segmentNumberAtLsn(lsn, segmentBytes) > number;
-    if (isFull || !containsSegment(segments, { timeline, number })) continue;
+    if (isFull || !isReplayed({ timeline, number })) continue;
     const untilLsn = maxLsn([lsn, backup.stopLsn]) ?? lsn;
     return usableBackup(backup, untilLsn, { timeline, from: number, to: number });
   }

@@ -4,13 +4,7 @@
  * identical content has the same name on every server.
  */
 import { type Compression } from '../spec/spec';
-import {
-  parseWalFileName,
-  formatWalFileName,
-  parseWalSegmentName,
-  type WalFile,
-  type WalSegment,
-} from './wal-files';
+import { parseWalFileName, formatWalFileName, type WalFile } from './wal-files';
 
 export type { Compression };
 
@@ -59,9 +53,3 @@ export const formatStoredWalFileName = ({ file, hash, compression }: StoredWalFi
  */
 export const walSubdirectory = (file: WalFile): string =>
   file.kind === 'history' ? HISTORY_SUBDIRECTORY : file.segment.slice(0, 16);
-
-/** The lowest segment that a subdirectory can hold, or null if it does not hold segments. */
-export const firstSegmentOfSubdirectory = (
-  folder: string,
-  segmentBytes: number,
-): WalSegment | null => parseWalSegmentName(`${folder}00000000`, segmentBytes);

@@ -2,7 +2,7 @@
  * An in-memory index of the off-site store. The store can hold a million segments, so the index is
  * modified in place and its summaries are updated incrementally.
  */
-import { withSegment, type SegmentInventory } from '../archive/inventory';
+import { mergeSegmentInventories, withSegment, type SegmentInventory } from '../archive/inventory';
 import { parseWalSegmentName } from '../archive/wal-files';
 import { WalNameSet } from '../archive/wal-name-set';
 import {
@@ -52,8 +52,9 @@ export class OffSiteStoreIndex {
   readonly #entries = new UploadTable();
   /** A counter that increases whenever the contents change. */
   revision = 0;
-  /** Segments that are complete and readable, and have no conflicting version in the store. */
-  inventory: SegmentInventory = [];
+  #inventory: SegmentInventory = [];
+  /** Consecutive segments that are not in `#inventory` yet. A listing adds a million in order. */
+  #added: { readonly timeline: number; readonly from: number; to: number } | null = null;
   /** Entries for backups, their `backup.json` files, markers and timeline history files. */
   readonly metadata = new Set<string>();
   /** Entries for open segments whose complete version has not been uploaded yet. */
@@ -71,6 +72,15 @@ export class OffSiteStoreIndex {
     this.#segmentBytes = segmentBytes;
     this.oldKey = new WalNameSet(segmentBytes);
     this.unreadable = new WalNameSet(segmentBytes);
+  }
+
+  /** Segments that are complete and readable, and have no conflicting version in the store. */
+  get inventory(): SegmentInventory {
+    if (this.#added !== null) {
+      this.#inventory = mergeSegmentInventories(this.#inventory, [this.#added]);
+    }
+    this.#added = null;
+    return this.#inventory;
   }
 
   /** Yields the entries in ascending order. */
@@ -183,7 +193,13 @@ export class OffSiteStoreIndex {
     if (this.runs(OPEN_SEGMENT_PREFIX + name).length > 0) {
       this.summarize(OPEN_SEGMENT_PREFIX + name);
     }
-    this.inventory = withSegment(this.inventory, segment, isUsable);
+    const { timeline, number } = segment;
+    if (isUsable && this.#added?.timeline === timeline && this.#added.to + 1 === number) {
+      this.#added.to = number;
+      return;
+    }
+    this.#inventory = withSegment(this.inventory, segment, isUsable);
+    if (isUsable) this.#added = { timeline, from: number, to: number };
   }
 }
 

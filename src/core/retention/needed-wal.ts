@@ -39,7 +39,7 @@ export function findNeededWal(
   },
 ): ReadonlyMap<number, WalRequirement> {
   const { histories, segmentBytes, timelines } = archive;
-  const nodes = backups.length === 0 ? [] : buildTimelineTree(histories, segmentBytes);
+  const nodes = backups.length === 0 ? [] : getTimelineTree(histories, segmentBytes);
   const needs = new Map<number, WalRequirement>();
   for (const backup of backups) {
     const first = segmentNumberAtLsn(backup.startLsn, segmentBytes);
@@ -86,6 +86,23 @@ function findReachableTargets(
   }
   for (const node of reachable) if (!node.isTarget) reachable.delete(node);
   return reachable;
+}
+
+/** Building the tree reads every history, whose total length grows quadratically. */
+const treeCache = new WeakMap<
+  TimelineHistoryFiles,
+  { readonly segmentBytes: number; readonly nodes: readonly TimelineNode[] }
+>();
+
+function getTimelineTree(
+  histories: TimelineHistoryFiles,
+  segmentBytes: number,
+): readonly TimelineNode[] {
+  const known = treeCache.get(histories);
+  if (known?.segmentBytes === segmentBytes) return known.nodes;
+  const nodes = buildTimelineTree(histories, segmentBytes);
+  treeCache.set(histories, { segmentBytes, nodes });
+  return nodes;
 }
 
 function buildTimelineTree(

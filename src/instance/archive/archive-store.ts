@@ -199,12 +199,9 @@ export class ArchiveStore {
     return this.#catalogue.inventory;
   }
 
-  /**
-   * Yields the segments in name order, then the timeline history files. Periodic tasks must pass a
-   * filter, because iterating over a large archive blocks the event loop for seconds.
-   */
-  files(includesFolder?: (folder: string) => boolean): Generator<StoredWalFile> {
-    return this.#catalogue.files(includesFolder);
+  /** Yields all files in name order. This takes seconds for a large archive. */
+  files(): Generator<StoredWalFile> {
+    return this.#catalogue.files();
   }
 
   /** The files that `inventory` does not describe. Returns the same array until they change. */

@@ -32,8 +32,8 @@ const READ_CONCURRENCY = 4;
 
 export class WalCatalogue {
   readonly #segments = new SegmentTable(PACKED_VERSION_BYTES);
-  /** The names of all other files, including further versions of a segment, by subdirectory. */
-  readonly #others = new Map<string, string[]>();
+  /** All other files, including further versions of a segment, by subdirectory and WAL file name. */
+  readonly #others = new Map<string, Map<string, readonly StoredWalFile[]>>();
   #otherFiles: readonly StoredWalFile[] | null = null;
   readonly #segmentBytes: number;
   #inventory: SegmentInventory = [];
@@ -71,12 +71,9 @@ export class WalCatalogue {
     return this.#inventory;
   }
 
-  /**
-   * Yields the segments in name order, then the timeline history files. Subdirectories that
-   * `includesFolder` rejects are skipped without parsing their files.
-   */
-  *files(includesFolder: (folder: string) => boolean = () => true): Generator<StoredWalFile> {
-    for (const folder of [...this.#indexedFolders()].filter(includesFolder).toSorted()) {
+  /** Yields the segments in name order, then the timeline history files. */
+  *files(): Generator<StoredWalFile> {
+    for (const folder of [...this.#indexedFolders()].toSorted()) {
       yield* this.#indexedIn(folder);
     }
   }
@@ -90,10 +87,9 @@ export class WalCatalogue {
    * segments and further versions of a segment. Returns the same array until they change.
    */
   get otherFiles(): readonly StoredWalFile[] {
-    this.#otherFiles ??= [...this.#others.values()]
-      .flat()
-      .toSorted()
-      .flatMap((name) => parseStoredWalFileName(name) ?? []);
+    this.#otherFiles ??= sortByName(
+      [...this.#others.keys()].flatMap((folder) => this.#othersIn(folder)),
+    );
     return this.#otherFiles;
   }
 
@@ -102,11 +98,7 @@ export class WalCatalogue {
    * more.
    */
   find(file: WalFile): readonly StoredWalFile[] {
-    const prefix = `${formatWalFileName(file)}-`;
-    const others = (this.#others.get(walSubdirectory(file)) ?? [])
-      .filter((name) => name.startsWith(prefix))
-      .flatMap((name) => parseStoredWalFileName(name) ?? []);
-    return [...this.#packed(formatWalFileName(file)), ...others];
+    return [...this.#packed(formatWalFileName(file)), ...this.#otherVersions(file)];
   }
 
   /** Lists the subdirectories that are in the index or on disk, in name order. */
@@ -141,13 +133,10 @@ export class WalCatalogue {
   remove(stored: StoredWalFile): void {
     this.#changes += 1;
     const name = formatWalFileName(stored.file);
-    const folder = walSubdirectory(stored.file);
-    const names = this.#others.get(folder) ?? [];
-    const at = names.indexOf(formatStoredWalFileName(stored));
+    const others = this.#otherVersions(stored.file);
+    const at = others.findIndex((each) => isSameVersion(each, stored));
     if (at >= 0) {
-      names.splice(at, 1);
-      if (names.length === 0) this.#others.delete(folder);
-      this.#otherFiles = null;
+      this.#setOtherVersions(stored.file, others.toSpliced(at, 1));
     } else if (this.#packed(name).some((each) => isSameVersion(each, stored))) {
       this.#segments.delete(name);
     }
@@ -158,13 +147,25 @@ export class WalCatalogue {
     const name = formatWalFileName(stored.file);
     if (isPackableSegmentName(name) && !this.#has(stored.file)) {
       this.#segments.set(name, packStoredVersion(stored));
-      return;
-    }
-    const folder = walSubdirectory(stored.file);
-    const names = this.#others.get(folder) ?? [];
-    names.push(formatStoredWalFileName(stored));
-    this.#others.set(folder, names);
+    } else this.#setOtherVersions(stored.file, [...this.#otherVersions(stored.file), stored]);
+  }
+
+  #otherVersions(file: WalFile): readonly StoredWalFile[] {
+    return this.#others.get(walSubdirectory(file))?.get(formatWalFileName(file)) ?? [];
+  }
+
+  #setOtherVersions(file: WalFile, versions: readonly StoredWalFile[]): void {
+    const folder = walSubdirectory(file);
+    const files = this.#others.get(folder) ?? new Map<string, readonly StoredWalFile[]>();
+    if (versions.length > 0) files.set(formatWalFileName(file), versions);
+    else files.delete(formatWalFileName(file));
+    if (files.size > 0) this.#others.set(folder, files);
+    else this.#others.delete(folder);
     this.#otherFiles = null;
+  }
+
+  #othersIn(folder: string): readonly StoredWalFile[] {
+    return [...(this.#others.get(folder)?.values() ?? [])].flat();
   }
 
   #has(file: WalFile): boolean {
@@ -187,11 +188,9 @@ export class WalCatalogue {
 
   #indexedIn(folder: string): readonly StoredWalFile[] {
     const segments = this.#segments.names(folder).flatMap((name) => this.#packed(name));
-    const others = this.#others.get(folder);
-    if (others === undefined) return segments;
-    return [...segments.map(formatStoredWalFileName), ...others]
-      .toSorted()
-      .flatMap((name) => parseStoredWalFileName(name) ?? []);
+    return this.#others.has(folder)
+      ? sortByName([...segments, ...this.#othersIn(folder)])
+      : segments;
   }
 
   #segmentsOf(files: readonly StoredWalFile[]): SegmentInventory {
@@ -221,6 +220,12 @@ export class WalCatalogue {
     return this.#segmentsOf(files);
   }
 }
+
+const sortByName = (files: readonly StoredWalFile[]): readonly StoredWalFile[] =>
+  files
+    .map((stored) => ({ stored, name: formatStoredWalFileName(stored) }))
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .map(({ stored }) => stored);
 
 const isSameVersion = (one: StoredWalFile, other: StoredWalFile): boolean =>
   one.hash === other.hash && one.compression === other.compression;

@@ -1,6 +1,6 @@
 /** Deletes archived WAL that is no longer needed by any backup. */
-import { firstSegmentOfSubdirectory } from '../../core/archive/stored-files';
-import { parseWalSegmentName, type WalSegment } from '../../core/archive/wal-files';
+import { iterateSegments } from '../../core/archive/inventory';
+import { formatSegmentName, parseWalSegmentName, type WalFile } from '../../core/archive/wal-files';
 import { type WalRetentionDecision } from '../../core/retention/wal';
 import { type ArchiveStore } from '../archive/archive-store';
 
@@ -17,24 +17,40 @@ export interface DiscardWalOptions {
  * interruption leaves no gap. Returns the number of deleted files.
  */
 export async function discardWal(
-  store: Pick<ArchiveStore, 'files' | 'remove'>,
+  store: Pick<ArchiveStore, 'inventory' | 'otherFiles' | 'remove'>,
   { segmentBytes, verdicts, signal, progress }: DiscardWalOptions,
 ): Promise<number> {
-  const floors = new Map(verdicts.map(({ timeline, below }) => [timeline, below]));
-  const isBelow = (segment: WalSegment | null): boolean =>
-    segment !== null && segment.number < (floors.get(segment.timeline) ?? 0);
-  const candidates = store.files((folder) =>
-    isBelow(firstSegmentOfSubdirectory(folder, segmentBytes)),
-  );
   let count = 0;
-  for (const { file } of candidates) {
+  for (const file of iterateExpiredFiles(store, verdicts, segmentBytes)) {
     if (signal.aborted) break;
-    if (file.kind === 'history' || !isBelow(parseWalSegmentName(file.segment, segmentBytes))) {
-      continue;
-    }
     await store.remove(file);
     progress?.();
     count += 1;
   }
   return count;
+}
+
+function* iterateExpiredFiles(
+  { inventory, otherFiles }: Pick<ArchiveStore, 'inventory' | 'otherFiles'>,
+  verdicts: readonly WalRetentionDecision[],
+  segmentBytes: number,
+): Generator<WalFile> {
+  const floors = new Map(verdicts.map(({ timeline, below }) => [timeline, below]));
+  const floorOf = (timeline: number): number => floors.get(timeline) ?? 0;
+  const expired = inventory.map((range) => ({
+    ...range,
+    to: Math.min(range.to, floorOf(range.timeline) - 1),
+  }));
+  for (const each of iterateSegments(expired)) {
+    yield {
+      kind: 'segment',
+      timeline: each.timeline,
+      segment: formatSegmentName(each, segmentBytes),
+    };
+  }
+  for (const { file } of otherFiles) {
+    if (file.kind === 'history' || file.kind === 'segment') continue;
+    const number = parseWalSegmentName(file.segment, segmentBytes)?.number ?? Infinity;
+    if (number < floorOf(file.timeline)) yield file;
+  }
 }

@@ -33,7 +33,7 @@ const SEGMENTS_PER_TIMELINE = 1000;
 const DATABASE = { systemIdentifier: '7', segmentBytes: 16 * 1024 ** 2 };
 const CONTENT = 'wal';
 /** The flags with which the image starts the instance manager. */
-const NODE_FLAGS = ['--max-semi-space-size=1', '--always-sparkplug'];
+const NODE_FLAGS = ['--max-semi-space-size=1', '--heap-growing-percent=20', '--always-sparkplug'];
 
 const hashOf = (text: string): string =>
   truncateFileHash(createHash('sha256').update(text).digest('hex'));
