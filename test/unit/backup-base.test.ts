@@ -11,7 +11,11 @@ import {
   parseBaseBackupProgress,
 } from '../../src/core/backup/base-backup';
 import { buildPgDumpArguments, chooseDumpCompression } from '../../src/core/backup/dump';
-import { parseBackupManifest, parseManifestWalRanges } from '../../src/core/backup/manifest';
+import {
+  mergeWalRanges,
+  parseManifestFileLine,
+  parseManifestWalRanges,
+} from '../../src/core/backup/manifest';
 import { isBackupId, isSafeRelativePath, nextBackupId } from '../../src/core/backup/names';
 import { validateBackupFileList } from '../../src/core/backup/file-list';
 import {
@@ -177,18 +181,19 @@ describe('backup metadata', () => {
     JSON.stringify({ Files: files, 'WAL-Ranges': ranges });
 
   it('is read from the manifest', () => {
-    const file = { Size: 3, 'Checksum-Algorithm': 'SHA256', Checksum: SHA256 };
-    const text = manifest(
-      [
-        { Path: 'base/1/1', ...file },
-        { 'Encoded-Path': 'ff', ...file },
-      ],
-      [range(1, '0/2000028', '0/2000100')],
-    );
-    expect(parseBackupManifest(text)).to.deep.equal({
-      wal: { timeline: 1, startLsn: '0/2000028', stopLsn: '0/2000100' },
-      files: [{ path: 'base/1/1', bytes: 3, sha256: SHA256 }],
-    });
+    const rest = `"Size": 3, "Checksum-Algorithm": "SHA256", "Checksum": "${SHA256}" }`;
+    const lines = [
+      '"Files": [',
+      `{ "Path": "base/1/1", ${rest},`,
+      `{ "Encoded-Path": "ff", ${rest},`,
+      `{ "Path": "a},", ${rest}`,
+    ];
+    expect(lines.map(parseManifestFileLine)).to.deep.equal([
+      null,
+      { path: 'base/1/1', bytes: 3, sha256: SHA256 },
+      null,
+      { path: 'a},', bytes: 3, sha256: SHA256 },
+    ]);
   });
 
   it('spans all timelines that a standby followed during the backup', () => {
@@ -197,12 +202,12 @@ describe('backup metadata', () => {
       { timeline: 2, startLsn: '0/3000000', stopLsn: '0/3000100' },
       { timeline: 1, startLsn: '0/9000', stopLsn: '0/3000000' },
     ]);
-    expect(parseBackupManifest(manifest([], ranges)).wal).to.deep.equal({
+    expect(mergeWalRanges(parseManifestWalRanges(manifest([], ranges)))).to.deep.equal({
       timeline: 2,
       startLsn: '0/9000',
       stopLsn: '0/3000100',
     });
-    expect(() => parseBackupManifest('{}')).to.throw('contains no WAL range');
+    expect(() => parseManifestWalRanges('{}')).to.throw('contains no WAL range');
   });
 
   it('is read from backup.json', () => {

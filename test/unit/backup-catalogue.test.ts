@@ -11,6 +11,7 @@ import { type BackupFileList } from '../../src/core/backup/file-list';
 import { BackupCatalogue, UNVERIFIED_MARKER_FILE } from '../../src/instance/backup/catalogue';
 import { BackupCopier, type BackupPeers } from '../../src/instance/backup/copies';
 import { listFilesWithChecksums } from '../../src/instance/backup/list-files';
+import { eventually } from '../support/eventually';
 import { failureOf } from '../support/failure';
 
 const SYSTEM = '7575';
@@ -216,9 +217,9 @@ describe('the backup catalogue', () => {
           const list = await served.files(id);
           return forged === null ? list : forged(list);
         },
-        openFile: async (_, id, path) => {
+        openFile: async (_, { id, path, offset }) => {
           asked.push(path);
-          const opened = await served.open(id, path);
+          const opened = await served.open(id, path, offset);
           if (opened === null) throw new Error(`no ${path}`);
           const chunks = (await opened.stream.toArray()) as Buffer[];
           const bytes = spoil(path, Buffer.concat(chunks));
@@ -283,6 +284,32 @@ describe('the backup catalogue', () => {
       failures = 3;
       await failureOf(copies.pull({ peer: 'pg1', id: 'a', signal }));
       await nothingIsLeft();
+    });
+
+    it('resume a file where the connection broke', async () => {
+      await put('a');
+      const content = await readFile(at('backups/a/data/PG_VERSION'));
+      const offsets: number[] = [];
+      async function* firstByte(stream: Readable): AsyncGenerator<Buffer> {
+        const bytes = Buffer.concat((await stream.toArray()) as Buffer[]);
+        yield bytes.subarray(0, 1);
+        // Let the receiver take the byte before the error discards it.
+        const path = join(peerVolume, SYSTEM, 'incoming/copy-a/data/PG_VERSION');
+        await eventually(async () => expect(await readFile(path)).to.have.length(offsets.length));
+        if (bytes.length > 1) throw new Error('reset');
+      }
+      const fragile = new BackupCopier(own, {
+        listFiles: async (_, id) => await served.files(id),
+        openFile: async (_, { id, path, offset = 0 }) => {
+          const { stream } = (await served.open(id, path, offset))!;
+          if (path !== 'data/PG_VERSION') return stream;
+          offsets.push(offset);
+          return Readable.from(firstByte(stream));
+        },
+      });
+      await fragile.pull({ peer: 'pg1', id: 'a', signal });
+      expect(offsets).to.deep.equal([...content.keys()]);
+      expect(await readFile(join(own.folderOf('a'), 'data/PG_VERSION'))).to.deep.equal(content);
     });
 
     it('are rejected if any file is corrupt', async () => {

@@ -1,14 +1,17 @@
+import { createHash } from 'node:crypto';
+import { mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { Readable } from 'node:stream';
 import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import {
+  readManifestFiles,
+  readManifestWalRanges,
+  writeManifest,
+} from '../../src/instance/backup/manifest-file';
 import { selectBaseBackups } from '../../src/core/archive/backups';
 import { type BackupMethod, type BackupWalRange } from '../../src/core/backup/backup';
-import {
-  parseBackupManifest,
-  renderBackupManifest,
-  renderManifestChecksum,
-} from '../../src/core/backup/manifest';
 import {
   isExcludedFromSnapshot,
   parseBackupLabel,
@@ -171,39 +174,42 @@ describe('the WAL of a snapshot', () => {
 });
 
 describe('the manifest of a snapshot', () => {
-  const content = {
-    systemIdentifier: '7575757575757575757',
-    files: [
-      { path: 'base/1/1', bytes: 3, sha256: SHA256, modifiedAt: new Date('2026-11-21T18:00:00Z') },
-    ],
-    wal: [{ timeline: 1, startLsn: '0/2000028', stopLsn: '0/2000100' }],
-  };
+  const wal = [{ timeline: 1, startLsn: '0/2000028', stopLsn: '0/2000100' }];
+  const file = { path: 'PG_VERSION', bytes: 3, sha256: SHA256 };
+  const content = { systemIdentifier: '7575757575757575757', files: [file], wal };
+  let data = '';
+  const written = (): string => readFileSync(join(data, 'backup_manifest'), 'utf8');
 
-  it('is written as PostgreSQL writes it', () => {
-    expect(
-      renderBackupManifest({ ...content, majorVersion: 17 }) + renderManifestChecksum(SHA256),
-    ).to.equal(
-      `{ "PostgreSQL-Backup-Manifest-Version": 2,
+  beforeEach(() => {
+    data = mkdtempSync(join(tmpdir(), 'pgswarm-manifest-'));
+    writeFileSync(join(data, file.path), '17\n');
+    utimesSync(join(data, file.path), 0, new Date('2026-11-21T18:00:00Z'));
+  });
+
+  afterEach(() => rmSync(data, { recursive: true }));
+
+  it('is written as PostgreSQL writes it', async () => {
+    await writeManifest(data, { ...content, majorVersion: 17 });
+    const text = `{ "PostgreSQL-Backup-Manifest-Version": 2,
 "System-Identifier": 7575757575757575757,
 "Files": [
-{"Path":"base/1/1","Size":3,"Last-Modified":"2026-11-21 18:00:00 GMT","Checksum-Algorithm":"SHA256","Checksum":"${SHA256}"}
+{"Path":"PG_VERSION","Size":3,"Last-Modified":"2026-11-21 18:00:00 GMT","Checksum-Algorithm":"SHA256","Checksum":"${SHA256}"}
 ],
 "WAL-Ranges": [
 {"Timeline":1,"Start-LSN":"0/2000028","End-LSN":"0/2000100"}
 ],
-"Manifest-Checksum": "${SHA256}"}
-`,
-    );
+`;
+    const checksum = createHash('sha256').update(text).digest('hex');
+    expect(written()).to.equal(`${text}"Manifest-Checksum": "${checksum}"}\n`);
   });
 
-  it('omits the system identifier before version 17 and can be parsed', () => {
-    const text =
-      renderBackupManifest({ ...content, majorVersion: 15 }) + renderManifestChecksum(SHA256);
-    expect(text).to.match(/^\{ "PostgreSQL-Backup-Manifest-Version": 1,\n"Files"/);
-    expect(parseBackupManifest(text)).to.deep.equal({
-      wal: content.wal[0],
-      files: [{ path: 'base/1/1', bytes: 3, sha256: SHA256 }],
-    });
+  it('omits the system identifier before version 17, and is read back in pieces', async () => {
+    const files = Array.from({ length: 6001 }, (_, bytes) => ({ ...file, bytes }));
+    await writeManifest(data, { ...content, files, majorVersion: 15 });
+    expect(written()).to.match(/^\{ "PostgreSQL-Backup-Manifest-Version": 1,\n"Files"/);
+    expect((JSON.parse(written()) as { Files: unknown[] }).Files).to.have.length(files.length);
+    expect(await readManifestWalRanges(data)).to.deep.equal(wal);
+    expect(await Readable.from(readManifestFiles(data)).toArray()).to.deep.equal(files);
   });
 });
 

@@ -17,7 +17,7 @@ import { type Backup } from '../../src/core/backup/backup';
 import { BackupManager } from '../../src/instance/backup/backups';
 import { BackupCatalogue } from '../../src/instance/backup/catalogue';
 import { listFilesWithChecksums } from '../../src/instance/backup/list-files';
-import { parseFileList } from '../../src/instance/backup/parse-file-list';
+import { parseFileList } from '../../src/instance/backup/file-list-json';
 import { verifyBackup } from '../../src/instance/backup/verify';
 import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 import { type Worker } from '../../src/instance/workers/worker';

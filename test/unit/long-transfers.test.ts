@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { useFakeTimers, type SinonFakeTimers } from 'sinon';
 import { createCopyProgressParser } from '../../src/adapters/postgres/backup-progress';
+import { transferRetryDelayMs } from '../../src/core/retry-window';
 import { UploadRateLimiter } from '../../src/instance/remote/rate-limiter';
 
 const MEGABYTE = 1024 ** 2;
@@ -33,6 +34,22 @@ describe('long transfers', () => {
       '5000 of 10000 MB, about 17 min left',
       '9900 of 10000 MB, less than 1 min left',
     ]);
+  });
+
+  it('wait out an outage for as long as they had been running, up to ten minutes', () => {
+    const isRetried = (runMinutes: number, outageMinutes: number): boolean =>
+      transferRetryDelayMs({
+        startedAtMs: 0,
+        progressedAtMs: runMinutes * 60_000,
+        nowMs: (runMinutes + outageMinutes) * 60_000,
+      }) !== null;
+    expect([
+      isRetried(0, 0),
+      isRetried(2, 1),
+      isRetried(2, 3),
+      isRetried(600, 9),
+      isRetried(600, 11),
+    ]).to.deep.equal([false, true, false, true, false]);
   });
 
   describe('with an upload rate limit', () => {

@@ -5,7 +5,7 @@
  * peer's name in parallel, in case the container has been replaced, and uses the first signed
  * response from either address.
  */
-import { type Readable } from 'node:stream';
+import { Readable } from 'node:stream';
 import { expandHistories, type CompactHistories } from '../../core/archive/compact-histories';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { PEER_PORT } from '../../core/names';
@@ -45,6 +45,13 @@ export interface LeaseExtensionRoundResult {
   readonly refusals: readonly LeaseExtensionRefusal[];
 }
 
+export interface BackupFileRequest {
+  readonly id: string;
+  readonly path: string;
+  /** The number of bytes to skip. */
+  readonly offset?: number;
+}
+
 export interface PeerClientOptions {
   readonly cluster: string;
   /** The cluster's control key. */
@@ -69,11 +76,8 @@ const NOT_FOUND = 404;
  * a slow link.
  */
 const FILE_TIMEOUT_MS = 60_000;
-/**
- * The timeout for downloading a backup file. It is long enough to transfer a 1 TB compressed backup
- * over a slow link.
- */
-const BACKUP_FILE_TIMEOUT_MS = 24 * 60 * 60_000;
+/** Effectively unlimited. The caller aborts a download that makes no progress. */
+const BACKUP_FILE_TIMEOUT_MS = 24 * 24 * 3_600_000;
 /**
  * The size limit for list responses. Peers older than version 0.3.0 return a backup's entire file
  * list in one response, at about 120 bytes per file.
@@ -241,15 +245,21 @@ export class PeerClient {
   /** Opens a backup file on a peer for reading, without verifying its content. */
   async openBackupFile(
     peer: string,
-    { id, path }: { readonly id: string; readonly path: string },
+    { id, path, offset = 0 }: BackupFileRequest,
     signal: AbortSignal,
   ): Promise<Readable> {
-    const body = JSON.stringify({ to: peer, id, path });
+    const body = JSON.stringify({ to: peer, id, path, offset });
     const query = { path: BACKUP_FILE_API_PATH, body, timeoutMs: BACKUP_FILE_TIMEOUT_MS, signal };
     const [host] = await this.#resolveAddresses(peer);
     if (host === undefined) throw unknownPeerError(peer);
     const answer = await this.#exchange.requestFile({ host, port: this.#port }, query);
-    if (answer.content !== null) return answer.content;
+    if (answer.content !== null) {
+      // Peers before version 0.3.0 ignore the offset and send the whole file.
+      const isWhole = (JSON.parse(answer.body) as { offset?: number }).offset === undefined;
+      return isWhole && offset > 0
+        ? Readable.from(skipBytes(answer.content, offset))
+        : answer.content;
+    }
     throw new OperatingError(
       'transient',
       'NotAnswered',
@@ -378,6 +388,14 @@ const collectErrorMessages = (error: unknown): readonly string[] =>
   error instanceof AggregateError
     ? error.errors.flatMap(collectErrorMessages)
     : [errorMessage(error)];
+
+async function* skipBytes(chunks: AsyncIterable<Buffer>, count: number): AsyncGenerator<Buffer> {
+  let left = count;
+  for await (const chunk of chunks) {
+    if (chunk.length > left) yield chunk.subarray(left);
+    left = Math.max(0, left - chunk.length);
+  }
+}
 
 function parseInventory(body: string): ArchivedWalInventory | null {
   const inventory = JSON.parse(body) as

@@ -107,6 +107,7 @@ export interface BackupReaderPort {
   openFile(
     id: string,
     path: string,
+    offset?: number,
   ): Promise<{ readonly bytes: number; readonly stream: Readable } | null>;
 }
 
@@ -215,6 +216,7 @@ async function handlePeerRequest(
         backups,
         requireStringField(payload, 'id'),
         requireStringField(payload, 'path'),
+        payload['offset'],
       );
     case SUPERUSER_API_PATH:
       await onSuperuser?.({
@@ -256,12 +258,14 @@ async function serveBackupFile(
   backups: BackupReaderPort,
   id: string,
   path: string,
+  requestedOffset: unknown,
 ): Promise<JsonResponse | FileResponse> {
-  const content = await backups.openFile(id, path);
+  const offset = Number.isSafeInteger(requestedOffset) ? Math.max(0, Number(requestedOffset)) : 0;
+  const content = await backups.openFile(id, path, offset);
   if (content === null) {
     return errorResponse(404, 'FileUnknown', `Backup ${id} does not contain the file ${path}.`);
   }
-  return { ...jsonResponse({ path }), content };
+  return { ...jsonResponse({ path, ...(offset === 0 ? {} : { offset }) }), content };
 }
 
 /**

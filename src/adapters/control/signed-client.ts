@@ -123,21 +123,31 @@ export class SignedHttpClient {
   ): Promise<SignedResponse & { readonly content: Readable | null }> {
     // The timeout also covers reading the content.
     const { signal, clear } = createClearableTimeoutSignal(options.timeoutMs, signalsOf(options));
-    return await this.#exchange(endpoint, options, signal, async (response, nonce, key) => {
+    const read: ResponseReader<SignedResponse & { content: Readable | null }> = async (
+      response,
+      nonce,
+      key,
+    ) => {
       const metadata = response.headers[FILE_METADATA_HEADER];
       const isFile = typeof metadata === 'string';
       const body = isFile ? metadata : await readBody(response);
       try {
         const answer = verifyResponse(response, { endpoint, nonce, body, key });
-        // Clear the timer. Otherwise, copying a backup would leave a 24-hour timer pending for
-        // every file.
-        response.once('close', clear);
+        // Clear the timer. Otherwise, copying a backup would leave one pending for every file.
+        if (isFile) response.once('close', clear);
+        else clear();
         return { ...answer, content: isFile ? response : null };
       } catch (error) {
         response.destroy();
         throw error;
       }
-    });
+    };
+    try {
+      return await this.#exchange(endpoint, options, signal, read);
+    } catch (error) {
+      clear();
+      throw error;
+    }
   }
 
   close(): void {

@@ -15,10 +15,20 @@ const unsyncedPaths = new Set<string>();
  */
 export async function writeFileDurably(path: string, text: string, mode = 0o600): Promise<boolean> {
   if ((await readTextFileIfExists(path)) === text && !unsyncedPaths.has(path)) return false;
+  await writeLargeFileDurably(path, [text], mode);
+  return true;
+}
+
+/** Like `writeFileDurably`, for content that should not be held in memory in one piece. */
+export async function writeLargeFileDurably(
+  path: string,
+  pieces: Iterable<string> | AsyncIterable<string>,
+  mode = 0o600,
+): Promise<void> {
   const temporary = `${path}.new`;
   const file = await open(temporary, 'w', mode);
   try {
-    await file.writeFile(text);
+    for await (const piece of pieces) await file.writeFile(piece);
     await file.sync();
   } finally {
     await file.close();
@@ -27,7 +37,6 @@ export async function writeFileDurably(path: string, text: string, mode = 0o600)
   await rename(temporary, path);
   await syncDirectory(dirname(path));
   unsyncedPaths.delete(path);
-  return true;
 }
 
 /**

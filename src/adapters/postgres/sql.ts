@@ -137,7 +137,8 @@ select
  */
 export const LOG_STANDBY_SNAPSHOT_SQL = 'select pg_log_standby_snapshot()';
 
-export const IS_STANDBY_SQL = 'select pg_is_in_recovery() as is_standby';
+export const IS_STANDBY_SQL =
+  'select pg_is_in_recovery() as is_standby, pg_last_wal_replay_lsn()::text as replayed_lsn';
 /** Starts a promotion without waiting for it, because pg_promote polls only every 100 ms. */
 export const PROMOTE_SQL = 'select pg_promote(false)';
 export const CHECKPOINT_SQL = 'checkpoint';

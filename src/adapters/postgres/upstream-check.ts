@@ -23,8 +23,16 @@ import {
 } from './upstream-sql';
 
 const TIMEOUT_MS = 5000;
-/** The timeout for size queries, which are slow because they stat every file. */
 const SLOW_TIMEOUT_MS = 60_000;
+/**
+ * The size query reads the attributes of every file and reports no progress. TCP keepalives detect
+ * a failed upstream in the meantime.
+ */
+const SIZE_QUERY_OPTIONS = {
+  query_timeout: 15 * 60_000,
+  keepAlive: true,
+  keepAliveInitialDelayMillis: 5000,
+};
 /**
  * How long to wait for the first checkpoint after a promotion, which can take up to
  * `checkpoint_timeout` (5 minutes).
@@ -138,7 +146,8 @@ export async function queryUpstreamSize(
   upstream: Upstream,
   password: string,
 ): Promise<UpstreamDiskUsage> {
-  return await withConnection(databaseConfig(upstream, password), async (client) => {
+  const config = { ...databaseConfig(upstream, password), ...SIZE_QUERY_OPTIONS };
+  return await withConnection(config, async (client) => {
     const { rows } = await client.query<{ data_bytes: string; wal_bytes: string }>(
       UPSTREAM_SIZE_SQL,
     );

@@ -110,10 +110,11 @@ export class OffSiteRepository {
 
   /** Lists the system identifiers for which the cluster has off-site data. */
   async databases(cluster: string, signal: AbortSignal): Promise<readonly string[]> {
-    const names = await this.#store.list(`${cluster}/`, signal);
-    return [...new Set(names.map((name) => name.split('/')[1] ?? ''))].filter((name) =>
-      /^\d+$/.test(name),
-    );
+    const folders = new Set<string>();
+    for await (const page of this.#store.listPages(`${cluster}/`, signal)) {
+      for (const { name } of page) folders.add(name.split('/')[1] ?? '');
+    }
+    return [...folders].filter((name) => /^\d+$/.test(name));
   }
 
   async items(base: string, signal: AbortSignal): Promise<RemoteFileMap> {

@@ -6,58 +6,45 @@ import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type BackupWalRange } from './backup';
 import { type BackupFileEntry } from './file-list';
 
-export interface BackupManifest {
-  readonly wal: BackupWalRange;
-  /**
-   * The files in the backup, with paths relative to the data directory. WAL files and the manifest
-   * itself are not listed.
-   */
-  readonly files: readonly BackupFileEntry[];
-}
-
-/** The data needed to write a manifest for a backup that pgswarm creates itself. */
-export interface BackupManifestContent {
+export interface BackupManifestHead {
   readonly majorVersion: number;
   readonly systemIdentifier: string;
-  /** The files in the backup, with paths relative to the data directory. */
-  readonly files: readonly (BackupFileEntry & { readonly modifiedAt: Date })[];
-  readonly wal: readonly BackupWalRange[];
 }
 
 /** The first major version whose manifests contain the system identifier. */
 const MIN_VERSION_WITH_SYSTEM_IDENTIFIER = 17;
 
-interface RawManifest {
-  readonly Files?: readonly {
-    /** The file's path. Absent if the path is not valid UTF-8. */
-    readonly Path?: string;
-    readonly Size: number;
-    readonly 'Checksum-Algorithm'?: string;
-    readonly Checksum?: string;
-  }[];
-  readonly 'WAL-Ranges'?: readonly {
-    readonly Timeline: number;
-    readonly 'Start-LSN': Lsn;
-    readonly 'End-LSN': Lsn;
-  }[];
+interface RawFile {
+  /** The file's path. Absent if the path is not valid UTF-8. */
+  readonly Path?: string;
+  readonly Size: number;
+  readonly 'Checksum-Algorithm'?: string;
+  readonly Checksum?: string;
 }
 
-/** Parses a backup manifest. Throws if it is invalid. */
-export function parseBackupManifest(text: string): BackupManifest {
-  const { Files: files = [], 'WAL-Ranges': ranges = [] } = JSON.parse(text) as RawManifest;
-  const [first, ...others] = ranges;
+interface RawWalRange {
+  readonly Timeline: number;
+  readonly 'Start-LSN': Lsn;
+  readonly 'End-LSN': Lsn;
+}
+
+/**
+ * Parses one line of a manifest, in which PostgreSQL lists one file per line. Returns null unless
+ * the line describes a file with a SHA-256 checksum. The path is relative to the data directory.
+ */
+export function parseManifestFileLine(line: string): BackupFileEntry | null {
+  if (!/^\{ ?"Path":/.test(line)) return null;
+  const file = JSON.parse(line.slice(0, line.lastIndexOf('}') + 1)) as RawFile;
+  const { Path: path, Size: bytes, Checksum: sha256 } = file;
+  return path === undefined || sha256 === undefined || file['Checksum-Algorithm'] !== 'SHA256'
+    ? null
+    : { path, bytes, sha256 };
+}
+
+/** Merges a backup's WAL ranges. There are several if a standby switched timelines during it. */
+export function mergeWalRanges([first, ...others]: readonly BackupWalRange[]): BackupWalRange {
   if (first === undefined) throw new Error('the backup manifest contains no WAL range');
-  // Merge the WAL ranges. A manifest has more than one if a standby switched timelines during the
-  // backup.
-  const wal = others.reduce<BackupWalRange>((all, range) => join(all, walOf(range)), walOf(first));
-  return {
-    wal,
-    files: files.flatMap(({ Path: path, Size: bytes, Checksum: sha256, ...rest }) =>
-      path === undefined || sha256 === undefined || rest['Checksum-Algorithm'] !== 'SHA256'
-        ? []
-        : [{ path, bytes, sha256 }],
-    ),
-  };
+  return others.reduce(join, first);
 }
 
 /** Reads the required WAL range of each timeline from the end of a manifest. */
@@ -65,34 +52,37 @@ export function parseManifestWalRanges(text: string): readonly BackupWalRange[] 
   const end = text.slice(text.lastIndexOf('"WAL-Ranges"'));
   const list = /^"WAL-Ranges":\s*(\[[^\]]*\])/.exec(end)?.[1];
   if (list === undefined) throw new Error('the backup manifest contains no WAL range');
-  return (JSON.parse(list) as NonNullable<RawManifest['WAL-Ranges']>).map(walOf);
+  return (JSON.parse(list) as readonly RawWalRange[]).map(walOf);
 }
 
-/**
- * Renders everything except the final checksum line, which `renderManifestChecksum` produces (manual: "Backup
- * Manifest Format").
- */
-export function renderBackupManifest(content: BackupManifestContent): string {
-  const { majorVersion, systemIdentifier, files, wal } = content;
+/** Renders the text before the first file. The files are separated by a comma and a newline. */
+export function renderManifestHead({ majorVersion, systemIdentifier }: BackupManifestHead): string {
   const head =
     majorVersion < MIN_VERSION_WITH_SYSTEM_IDENTIFIER
       ? '"PostgreSQL-Backup-Manifest-Version": 1'
       : // JSON.stringify cannot write a 64-bit integer exactly.
         `"PostgreSQL-Backup-Manifest-Version": 2,\n"System-Identifier": ${systemIdentifier}`;
-  const lines = files.map(({ path, bytes, sha256, modifiedAt }) =>
-    JSON.stringify({
-      Path: path,
-      Size: bytes,
-      'Last-Modified': `${modifiedAt.toISOString().slice(0, 19).replace('T', ' ')} GMT`,
-      'Checksum-Algorithm': 'SHA256',
-      Checksum: sha256,
-    }),
-  );
+  return `{ ${head},\n"Files": [\n`;
+}
+
+export const renderManifestFile = (
+  { path, bytes, sha256 }: BackupFileEntry,
+  modifiedAt: Date,
+): string =>
+  JSON.stringify({
+    Path: path,
+    Size: bytes,
+    'Last-Modified': `${modifiedAt.toISOString().slice(0, 19).replace('T', ' ')} GMT`,
+    'Checksum-Algorithm': 'SHA256',
+    Checksum: sha256,
+  });
+
+/** Renders the text between the last file and the checksum line. */
+export function renderManifestTail(wal: readonly BackupWalRange[]): string {
   const ranges = wal.map(({ timeline, startLsn, stopLsn }) =>
     JSON.stringify({ Timeline: timeline, 'Start-LSN': startLsn, 'End-LSN': stopLsn }),
   );
-  const list = (rows: readonly string[]): string => `[\n${rows.join(',\n')}\n]`;
-  return `{ ${head},\n"Files": ${list(lines)},\n"WAL-Ranges": ${list(ranges)},\n`;
+  return `\n],\n"WAL-Ranges": [\n${ranges.join(',\n')}\n],\n`;
 }
 
 /**
@@ -101,7 +91,7 @@ export function renderBackupManifest(content: BackupManifestContent): string {
 export const renderManifestChecksum = (sha256: string): string =>
   `"Manifest-Checksum": "${sha256}"}\n`;
 
-const walOf = (range: NonNullable<RawManifest['WAL-Ranges']>[number]): BackupWalRange => ({
+const walOf = (range: RawWalRange): BackupWalRange => ({
   timeline: range.Timeline,
   startLsn: range['Start-LSN'],
   stopLsn: range['End-LSN'],

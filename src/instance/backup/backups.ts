@@ -154,8 +154,8 @@ export class BackupManager {
     return await (await this.#open()).peerBackups.copies.files(id, scope);
   }
 
-  async openFile(id: string, path: string): Promise<BackupFileHandle | null> {
-    return await (await this.#open()).peerBackups.copies.open(id, path);
+  async openFile(id: string, path: string, offset = 0): Promise<BackupFileHandle | null> {
+    return await (await this.#open()).peerBackups.copies.open(id, path, offset);
   }
 
   // ── for readers of a backup ──────────────────────────────────────────────────────────────

@@ -2,7 +2,7 @@
  * Takes a physical backup of a primary or standby with pg_basebackup. It connects over loopback
  * TCP, because the replication role may log in only over TCP.
  */
-import { mkdir, readFile } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { runProgram } from '../../adapters/postgres/programs';
@@ -11,13 +11,12 @@ import {
   listLinkedTablespaces,
   buildTablespaceMappings,
 } from '../../adapters/postgres/tablespaces';
-import { type BackupInstruction } from '../../core/backup/backup';
 import {
   buildPgBasebackupArguments,
   parseBaseBackupProgress,
   getEffectiveBackupCompression,
 } from '../../core/backup/base-backup';
-import { parseBackupManifest, type BackupManifest } from '../../core/backup/manifest';
+import { mergeWalRanges } from '../../core/backup/manifest';
 import { type BackupFileEntry } from '../../core/backup/file-list';
 import {
   MAIN_CONFIG_FILE,
@@ -29,6 +28,7 @@ import {
 } from '../../core/postgres/settings';
 import { BACKUP_CONFIG_DIRECTORY, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE } from './catalogue';
 import { checkWalSpaceReserve } from './disk-space';
+import { readManifestFiles, readManifestWalRanges } from './manifest-file';
 import { type BackupOutput, type BackupContext } from './backup-context';
 
 const LOOPBACK = '127.0.0.1';
@@ -57,14 +57,12 @@ export async function writeBaseBackup(
   const { order, source } = context;
   await runBaseBackup(join(directory, BACKUP_DATA_DIRECTORY), context);
   await saveConfigurationFiles(source.dataDirectory, directory);
-  const manifest = parseBackupManifest(
-    await readFile(join(directory, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE), 'utf8'),
-  );
+  const data = join(directory, BACKUP_DATA_DIRECTORY);
   return {
-    wal: manifest.wal,
+    wal: mergeWalRanges(await readManifestWalRanges(data)),
     format: order.format,
     compression: getEffectiveBackupCompression(order),
-    known: checksumsFromManifest(order, manifest),
+    known: order.format === 'tar' ? new Map() : await checksumsFromManifest(data),
   };
 }
 
@@ -133,15 +131,11 @@ export async function saveConfigurationFiles(
  * Reuses the checksums from the backup manifest. This works for plain-format backups, which store
  * the files unmodified.
  */
-const checksumsFromManifest = (
-  { format }: BackupInstruction,
-  { files }: BackupManifest,
-): ReadonlyMap<string, BackupFileEntry> =>
-  new Map(
-    format === 'tar'
-      ? []
-      : files.map((file) => {
-          const path = join(BACKUP_DATA_DIRECTORY, file.path);
-          return [path, { ...file, path }];
-        }),
-  );
+async function checksumsFromManifest(data: string): Promise<ReadonlyMap<string, BackupFileEntry>> {
+  const known = new Map<string, BackupFileEntry>();
+  for await (const file of readManifestFiles(data)) {
+    const path = join(BACKUP_DATA_DIRECTORY, file.path);
+    known.set(path, { ...file, path });
+  }
+  return known;
+}

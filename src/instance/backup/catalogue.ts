@@ -19,12 +19,13 @@
  */
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { forEachInSlices } from '../../adapters/slices';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import {
   readTextFileIfExists,
   syncDirectory,
   writeFileDurably,
+  writeLargeFileDurably,
 } from '../../adapters/postgres/durable-files';
 import {
   type Backup,
@@ -36,7 +37,7 @@ import { isBackupId } from '../../core/backup/names';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { withFormatVersion } from '../../core/format-version';
-import { parseFileList } from './parse-file-list';
+import { parseFileList, renderFileList } from './file-list-json';
 
 export const BACKUP_DATA_DIRECTORY = 'data';
 export const BACKUP_CONFIG_DIRECTORY = 'configuration';
@@ -57,7 +58,6 @@ const REMOVED = 'removed';
 const WORK_DIRECTORY_PATTERN = /^(backup|copy|verify|restore|removed)-/;
 
 const FORGET_AFTER_MS = 30_000;
-const PATHS_PER_TURN = 10_000;
 
 /** A directory that does not contain a valid backup. */
 export interface BrokenBackup {
@@ -108,7 +108,7 @@ export class BackupCatalogue {
    */
   readonly #fileListCache = new Map<
     string,
-    { paths: ReadonlyMap<string, BackupFileEntry>; expiry: NodeJS.Timeout }
+    { paths: Promise<ReadonlyMap<string, BackupFileEntry>>; expiry: NodeJS.Timeout }
   >();
   /** Damage records that could not be written to the volume, by backup ID. */
   readonly #unsavedDamage = new Map<string, BackupVerification>();
@@ -280,10 +280,7 @@ export class BackupCatalogue {
     list: BackupFileList | null,
   ): Promise<CataloguedBackup> {
     if (list !== null) {
-      await writeFileDurably(
-        join(directory, BACKUP_FILE_LIST_FILENAME),
-        `${JSON.stringify(withFormatVersion(list))}\n`,
-      );
+      await writeLargeFileDurably(join(directory, BACKUP_FILE_LIST_FILENAME), renderFileList(list));
     }
     await writeFileDurably(
       join(directory, BACKUP_METADATA_FILE),
@@ -348,16 +345,27 @@ export class BackupCatalogue {
   async findFileEntry(id: string, path: string): Promise<BackupFileEntry | null> {
     let served = this.#fileListCache.get(id);
     if (served === undefined) {
-      const paths = new Map<string, BackupFileEntry>();
-      for (const file of (await this.readFileList(id)).files) {
-        if (paths.set(file.path, file).size % PATHS_PER_TURN === 0) await nextTurn();
-      }
       const expiry = setTimeout(() => this.#fileListCache.delete(id), FORGET_AFTER_MS).unref();
-      served = { paths, expiry };
+      served = { paths: this.#indexFileList(id), expiry };
       this.#fileListCache.set(id, served);
     }
     served.expiry.refresh();
-    return served.paths.get(path) ?? null;
+    return (await served.paths).get(path) ?? null;
+  }
+
+  async #indexFileList(id: string): Promise<ReadonlyMap<string, BackupFileEntry>> {
+    try {
+      const paths = new Map<string, BackupFileEntry>();
+      await forEachInSlices(
+        (await this.readFileList(id)).files,
+        (file) => void paths.set(file.path, file),
+      );
+      return paths;
+    } catch (error) {
+      clearTimeout(this.#fileListCache.get(id)?.expiry);
+      this.#fileListCache.delete(id);
+      throw error;
+    }
   }
 
   /**

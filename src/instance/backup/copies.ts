@@ -4,12 +4,14 @@
  */
 import { constants } from 'node:fs';
 import { mkdir, open, readFile, realpath, rename } from 'node:fs/promises';
-import { createHash } from 'node:crypto';
 import { dirname, join, sep } from 'node:path';
 import { type Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { forEachConcurrently } from '../../adapters/concurrently';
+import { type BackupFileRequest } from '../../adapters/control/peer-client';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
+import { RetryWindow } from '../../adapters/retry-window';
 import { type Backup, type CataloguedBackup } from '../../core/backup/backup';
 import { parseBackupMetadata } from '../../core/backup/backup-json';
 import { isSafeRelativePath } from '../../core/backup/names';
@@ -28,8 +30,9 @@ import {
   type BackupPin,
 } from './catalogue';
 import { verifyFileChecksum, verifyChecksumWhileStreaming } from './checksums';
+import { downloadFile } from './download-file';
 import { hashFiles } from './list-files';
-import { parseFileList } from './parse-file-list';
+import { parseFileList } from './file-list-json';
 import { requireDiskSpace } from './disk-space';
 
 /** The requests that can be sent to a peer. Both methods throw if the peer does not respond. */
@@ -40,7 +43,7 @@ export interface BackupPeers {
    */
   listFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown>;
   /** Opens a download stream for one file of the peer's backup. */
-  openFile(peer: string, id: string, path: string, signal: AbortSignal): Promise<Readable>;
+  openFile(peer: string, file: BackupFileRequest, signal: AbortSignal): Promise<Readable>;
 }
 
 export interface BackupFileHandle {
@@ -56,11 +59,6 @@ export interface BackupPullOptions {
   readonly onProgress?: () => void;
 }
 
-/**
- * Maximum download attempts per file. Retries recover from broken connections; a file that fails
- * every attempt is considered damaged.
- */
-const ATTEMPTS_MAX = 3;
 const READ_BYTES_MAX = 1024 * 1024;
 
 export class BackupCopier {
@@ -110,17 +108,17 @@ export class BackupCopier {
   }
 
   /**
-   * Opens a file, or returns null if `files` does not list it. Leases the backup until the stream
-   * closes.
+   * Opens a file, or returns null if `files` does not list it. The stream starts at `offset`,
+   * and leases the backup until it closes.
    */
-  async open(id: string, path: string): Promise<BackupFileHandle | null> {
+  async open(id: string, path: string, offset = 0): Promise<BackupFileHandle | null> {
     if (!isSafeRelativePath(path)) return null;
     const lease = await this.#catalogue.lease(id);
     try {
       const directory = lease.chain[0]?.directory ?? '';
       const opened = [BACKUP_FILE_LIST_FILENAME, BACKUP_METADATA_FILE].includes(path)
-        ? await openInside(directory, path)
-        : await this.#openListed(id, path);
+        ? await openInside(directory, path, offset)
+        : await this.#openListed(id, path, offset);
       if (opened === null) lease.release();
       else opened.stream.once('close', () => lease.release());
       return opened;
@@ -130,13 +128,14 @@ export class BackupCopier {
     }
   }
 
-  async #openListed(id: string, path: string): Promise<BackupFileHandle | null> {
+  async #openListed(id: string, path: string, offset: number): Promise<BackupFileHandle | null> {
     const file = await this.#catalogue.findFileEntry(id, path);
     if (file === null) return null;
-    const opened = await openInside(this.#catalogue.folderOf(id), path);
+    const opened = await openInside(this.#catalogue.folderOf(id), path, offset);
     const suspect = (): void => this.#onSuspect(id);
-    if (opened?.bytes !== file.bytes) suspect();
-    if (opened === null) return null;
+    if (opened?.bytes !== file.bytes - offset) suspect();
+    // Only the receiver can verify a resumed transfer.
+    if (opened === null || offset > 0) return opened;
     return { ...opened, stream: verifyChecksumWhileStreaming(opened.stream, file.sha256, suspect) };
   }
 
@@ -183,7 +182,7 @@ export class BackupCopier {
   async describe(peer: string, id: string, signal: AbortSignal): Promise<Backup> {
     return this.#parseMetadata(
       id,
-      await text(await this.#peers.openFile(peer, id, BACKUP_METADATA_FILE, signal)),
+      await text(await this.#peers.openFile(peer, { id, path: BACKUP_METADATA_FILE }, signal)),
     );
   }
 
@@ -294,39 +293,36 @@ export class BackupCopier {
     { directories, files }: BackupFileList,
     options: BackupPullOptions,
   ): Promise<void> {
-    const folders = new Set<string>();
+    const folders = new Map<string, Promise<unknown>>();
     const create = async (folder: string): Promise<void> => {
-      if (folders.has(folder)) return;
-      folders.add(folder);
-      await mkdir(join(directory, folder), { recursive: true, mode: 0o700 });
+      const created =
+        folders.get(folder) ?? mkdir(join(directory, folder), { recursive: true, mode: 0o700 });
+      folders.set(folder, created);
+      await created;
     };
     for (const folder of directories) await create(folder);
-    for (const file of files) {
+    const retries = new RetryWindow();
+    await forEachConcurrently(files, async (file) => {
       await create(dirname(file.path));
-      await this.#copyFile(directory, file, options);
+      await this.#copyFile(directory, file, options, retries);
       options.onProgress?.();
-    }
-    for (const folder of [...folders, '.']) await syncDirectory(join(directory, folder));
+    });
+    for (const folder of [...folders.keys(), '.']) await syncDirectory(join(directory, folder));
   }
 
   async #copyFile(
     directory: string,
     file: BackupFileEntry,
-    options: BackupPullOptions,
+    { peer, id, signal, onProgress = () => undefined }: BackupPullOptions,
+    retries = new RetryWindow(),
   ): Promise<void> {
-    const { peer, id, signal } = options;
-    for (let attempt = 1; ; attempt += 1) {
-      signal.throwIfAborted();
-      try {
-        const stream = await this.#peers.openFile(peer, id, file.path, signal);
-        await receive(stream, join(directory, file.path), file, options).finally(() =>
-          stream.destroy(),
-        );
-        return;
-      } catch (error) {
-        if (attempt === ATTEMPTS_MAX || isLocalDiskError(error)) throw error;
-      }
-    }
+    await downloadFile(join(directory, file.path), file, {
+      openSource: async (offset, limit) =>
+        await this.#peers.openFile(peer, { id, path: file.path, offset }, limit),
+      retries,
+      signal,
+      onProgress,
+    });
   }
 
   /** Parses a backup's metadata file and checks its backup ID and system identifier. */
@@ -359,56 +355,20 @@ export class BackupCopier {
 }
 
 /** Opens a file below `directory`. Returns null if it is missing or its path contains a symlink. */
-async function openInside(directory: string, path: string): Promise<BackupFileHandle | null> {
+async function openInside(
+  directory: string,
+  path: string,
+  start: number,
+): Promise<BackupFileHandle | null> {
   const real = await realpath(join(directory, path)).catch(fallbackIfNotFound(null));
   if (real !== join(await realpath(directory), path) || real.endsWith(sep)) return null;
   const file = await open(real, constants.O_RDONLY | constants.O_NOFOLLOW);
-  const { size: bytes } = await file.stat();
+  const bytes = Math.max(0, (await file.stat()).size - start);
   // Limit the buffer to the file size, because every read allocates a buffer and most database
   // files are small.
   const highWaterMark = Math.min(Math.max(bytes, 1), READ_BYTES_MAX);
-  return { bytes, stream: file.createReadStream({ highWaterMark }) };
-}
-
-/** Writes and syncs a file. Throws unless its size and hash match the file list. */
-async function receive(
-  stream: Readable,
-  path: string,
-  file: BackupFileEntry,
-  { signal, onProgress }: BackupPullOptions,
-): Promise<void> {
-  const hash = createHash('sha256');
-  let bytes = 0;
-  const target = await open(path, 'w', 0o600);
-  const onAbort = (): unknown => stream.destroy(signal.reason as Error);
-  signal.addEventListener('abort', onAbort, { once: true });
-  try {
-    signal.throwIfAborted();
-    for await (const chunk of stream as AsyncIterable<Buffer>) {
-      bytes += chunk.length;
-      if (bytes > file.bytes) break;
-      hash.update(chunk);
-      await target.writeFile(chunk);
-      onProgress?.();
-    }
-    signal.throwIfAborted();
-    await target.sync();
-  } finally {
-    signal.removeEventListener('abort', onAbort);
-    await target.close();
-  }
-  if (bytes === file.bytes && hash.digest('hex') === file.sha256) return;
-  throw damagedCopyError(
-    `the downloaded file ${file.path} does not match its recorded size or checksum`,
-  );
+  return { bytes, stream: file.createReadStream({ start, highWaterMark }) };
 }
 
 const damagedCopyError = (because: string): OperatingError =>
   new OperatingError('refused', 'CopyDamaged', because);
-
-/**
- * Whether the error comes from the local disk, in which case retrying the download is pointless.
- */
-const isLocalDiskError = (error: unknown): boolean =>
-  ['ENOSPC', 'EDQUOT', 'EROFS', 'EIO'].includes((error as NodeJS.ErrnoException).code ?? '') ||
-  /no space left/i.test(errorMessage(error));

@@ -2,6 +2,7 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '../../adapters/postgres/programs';
+import { forEachInSlices } from '../../adapters/slices';
 import { OperatingError } from '../../core/errors';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 
@@ -20,12 +21,17 @@ export async function listFilesWithChecksums(
   signal: AbortSignal,
 ): Promise<BackupFileList> {
   const { directories, files } = await walk(folder, '');
-  const unknown = files.filter((path) => !known.has(path));
+  const unknown: string[] = [];
+  await forEachInSlices(files, (path) => {
+    if (!known.has(path)) unknown.push(path);
+  });
   const hashed = await hashFiles(folder, unknown, signal);
-  return {
-    directories,
-    files: files.flatMap((path) => known.get(path) ?? hashed.get(path) ?? []),
-  };
+  const entries: BackupFileEntry[] = [];
+  await forEachInSlices(files, (path) => {
+    const entry = known.get(path) ?? hashed.get(path);
+    if (entry !== undefined) entries.push(entry);
+  });
+  return { directories, files: entries };
 }
 
 /** Hashes files in child processes, so that the instance manager stays responsive. */
@@ -61,7 +67,7 @@ async function walk(folder: string, subdirectory: string): Promise<DirectoryTree
   const files: string[] = [];
   const entries = await readdir(join(folder, subdirectory), { withFileTypes: true });
   for (const entry of entries.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
-    const path = join(subdirectory, entry.name);
+    const path = subdirectory === '' ? entry.name : `${subdirectory}/${entry.name}`;
     if (entry.isDirectory()) {
       const inner = await walk(folder, path);
       directories.push(path, ...inner.directories);

@@ -50,7 +50,7 @@ export class PeerBackups {
       catalogue,
       {
         listFiles: (peer, id, signal) => peers.listBackupFiles(peer, id, signal),
-        openFile: (peer, id, path, signal) => peers.openBackupFile(peer, { id, path }, signal),
+        openFile: (peer, file, signal) => peers.openBackupFile(peer, file, signal),
       },
       options.onSuspect,
     );

@@ -2,27 +2,25 @@
  * Takes an online file-level backup. Files are cloned almost instantly if the data and archive
  * volumes share a file system with reflink support, and copied otherwise.
  */
-import { createHash } from 'node:crypto';
-import { mkdir, readFile, stat } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isControlFileValid, readControlFields } from '../../adapters/postgres/control-data';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { runProgram } from '../../adapters/postgres/programs';
 import { importTablespaceMap } from '../../adapters/postgres/tablespaces';
+import { forEachInSlices } from '../../adapters/slices';
 import { listSegmentFiles } from '../../core/archive/wal-files';
 import { type BackupWalRange } from '../../core/backup/backup';
-import {
-  parseBackupManifest,
-  renderBackupManifest,
-  renderManifestChecksum,
-} from '../../core/backup/manifest';
+import { type BackupFileEntry } from '../../core/backup/file-list';
+import { mergeWalRanges } from '../../core/backup/manifest';
 import { computeSnapshotWalRanges } from '../../core/backup/snapshot';
 import { timelineHistoryFileName, parseTimelineHistory } from '../../core/replication/timelines';
 import { BackupSession, type BackupStopResult } from './backup-session';
 import { saveConfigurationFiles } from './base-backup';
-import { BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE } from './catalogue';
+import { BACKUP_DATA_DIRECTORY } from './catalogue';
 import { copyDataDirectory, FileCopier, type FileCopierOptions } from './copy-files';
 import { listFilesWithChecksums } from './list-files';
+import { writeManifest } from './manifest-file';
 import { checkWalSpaceReserve } from './disk-space';
 import { type BackupOutput, type BackupContext } from './backup-context';
 
@@ -48,10 +46,9 @@ export async function writeSnapshot(
   await mkdir(data, { mode: 0o700 });
   const ranges = await copyRunningServer(data, context);
   await saveConfigurationFiles(source.dataDirectory, directory);
-  const known = await writeManifest(data, ranges, context);
+  const known = await describeSnapshot(data, ranges, context);
   await runProgram('initdb', ['--sync-only', '-D', data], { binDirectory, signal });
-  const { wal } = parseBackupManifest(await readFile(join(data, BACKUP_MANIFEST_FILE), 'utf8'));
-  return { wal, format: 'plain', compression: 'none', known };
+  return { wal: mergeWalRanges(ranges), format: 'plain', compression: 'none', known };
 }
 
 async function copyRunningServer(
@@ -126,27 +123,25 @@ async function copyWal(
   return ranges;
 }
 
-/** Writes a manifest in PostgreSQL's format, so that pg_verifybackup can check the backup. */
-async function writeManifest(
+/** Hashes the files, writes the manifest, and returns the checksums by path in the backup. */
+async function describeSnapshot(
   data: string,
   wal: readonly BackupWalRange[],
   { source, catalogue, signal }: BackupContext,
 ): Promise<BackupOutput['known']> {
-  const { files } = await listFilesWithChecksums(data, new Map(), signal);
-  const dated = await Promise.all(
-    files
-      .filter(({ path }) => !path.startsWith(`${WAL}/`))
-      .map(async (file) => ({ ...file, modifiedAt: (await stat(join(data, file.path))).mtime })),
-  );
+  const files: BackupFileEntry[] = [];
+  const known = new Map<string, BackupFileEntry>();
+  await forEachInSlices((await listFilesWithChecksums(data, new Map(), signal)).files, (file) => {
+    if (!file.path.startsWith(`${WAL}/`)) files.push(file);
+    const path = join(BACKUP_DATA_DIRECTORY, file.path);
+    known.set(path, { ...file, path });
+  });
   const { systemIdentifier } = catalogue;
-  const { majorVersion } = source.machine;
-  const text = renderBackupManifest({ majorVersion, systemIdentifier, files: dated, wal });
-  const checksumLine = renderManifestChecksum(createHash('sha256').update(text).digest('hex'));
-  await writeFileDurably(join(data, BACKUP_MANIFEST_FILE), `${text}${checksumLine}`);
-  return new Map(
-    files.map((file) => {
-      const path = join(BACKUP_DATA_DIRECTORY, file.path);
-      return [path, { ...file, path }];
-    }),
-  );
+  await writeManifest(data, {
+    majorVersion: source.machine.majorVersion,
+    systemIdentifier,
+    files,
+    wal,
+  });
+  return known;
 }

@@ -25,7 +25,8 @@ import { requireDiskSpace } from './disk-space';
 import { writeSnapshot } from './snapshot';
 import { type BackupOutput, type TakeBackupOptions, type BackupContext } from './backup-context';
 
-const FACTS_TIMEOUT_MS = 60_000;
+/** The database size query reads the attributes of every file and reports no progress. */
+const FACTS_TIMEOUT_MS = 15 * 60_000;
 /** The file that is cloned to test for reflink support. It is small and always exists. */
 const VERSION_FILE = 'PG_VERSION';
 

@@ -3,7 +3,6 @@
  * backups are extracted first, because PostgreSQL 17 verifies only directories. A dump is verified
  * by restoring it.
  */
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '../../adapters/postgres/programs';
 import {
@@ -15,7 +14,6 @@ import {
   type BackupWalRange,
   type BackupVerification,
 } from '../../core/backup/backup';
-import { parseManifestWalRanges } from '../../core/backup/manifest';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { compareLsn } from '../../core/postgres/lsn';
 import { type ServerEnvironment } from '../../core/postgres/settings';
@@ -23,6 +21,7 @@ import { trimTrailingPageHeader } from '../../core/postgres/wal-page';
 import { BACKUP_DATA_DIRECTORY, type BackupCatalogue, type StoredBackup } from './catalogue';
 import { summarizeProgramErrors, explainBackupFailure } from './failures';
 import { hashFiles, HASH_BATCH_SIZE } from './list-files';
+import { readManifestWalRanges } from './manifest-file';
 import { verifyDump } from './verify-dump';
 import { requireDiskSpace } from './disk-space';
 import { estimateUnpackedBytes, unpackSingleBackup } from './unpack';
@@ -132,8 +131,9 @@ export async function compareWithManifest(
   try {
     const files = ['--quiet', '--no-parse-wal', ...IGNORE_ARGUMENTS, directory];
     await runProgram('pg_verifybackup', files, options);
-    const manifest = await readFile(join(directory, 'backup_manifest'), 'utf8');
-    for (const range of parseManifestWalRanges(manifest)) await readWal(directory, range, options);
+    for (const range of await readManifestWalRanges(directory)) {
+      await readWal(directory, range, options);
+    }
     return null;
   } catch (error) {
     const isProgramError = error instanceof OperatingError && /^pg_\w+: /.test(error.message);

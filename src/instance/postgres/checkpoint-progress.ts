@@ -40,7 +40,8 @@ export async function awaitWhileProgressing(
     };
     const sample = async (): Promise<void> => {
       isSampling = true;
-      const hasProgressed = await monitor.hasProgressed();
+      // If the checkpointer cannot be observed, the wait ends at the limit, which the caller reports.
+      const hasProgressed = await monitor.hasProgressed().catch(() => false);
       isSampling = false;
       if (hasProgressed) progressedAtMs = performance.now();
       if (!isOver) monitor.onSample(hasProgressed);

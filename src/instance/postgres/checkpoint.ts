@@ -77,6 +77,8 @@ async function checkpointUntilShort(
     const beganAtMs = performance.now();
     await runCheckpoint(context, connection);
     durationsMs.push(Math.round(performance.now() - beganAtMs));
+    // A container that is stopping has only a limited time for the switchover.
+    if (context.state.values.isLeaving) break;
   }
   if (durationsMs.length > 1) context.log.info('Repeated the checkpoint', { durationsMs });
 }

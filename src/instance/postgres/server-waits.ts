@@ -11,7 +11,7 @@ const POLL_MS = 2;
  * with the promotion for CPU time.
  */
 const PROMOTED_POLL_MS = 8;
-/** The timeout is long because a promotion first replays all received WAL. */
+/** The longest time without progress. A promotion first replays all received WAL. */
 const PROMOTION_TIMEOUT_MS = 60_000;
 export const QUERY_TIMEOUT_MS = 5000;
 const SETTING_RELOAD_TIMEOUT_MS = 2000;
@@ -23,15 +23,21 @@ export async function waitForPromotion(
   connection: LocalConnection,
   check: () => void,
 ): Promise<void> {
-  const deadlineMs = performance.now() + PROMOTION_TIMEOUT_MS;
+  let deadlineMs = Infinity;
+  let replayedLsn: string | null | undefined;
   for (;;) {
-    const [row] = await connection.query<{ is_standby: boolean }>(IS_STANDBY_SQL, {
-      timeoutMs: QUERY_TIMEOUT_MS,
-    });
+    const [row] = await connection.query<{ is_standby: boolean; replayed_lsn: string | null }>(
+      IS_STANDBY_SQL,
+      {
+        timeoutMs: QUERY_TIMEOUT_MS,
+      },
+    );
     check();
     if (row?.is_standby === false) return;
+    if (row?.replayed_lsn !== replayedLsn) deadlineMs = performance.now() + PROMOTION_TIMEOUT_MS;
+    replayedLsn = row?.replayed_lsn;
     if (performance.now() > deadlineMs) {
-      const message = `timed out after ${PROMOTION_TIMEOUT_MS / 1000} s waiting for the promotion to complete`;
+      const message = `the promotion has made no progress for ${PROMOTION_TIMEOUT_MS / 1000} s`;
       throw new OperatingError('transient', 'PromotionSlow', message);
     }
     await sleep(PROMOTED_POLL_MS);

@@ -3,6 +3,7 @@
  * of an archive volume. Both restores and restore drills use this module, which depends only on the
  * store and the keys.
  */
+import { RetryWindow } from '../../adapters/retry-window';
 import { createRemainingTimeEstimator } from '../../adapters/remaining-time';
 import { type Log } from '../../adapters/log';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
@@ -66,7 +67,7 @@ export async function downloadOffSiteArchive(
 }
 
 /**
- * Resumes a failed download for as long as it makes progress. This is in addition to the store
+ * Resumes a failed download for as long as it makes progress, and waits out short outages. This is in addition to the store
  * client's retries of individual requests.
  */
 async function fetchWithRetries(
@@ -74,8 +75,10 @@ async function fetchWithRetries(
   options: ArchiveDownloadOptions,
 ): Promise<DownloadedArchive> {
   let furthest = 0;
+  const retries = new RetryWindow();
   const estimate = createRemainingTimeEstimator();
   const onParts = (done: number, total: number): void => {
+    if (done > furthest) retries.recordProgress();
     furthest = Math.max(furthest, done);
     const percent = Math.floor((100 * done) / total);
     const megabytes = Math.ceil((total * UPLOAD_PART_SIZE_BYTES) / 1024 ** 2);
@@ -91,7 +94,9 @@ async function fetchWithRetries(
       options.signal.throwIfAborted();
       const isTransient = error instanceof OperatingError && error.kind === 'transient';
       const mayRelist = hasErrorCode(error, 'RemoteGone') && attempt < MAX_STORE_LISTINGS;
-      if (!mayRelist && !(isTransient && furthest > before)) throw error;
+      const mayResume =
+        isTransient && (furthest > before || (!mayRelist && (await retries.wait(options.signal))));
+      if (!mayRelist && !mayResume) throw error;
       options.log.warn('Resuming the download after an error', { error: errorMessage(error) });
     }
   }

@@ -2,6 +2,7 @@
  * Uploads backups and WAL files in parts, several parts at a time, and resumes interrupted uploads.
  */
 import { splitIntoParts } from '../../adapters/remote/split-parts';
+import { RetryWindow } from '../../adapters/retry-window';
 import { OperatingError } from '../../core/errors';
 import { BACKUPS_PREFIX } from '../../core/remote/items';
 import { type UploadPart } from '../../core/remote/parts';
@@ -20,6 +21,7 @@ interface Upload {
   readonly run: string;
   /** The parts that this process has uploaded or verified against the local data. */
   readonly verified: Set<number>;
+  readonly retries: RetryWindow;
 }
 
 /**
@@ -41,7 +43,11 @@ export class MultipartUploader {
     chunks: AsyncIterable<Buffer>,
     work: TransferRunContext,
   ): Promise<void> {
-    const upload = this.#interrupted.get(item) ?? { run: this.#runFor(item), verified: new Set() };
+    const { run, verified } = this.#interrupted.get(item) ?? {
+      run: this.#runFor(item),
+      verified: new Set<number>(),
+    };
+    const upload = { run, verified, retries: new RetryWindow() };
     this.#interrupted.set(item, upload);
     const inFlight = new Set<Promise<void>>();
     const errors: unknown[] = [];
@@ -90,14 +96,14 @@ export class MultipartUploader {
   async #send(
     part: UploadPart,
     bytes: Buffer,
-    { verified }: Upload,
+    { verified, retries }: Upload,
     work: TransferRunContext,
   ): Promise<void> {
     work.signal.throwIfAborted();
     const { index, remote, base } = this.#location;
     const run = index.find(part.item, part.run);
     if (run === undefined || !hasUploadPart(run, part.index)) {
-      await this.#location.put(part, bytes, work);
+      await this.#put(part, bytes, retries, work);
     } else if (!verified.has(part.index)) {
       // Compare the stored part with the source. An earlier attempt may have uploaded damaged data,
       // because a checksum error is detected only at the end of a file.
@@ -107,6 +113,27 @@ export class MultipartUploader {
       }
     }
     verified.add(part.index);
+    retries.recordProgress();
     work.progress();
+  }
+
+  /** Waits out a short outage during a backup upload, because resuming rereads the whole backup. */
+  async #put(
+    part: UploadPart,
+    bytes: Buffer,
+    retries: RetryWindow,
+    work: TransferRunContext,
+  ): Promise<void> {
+    for (;;) {
+      try {
+        await this.#location.put(part, bytes, work);
+        return;
+      } catch (error) {
+        const isTransient = error instanceof OperatingError && error.kind === 'transient';
+        const mayWait = isTransient && part.item.startsWith(BACKUPS_PREFIX);
+        // No progress is reported meanwhile, so a longer outage shows up as a stalled worker.
+        if (!mayWait || !(await retries.wait(work.signal))) throw error;
+      }
+    }
   }
 }

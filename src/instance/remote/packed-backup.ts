@@ -60,9 +60,7 @@ const byName = (a: string, b: string): number => (a < b ? -1 : 1);
 
 const sortedList = ({ directories, files }: BackupFileList): BackupFileList => ({
   directories: directories.toSorted(byName),
-  files: files
-    .map(({ path, bytes, sha256 }) => ({ path, bytes, sha256 }))
-    .toSorted((a, b) => byName(a.path, b.path)),
+  files: files.toSorted((a, b) => byName(a.path, b.path)),
 });
 
 /** Timestamps and ownership are fixed, because they differ between copies of the same backup. */

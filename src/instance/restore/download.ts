@@ -17,7 +17,7 @@ import { type DownloadPlan } from '../../core/remote/choose';
 import { UPLOAD_PART_SIZE_BYTES, type UploadPart } from '../../core/remote/parts';
 import { requireDiskSpace } from '../backup/disk-space';
 import { unpackBackupStream } from '../remote/packed-backup';
-import { forEachConcurrently } from './concurrently';
+import { forEachConcurrently } from '../../adapters/concurrently';
 import { listUploadParts, writeAtomically, type OffSiteStoreReader } from './store-reader';
 
 export interface RestoreDownloadOptions {
@@ -149,7 +149,7 @@ async function downloadBackup(
     await rename(unpacking, target);
     await syncDirectory(dirname(target));
   });
-  await rm(spool, { recursive: true, force: true });
+  await removeLargeTree(spool);
 }
 
 async function* consume(paths: readonly string[], signal: AbortSignal): AsyncGenerator<Buffer> {

@@ -10,7 +10,7 @@ import {
   type StoreListing,
 } from '../../core/remote/listing';
 import { isRemoteFileAvailable } from '../../core/remote/stored-database';
-import { forEachConcurrently } from './concurrently';
+import { forEachConcurrently } from '../../adapters/concurrently';
 import { listUploadParts, OffSiteStoreReader, type StoreLocation } from './store-reader';
 
 export async function listOffSiteStoreContents(

@@ -4,10 +4,7 @@
  */
 import { join } from 'node:path';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
-import {
-  openOffSiteRepository,
-  type OffSiteRepositoryOptions,
-} from '../../adapters/remote/off-site-repository';
+import { type OffSiteRepositoryOptions } from '../../adapters/remote/off-site-repository';
 import { type Log } from '../../adapters/log';
 import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { OperatingError } from '../../core/errors';
@@ -15,7 +12,8 @@ import { type UploadPart } from '../../core/remote/parts';
 import { type RemoteArchiveSpec } from '../../core/remote/spec';
 import { type ScratchRestoreInstruction } from '../../core/restore/scratch-restore';
 import { type Archive } from '../archive/archive';
-import { downloadOffSiteArchive, addCorruptionDetails } from '../remote/fetch-archive';
+import { addCorruptionDetails } from '../remote/fetch-archive';
+import { downloadInThread } from '../remote/fetch-in-thread';
 import { assertCaughtUpWithPrimary, retryUntilCaughtUp } from './catch-up';
 import { scratchRootDirectory } from './scratch-copy';
 import { createRestoreSourceError, SourceArchive } from './source-archive';
@@ -49,7 +47,7 @@ export async function withOffSiteSource<T>(
   { spec, primary, damaged, signal, onProgress }: DownloadContext,
   work: (source: SourceArchive) => Promise<T>,
 ): Promise<T> {
-  const { cluster, archiveVolume, archive, log, ...repositoryOptions } = options;
+  const { cluster, archiveVolume, archive, log } = options;
   if (spec === undefined) {
     const message = 'could not restore from the off-site store: spec.archive.remote is not set';
     throw new OperatingError('refused', 'RemoteMissing', message);
@@ -58,16 +56,10 @@ export async function withOffSiteSource<T>(
   const directory = join(scratchRootDirectory(archiveVolume), 'fetched');
   const spoolDirectory = join(scratchRootDirectory(archiveVolume), 'fetched-wal');
   try {
-    const remote = await openOffSiteRepository({ ...repositoryOptions, spec });
+    const { secretsDirectory, volume } = options;
+    const request = { order, directory, repository: { spec, secretsDirectory, volume } };
     await retryUntilCaughtUp(async () => {
-      const fetched = await downloadOffSiteArchive(order, {
-        remote,
-        directory,
-        signal,
-        onProgress,
-        log,
-        damaged,
-      });
+      const fetched = await downloadInThread(request, { signal, onProgress, log, damaged });
       if (fetched.systemIdentifier !== archive.database?.systemIdentifier) {
         const because = `the only usable backups belong to an earlier cluster with the same name (system identifier ${fetched.systemIdentifier}). Take a backup and wait until it is uploaded`;
         throw createRestoreSourceError(order, 'SourceEmpty', because);

@@ -6,6 +6,8 @@
 import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { createCheckpointerProbe } from '../../adapters/postgres/checkpointer';
+import { awaitWhileProgressing } from '../postgres/checkpoint-progress';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { parseControlData, readControlFields } from '../../adapters/postgres/control-data';
@@ -100,11 +102,8 @@ const PORT = 5432;
 const POLL_MS = 100;
 const QUERY_MAX_MS = 10_000;
 const STOP_MAX_MS = 3000;
-/**
- * The timeout is long because the shutdown checkpoint must write all buffers that replay has
- * dirtied.
- */
-const CLEAN_SHUTDOWN_TIMEOUT_MS = 10 * 60_000;
+/** How long the shutdown checkpoint may make no progress. */
+const CLEAN_SHUTDOWN_STALL_MS = 10 * 60_000;
 /** How long to wait for log lines that are still in transit or buffered pending a DETAIL line. */
 const LOG_SETTLES_MS = 50;
 /**
@@ -203,7 +202,13 @@ export class ScratchServer {
     const { scratch, socketDirectory, binDirectory } = this.#options;
     this.connection.close();
     this.#postmaster?.signal('SIGINT');
-    await this.#postmaster?.exitsWithin(CLEAN_SHUTDOWN_TIMEOUT_MS);
+    const monitor = {
+      hasProgressed: createCheckpointerProbe(scratch.dataDirectory),
+      onSample: () => undefined,
+    };
+    await awaitWhileProgressing(this.#postmaster?.exited ?? Promise.resolve(), monitor, {
+      stallMs: CLEAN_SHUTDOWN_STALL_MS,
+    });
     await this.stop();
     this.#watchdog.close();
     await rm(socketDirectory, { recursive: true, force: true });

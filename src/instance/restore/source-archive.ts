@@ -178,7 +178,7 @@ export class SourceArchive {
             DEFAULT_WAL_SEGMENT_BYTES,
           ),
         ),
-      ...[...this.#store.files()]
+      ...this.#store.otherFiles
         .filter(({ file }) => file.kind !== 'segment')
         .map(({ file }) =>
           walPositionFromFile(file, `the archive contains ${formatWalFileName(file)}`, 0),

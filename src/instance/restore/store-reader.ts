@@ -36,7 +36,7 @@ import {
 import { parseTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';
 import { extractWalFile } from '../archive/extract';
 import { verifyDownloadedWalChecksum } from '../remote/wal-checksum';
-import { forEachConcurrently } from './concurrently';
+import { forEachConcurrently } from '../../adapters/concurrently';
 
 export interface StoreLocation {
   readonly remote: OffSiteRepository;

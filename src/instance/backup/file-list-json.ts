@@ -1,10 +1,11 @@
-/** Parses `files.json` in slices, so that a long list cannot delay heartbeats and lease renewals. */
+/** Parses and renders `files.json` in slices, so that a long list cannot delay lease renewals. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import {
   parseBackupFileList,
   type BackupFileEntry,
   type BackupFileList,
 } from '../../core/backup/file-list';
+import { withFormatVersion } from '../../core/format-version';
 
 const SLICE_LENGTH = 256 * 1024;
 /**
@@ -12,6 +13,20 @@ const SLICE_LENGTH = 256 * 1024;
  * would be escaped there.
  */
 const BOUNDARY = ',{"path":';
+
+const FILES_PER_SLICE = 2000;
+
+/** Yields the text of `files.json`, which is a single line. */
+export function* renderFileList({ directories, files }: BackupFileList): Generator<string> {
+  const [head, tail] = JSON.stringify(withFormatVersion({ directories, files: [] })).split(
+    '"files":[]',
+  );
+  yield `${head ?? ''}"files":[`;
+  for (let at = 0; at < files.length; at += FILES_PER_SLICE) {
+    yield `${at === 0 ? '' : ','}${JSON.stringify(files.slice(at, at + FILES_PER_SLICE)).slice(1, -1)}`;
+  }
+  yield `]${tail ?? ''}\n`;
+}
 
 /** Parses a backup's file list. Returns an error message if the list is invalid. */
 export async function parseFileList(text: string): Promise<BackupFileList | string> {

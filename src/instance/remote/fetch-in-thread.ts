@@ -1,0 +1,73 @@
+/**
+ * Runs an off-site download in a worker thread. Planning the download takes seconds for a store with
+ * a million segments, which would cost a running primary its lease.
+ */
+import { extname, join } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import { type OffSiteRepositoryOptions } from '../../adapters/remote/off-site-repository';
+import { OperatingError } from '../../core/errors';
+import { type UploadPart } from '../../core/remote/parts';
+import { type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
+import { type ArchiveDownloadOptions, type DownloadedArchive } from './fetch-archive';
+
+export interface FetchRequest {
+  readonly order: BootstrapRestoreConfig;
+  readonly repository: OffSiteRepositoryOptions;
+  readonly directory: string;
+}
+
+export type FetchResult = Omit<DownloadedArchive, 'damaged'>;
+
+export type FetchMessage =
+  | { readonly kind: 'progress'; readonly message: string }
+  | { readonly kind: 'warning'; readonly message: string; readonly fields: object }
+  | {
+      readonly kind: 'finished';
+      readonly damaged: ReadonlyMap<string, UploadPart>;
+      readonly outcome:
+        | { readonly result: FetchResult }
+        | { readonly error: Pick<OperatingError, 'kind' | 'code' | 'message'> }
+        | { readonly failure: unknown };
+    };
+
+const PROGRAM = join(__dirname, `fetch-thread${extname(__filename)}`);
+/** When running from source, the thread needs a TypeScript loader unless it inherits one. */
+const LOADER =
+  PROGRAM.endsWith('.ts') && process.execArgv.length === 0
+    ? { execArgv: ['--require', 'ts-node/register/transpile-only'] }
+    : {};
+
+/** Like `downloadOffSiteArchive`. Returns only after the thread has stopped writing files. */
+export async function downloadInThread(
+  request: FetchRequest,
+  { signal, onProgress, log, damaged }: Omit<ArchiveDownloadOptions, 'remote' | 'directory'>,
+): Promise<FetchResult> {
+  signal.throwIfAborted();
+  const thread = new Worker(PROGRAM, { workerData: request, ...LOADER });
+  const abort = (): void => thread.postMessage('abort');
+  signal.addEventListener('abort', abort, { once: true });
+  try {
+    const finished = await new Promise<Extract<FetchMessage, { kind: 'finished' }>>(
+      (resolve, reject) => {
+        thread.on('message', (message: FetchMessage) => {
+          if (message.kind === 'progress') onProgress(message.message);
+          else if (message.kind === 'warning') log.warn(message.message, message.fields);
+          else resolve(message);
+        });
+        thread.on('error', reject);
+        thread.on('exit', (code) =>
+          reject(new Error(`the download thread exited with code ${code}`)),
+        );
+      },
+    );
+    for (const [name, part] of finished.damaged) damaged?.set(name, part);
+    signal.throwIfAborted();
+    const { outcome } = finished;
+    if ('result' in outcome) return outcome.result;
+    if ('failure' in outcome) throw outcome.failure;
+    throw new OperatingError(outcome.error.kind, outcome.error.code, outcome.error.message);
+  } finally {
+    signal.removeEventListener('abort', abort);
+    await thread.terminate();
+  }
+}
