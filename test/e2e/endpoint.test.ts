@@ -13,6 +13,7 @@ const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
 const MORE = `  endpoint: { pooling: transaction, readOnlyPort: 6433 }
   replication: { synchronous: { number: 1 } }
 `;
+const ENDPOINT = 'pgswarm-orders-rw';
 const CLIENTS = 16;
 const SWITCHOVERS = 4;
 
@@ -21,8 +22,8 @@ describeInTurn(2, 'the endpoint of a pair', function () {
   let deployment: Deployment;
   let uri: string;
 
-  const declare = async (primary: string): Promise<void> => {
-    const text = PAIR.replace(/^( {2}primary: ).*$/m, `$1${primary}`) + MORE;
+  const declare = async (primary: string, more = MORE): Promise<void> => {
+    const text = PAIR.replace(/^( {2}primary: ).*$/m, `$1${primary}`) + more;
     await deployment.mustPgswarm('apply', '-f', deployment.file('p.yaml', text), '--wait=120');
   };
 
@@ -95,6 +96,37 @@ describeInTurn(2, 'the endpoint of a pair', function () {
       }
     });
     expect(clients.flatMap(({ errors }) => errors)).to.deep.equal([]);
+  });
+
+  it('keeps sessions open if the servers are slow to answer one status query', async () => {
+    await declare('pg1', MORE.replace('transaction', 'session'));
+    await deployment.ready(CLUSTER, 'pg1');
+    const clients = [uri, uri.replace(':6432', ':6433')].map((each) => new Client(each));
+    const backends = async () =>
+      await Promise.all(
+        clients.map(async (each) => (await each.query<object>('select pg_backend_pid()')).rows),
+      );
+    const logs = async (): Promise<number> =>
+      (await deployment.logs(ENDPOINT)).split('Pausing client').length;
+    try {
+      for (const client of clients) await client.on('error', () => undefined).connect();
+      const [before, pauses] = [await backends(), await logs()];
+      for (const server of ['pg1', 'pg2']) {
+        const pids = "select pid from pg_stat_activity where application_name = 'pgswarm'";
+        const list = (await deployment.asSuperuser(CLUSTER, server, pids)).replaceAll('\n', ' ');
+        await deployment.inside(`pgswarm-orders-${server}`, [
+          'sh',
+          '-c',
+          `kill -STOP ${list}; sleep 3.5; kill -CONT ${list}`,
+        ]);
+        await deployment.ready(CLUSTER, 'pg1');
+      }
+      expect(await logs()).to.be.above(pauses);
+      expect(await backends()).to.deep.equal(before);
+    } finally {
+      await Promise.all(clients.map(async (each) => await each.end()));
+      await declare('pg1');
+    }
   });
 
   it('routes to the new primary after a failover, with at most two errors per client', async () => {

@@ -1,6 +1,7 @@
 /** The compact structures that hold the names of a million segments. */
 import { expect } from 'chai';
 import fc from 'fast-check';
+import { SegmentTable } from '../../src/core/archive/segment-table';
 import { formatSegmentName } from '../../src/core/archive/wal-files';
 import { WalNameSet } from '../../src/core/archive/wal-name-set';
 import { OffSiteStoreIndex } from '../../src/core/remote/store-index';
@@ -55,6 +56,23 @@ describe('the table of off-site uploads', () => {
       );
     });
     fc.assert(property, { seed: 1, numRuns: 300 });
+  });
+});
+
+describe('two tables that share memory', () => {
+  it('can still be changed independently', () => {
+    const [one, other] = [new SegmentTable(1), new SegmentTable(1)];
+    const names = [1, 2].map((number) => segmentName(number));
+    for (const table of [one, other]) for (const name of names) table.set(name, Buffer.from([7]));
+    other.shareWith(one, names[0]!);
+    expect(other.get(names[0]!)?.buffer).to.equal(one.get(names[0]!)?.buffer);
+    one.delete(names[0]!);
+    other.set(names[1]!, Buffer.from([8]));
+    const contents = [one, other].map((table) => names.map((name) => table.get(name)?.[0]));
+    expect(contents).to.deep.equal([
+      [undefined, 7],
+      [7, 8],
+    ]);
   });
 });
 

@@ -33,7 +33,8 @@ const MAX_ATTEMPTS = 5;
  * each stalled attempt lasts until the idle timeout.
  */
 const MAX_STALLS = 2;
-const PAGE_SIZE = 1000;
+/** The SDK parses a page in one piece. A full page of 1,000 keys can block for over 100 ms. */
+const PAGE_SIZE = 500;
 
 interface Cursor {
   readonly ContinuationToken?: string;

@@ -36,6 +36,8 @@ interface Group {
   /** Rows sorted by key, followed by unused space. */
   rows: Buffer;
   usedBytes: number;
+  /** Whether another table uses the same buffer, which must then be copied before a change. */
+  isShared?: boolean;
 }
 
 export class SegmentTable {
@@ -58,6 +60,7 @@ export class SegmentTable {
   set(name: string, record: Buffer): void {
     const group = this.#groups.get(groupOf(name)) ?? { rows: Buffer.alloc(0), usedBytes: 0 };
     this.#groups.set(groupOf(name), group);
+    unshare(group);
     const { at, isFound } = this.#search(group, keyOf(name));
     if (!isFound) {
       if (group.usedBytes === group.rows.length) {
@@ -77,9 +80,18 @@ export class SegmentTable {
     if (group === undefined) return;
     const { at, isFound } = this.#search(group, keyOf(name));
     if (!isFound) return;
+    unshare(group);
     group.rows.copyWithin(at, at + this.#rowBytes, group.usedBytes);
     group.usedBytes -= this.#rowBytes;
     if (group.usedBytes === 0) this.#groups.delete(groupOf(name));
+  }
+
+  /** Saves memory by using `other`'s buffer for the name's group, if its contents are the same. */
+  shareWith(other: SegmentTable, name: string): void {
+    const [own, theirs] = [this.#groups.get(groupOf(name)), other.#groups.get(groupOf(name))];
+    if (own === undefined || own.usedBytes !== theirs?.usedBytes) return;
+    if (own.rows.compare(theirs.rows, 0, own.usedBytes, 0, own.usedBytes) !== 0) return;
+    [own.rows, own.isShared, theirs.isShared] = [theirs.rows, true, true];
   }
 
   /** The distinct prefixes of 16 characters, unordered. */
@@ -108,6 +120,10 @@ export class SegmentTable {
     const at = low * this.#rowBytes;
     return { at, isFound: at < usedBytes && rows.readUInt16BE(at) === key };
   }
+}
+
+function unshare(group: Group): void {
+  if (group.isShared === true) [group.rows, group.isShared] = [Buffer.from(group.rows), false];
 }
 
 const groupOf = (name: string): string => name.slice(0, GROUP_LENGTH);

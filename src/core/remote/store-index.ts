@@ -123,6 +123,11 @@ export class OffSiteStoreIndex {
     this.#store({ ...run, ...final, ...withPart(run, index) });
   }
 
+  /** Shares memory with the index that this one will replace, after a part has been added. */
+  shareWith(previous: OffSiteStoreIndex, { item }: UploadPart): void {
+    this.#entries.shareWith(previous.#entries, getRemoteFileIndexKey(item));
+  }
+
   /** Removes a part from the index. The caller must call `summarize` afterwards. */
   remove({ item, run: id, index }: UploadPart): void {
     const run = this.find(item, id);

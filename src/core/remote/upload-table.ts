@@ -62,6 +62,11 @@ export class UploadTable {
     else this.#other.delete(entry);
   }
 
+  /** Shares memory with an earlier table if the entries near this one are the same in both. */
+  shareWith(previous: UploadTable, entry: string): void {
+    this.#packed.shareWith(previous.#packed, entry);
+  }
+
   /** Yields the entries in ascending order. Entries that change meanwhile may be skipped. */
   *keys(): Generator<string> {
     const other = [...this.#other.keys()].sort().reverse();

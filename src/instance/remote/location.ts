@@ -124,6 +124,7 @@ export class OffSiteLocation {
           const known = this.#index.find(part.item, part.run);
           const key = known?.damagedPart === null ? known.key : null;
           index.add(part, key ?? this.remote.keyOfRun(part.run));
+          if (known !== undefined) index.shareWith(this.#index, part);
           check.queueIfSuspect(part, known);
         });
       }

@@ -39,7 +39,6 @@ const hashOf = (text: string): string =>
   truncateFileHash(createHash('sha256').update(text).digest('hex'));
 
 export async function* measureArchive({ factors }: SizeOptions): AsyncIterable<Row> {
-  await run(['npm', 'run', 'build'], { cwd: repository });
   const baseline = await measure(SEGMENTS_PER_TIMELINE);
   const { megabytes, delayMs, msPerSegment } = baseline;
   yield {

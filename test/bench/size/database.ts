@@ -12,6 +12,9 @@ export const SCALE_PER_GIGABYTE = 68;
 /** How long the load dirties buffers before each switchover or crash. */
 const WARM_UP_MS = 15_000;
 
+/** A busy server usually crashes during a spread checkpoint, which is the hard case for a rewind. */
+const START_SPREAD_CHECKPOINT = `timeout 2 psql -h /run/pgswarm -U postgres -c "select pg_backup_start('')" || true`;
+
 export async function* measureDatabase({
   lab,
   factors,
@@ -73,8 +76,12 @@ async function crashRepeatedly(
   try {
     for (let count = 1; count <= crashes; count += 1) {
       await running.busy();
+      const primary = (await cluster.whole()).primary ?? '';
+      // Without this, each rewind would go back to the checkpoint before the first crash.
+      await cluster.sql(primary, 'checkpoint');
       await pause(WARM_UP_MS);
       await cluster.caughtUp();
+      await cluster.inside(primary, ['sh', '-c', START_SPREAD_CHECKPOINT]);
       await step(`crash ${count}`, async () => await cluster.crashPrimary());
       // Swarm keeps only the last few containers, so read the logs each time.
       for (const line of (await cluster.logs('pg1'))

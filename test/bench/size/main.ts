@@ -3,6 +3,8 @@
  * size and at ten times that size, together with its baseline.
  */
 import { Command, Option } from 'commander';
+import { run } from '../../lab/shell';
+import { repository } from '../../lab/stage';
 import { table } from '../table';
 import { measureArchive } from './archive';
 import { measureBackups } from './backup';
@@ -49,6 +51,7 @@ async function main({
   only,
   ...options
 }: SizeOptions & { only: readonly string[] }): Promise<boolean> {
+  await run(['npm', 'run', 'build'], { cwd: repository });
   const rows: Row[] = [];
   for (const name of only) {
     try {

@@ -2,7 +2,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 
-const PAGE_SIZE = 1000;
 /** The listed size of an object that has no content here. */
 const SYNTHETIC_BYTES = 1000;
 
@@ -13,18 +12,17 @@ export function createSyntheticStore(synthetic: readonly string[]): Server {
     const prefix = query.get('prefix') ?? '';
     const isComplete = synthetic[0]?.startsWith(prefix) === true;
     const start = Number(query.get('continuation-token') ?? 0);
+    const pageSize = Number(query.get('max-keys') ?? 1000);
     const isLast = !isComplete || start >= synthetic.length;
     const names = isLast
       ? [...stored.keys()].filter((name) => name.startsWith(prefix))
-      : synthetic.slice(start, start + PAGE_SIZE);
+      : synthetic.slice(start, start + pageSize);
     const contents = names.map(
       (name) =>
         `<Contents><Key>${name}</Key><LastModified>2026-01-01T00:00:00.000Z</LastModified><ETag>&quot;${'0'.repeat(32)}&quot;</ETag>` +
         `<Size>${stored.get(name)?.length ?? SYNTHETIC_BYTES}</Size><StorageClass>STANDARD</StorageClass></Contents>`,
     );
-    const next = isLast
-      ? ''
-      : `<NextContinuationToken>${start + PAGE_SIZE}</NextContinuationToken>`;
+    const next = isLast ? '' : `<NextContinuationToken>${start + pageSize}</NextContinuationToken>`;
     return `<?xml version="1.0"?><ListBucketResult><IsTruncated>${String(!isLast)}</IsTruncated>${next}${contents.join('')}</ListBucketResult>`;
   }
 

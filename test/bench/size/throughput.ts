@@ -9,7 +9,8 @@ import { BenchCluster, LARGE_MEMORY } from './cluster';
 import { SCALE_PER_GIGABYTE } from './database';
 import { median, spread, type Row, type SizeOptions } from './results';
 
-const SECONDS = 15;
+const SECONDS = 10;
+const WARM_UP_RUNS = 3;
 const PORT = 5602;
 const ARCHIVE_COMMAND = 'zstd -qf %p -o ../%f && sync ../%f';
 const NODES = ['n1', 'n2'] as const;
@@ -30,18 +31,20 @@ export async function* measureThroughput({ lab, n }: SizeOptions): AsyncIterable
     ];
     for (const uri of [plain, managed]) {
       await cluster.pgbench('--initialize', '--quiet', `--scale=${SCALE_PER_GIGABYTE}`, uri);
-      await transactionRate(cluster, uri);
+      // Modify most pages once, so that the measured runs write few full-page images.
+      for (let count = 0; count < WARM_UP_RUNS; count += 1) await transactionRate(cluster, uri);
     }
     const rates = new Map<string, number[]>();
     const cpuMs = new Map<string, number>();
     const record = (name: string, rate: number): unknown =>
       rates.set(name, [...(rates.get(name) ?? []), rate]);
-    for (let round = 0; round < n; round += 1) {
-      for (const [name, variant] of Object.entries(VARIANTS)) {
-        await configureStandby(cluster, variant);
-        record(name, await transactionRate(cluster, plain));
+    const subjects = [...Object.entries(VARIANTS), ['pgswarm', null] as const];
+    // Each round runs in the reverse order of the previous one, so that drift cancels out.
+    for (let round = 0; round < 2 * n; round += 1) {
+      for (const [name, variant] of round % 2 === 0 ? subjects : subjects.toReversed()) {
+        if (variant !== null) await configureStandby(cluster, variant);
+        record(name, await transactionRate(cluster, variant === null ? managed : plain));
       }
-      record('pgswarm', await transactionRate(cluster, managed));
     }
     const sampler = new CpuTimeSampler();
     await transactionRate(cluster, managed).finally(() => sampler.end());
@@ -95,7 +98,8 @@ async function transactionRate(cluster: BenchCluster, uri: string): Promise<numb
     uri,
   );
   // Let archiving and replay finish, so that they do not slow down the next run.
-  await pause(2000);
+  await pause(1000);
+  await run(['sync']);
   return Number(/^tps = ([\d.]+)/m.exec(output)?.[1]);
 }
 
