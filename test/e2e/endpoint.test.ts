@@ -13,7 +13,7 @@ const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
 const MORE = `  endpoint: { pooling: transaction, readOnlyPort: 6433 }
   replication: { synchronous: { number: 1 } }
 `;
-const ENDPOINT = 'pgswarm-orders-rw';
+const ENDPOINT = 'pgswarm-orders-pg1_rw';
 const CLIENTS = 16;
 const SWITCHOVERS = 4;
 

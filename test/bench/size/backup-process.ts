@@ -53,7 +53,6 @@ function record(what: string, tool: Tool, seconds: number): void {
 const settingsFor = (bucket: Bucket | null): InstanceSettings =>
   settingsWith({
     parameters: { shared_buffers: '256MB', max_wal_size: '1GB' },
-    retention: { keep: 1, maxAgeMs: null },
     archive: {
       ...{ compression: 'zstd', timeoutMs: 300_000 },
       ...(bucket === null
@@ -121,8 +120,10 @@ async function backUp(
   leader.assign('pg1', primaryWith(), { backup: order, ...offSite });
   if (isOffSite) {
     const before = leader.last('pg1')?.remote?.backups ?? 0;
-    await reach('backup to S3', ({ remote }) => (remote?.backups ?? 0) > before);
     await leader.until('pg1', isVerified, PATIENCE_MS);
+    // The upload starts only after the operator has withdrawn the instruction.
+    leader.assign('pg1', primaryWith(), offSite);
+    await reach('backup to S3', ({ remote }) => (remote?.backups ?? 0) > before);
   } else {
     await reach(
       'local backup',
@@ -268,13 +269,10 @@ async function main(): Promise<void> {
   for (const isOffSite of [false, true]) {
     for (let round = 0; round < Number(rounds); round += 1) {
       if (isOffSite) {
-        leader.assign('pg1', primaryWith(), {
-          copiesOffSite: true,
-          settings: { ...settingsFor(bucket), retention: { keep: null, maxAgeMs: null } },
-        });
+        leader.assign('pg1', primaryWith(), { copiesOffSite: true });
         await leader.until(
           'pg1',
-          ({ remote }) => remote?.waiting === 0 && remote.backups > 0,
+          ({ remote }) => remote?.waiting === 0 && remote.backups === backups,
           PATIENCE_MS,
         );
       }
