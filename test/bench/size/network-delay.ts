@@ -11,6 +11,8 @@ import { waitFor } from '../../lab/shell';
 
 const DEVICE = 'delay0';
 const NODE_PORT = 7999;
+/** SOL_SOCKET and SO_RCVBUFFORCE. With the default buffer, socat drops packets in every burst. */
+const FORCE_RECEIVE_BUFFER = `1:33:${32 * 1024 ** 2}`;
 /** The position of the destination address in an IPv4 header. */
 const DESTINATION = [16, 20] as const;
 
@@ -41,7 +43,7 @@ export async function delayNetwork(
       ]);
       const ends = [
         `TUN,tun-name=${DEVICE},iff-no-pi,iff-up`,
-        `UDP:${address}:${port},sourceport=${NODE_PORT}`,
+        `UDP:${address}:${port},sourceport=${NODE_PORT},setsockopt-int=${FORCE_RECEIVE_BUFFER}`,
       ];
       return spawn('nsenter', ['--net', '--target', pid, 'socat', ...ends], { stdio: 'inherit' });
     }),
@@ -53,6 +55,7 @@ export async function delayNetwork(
         (await lab.exec(node, route)).code === 0 ? true : undefined,
       );
     }
+    await lab.exec(node, ['ip', 'link', 'set', DEVICE, 'txqueuelen', '20000']);
   }
   // The routes disappear together with the devices.
   return () => {
