@@ -262,8 +262,17 @@ describe('a rejoining server', function () {
     leader.assign(primary, primaryTask([other(primary)]));
   });
 
-  it('is recloned if pg_rewind lacks WAL, and removes the old data once it is streaming', async () => {
-    const old = await crashWithLosses(3, { inOrder: true, withoutOlderWal: true });
+  it('is rewound with archived WAL if pg_wal lacks the last common checkpoint', async () => {
+    const old = await crashWithLosses(3, { inOrder: true, damageOlderWal: rmSync });
+    await comesBack(old, 'rewind with archived WAL');
+    expect(actionsOf(old)).to.include('rewind').and.not.include('reclone');
+    expectLoss(old, divergenceOf(old), 3);
+  });
+
+  it('is recloned if pg_rewind cannot read WAL, and removes the old data once it is streaming', async () => {
+    const damageOlderWal = (path: string): void =>
+      writeFileSync(path, Buffer.alloc(readFileSync(path).length));
+    const old = await crashWithLosses(3, { inOrder: true, damageOlderWal });
     const { report } = await until(old, ({ busy }) => /^cloning from/.test(busy ?? ''));
     expect(report.busy).to.match(/extends past .*; could not run pg_rewind against pg\d .*/);
     expect(existsSync(join(dataOf(old), 'PG_VERSION'))).to.equal(true);
@@ -518,14 +527,14 @@ describe('a rejoining server', function () {
     transactions: number,
     options: {
       readonly inOrder?: boolean;
-      readonly withoutOlderWal?: boolean;
+      readonly damageOlderWal?: (path: string) => void;
       readonly beforeCrash?: () => void;
     } = {},
   ): Promise<Name> {
     const [old, next] = [primary, other(primary)];
     await streams(next);
     await servers[old].sql('checkpoint');
-    if (options.withoutOlderWal === true) await servers[old].sql('select pg_switch_wal()');
+    if (options.damageOlderWal !== undefined) await servers[old].sql('select pg_switch_wal()');
     await write(old, 1);
     await untilReplayed(next, old);
     await cutOff(next);
@@ -533,17 +542,17 @@ describe('a rejoining server', function () {
     const current = await servers[old].sql('select pg_walfile_name(pg_current_wal_lsn())');
     options.beforeCrash?.();
     await (options.inOrder === true ? stop(old) : crash(old));
-    if (options.withoutOlderWal === true) removeSegmentsBefore(old, current);
+    for (const path of listSegmentsBefore(old, current)) options.damageOlderWal?.(path);
     await promote(next);
     await write(next, 2);
     assignStandby(old);
     return old;
   }
 
-  function removeSegmentsBefore(name: Name, current: string): void {
+  function listSegmentsBefore(name: Name, current: string): readonly string[] {
     const wal = join(dataOf(name), 'pg_wal');
     const segments = readdirSync(wal).filter((each) => /^[0-9A-F]{24}$/.test(each));
-    for (const each of segments) if (each < current) rmSync(join(wal, each));
+    return segments.filter((each) => each < current).map((each) => join(wal, each));
   }
 
   /** Writes enough WAL to invalidate the slots of offline standbys. */
