@@ -392,7 +392,8 @@ const collectErrorMessages = (error: unknown): readonly string[] =>
 async function* skipBytes(chunks: AsyncIterable<Buffer>, count: number): AsyncGenerator<Buffer> {
   let left = count;
   for await (const chunk of chunks) {
-    if (chunk.length > left) yield chunk.subarray(left);
+    // A skipped chunk yields an empty buffer, so that the reader still sees progress.
+    yield chunk.subarray(left);
     left = Math.max(0, left - chunk.length);
   }
 }

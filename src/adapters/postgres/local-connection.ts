@@ -39,6 +39,8 @@ export class LocalConnection {
   readonly #address: LocalPostgresAddress;
   #session: Session | null = null;
   #opening: Promise<Session> | null = null;
+  #newestSocket: Socket | null = null;
+  #isAborted = false;
 
   constructor(address: LocalPostgresAddress) {
     this.#address = address;
@@ -83,6 +85,12 @@ export class LocalConnection {
     if (this.#session !== null) this.#drop(this.#session);
   }
 
+  /** Closes the connection permanently, even if it is still being opened. */
+  abort(): void {
+    this.#isAborted = true;
+    this.#newestSocket?.destroy();
+  }
+
   async #openOnce(timeoutMs: number): Promise<Session> {
     this.#opening ??= this.#open(timeoutMs).finally(() => {
       this.#opening = null;
@@ -104,7 +112,9 @@ export class LocalConnection {
   }
 
   async #begin({ database, options }: ConnectionTarget, timeoutMs: number): Promise<Session> {
+    if (this.#isAborted) throw new Error('the connection to PostgreSQL was aborted');
     const socket = new Socket();
+    this.#newestSocket = socket;
     const client = new Client({
       host: this.#address.socketDirectory,
       port: this.#address.port,

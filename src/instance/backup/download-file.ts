@@ -85,7 +85,7 @@ async function receive(
   try {
     const stream = await openSource(received.bytes, attempt.signal);
     for await (const chunk of addAbortSignal(attempt.signal, stream) as AsyncIterable<Buffer>) {
-      if (received.bytes + chunk.length <= file.bytes) await received.target.writeFile(chunk);
+      if (received.bytes + chunk.length <= file.bytes) await write(received, chunk);
       received.bytes += chunk.length;
       if (received.bytes > file.bytes) return;
       received.hash.update(chunk);
@@ -97,6 +97,13 @@ async function receive(
   } finally {
     clearTimeout(idle);
     signal.removeEventListener('abort', onAbort);
+  }
+}
+
+/** Writes at an explicit position, so that a retry overwrites the remains of a failed write. */
+async function write({ target, bytes }: Received, chunk: Buffer): Promise<void> {
+  for (let done = 0; done < chunk.length;) {
+    done += (await target.write(chunk, done, chunk.length - done, bytes + done)).bytesWritten;
   }
 }
 

@@ -102,8 +102,9 @@ async function withConnection(
   signal: AbortSignal,
   work: (connection: LocalConnection) => Promise<void>,
 ): Promise<void> {
+  signal.throwIfAborted();
   const connection = new LocalConnection({ socketDirectory, port });
-  const onAbort = (): void => connection.close();
+  const onAbort = (): void => connection.abort();
   signal.addEventListener('abort', onAbort, { once: true });
   try {
     await work(connection);
