@@ -69,10 +69,35 @@ describe('long transfers', () => {
       }
     }
 
-    it('let WAL overtake the queued parts of a backup', async () => {
-      send('backups', 'backups', 'backups', 'wal', 'wal');
-      await clock.tickAsync(20_000);
-      expect(sent).to.deep.equal(['backups 0', 'wal 4', 'backups 8', 'wal 12', 'backups 16']);
+    /** Uploads one part after another until `endMs`, and returns the megabytes sent. */
+    async function keepSending(kind: string, partBytes: number, endMs: number): Promise<number> {
+      for (let bytes = 0; ; bytes += partBytes) {
+        await limiter.admit(kind, partBytes, work);
+        if (performance.now() >= endMs) return bytes / MEGABYTE;
+        await new Promise((resolve) => setTimeout(resolve, 10));
+      }
+    }
+
+    it('give small WAL segments half of the rate while a backup is uploaded', async () => {
+      const uploads = Promise.all([
+        keepSending('backups', 4 * MEGABYTE, 200_000),
+        keepSending('wal', MEGABYTE / 8, 200_000),
+      ]);
+      await clock.tickAsync(220_000);
+      const [backups, wal] = await uploads;
+      expect(wal).to.be.closeTo(100, 1);
+      expect(backups).to.be.closeTo(100, 4);
+    });
+
+    it('give a backup the whole rate once the WAL is uploaded', async () => {
+      const uploads = Promise.all([
+        keepSending('backups', 4 * MEGABYTE, 200_000),
+        keepSending('wal', MEGABYTE / 8, 20_000),
+      ]);
+      await clock.tickAsync(220_000);
+      const [backups, wal] = await uploads;
+      expect(wal).to.be.closeTo(10, 1);
+      expect(backups).to.be.closeTo(190, 4);
     });
 
     it('do not send a burst after an idle period', async () => {

@@ -5,52 +5,63 @@ import { type WorkerRunContext } from '../workers/worker';
 /** The longest sleep, after which a changed limit takes effect and progress is reported. */
 const MAX_SLEEP_MS = 1000;
 
+/**
+ * Each kind of upload may send a part once its previous part is paid for. The rate is shared
+ * equally among the kinds that have a debt, so WAL gets its share however large backup parts are.
+ */
 export class UploadRateLimiter {
   readonly #bytesPerSecond: () => number | undefined;
-  /** The bytes that were admitted before `#debtAtMs` and exceed the limit so far. */
-  #debtBytes = 0;
-  #debtAtMs = 0;
-  /** The last waiter of each kind, and the last waiter of all kinds. */
-  readonly #lastOfKind = new Map<string, Promise<unknown>>();
-  #last: Promise<unknown> = Promise.resolve();
+  /** For each kind, the admitted bytes that had not been paid for at `#settledAtMs`. */
+  #debts: ReadonlyMap<string, number> = new Map();
+  #settledAtMs = 0;
+  readonly #lastWaiters = new Map<string, Promise<unknown>>();
 
   /** `bytesPerSecond` returns the current limit, or undefined if there is none. */
   constructor(bytesPerSecond: () => number | undefined) {
     this.#bytesPerSecond = bytesPerSecond;
   }
 
-  /**
-   * Waits until `bytes` may be sent. Different kinds of upload take turns, so that a backup with
-   * many parts in flight does not delay WAL for long.
-   */
+  /** Waits until `bytes` may be sent. Parts of the same kind are admitted in order. */
   async admit(kind: string, bytes: number, work: WorkerRunContext): Promise<void> {
     if (this.#bytesPerSecond() === undefined) return;
-    const takeTurn = async (): Promise<void> => {
-      const turn = this.#last.then(async () => await this.#pay(bytes, work));
-      this.#last = Promise.allSettled([turn]).then(() => undefined);
-      await turn;
-    };
-    const admitted = (this.#lastOfKind.get(kind) ?? Promise.resolve()).then(takeTurn);
-    this.#lastOfKind.set(kind, Promise.allSettled([admitted]));
+    const previous = this.#lastWaiters.get(kind) ?? Promise.resolve();
+    const admitted = previous.then(async () => await this.#borrow(kind, bytes, work));
+    this.#lastWaiters.set(kind, Promise.allSettled([admitted]));
     await admitted;
   }
 
-  async #pay(bytes: number, { signal, progress }: WorkerRunContext): Promise<void> {
-    for (let waitMs = this.#settleDebt(); waitMs > 0; waitMs = this.#settleDebt()) {
+  async #borrow(kind: string, bytes: number, work: WorkerRunContext): Promise<void> {
+    const { signal, progress } = work;
+    for (let waitMs = this.#settle(kind); waitMs > 0; waitMs = this.#settle(kind)) {
       progress();
       await sleep(Math.min(waitMs, MAX_SLEEP_MS), undefined, { signal });
     }
     signal.throwIfAborted();
-    this.#debtBytes = bytes;
+    this.#debts = new Map([...this.#debts, [kind, bytes]]);
   }
 
-  /** Reduces the debt according to the elapsed time, and returns the time needed for the rest. */
-  #settleDebt(): number {
+  /** Reduces the debts according to the elapsed time, and returns how long `kind` must wait. */
+  #settle(kind: string): number {
     const bytesPerMs = (this.#bytesPerSecond() ?? Infinity) / 1000;
     const nowMs = performance.now();
-    const paidBytes = bytesPerMs === Infinity ? Infinity : (nowMs - this.#debtAtMs) * bytesPerMs;
-    this.#debtBytes = Math.max(0, this.#debtBytes - paidBytes);
-    this.#debtAtMs = nowMs;
-    return this.#debtBytes / bytesPerMs;
+    const paid = bytesPerMs === Infinity ? Infinity : (nowMs - this.#settledAtMs) * bytesPerMs;
+    this.#debts = payEqually(this.#debts, paid);
+    this.#settledAtMs = nowMs;
+    const own = this.#debts.get(kind) ?? 0;
+    return (
+      [...this.#debts.values()].reduce((sum, each) => sum + Math.min(each, own), 0) / bytesPerMs
+    );
   }
+}
+
+/** Divides a payment equally among debts. What a small debt does not need goes to the others. */
+function payEqually(debts: ReadonlyMap<string, number>, bytes: number): Map<string, number> {
+  const remaining = new Map<string, number>();
+  let available = bytes;
+  for (const [index, [kind, debt]] of [...debts].toSorted((a, b) => a[1] - b[1]).entries()) {
+    const paid = Math.min(debt, available / (debts.size - index));
+    available -= paid;
+    if (debt - paid >= 1) remaining.set(kind, debt - paid);
+  }
+  return remaining;
 }
