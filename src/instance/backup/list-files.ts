@@ -1,15 +1,17 @@
 /** Lists the files of a backup with their sizes and checksums. */
 import { readdir, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { runProgram } from '../../adapters/postgres/programs';
 import { forEachInSlices } from '../../adapters/slices';
 import { OperatingError } from '../../core/errors';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 
 /**
- * The number of files per `sha256sum` call, chosen to stay within the command-line length limit.
+ * The number of files per `openssl` call, chosen to stay within the command-line length limit.
  */
 export const HASH_BATCH_SIZE = 500;
+/** A leading backslash means that the file name is escaped. */
+const CHECKSUM_LINE = /^\\?([0-9a-f]{64}) \*/gm;
 
 /**
  * Lists all files in a directory. Files in `known` are not hashed again: their SHA-256 was computed
@@ -44,10 +46,14 @@ export async function hashFiles(
   for (let at = 0; at < paths.length; at += HASH_BATCH_SIZE) {
     signal.throwIfAborted();
     const batch = paths.slice(at, at + HASH_BATCH_SIZE);
-    // With `--zero`, sha256sum does not escape file names.
-    const names = ['--zero', '--', ...batch.map((path) => join(folder, path))];
-    const output = await runProgram('sha256sum', names, { binDirectory: '', signal });
-    const sums = output.split('\0').map((line) => line.slice(0, 64));
+    // OpenSSL uses the CPU's SHA instructions. Debian 12's sha256sum does not, and is four times
+    // slower.
+    const command = ['dgst', '-sha256', '-r', ...batch.map((path) => resolve(folder, path))];
+    const output = await runProgram('openssl', command, { binDirectory: '', signal });
+    const sums = Array.from(output.matchAll(CHECKSUM_LINE), ([, sum]) => sum);
+    if (sums.length !== batch.length) {
+      throw new Error(`openssl returned ${sums.length} checksums for ${batch.length} files`);
+    }
     for (const [index, path] of batch.entries()) {
       const { size: bytes } = await stat(join(folder, path));
       hashed.set(path, { path, bytes, sha256: sums[index] ?? '' });

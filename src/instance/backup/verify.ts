@@ -91,7 +91,7 @@ async function findDamage(
       const changed = batch.find(({ path, sha256 }) => found.get(path)?.sha256 !== sha256);
       if (changed !== undefined) return `${changed.path} does not match its checksum`;
     } catch (error) {
-      // Do not report damage if sha256sum could not start or was killed, because the backup may be
+      // Do not report damage if openssl could not start or was killed, because the backup may be
       // intact.
       if (!(error instanceof OperatingError) || !error.message.includes(directory)) throw error;
       return `could not read a file: ${summarizeProgramErrors(error.message)}`;
