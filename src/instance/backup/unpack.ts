@@ -23,6 +23,8 @@ export interface UnpackBackupOptions {
    * priority.
    */
   readonly isTemporary?: boolean;
+  /** Whether the caller syncs the unpacked files itself. */
+  readonly skipsSync?: boolean;
 }
 
 /** A full backup followed by its incremental backups, oldest first. */
@@ -67,8 +69,8 @@ export async function createDataDirectoryFromBackup(
 }
 
 /**
- * Unpacks a backup chain into an empty directory, and syncs it unless `isTemporary` is set. Signal
- * files are removed, because the caller configures recovery.
+ * Unpacks a backup chain into an empty directory, and syncs it by default. Signal files are
+ * removed, because the caller configures recovery.
  */
 export async function unpackBackupChain(
   chain: BackupChain,
@@ -92,7 +94,7 @@ export async function unpackBackupChain(
     if (increments.length === 0) await unpackSingleBackup(full, directory, options);
     else await combine(chain, directory, options);
     for (const name of SIGNALS) await rm(join(directory, name), { force: true });
-    if (options.isTemporary === true) return;
+    if (options.isTemporary === true || options.skipsSync === true) return;
     options.onProgress?.('syncing');
     await runProgram('initdb', ['--sync-only', '-D', directory], options);
   } catch (error) {
@@ -167,6 +169,9 @@ function tarArguments(archive: string, into: string): readonly string[] {
     `--directory=${into}`,
     '--preserve-permissions',
     '--no-same-owner',
+    // Read and write 64 kB at a time, which is the capacity of a pipe. The default is 10 kB.
+    '--blocking-factor=128',
+    '--read-full-records',
     ...(program === undefined ? [] : [`--use-compress-program=${program}`]),
   ];
 }

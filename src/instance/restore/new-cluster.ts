@@ -212,9 +212,10 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
       const because = `backup ${id} was taken with PostgreSQL ${version}, but this image contains PostgreSQL ${machine.majorVersion}. A physical backup can be restored only with the same major version. Use a matching image, or load a dump instead`;
       throw createRestoreSourceError(order, 'VersionDiffers', because);
     }
-    await unpackBackupChain(chain, directory, { binDirectory, signal, scratch, onProgress });
+    const unpacking = { binDirectory, signal, scratch, onProgress, skipsSync: true };
+    await unpackBackupChain(chain, directory, unpacking);
     onProgress(`verifying backup ${id} against its manifest`);
-    const damage = await compareWithManifest(directory, { binDirectory, signal });
+    const damage = await verifyWhileSyncing(options);
     if (damage !== null) {
       const because = `backup ${id} is damaged: ${damage}. Specify a different backup in spec.bootstrap.restore.backup`;
       throw createRestoreSourceError(order, 'BackupDamaged', because);
@@ -227,6 +228,20 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
     release();
     await removeLargeTree(scratch);
   }
+}
+
+/**
+ * Verification needs the CPU and syncing needs the disk, so they run together. The directory is
+ * synced again after recovery, which then has little left to write.
+ */
+async function verifyWhileSyncing(options: NewClusterOptions): Promise<string | null> {
+  const { directory, binDirectory, signal } = options;
+  const verified = compareWithManifest(directory, { binDirectory, signal });
+  const synced = runProgram('initdb', ['--sync-only', '-D', directory], { binDirectory, signal });
+  await Promise.allSettled([verified, synced]);
+  const damage = await verified;
+  if (damage === null) await synced;
+  return damage;
 }
 
 function recoveryOrder(

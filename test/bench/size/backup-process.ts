@@ -276,13 +276,16 @@ async function main(): Promise<void> {
           PATIENCE_MS,
         );
       }
+      // The tools take turns going first, because the second one finds warmer caches.
+      const isPeerFirst = round % 2 === 1;
+      if (isPeerFirst) await runPgBackRest(source, isOffSite ? bucket : null);
       await backUp(source, nextId(), isOffSite);
       record(
         isOffSite ? 'restore from S3' : 'local restore',
         'pgswarm',
         await restore(bucket, isOffSite ? null : join(instance.home, 'archive')),
       );
-      await runPgBackRest(source, isOffSite ? bucket : null);
+      if (!isPeerFirst) await runPgBackRest(source, isOffSite ? bucket : null);
     }
   }
   writeFileSync(join(root, 'result.json'), JSON.stringify(times));
