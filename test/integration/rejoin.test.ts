@@ -156,6 +156,26 @@ describe('a rejoining server', function () {
     expect(leader.last(name)?.divergence).to.deep.equal(before);
   });
 
+  it("replays from the last common checkpoint, not from the new primary's older restartpoint", async () => {
+    const checkpoint = 'select redo_lsn from pg_control_checkpoint()';
+    const [old, next] = [primary, other(primary)];
+    // Dirty buffers make the checkpoint that follows the promotion take minutes.
+    await fill(old, 10);
+    await untilReplayed(next, old);
+    await servers[old].sql('checkpoint');
+    const common = await servers[old].sql(checkpoint);
+    await write(old, 1);
+    await untilReplayed(next, old);
+    await cutOff(next);
+    await write(old, 1);
+    await crash(old);
+    await promote(next);
+    expect(lagBytes(common, await servers[next].sql(checkpoint))).to.be.greaterThan(MEGABYTE);
+    await comesBack(old, null);
+    const label = readFileSync(join(dataOf(old), 'backup_label.old'), 'utf8');
+    expect(label).to.include(`START WAL LOCATION: ${common} `);
+  });
+
   it('is rewound without data loss if only its shutdown came after the divergence point', async () => {
     const [old, next] = [primary, other(primary)];
     const known = leader.last(old)?.divergence ?? null;
@@ -464,8 +484,6 @@ describe('a rejoining server', function () {
     primary = name;
     leader.assign(name, primaryTask(standbys));
     await until(name, isPrimary);
-    // Before PostgreSQL 16, pg_rewind needs the promoted source's first checkpoint, which is slow.
-    if (/\/15\//.test(binDirectory ?? '')) await servers[name].sql('checkpoint');
   }
 
   async function promoteCleanly(name: Name): Promise<void> {

@@ -291,6 +291,8 @@ select format('grant %s to ${REPLICATION_ROLE}', lacking) as statement from (
    where datname in (current_database(), 'template1')
      and not has_database_privilege('${REPLICATION_ROLE}', oid, 'connect')
   union all
+  select 'pg_checkpoint' where not pg_has_role('${REPLICATION_ROLE}', 'pg_checkpoint', 'member')
+  union all
   select 'usage on schema pg_catalog'
    where not has_schema_privilege('${REPLICATION_ROLE}', 'pg_catalog', 'usage')
   union all

@@ -25,10 +25,10 @@ import {
 const TIMEOUT_MS = 5000;
 const SLOW_TIMEOUT_MS = 60_000;
 /**
- * The size query reads the attributes of every file and reports no progress. TCP keepalives detect
- * a failed upstream in the meantime.
+ * For the size query and checkpoints, which can take long and report no progress. TCP keepalives
+ * detect a failed upstream in the meantime.
  */
-const SIZE_QUERY_OPTIONS = {
+const LONG_QUERY_OPTIONS = {
   query_timeout: 15 * 60_000,
   keepAlive: true,
   keepAliveInitialDelayMillis: 5000,
@@ -146,7 +146,7 @@ export async function queryUpstreamSize(
   upstream: Upstream,
   password: string,
 ): Promise<UpstreamDiskUsage> {
-  const config = { ...databaseConfig(upstream, password), ...SIZE_QUERY_OPTIONS };
+  const config = { ...databaseConfig(upstream, password), ...LONG_QUERY_OPTIONS };
   return await withConnection(config, async (client) => {
     const { rows } = await client.query<{ data_bytes: string; wal_bytes: string }>(
       UPSTREAM_SIZE_SQL,
@@ -222,6 +222,23 @@ export async function switchUpstreamWal(
   return await withConnection(databaseConfig(upstream, password), async (client) => {
     const { rows } = await client.query<WalSwitchRow>(SWITCH_WAL_SQL);
     return rows[0] ?? null;
+  });
+}
+
+/** Runs a checkpoint on the upstream, unless it has completed one since its promotion. */
+export async function requestUpstreamCheckpoint(
+  upstream: Upstream,
+  password: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const { timeline } = await inspectUpstream(upstream, password);
+  const config = { ...databaseConfig(upstream, password), ...LONG_QUERY_OPTIONS };
+  await withConnection(config, async (client) => {
+    if ((await checkpointTimeline(client)) >= timeline) return;
+    signal.throwIfAborted();
+    const onAbort = (): void => disconnect(client);
+    signal.addEventListener('abort', onAbort, { once: true });
+    await client.query('checkpoint').finally(() => signal.removeEventListener('abort', onAbort));
   });
 }
 

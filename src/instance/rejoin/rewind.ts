@@ -11,6 +11,7 @@ import {
   waitForUpstreamCheckpoint,
   findConnectableDatabase,
   queryUpstreamSize,
+  requestUpstreamCheckpoint,
   listUpstreamTablespaces,
 } from '../../adapters/postgres/upstream-check';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -70,7 +71,11 @@ export async function rewindToUpstream(
     if (comparison.kind !== 'diverged') return;
     await preserveDivergedWal(context, comparison.fork, signal);
     await requireSpaceToRewind(context, upstream);
-    await ensureCleanShutdown(context);
+    await Promise.all([
+      ensureCleanShutdown(context),
+      checkpointUpstream(context, upstream, signal),
+    ]);
+    signal.throwIfAborted();
     if (machine.majorVersion < SEES_PROMOTION_SINCE) {
       await waitForUpstreamCheckpoint(upstream, secrets.replication);
     }
@@ -137,6 +142,23 @@ async function saveManagedFiles(directory: string): Promise<() => Promise<void>>
   return async () => {
     for (const { path, text } of files) if (text !== null) await writeFileDurably(path, text);
   };
+}
+
+/**
+ * A rewound server replays WAL from the last common checkpoint or from the upstream's latest
+ * restartpoint, whichever is older (pg_rewind.c, `perform_rewind`). After repeated failovers, that
+ * restartpoint can be several timelines old. The rewind also works without this checkpoint, which
+ * an upstream older than 0.3.0 does not permit.
+ */
+async function checkpointUpstream(
+  { log, secrets }: ActionDependencies<'log' | 'secrets'>,
+  upstream: Upstream,
+  signal: AbortSignal,
+): Promise<void> {
+  await requestUpstreamCheckpoint(upstream, secrets.replication, signal).catch((error: unknown) => {
+    const fields = { upstream: upstream.server, error: errorMessage(error) };
+    log.warn('Could not run a checkpoint on the upstream before the rewind', fields);
+  });
 }
 
 /** Runs crash recovery if needed, because the end of WAL is unknown until it has been replayed. */

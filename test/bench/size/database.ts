@@ -77,8 +77,6 @@ async function crashRepeatedly(
     for (let count = 1; count <= crashes; count += 1) {
       await running.busy();
       const primary = (await cluster.whole()).primary ?? '';
-      // Without this, each rewind would go back to the checkpoint before the first crash.
-      await cluster.sql(primary, 'checkpoint');
       await pause(WARM_UP_MS);
       await cluster.caughtUp();
       await cluster.inside(primary, ['sh', '-c', START_SPREAD_CHECKPOINT]);
