@@ -436,6 +436,8 @@ export interface OffSiteReport {
   readonly behindMs: number | null;
   /** The number of backups stored off-site. */
   readonly backups: number;
+  /** Describes the backup upload that is in progress, if any. */
+  readonly progress?: string;
   /**
    * The state of the off-site store. Absent until its contents have been listed. Versions before
    * 0.3.0 omit this field.

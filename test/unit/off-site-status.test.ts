@@ -49,6 +49,16 @@ describe('the off-site status', () => {
     );
   });
 
+  it('shows the progress of the first upload instead of asking for a backup', () => {
+    const { remote } = listed({ obstacle: { reason: 'NoBackup', message: 'no backup' } });
+    const progress = 'uploading backup b: 5% of 84 MB';
+    const view = viewWith({ workers: [], remote: { ...remote!, progress } });
+    expect(formatOffSiteSummary(buildOffSiteStatus(view).offSite!)).to.include(
+      `; ${progress}; the off-site copy cannot be restored: no backup. A backup is being uploaded`,
+    );
+    expect(findOffSiteProblem(view)?.reason).to.equal('NoBackup');
+  });
+
   describe('after an off-site drill', () => {
     const local = {
       id: 'd1',

@@ -1,5 +1,6 @@
 /** The off-site workers: what reaches the store, and what the report claims about it. */
 import { randomBytes } from 'node:crypto';
+import { EventEmitter, once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
@@ -447,6 +448,29 @@ describe('off-site uploads', () => {
       await server.completeSegment(2);
       await server.untilCurrent();
       expect(puts()).to.equal(MAX_CONCURRENT_PART_UPLOADS);
+    });
+
+    it('resumes after a part in the middle of a large backup has failed', async () => {
+      store.refuse('put', /backups.*000001$/);
+      const data = randomBytes((2 * MAX_CONCURRENT_PART_UPLOADS + 1) * UPLOAD_PART_SIZE_BYTES);
+      const id = server.backUp(2, data);
+      await server.until(({ problem }) => problem?.reason === 'RemoteDenied');
+      store.heal();
+      await server.until(({ backups }) => backups === 2);
+      expect(store.count('put', new RegExp(`backups/${id}/.*000000$`))).to.equal(1);
+      expect(await hasBackup(id, data)).to.equal(true);
+    });
+
+    it('reports the progress of an upload until it is complete', async () => {
+      const gate = new EventEmitter();
+      const isReleased = once(gate, 'open');
+      store.intercept = (_, name) => /backups.*00000[5-9]/.test(name) && isReleased;
+      const id = server.backUp(2, Buffer.alloc(10 * UPLOAD_PART_SIZE_BYTES));
+      await server.until(() => store.count('put', /backups.*000008$/) === 1);
+      const { progress } = await server.until(() => true);
+      expect(progress).to.match(new RegExp(`^uploading backup ${id}: 5\\d% of 41 MB`));
+      gate.emit('open');
+      await server.until((report) => report.backups === 2 && report.progress === undefined);
     });
 
     it('resumes an interrupted upload after a restart', async () => {

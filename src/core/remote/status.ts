@@ -22,6 +22,8 @@ export interface OffSiteStatus {
   /** The number of complete, readable backups in the store, or null if unknown. */
   readonly backups: number | null;
   readonly problem: string | null;
+  /** Describes the backup upload that is in progress, if any. */
+  readonly progress?: string;
   /**
    * The off-site recovery point (ISO 8601). All commits acknowledged before this time can be
    * restored from the off-site store. Null if the recovery point is unknown or the copy cannot be
@@ -76,7 +78,8 @@ export function buildOffSiteStatus(view: ClusterView): { readonly offSite?: OffS
   }
   const problem = remote.problem?.message ?? detectedProblem;
   const contents = contentsOf(view, uploader, remote);
-  return { offSite: { server: uploader.name, ...UNKNOWN, ...contents, problem } };
+  const progress = remote.progress === undefined ? {} : { progress: remote.progress };
+  return { offSite: { server: uploader.name, ...UNKNOWN, ...contents, ...progress, problem } };
 }
 
 function contentsOf(
@@ -135,7 +138,7 @@ function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
   }
   const failure = failureOf(name, remote);
   if (failure !== null) return failure;
-  if (remote.store !== undefined) return findStoreProblem(view, remote.store);
+  if (remote.store !== undefined) return findStoreProblem(view, remote.store, remote.progress);
   return workers === undefined
     ? unknown(
         'ServersTooOld',
@@ -153,6 +156,7 @@ function failureOf(server: string, { problem }: OffSiteReport): OffSiteProblem |
 function findStoreProblem(
   { spec, situation }: ClusterView,
   store: OffSiteStoreReport,
+  progress: string | undefined,
 ): OffSiteProblem | null {
   const { obstacle, restorableUntil } = store;
   if (isStale(store)) {
@@ -161,8 +165,11 @@ function findStoreProblem(
   }
   if (obstacle !== null) {
     const { reason, message } = obstacle;
-    const hint =
-      reason === 'NoBackup' ? `. To take a backup, run: pgswarm backup ${spec.cluster}` : '';
+    const remedy =
+      progress === undefined
+        ? `. To take a backup, run: pgswarm backup ${spec.cluster}`
+        : '. A backup is being uploaded';
+    const hint = reason === 'NoBackup' ? remedy : '';
     const because = `the off-site copy cannot be restored: ${message}${hint}`;
     const isTransient = reason === 'HistoryMissing' || reason === 'NotVerified';
     return isTransient ? unknown(reason, because) : { reason, because };

@@ -2,7 +2,7 @@
 import { type OffSiteStatus } from './status';
 
 export function formatOffSiteSummary(status: OffSiteStatus): string {
-  const { restorableUntil, problem, oldKeysNeeded, warnings = [] } = status;
+  const { restorableUntil, problem, progress, oldKeysNeeded, warnings = [] } = status;
   const headline =
     restorableUntil == null
       ? 'no verified recovery point'
@@ -12,7 +12,8 @@ export function formatOffSiteSummary(status: OffSiteStatus): string {
       ? []
       : [`the old encryption key is ${oldKeysNeeded ? 'still' : 'no longer'} needed`];
   const problems = problem === null ? [] : [problem];
-  return [headline + details(status), ...keys, ...problems, ...warnings].join('; ');
+  const uploads = progress === undefined ? [] : [progress];
+  return [headline + details(status), ...uploads, ...keys, ...problems, ...warnings].join('; ');
 }
 
 function details({ server, backups, waiting }: OffSiteStatus): string {

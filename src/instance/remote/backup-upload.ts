@@ -1,12 +1,15 @@
 /** Uploads backups, newest first. The failure of one backup does not affect the others. */
 import { type Log } from '../../adapters/log';
+import { createRemainingTimeEstimator } from '../../adapters/remaining-time';
 import { isPhysicalBackup } from '../../core/backup/backup';
+import { totalFileBytes, type BackupFileList } from '../../core/backup/file-list';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { BACKUP_METADATA_PREFIX, BACKUPS_PREFIX } from '../../core/remote/items';
+import { UPLOAD_PART_SIZE_BYTES } from '../../core/remote/parts';
 import { type BackupManager } from '../backup/backups';
 import { BACKUP_METADATA_FILE } from '../backup/catalogue';
 import { hasErrorCode } from './failures';
-import { MultipartUploader } from './item-writer';
+import { MAX_CONCURRENT_PART_UPLOADS, MultipartUploader } from './item-writer';
 import { type OffSiteLocation } from './location';
 import { type TransferRunContext } from './pacing';
 import { packBackupStream } from './packed-backup';
@@ -18,12 +21,18 @@ export interface BackupUploaderOptions {
   readonly log: Log;
 }
 
+const MEGABYTE = 1024 ** 2;
+/** Three header blocks, and on average half a block of padding. */
+const TAR_BYTES_PER_FILE = 3.5 * 512;
+const READ_AHEAD_BYTES = MAX_CONCURRENT_PART_UPLOADS * UPLOAD_PART_SIZE_BYTES;
+
 export class BackupUploader {
   readonly #options: BackupUploaderOptions;
   readonly #writer: MultipartUploader;
   /** Upload errors by backup ID, with the most recent failure last. */
   readonly #failures = new Map<string, OperatingError>();
   readonly #attemptedAtMs = new Map<string, number>();
+  #progress: string | null = null;
 
   constructor(options: BackupUploaderOptions) {
     this.#options = options;
@@ -38,6 +47,11 @@ export class BackupUploader {
       .filter((id) => !stored.has(id))
       .toSorted()
       .reverse();
+  }
+
+  /** Describes the upload that is in progress, if any. */
+  get progress(): string | null {
+    return this.#progress;
   }
 
   get warnings(): readonly string[] {
@@ -83,12 +97,32 @@ export class BackupUploader {
     }
     await location.describe(id, work);
     if (location.index.readable(BACKUPS_PREFIX + id) !== undefined) return;
-    await this.#writer.write(
-      BACKUPS_PREFIX + id,
-      packBackupStream(await backups.files(id), open),
-      work,
-    );
+    const list = await backups.files(id);
+    const chunks = this.#trackProgress(id, list, packBackupStream(list, open));
+    try {
+      await this.#writer.write(BACKUPS_PREFIX + id, chunks, work);
+    } finally {
+      this.#progress = null;
+    }
     log.info('Uploaded a backup to the off-site store', { id });
+  }
+
+  /** Derives the progress from the bytes read, which are a few parts ahead of the upload. */
+  async *#trackProgress(
+    id: string,
+    { files }: BackupFileList,
+    chunks: AsyncIterable<Buffer>,
+  ): AsyncGenerator<Buffer> {
+    const total = totalFileBytes(files) + files.length * TAR_BYTES_PER_FILE;
+    const estimate = createRemainingTimeEstimator();
+    let bytes = 0;
+    for await (const chunk of chunks) {
+      bytes += chunk.length;
+      const done = Math.min(Math.max(bytes - READ_AHEAD_BYTES, 0), total - 1);
+      const share = `${Math.floor((100 * done) / total)}% of ${Math.ceil(total / MEGABYTE)} MB`;
+      this.#progress = `uploading backup ${id}: ${share}${estimate(done, total)}`;
+      yield chunk;
+    }
   }
 
   #recordFailure(id: string, error: unknown): void {

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdir, open } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { Readable } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { extract, pack, type Headers, type Pack } from 'tar-stream';
 import { isSafeRelativePath } from '../../core/backup/names';
@@ -18,12 +18,18 @@ type Open = (path: string) => Promise<BackupFileHandle | null>;
 /** Yields the tar stream. Throws if a file no longer matches its recorded size or checksum. */
 export async function* packBackupStream(list: BackupFileList, open: Open): AsyncGenerator<Buffer> {
   const tar = pack();
-  const filling = fill(tar, sortedList(list), open).then(
+  // Do not iterate over `tar` itself. With tar-stream 2, leaving such a loop early never returns.
+  const output = tar.pipe(new PassThrough());
+  tar.on('error', (error) => output.destroy(error));
+  fill(tar, sortedList(list), open).then(
     () => tar.finalize(),
-    (error: unknown) => tar.destroy(error as Error),
+    (error: unknown) => output.destroy(error as Error),
   );
-  for await (const chunk of tar) yield chunk as Buffer;
-  await filling;
+  try {
+    for await (const chunk of output) yield chunk as Buffer;
+  } finally {
+    tar.destroy();
+  }
 }
 
 /** Extracts a tar stream into `directory`, creating the directory if necessary. */

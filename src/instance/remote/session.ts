@@ -223,12 +223,14 @@ export class OffSiteSession {
     const { listing, backups } = this.location;
     if (listing === null || !this.#isOwner) return null;
     const { waiting } = this.wal;
+    const { progress } = this.#backups;
     const since = [this.wal, this.#open].flatMap(({ waitingSinceMs }) => waitingSinceMs ?? []);
     return {
       waiting: waiting === null ? null : waiting + this.#backups.missing.length,
       behindMs:
         since.length === 0 ? null : Math.max(0, Math.round(Date.now() - Math.min(...since))),
       backups: backups.length,
+      ...(progress === null ? {} : { progress }),
       store: {
         listingAgeMs: Math.round(performance.now() - listing.startedAtMs),
         listingMaxAgeMs: Math.round(
