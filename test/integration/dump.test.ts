@@ -2,6 +2,7 @@
  * Tests dumps of realistic databases. Dumped data must be restored unchanged, skipped databases
  * must be reported, and a dump that cannot be restored must fail verification.
  */
+import { execFile } from 'node:child_process';
 import {
   chmodSync,
   chownSync,
@@ -13,6 +14,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { subscriptionSlotName } from '../../src/adapters/postgres/subscriptions';
 import { type CataloguedBackup, type BackupVerification } from '../../src/core/backup/backup';
@@ -112,6 +114,31 @@ describeInTurn(1, 'dumps', function () {
       database,
     );
   };
+
+  it('succeed if a session requests an exclusive lock between the locks of a parallel dump', async () => {
+    server.sql('create database locks');
+    server.sql('create table a as select generate_series(1, 10) n; create table z ()', 'locks');
+    const session = (sql: string): Promise<unknown> =>
+      promisify(execFile)(
+        join(binDirectory ?? '', 'psql'),
+        ['-h', server.home, '-p', `${server.port}`, '-U', 'postgres', '-c', sql, 'locks'],
+        { ...runAs(), cwd: '/' },
+      );
+    const isLocked = (table: string, granted: boolean): string =>
+      `exists (select from pg_locks where relation = '${table}'::regclass and granted = ${granted})`;
+    const until = (condition: string): string =>
+      `do $$ begin while not ${condition} loop perform pg_sleep(0.01); end loop; end $$`;
+    // pg_dump locks a and waits for z, which is released once an exclusive lock on a is queued.
+    const holding = session(`lock z; ${until(isLocked('a', false))}`);
+    await session(until(isLocked('z', true)));
+    const dumping = dump();
+    await session(`${until(isLocked('z', false))}; alter table a add m int default 2`);
+    const [{ id }] = await Promise.all([dumping, holding]);
+    server.sql('truncate a', 'locks');
+    await backups.run({ kind: 'load', id, database: 'locks', replace: true });
+    expect(server.sql('select count(*), sum(n * m) from a', 'locks')).to.equal('10|110');
+    server.sql('drop database locks');
+  });
 
   it('restore tables that their owner may not write to, with unchanged privileges', async () => {
     server.sql('create role archivist');

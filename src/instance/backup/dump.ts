@@ -17,7 +17,9 @@ import {
   buildPgDumpArguments,
   chooseDumpCompression,
   DUMP_PARALLEL_JOBS,
+  type DumpPlan,
 } from '../../core/backup/dump';
+import { errorMessage } from '../../core/errors';
 import { formatNameList } from '../../core/postgres/contents';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { BACKUP_DATA_DIRECTORY } from './catalogue';
@@ -70,12 +72,8 @@ export async function writeDump(directory: string, context: BackupContext): Prom
       jobs: DUMP_PARALLEL_JOBS,
       compression,
     };
-    const dumping = buildPgDumpArguments({ ...plan, majorVersion });
     try {
-      await runPostgresClient('pg_dump', [...dumping, ...superuserConnectionArguments(machine)], {
-        binDirectory,
-        signal,
-      });
+      await dumpDatabase({ ...plan, majorVersion }, context);
       if (standby !== null) omittedUnlogged.push(...(await findUnloggedRelations(source, name)));
       dumped.push({ folder, name });
     } catch (error) {
@@ -94,6 +92,27 @@ export async function writeDump(directory: string, context: BackupContext): Prom
   await syncDirectory(data);
   const remark = describeOmissions(seen, standby, omittedUnlogged);
   return { wal: null, format: 'plain', compression, known: new Map(), omittedUnlogged, ...remark };
+}
+
+/**
+ * A parallel dump fails if a session requests an exclusive lock before a worker has locked the same
+ * table (manual: "pg_dump", `--jobs`). A single job holds all of its locks from the start.
+ */
+async function dumpDatabase(plan: DumpPlan, { source, signal }: BackupContext): Promise<void> {
+  const { binDirectory, machine } = source;
+  const run = async (jobs: number): Promise<unknown> =>
+    await runPostgresClient(
+      'pg_dump',
+      [...buildPgDumpArguments({ ...plan, jobs }), ...superuserConnectionArguments(machine)],
+      { binDirectory, signal },
+    );
+  try {
+    await run(plan.jobs);
+  } catch (error) {
+    if (!errorMessage(error).includes('could not obtain lock on relation')) throw error;
+    await removeLargeTree(plan.directory);
+    await run(1);
+  }
 }
 
 function describeOmissions(
