@@ -235,7 +235,7 @@ function actionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[
       .option('--yes', 'do not ask for confirmation')
       .option(
         '--wait <SECONDS>',
-        'how long to wait before cancelling the promotion request',
+        'how long to wait; a promotion that has not started by then is cancelled',
         parseSecondsOption,
         60,
       )

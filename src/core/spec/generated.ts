@@ -381,7 +381,7 @@ export interface PostgresCluster {
        */
       maxLag?: string;
       /**
-       * Maximum write downtime during a switchover, not counting the time in which the old primary's shutdown checkpoint makes progress. If the new primary is not ready in time, the old primary resumes without data loss, and the switchover is not retried automatically.
+       * Write downtime after which a switchover is aborted, not counting the time in which the old primary's shutdown checkpoint makes progress. The old primary then finishes its shutdown and restarts without data loss, which adds to the downtime. The switchover is not retried automatically.
        */
       timeout?: string;
     };

@@ -23,9 +23,7 @@ export interface Spec {
   readonly switchover: {
     /** The maximum replication lag, in bytes, that a switchover target may have. */
     readonly lagBytesMax: number;
-    /**
-     * The maximum write downtime before the switchover is abandoned and the old primary restarts.
-     */
+    /** The write downtime after which the switchover is aborted and the old primary restarts. */
     readonly timeoutMs: number;
   };
   readonly replication: {
