@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { useFakeTimers, type SinonFakeTimers } from 'sinon';
 import { createCopyProgressParser } from '../../src/adapters/postgres/backup-progress';
+import { watchCopyForStall } from '../../src/adapters/postgres/copy-stall-watch';
 import { transferRetryDelayMs } from '../../src/core/retry-window';
 import { UploadRateLimiter } from '../../src/instance/remote/rate-limiter';
 
@@ -9,7 +10,9 @@ const MEGABYTE = 1024 ** 2;
 describe('long transfers', () => {
   let clock: SinonFakeTimers;
   beforeEach(() => {
-    clock = useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+    clock = useFakeTimers({
+      toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'performance'],
+    });
   });
   afterEach(() => clock.restore());
 
@@ -50,6 +53,29 @@ describe('long transfers', () => {
       isRetried(600, 9),
       isRetried(600, 11),
     ]).to.deep.equal([false, true, false, true, false]);
+  });
+
+  it('report a stalled clone, and give up after 15 minutes unless it is syncing', () => {
+    const observe = (lastLine: string): readonly string[] => {
+      const events: string[] = [];
+      const watch = watchCopyForStall({
+        onStall: (minutes) => events.push(`${minutes} min`),
+        onGiveUp: ({ message }) => events.push(message),
+      });
+      for (let count = 0; count < 30; count += 1) {
+        clock.tick(50_000);
+        watch.onLine(`${count}/100 kB (${count}%), 0/1 tablespace`);
+      }
+      watch.onLine(lastLine);
+      clock.tick(15 * 60_000);
+      watch.stop();
+      return events;
+    };
+    expect(observe('120/120 kB (100%), 0/1 tablespace')).to.deep.equal([
+      ...Array.from({ length: 14 }, (_, index) => `${index + 1} min`),
+      'received no data for 15 minutes',
+    ]);
+    expect(observe('98/100 kB (98%), 1/1 tablespace')).to.deep.equal([]);
   });
 
   describe('with an upload rate limit', () => {

@@ -4,6 +4,7 @@ import { OperatingError } from '../../core/errors';
 import { renderClientToolConninfo, type ServerEnvironment } from '../../core/postgres/settings';
 import { type Upstream } from '../../core/protocol';
 import { createCopyProgressParser } from './backup-progress';
+import { watchCopyForStall } from './copy-stall-watch';
 import { runProgram } from './programs';
 import { explainPostgresFailure } from './failures';
 import { CLONE_APPLICATION_NAME } from './sql';
@@ -60,7 +61,8 @@ export async function cloneDataDirectory(
   const connection = renderClientToolConninfo(from, machine, {
     applicationName: CLONE_APPLICATION_NAME,
   });
-  onProgress(`cloning from ${from.server}`);
+  let status = `cloning from ${from.server}`;
+  onProgress(status);
   const slot = from.slot === null ? [] : [`--slot=${from.slot}`];
   const volume = dirname(directory);
   const mapping = buildTablespaceMappings(
@@ -69,16 +71,24 @@ export async function cloneDataDirectory(
   );
   const parseProgress = createCopyProgressParser();
   const copying = ['--checkpoint=fast', '--wal-method=stream', ...slot, '--progress'];
+  const stalled = new AbortController();
+  const watch = watchCopyForStall({
+    onStall: (minutes) => onProgress(`${status}, no progress for ${minutes} min`),
+    onGiveUp: (error) => stalled.abort(error),
+  });
   try {
     await runProgram(
       'pg_basebackup',
       ['-D', directory, '-d', connection, '--no-password', ...copying, ...mapping.options],
       {
         binDirectory,
-        signal,
+        signal: AbortSignal.any([signal, stalled.signal]),
         onLine: (line) => {
+          watch.onLine(line);
           const progress = parseProgress(line);
-          if (progress !== null) onProgress(`cloning from ${from.server}, ${progress}`);
+          if (progress === null) return;
+          status = `cloning from ${from.server}, ${progress}`;
+          onProgress(status);
         },
       },
     );
@@ -88,6 +98,8 @@ export async function cloneDataDirectory(
       attempted: `could not clone from ${from.server} (${from.host}:${from.port})`,
       fallbackReason: 'CloneFailed',
     });
+  } finally {
+    watch.stop();
   }
 }
 
