@@ -90,5 +90,5 @@ export function pickWorstResult(
   const [worst] = sorted;
   if (worst === undefined) return null;
   const equal = sorted.filter((each) => severity(each) === severity(worst));
-  return { ...worst, message: equal.map(({ message }) => message).join('; ') };
+  return { ...worst, message: [...new Set(equal.map(({ message }) => message))].join('; ') };
 }
