@@ -176,6 +176,39 @@ describe('a rejoining server', function () {
     expect(label).to.include(`START WAL LOCATION: ${common} `);
   });
 
+  describe('while the checkpointer of the new primary is stopped', () => {
+    let beforeCrash: () => void;
+    let resume: () => void;
+    beforeEach(async () => {
+      const query = "select pid from pg_stat_activity where backend_type = 'checkpointer'";
+      const pid = Number(await servers[other(primary)].sql(query));
+      beforeCrash = () => process.kill(pid, 'SIGSTOP');
+      resume = () => process.kill(pid, 'SIGCONT');
+    });
+    afterEach(() => resume());
+
+    it('reports that it is waiting for a checkpoint', async () => {
+      const old = await crashWithLosses(1, { beforeCrash });
+      const expected = `waiting for a checkpoint on ${primary} before a rewind`;
+      await until(old, ({ busy }) => busy === expected);
+      resume();
+      await comesBack(old, null);
+      expect(actionsOf(old)).to.include('rewind').and.not.to.include('reclone');
+    });
+
+    it('is rewound at once if it is not permitted to request a checkpoint', async function () {
+      // Before PostgreSQL 16, pg_rewind depends on the checkpoint.
+      if (Number(await servers[primary].sql('show server_version_num')) < 160_000) this.skip();
+      // The instance manager restores a missing membership, but not its INHERIT option.
+      const grant = 'grant pg_checkpoint to pgswarm_replication with inherit';
+      await servers[primary].sql(`${grant} false`);
+      const old = await crashWithLosses(1, { beforeCrash });
+      await comesBack(old, null);
+      expect(actionsOf(old)).to.include('rewind').and.not.to.include('reclone');
+      await servers[primary].sql(`${grant} true`);
+    });
+  });
+
   it('is rewound without data loss if only its shutdown came after the divergence point', async () => {
     const [old, next] = [primary, other(primary)];
     const known = leader.last(old)?.divergence ?? null;

@@ -25,8 +25,8 @@ import {
 const TIMEOUT_MS = 5000;
 const SLOW_TIMEOUT_MS = 60_000;
 /**
- * For the size query and checkpoints, which can take long and report no progress. TCP keepalives
- * detect a failed upstream in the meantime.
+ * For the size query, which can take long and reports no progress. TCP keepalives detect a failed
+ * upstream in the meantime.
  */
 const LONG_QUERY_OPTIONS = {
   query_timeout: 15 * 60_000,
@@ -38,6 +38,8 @@ const LONG_QUERY_OPTIONS = {
  * `checkpoint_timeout` (5 minutes).
  */
 const CHECKPOINT_MAX_MS = 6 * 60_000;
+/** The checkpoint before a rewind only saves time, so it is not worth a long wait. */
+const OPTIONAL_CHECKPOINT_MAX_MS = 2 * 60_000;
 const PROMOTED_MAX_MS = 3000;
 const PROMOTED_POLL_MS = 20;
 const CHECKPOINT_POLL_MS = 200;
@@ -232,7 +234,10 @@ export async function requestUpstreamCheckpoint(
   signal: AbortSignal,
 ): Promise<void> {
   const { timeline } = await inspectUpstream(upstream, password);
-  const config = { ...databaseConfig(upstream, password), ...LONG_QUERY_OPTIONS };
+  const config = {
+    ...databaseConfig(upstream, password),
+    query_timeout: OPTIONAL_CHECKPOINT_MAX_MS,
+  };
   await withConnection(config, async (client) => {
     if ((await checkpointTimeline(client)) >= timeline) return;
     signal.throwIfAborted();

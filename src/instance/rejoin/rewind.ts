@@ -71,14 +71,15 @@ export async function rewindToUpstream(
     if (comparison.kind !== 'diverged') return;
     await preserveDivergedWal(context, comparison.fork, signal);
     await requireSpaceToRewind(context, upstream);
-    await Promise.all([
-      ensureCleanShutdown(context),
-      checkpointUpstream(context, upstream, signal),
-    ]);
+    const checkpoint = checkpointUpstream(context, upstream, signal);
+    await ensureCleanShutdown(context);
+    state.set({ busy: `waiting for a checkpoint on ${upstream.server} before a rewind` });
+    await checkpoint;
     signal.throwIfAborted();
     if (machine.majorVersion < SEES_PROMOTION_SINCE) {
       await waitForUpstreamCheckpoint(upstream, secrets.replication);
     }
+    state.set({ busy: `${what}: ${because}` });
     // pg_rewind creates the tablespace symlinks, but not their target directories.
     const locations = await listUpstreamTablespaces(upstream, secrets.replication);
     await createTablespaceDirectories(directory, locations);
