@@ -12,6 +12,20 @@ import { decodeStoredLeaseContract, encodeStoredLeaseContract } from './stored-c
 import { setDataLossRecords } from './transitions/losses';
 
 /**
+ * The reason for a switchover that precedes a restart is stored in its original wording, because
+ * the first release compares it with that exact text after a downgrade.
+ */
+const RESTART_WORDING = { stored: ' has its turn: ', shown: ' must restart: ' };
+
+function withRestartWording(state: ClusterState, to: keyof typeof RESTART_WORDING): ClusterState {
+  const { change } = state;
+  if (change?.cause !== 'turn') return state;
+  const from = RESTART_WORDING[to === 'stored' ? 'shown' : 'stored'];
+  const reason = change.reason.replace(from, RESTART_WORDING[to]);
+  return { ...state, change: { ...change, reason } };
+}
+
+/**
  * Infers a missing `cause` from the text of the reason. Current versions also omit `cause` when
  * none applies, so its absence does not imply that an earlier version wrote the record.
  */
@@ -19,7 +33,7 @@ function withCause(change: RoleChange): RoleChange {
   if (change.cause !== undefined) return change;
   const { kind, reason } = change;
   if (reason.startsWith('it cannot run: ')) return { ...change, cause: 'unusable' };
-  const isForRestart = kind === 'switchover' && reason.includes(' has its turn: ');
+  const isForRestart = kind === 'switchover' && reason.includes(RESTART_WORDING.stored);
   return isForRestart ? { ...change, cause: 'turn' } : change;
 }
 
@@ -56,11 +70,12 @@ function upgradeState(record: ClusterState): ClusterState {
     ...decodeStoredLeaseContract(record),
   };
   const { change, lastBackup } = state;
-  return {
+  const upgraded = {
     ...withLossVerdict(state),
     change: change === null ? null : withCause(change),
     lastBackup: lastBackup === null ? null : withCancelledFlag(lastBackup),
   };
+  return withRestartWording(upgraded, 'shown');
 }
 
 function upgradeSpec(record: SpecRecord): SpecRecord {
@@ -89,5 +104,7 @@ export function upgradeStoredRecord(name: string, record: unknown): unknown {
  */
 export const toStoredRecord = (name: string, record: unknown): unknown =>
   name.endsWith(STATE)
-    ? encodeStoredLeaseContract(truncateStateRecord(record as ClusterState))
+    ? encodeStoredLeaseContract(
+        truncateStateRecord(withRestartWording(record as ClusterState, 'stored')),
+      )
     : record;

@@ -1,6 +1,6 @@
 /** The first release stored some facts as message text that are now stored as codes. */
 import { expect } from 'chai';
-import { upgradeStoredRecord } from '../../src/core/earlier-records';
+import { toStoredRecord, upgradeStoredRecord } from '../../src/core/earlier-records';
 import { type ClusterState, type RoleChange } from '../../src/core/state';
 import { running } from '../support/world';
 
@@ -32,6 +32,15 @@ describe('upgrading a record with legacy messages', () => {
     const turn = { reason: 'pg1 has its turn: max_connections is to take effect' };
     expect(causeOf({ ...turn, kind: 'switchover' })).to.equal('turn');
     expect(causeOf({ reason: 'its lease is over', cause: 'unusable' })).to.equal('unusable');
+  });
+
+  it('stores the reason for a restart switchover in the wording of the first release', () => {
+    const name = 'pgswarm.orders.state';
+    const reason = 'pg1 must restart: shared_buffers changed';
+    const current = { ...state, change: { ...change, kind: 'switchover', cause: 'turn', reason } };
+    const stored = toStoredRecord(name, current) as ClusterState;
+    expect(stored.change?.reason).to.equal('pg1 has its turn: shared_buffers changed');
+    expect(upgradeStoredRecord(name, stored)).to.deep.equal(current);
   });
 
   it('infers whether a backup was cancelled', () => {

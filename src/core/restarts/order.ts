@@ -19,9 +19,8 @@ export const isSwitchoverRequiredForRestart = (state: ClusterState): boolean =>
   state.restart?.rollout?.primary === 'relieved' && nextServerToRestart(state) === state.primary;
 
 /**
- * Returns the reason for the switchover that precedes the primary's restart. The wording must not
- * change, because after a pgswarm downgrade, the older operator compares the stored reason with
- * this exact text.
+ * Returns the reason for the switchover that precedes the primary's restart. `earlier-records.ts`
+ * translates this text to and from its stored form.
  */
 export const describeSwitchoverForRestart = ({ primary, restart }: ClusterState): string =>
-  `${primary ?? ''} has its turn: ${restart?.rollout?.because ?? ''}`;
+  `${primary ?? ''} must restart: ${restart?.rollout?.because ?? ''}`;
