@@ -4,7 +4,7 @@ import { EventEmitter, once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
-import { restore, spy } from 'sinon';
+import { restore, spy, stub } from 'sinon';
 import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
 import { encryptPart, decryptPart } from '../../src/adapters/remote/encryption';
 import { formatWalFileName } from '../../src/core/archive/wal-files';
@@ -469,6 +469,9 @@ describe('off-site uploads', () => {
       await server.until(() => store.count('put', /backups.*000008$/) === 1);
       const { progress } = await server.until(() => true);
       expect(progress).to.match(new RegExp(`^uploading backup ${id}: 5\\d% of 41 MB`));
+      const now = performance.now.bind(performance);
+      stub(performance, 'now').callsFake(() => now() + 40_000);
+      await server.until((report) => /41 MB, no progress for 4\d s$/.test(report.progress ?? ''));
       gate.emit('open');
       await server.until((report) => report.backups === 2 && report.progress === undefined);
     });

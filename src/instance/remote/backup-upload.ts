@@ -24,6 +24,8 @@ export interface BackupUploaderOptions {
 const MEGABYTE = 1024 ** 2;
 /** Three header blocks, and on average half a block of padding. */
 const TAR_BYTES_PER_FILE = 3.5 * 512;
+/** After this time without progress, the estimate is replaced by a notice. */
+const IDLE_NOTICE_MS = 30_000;
 const READ_AHEAD_BYTES = MAX_CONCURRENT_PART_UPLOADS * UPLOAD_PART_SIZE_BYTES;
 
 export class BackupUploader {
@@ -32,7 +34,8 @@ export class BackupUploader {
   /** Upload errors by backup ID, with the most recent failure last. */
   readonly #failures = new Map<string, OperatingError>();
   readonly #attemptedAtMs = new Map<string, number>();
-  #progress: string | null = null;
+  #progress: { readonly share: string; readonly estimate: string } | null = null;
+  #progressedAtMs = 0;
 
   constructor(options: BackupUploaderOptions) {
     this.#options = options;
@@ -51,7 +54,12 @@ export class BackupUploader {
 
   /** Describes the upload that is in progress, if any. */
   get progress(): string | null {
-    return this.#progress;
+    if (this.#progress === null) return null;
+    const { share, estimate } = this.#progress;
+    const idleMs = performance.now() - this.#progressedAtMs;
+    return idleMs < IDLE_NOTICE_MS
+      ? share + estimate
+      : `${share}, no progress for ${Math.floor(idleMs / 1000)} s`;
   }
 
   get warnings(): readonly string[] {
@@ -99,8 +107,13 @@ export class BackupUploader {
     if (location.index.readable(BACKUPS_PREFIX + id) !== undefined) return;
     const list = await backups.files(id);
     const chunks = this.#trackProgress(id, list, packBackupStream(list, open));
+    // The rate limiter reports progress too, so a slow upload is not mistaken for a stalled one.
+    const progress = (): void => {
+      this.#progressedAtMs = performance.now();
+      work.progress();
+    };
     try {
-      await this.#writer.write(BACKUPS_PREFIX + id, chunks, work);
+      await this.#writer.write(BACKUPS_PREFIX + id, chunks, { ...work, progress });
     } finally {
       this.#progress = null;
     }
@@ -120,7 +133,11 @@ export class BackupUploader {
       bytes += chunk.length;
       const done = Math.min(Math.max(bytes - READ_AHEAD_BYTES, 0), total - 1);
       const share = `${Math.floor((100 * done) / total)}% of ${Math.ceil(total / MEGABYTE)} MB`;
-      this.#progress = `uploading backup ${id}: ${share}${estimate(done, total)}`;
+      this.#progress = {
+        share: `uploading backup ${id}: ${share}`,
+        estimate: estimate(done, total),
+      };
+      this.#progressedAtMs = performance.now();
       yield chunk;
     }
   }
