@@ -1,4 +1,5 @@
 /** Polls a cluster until it reaches the desired state, and prints progress messages. */
+import { decide, type RuleFinding } from '../core/decide';
 import { errorMessage, OperatingError } from '../core/errors';
 import {
   isClusterRunningAsDeclared,
@@ -20,6 +21,8 @@ export interface ClusterWaitOptions {
    * the timeout message.
    */
   readonly goalDescription: string;
+  /** The rule that describes the operation's progress. Its message takes precedence over warnings. */
+  readonly progressRule?: string;
   readonly isReached: (known: LoadedCluster) => boolean;
   /** Returns a problem that will not resolve without intervention, or null to keep waiting. */
   readonly refused: (known: LoadedCluster) => BlockingProblem | null;
@@ -45,7 +48,7 @@ export async function waitForCluster(
   const startedMs = ports.clock.monotonicMs();
   const show = createProgressPrinter(ports);
   for (;;) {
-    const poll = await pollCluster(ports, goal.cluster);
+    const poll = await pollCluster(ports, goal);
     if (poll.known !== null && goal.isReached(poll.known)) return poll.known;
     // Do not print the `steady` decision, which means that there is nothing to do. The operator
     // leader may simply not have read the request yet.
@@ -71,10 +74,13 @@ interface PollResult {
 }
 
 /** Polls the cluster once. Tolerates transient errors, such as during a Swarm leader election. */
-async function pollCluster(ports: CliPorts, cluster: string): Promise<PollResult> {
+async function pollCluster(
+  ports: CliPorts,
+  { cluster, progressRule }: ClusterWaitOptions,
+): Promise<PollResult> {
   try {
     const known = await loadCluster(ports, cluster);
-    const { rule, because } = known.status.decision;
+    const { rule, because } = findProgress(known, progressRule) ?? known.status.decision;
     // Even if the operator has nothing to do, a required condition may still be waiting for
     // reports. In that case, show the condition's message.
     const unmet = rule === 'steady' ? findUnmetRequiredCondition(known.status) : undefined;
@@ -87,6 +93,9 @@ async function pollCluster(ports: CliPorts, cluster: string): Promise<PollResult
     return { known: null, sentence: errorMessage(error) };
   }
 }
+
+const findProgress = ({ situation }: LoadedCluster, id?: string): RuleFinding | undefined =>
+  id === undefined ? undefined : decide(situation).findings.find(({ rule }) => rule === id);
 
 // ── ready ────────────────────────────────────────────────────────────────────────────────────
 

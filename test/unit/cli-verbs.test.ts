@@ -549,6 +549,19 @@ describe('commands', () => {
     });
   });
 
+  describe('promote to a server whose archive is behind', () => {
+    const promote = async (behindMs: number): Promise<string> => {
+      const archive = { last: null, failure: null, waiting: 1, pausedLeftMs: null, behindMs };
+      const target = withReport(pair, 'pg2', { archive: { ...archive, room: null, window: null } });
+      return (await type('promote orders pg2 --wait 1', target)).text;
+    };
+
+    it('warns unless the lag is normal', async () => {
+      expect(await promote(45_000)).to.include('WAL archiving on pg2 is 45 s behind.');
+      expect(await promote(2000)).not.to.include('WAL archiving');
+    });
+  });
+
   describe('backup', () => {
     const ended = (problem: string | null): Partial<World> =>
       becomes(() => ({
@@ -577,6 +590,11 @@ describe('commands', () => {
       expect(ran.text).to.match(
         /Timed out after 1 s waiting for the backup to complete: .*The operation continues/s,
       );
+    });
+
+    it('shows its own progress rather than an unrelated warning', async () => {
+      const ran = await type('backup orders --server pg2 --wait 1', withReport(pair, 'pg2', null));
+      expect(ran.text).to.include('the backup to complete: a backup is waiting for pg2');
     });
 
     it("fails with the server's error message", async () => {

@@ -117,6 +117,7 @@ async function waitForBackup(
       cluster,
       seconds,
       goalDescription: 'the backup to complete',
+      progressRule: 'backup-waits',
       isReached: ({ view: { state } }) => state.backup?.request.at !== at,
       refused: () => null,
     });

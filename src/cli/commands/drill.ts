@@ -126,6 +126,7 @@ async function waitForDrill(
       cluster,
       seconds,
       goalDescription: 'the restore drill to complete',
+      progressRule: 'rehearsal-waits',
       isReached: ({ view: { state } }) => state.rehearsal?.request.at !== at,
       refused: () => null,
     });

@@ -123,6 +123,7 @@ async function waitForLoad(
       cluster,
       seconds,
       goalDescription: 'the database to be loaded',
+      progressRule: 'load-waits',
       isReached: ({ view: { state } }) => state.load?.request.at !== at,
       refused: () => null,
     });

@@ -82,6 +82,7 @@ async function waitForPreview(
       cluster,
       seconds,
       goalDescription: 'the preview to become ready',
+      progressRule: 'rehearsal-waits',
       isReached: (known) =>
         known.view.state.rehearsal?.request.at !== at || findReadyPreview(known.view) !== null,
       refused: () => null,

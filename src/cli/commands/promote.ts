@@ -17,6 +17,7 @@ import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { describeExpectedDataLoss } from '../text/expected-loss';
 import { loadClusterWithReports } from '../operator/leader';
+import { buildArchiveWarnings } from '../../core/archive/promotion-warning';
 import { wrapText } from '../text/output';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
@@ -52,8 +53,8 @@ export async function run(
   if (warning !== null && options.yes !== true) {
     await requireConfirmation(ports, { warning, expectedInput: server });
   } else if (warning !== null) ports.output.note(warning);
-  for (const sentence of buildSwitchoverWarnings(loaded.view, server)) {
-    ports.output.note(wrapText(sentence, 0));
+  for (const build of [buildSwitchoverWarnings, buildArchiveWarnings]) {
+    for (const sentence of build(loaded.view, server)) ports.output.note(wrapText(sentence, 0));
   }
   const request: PromotionRequest = {
     to: server,
