@@ -221,6 +221,8 @@ export interface Report {
    * second is making progress. Older versions omit this field.
    */
   readonly isCheckpointing?: true;
+  /** Set while a requested checkpoint has made no progress for 30 s. Older versions omit this field. */
+  readonly isCheckpointStalled?: true;
   /** The server's address on the cluster network; absent while unknown. */
   readonly address?: string;
   /**

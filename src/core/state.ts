@@ -364,6 +364,8 @@ export interface RoleChange {
    * leader's monotonic clock.
    */
   readonly startedAt: string;
+  /** In a switchover, when the old primary was told to stop. Absent before 0.3.0. */
+  readonly stoppedAt?: string;
   /**
    * In a switchover, the old primary's final LSN, which is known once it has stopped. In a
    * failover, the last LSN that the elected standby received.
@@ -398,6 +400,10 @@ export interface AbortedSwitchover {
   readonly attempts: number;
   /** Set if the primary was stopped for the attempt. Such an attempt is not retried automatically. */
   readonly hasCausedDowntime?: true;
+  /** When the primary was told to stop, if it was. */
+  readonly stoppedAt?: string;
+  /** The time from `stoppedAt` until the primary acknowledged commits again, once it has. */
+  readonly writeGapMs?: number;
 }
 
 export interface LastRoleChange {

@@ -98,6 +98,7 @@ interface LocalStateValues {
     | null;
   readonly checkpointedFor: string | null;
   readonly isCheckpointing: boolean;
+  readonly isCheckpointStalled: boolean;
   readonly restartedFor: string | null;
   /**
    * The ID of the failover roll call that this server can answer. It is set once PostgreSQL's state
@@ -214,6 +215,7 @@ export class LocalState {
       logical: null,
       checkpointedFor: null,
       isCheckpointing: false,
+      isCheckpointStalled: false,
       restartedFor: null,
       rollCall: null,
       syncApplied: null,
@@ -466,9 +468,12 @@ export class LocalState {
   /** The current report, with the next sequence number. */
   report(postgres: PostgresReport): Report {
     this.#sequence += 1;
-    const { walEndLsn, isCheckpointing } = this.#values;
+    const { walEndLsn, isCheckpointing, isCheckpointStalled } = this.#values;
     const measured = walEndLsn === null ? {} : { walEndLsn };
-    const progress = isCheckpointing ? { isCheckpointing } : {};
+    const progress = {
+      ...(isCheckpointing && { isCheckpointing }),
+      ...(isCheckpointStalled && { isCheckpointStalled }),
+    };
     return { ...this.snapshot(postgres), ...measured, ...progress, sequence: this.#sequence };
   }
 }

@@ -3,6 +3,7 @@ import { useFakeTimers, type SinonFakeTimers } from 'sinon';
 import { shouldRepeatCheckpoint } from '../../src/core/postgres/checkpoints';
 import {
   awaitWhileProgressing,
+  withStallWarning,
   type ProgressLimits,
 } from '../../src/instance/postgres/checkpoint-progress';
 
@@ -49,6 +50,17 @@ describe('waiting for a checkpoint', () => {
       seconds: 3600,
       lastSample: false,
     });
+  });
+
+  it('warns only while the last progress is too old', () => {
+    const warnings: boolean[] = [];
+    const inner = { hasProgressed: progressesUntil(0), onSample: () => undefined };
+    const monitor = withStallWarning(inner, 30_000, (isStalled) => warnings.push(isStalled));
+    for (const hasProgressed of [false, false, true, false]) {
+      clock.tick(20_000);
+      monitor.onSample(hasProgressed);
+    }
+    expect(warnings).to.deep.equal([false, true, false, false]);
   });
 
   it('measures the limit from the last progress', async () => {

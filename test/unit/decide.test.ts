@@ -3,6 +3,7 @@
  * cluster and names the expected rule. A separate test checks that every rule has a case.
  */
 import { expect } from 'chai';
+import { recordBackupRequest, recordBackupResult } from '../../src/core/transitions/backups';
 import { type RecoveryWindowReport } from '../../src/core/archive/window-report';
 import {
   DRILL_RECOVERY_TARGET,
@@ -820,6 +821,42 @@ const CASES: readonly Case[] = [
     }),
     rule: 'backup-not-recent',
     because: /disk full; to take a backup, run: pgswarm backup orders/,
+  },
+  {
+    name: 'the last dump has failed',
+    situation: withState(
+      pair,
+      recordBackupResult(
+        recordBackupRequest(pair.state!, {
+          ...{ method: 'dump', incremental: false, format: 'tar', bytesPerSecondMax: null },
+          ...{ server: null, by: 'ada', at: pair.now },
+        }),
+        { id: 'b1', server: 'pg1', at: pair.now, problem: 'disk full' },
+      ),
+    ),
+    rule: 'backup-not-recent',
+    because: /run: pgswarm backup orders --method dump$/,
+  },
+  {
+    name: 'the primary is back after an aborted switchover',
+    situation: withState(pair, {
+      refusal: {
+        generation: 1,
+        to: 'pg2',
+        because: '',
+        at: pair.now,
+        attempts: 1,
+        stoppedAt: pair.now,
+      },
+    }),
+    rule: 'switchover-writes-resumed',
+    because: /pg1 is acknowledging commits again/,
+  },
+  {
+    name: 'a checkpoint is stalled',
+    situation: withReport(pair, 'pg2', { isCheckpointStalled: true }),
+    rule: 'checkpoint-stalled',
+    because: /CHECKPOINT on pg2 has made no progress/,
   },
   {
     name: 'an archiving pause has expired',

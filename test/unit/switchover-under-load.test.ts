@@ -3,10 +3,10 @@ import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
 import { formatLsn, lsnToBytes } from '../../src/core/postgres/lsn';
 import { type ClusterSnapshot } from '../../src/core/situation';
-import { switchover, withReport } from '../support/world';
+import { afterRecord, round, switchover, withReport } from '../support/world';
 
 const MEGABYTE = 1024n ** 2n;
-const { asked, checkpointing } = switchover();
+const { pair, asked, checkpointing } = switchover();
 
 /** Advances the primary by 100 MB, without updating the standby's own report. */
 function withLag(
@@ -60,4 +60,42 @@ describe('a switchover at a high WAL rate', () => {
   for (const [name, situation, rule] of cases) {
     it(name, () => expect(decide(situation).rule).to.equal(`switchover-${rule}`));
   }
+});
+
+describe('a stalled checkpoint', () => {
+  const message = 'the CHECKPOINT on pg1 has made no progress for more than 30 s';
+
+  it('is reported during a switchover', () => {
+    const stalled = withReport(unfinished, 'pg1', { isCheckpointStalled: true });
+    expect(decide(stalled).because).to.equal(message);
+  });
+
+  it('raises a condition at other times', () => {
+    const { findings } = decide(withReport(pair, 'pg1', { isCheckpointStalled: true }));
+    const condition = { type: 'ServersReady', reason: 'CheckpointStalled' };
+    expect(findings[0]).to.deep.equal({ rule: 'checkpoint-stalled', because: message, condition });
+  });
+});
+
+describe('a switchover that is aborted after the primary was stopped', () => {
+  const stopping = withReport(round(checkpointing).situation, 'pg1', {
+    postgres: { state: 'stopping' },
+  });
+  const aborted = afterRecord(aged(stopping, 11_000, 11_000));
+  const stoppedAtMs = Date.parse(checkpointing.now);
+  const resumed = {
+    ...withReport(aborted, 'pg1', pair.observation.reports['pg1']!.report),
+    now: new Date(stoppedAtMs + 37_200).toISOString(),
+  };
+
+  it('records no downtime while the primary is still down', () => {
+    expect(aborted.state?.refusal?.hasCausedDowntime).to.equal(true);
+    expect(decide(aborted).rule).not.to.equal('switchover-writes-resumed');
+  });
+
+  it('reports the downtime once writes have resumed', () => {
+    const recorded = afterRecord(resumed);
+    expect(recorded.state?.events.at(-1)?.message).to.include('write downtime up to 37200 ms');
+    expect(decide(recorded).because).to.include('It interrupted writes for up to 38 s');
+  });
 });

@@ -48,11 +48,13 @@ export interface BackupResult {
   readonly isCalledOff?: true;
   /** The schedule that triggered the backup, if any. */
   readonly schedule?: string;
+  /** The method of a backup that failed. Absent before 0.3.0. */
+  readonly method?: BackupRequest['method'];
 }
 
 /** A scheduled backup failure that has not yet been cleared by a successful backup. */
 export interface ScheduleFailure
-  extends BackupResult, Pick<BackupRequest, 'method' | 'incremental'> {
+  extends Omit<BackupResult, 'method'>, Pick<BackupRequest, 'method' | 'incremental'> {
   readonly schedule: string;
   readonly problem: string;
 }

@@ -59,6 +59,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
       Fenced: 'a standby is fenced',
       RecloneUnderWay: 'a standby is being recloned',
       RestartUnderWay: 'restart is in progress',
+      CheckpointStalled: 'a checkpoint is stalled',
       StandbyNotStreaming: 'a standby is not replicating',
       StorageMoving: 'standby is moving to new storage',
       VolumeMissing: 'data volume is unexpectedly empty',

@@ -1,4 +1,10 @@
-/** Decides how many checkpoints precede a planned shutdown. */
+/** Decides how many checkpoints precede a planned shutdown, and when one counts as stalled. */
+
+/** A requested checkpoint is reported as stalled after this time without progress. */
+export const CHECKPOINT_STALL_WARNING_MS = 30_000;
+
+export const describeStalledCheckpoint = (server: string): string =>
+  `the CHECKPOINT on ${server} has made no progress for more than ${CHECKPOINT_STALL_WARNING_MS / 1000} s`;
 
 /** After a checkpoint this short, the shutdown checkpoint has little left to write. */
 const SHORT_CHECKPOINT_MS = 1000;

@@ -93,7 +93,7 @@ export const backupRules: readonly Rule[] = [
       return findBackupProblem(state.lastBackup, dueAt, situation.now);
     },
     because: ({ message }, { spec, state }) => {
-      const method = state.scheduleFailures?.[0]?.method ?? 'base';
+      const method = state.scheduleFailures?.[0]?.method ?? state.lastBackup?.method ?? 'base';
       const option = method === 'base' ? '' : ` --method ${method}`;
       return `${message}; to take a backup, run: pgswarm backup ${spec.cluster}${option}`;
     },

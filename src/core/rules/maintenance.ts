@@ -17,6 +17,7 @@ import { type ServerView, type ClusterView } from '../situation';
 import { clearRecloneRequest, markServerRestarted } from '../transitions/maintenance';
 import { isSwitchoverRequiredForRestart, nextServerToRestart } from '../restarts/order';
 import { isContainerBeingReplaced, hasServiceDrifted } from '../swarm/drift';
+import { describeStalledCheckpoint } from '../postgres/checkpoints';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { isReplicatingAsConfigured } from '../servers/following';
 
@@ -71,6 +72,7 @@ function describeRestartProgress({ name, server }: CurrentRestart, view: Cluster
   const report = server?.report ?? null;
   if (report === null) return `${name} is not responding`;
   if (report.problem !== null) return `${name}: ${report.problem.message}`;
+  if (report.isCheckpointing === true) return `${name} is running a checkpoint before its restart`;
   if (report.restartedFor !== state.restart?.id) return describeRestartWait(name, view);
   return server?.asStandby == null
     ? `PostgreSQL on ${name} is ${report.postgres.state}`
@@ -104,6 +106,14 @@ const isFenced = (view: ClusterView, { name }: ServerView): boolean =>
   view.state.fenced.includes(name);
 
 export const maintenanceRules: readonly Rule[] = [
+  rule<ServerView>({
+    id: 'checkpoint-stalled',
+    section: 'maintenance',
+    about: 'The CHECKPOINT before a switchover, restart or backup is making no progress.',
+    when: ({ servers }) => servers.find(({ report }) => report?.isCheckpointStalled) ?? null,
+    because: ({ name }) => describeStalledCheckpoint(name),
+    condition: { type: 'ServersReady', reason: 'CheckpointStalled' },
+  }),
   rule<ServerView>({
     id: 'primary-fenced',
     section: 'maintenance',

@@ -165,7 +165,9 @@ function findDowntimeObstacle(
   target: ServerView,
 ): SwitchoverBlocker | null {
   if (refusal?.generation !== generation || refusal.hasCausedDowntime !== true) return null;
-  const because = `the last attempt was aborted: ${refusal.because}. It interrupted writes, so it will not be retried automatically. To retry, change the spec or run: pgswarm promote ${cluster} ${target.name}`;
+  const { writeGapMs } = refusal;
+  const duration = writeGapMs === undefined ? '' : ` for up to ${Math.ceil(writeGapMs / 1000)} s`;
+  const because = `the last attempt was aborted: ${refusal.because}. It interrupted writes${duration}, so it will not be retried automatically. To retry, change the spec or run: pgswarm promote ${cluster} ${target.name}`;
   return { reason: 'SwitchoverGivenUp', because };
 }
 

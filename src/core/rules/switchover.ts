@@ -16,7 +16,13 @@ import {
   findSharedStorageTakeoverBlocker,
 } from '../shared-storage/shared-storage';
 import { hasReportGracePeriodElapsed, type ServerView, type ClusterView } from '../situation';
-import { abortSwitchover, beginOldPrimaryShutdown } from '../transitions/roles';
+import { canAcknowledgeCommits } from '../replication/sync';
+import { describeStalledCheckpoint } from '../postgres/checkpoints';
+import {
+  abortSwitchover,
+  beginOldPrimaryShutdown,
+  recordAbortedSwitchoverDowntime,
+} from '../transitions/roles';
 import {
   findRoleChangeInPhase,
   withNewPrimary,
@@ -169,7 +175,7 @@ export const switchoverRules: readonly Rule[] = [
     because: ({ change }) =>
       `${change.from} has completed its CHECKPOINT and ${change.to} has nearly caught up`,
     steps: ({ change }, view) =>
-      buildStateUpdateSteps(beginOldPrimaryShutdown(view.state, change), {
+      buildStateUpdateSteps(beginOldPrimaryShutdown(view.state, change, view.situation.now), {
         summary: `stop PostgreSQL on ${change.from} (write downtime starts here)`,
         message: `stopping ${change.from} so that ${change.to} can take over${formatMissingSlotsWarning(view, change.to)}`,
       }),
@@ -184,6 +190,7 @@ export const switchoverRules: readonly Rule[] = [
       if (from?.report?.checkpointedFor === change.id) {
         return `waiting for ${change.to} to catch up with ${change.from}`;
       }
+      if (from?.report?.isCheckpointStalled === true) return describeStalledCheckpoint(change.from);
       const slots = listSlotsPendingSync(view);
       return slots.length === 0
         ? `${change.from} is running a CHECKPOINT`
@@ -192,7 +199,36 @@ export const switchoverRules: readonly Rule[] = [
     condition: { type: 'PrimaryAsDeclared', reason: 'SwitchoverUnderWay' },
     blocks: true,
   }),
+  rule<number>({
+    id: 'switchover-writes-resumed',
+    section: 'switchover',
+    about:
+      'Records the write downtime of an aborted switchover once the primary acknowledges commits again.',
+    when: measureAbortedSwitchoverDowntime,
+    because: (_, { state }) => `${state.primary ?? ''} is acknowledging commits again`,
+    steps: (writeGapMs, { state }) =>
+      buildStateUpdateSteps(recordAbortedSwitchoverDowntime(state, writeGapMs), {
+        summary: `record that writes have resumed on ${state.primary ?? ''}`,
+        message: `${state.primary ?? ''} is acknowledging commits again after the aborted switchover, write downtime up to ${writeGapMs} ms`,
+      }),
+  }),
 ];
+
+/**
+ * Returns the downtime of an aborted switchover if it has just ended. The wall clock is used because
+ * the operator leader may have changed in the meantime.
+ */
+function measureAbortedSwitchoverDowntime({
+  state,
+  primary,
+  situation,
+}: ClusterView): number | null {
+  const { stoppedAt, writeGapMs } = state.refusal ?? {};
+  if (stoppedAt === undefined || writeGapMs !== undefined || state.change !== null) return null;
+  if (primary?.asPrimary == null || primary.report?.obeys?.task !== 'primary') return null;
+  if (!canAcknowledgeCommits(state, situation.observation.reports)) return null;
+  return Math.max(Date.parse(situation.now) - Date.parse(stoppedAt), 0);
+}
 
 /**
  * Returns the reason to abort the switchover before the primary is stopped, or null to continue.

@@ -29,12 +29,16 @@ export function recordBackupStart(
 export function recordBackupResult(state: ClusterState, result: BackupResult): ClusterState {
   if (state.backup === null) return { ...state, lastBackup: result };
   const { request } = state.backup;
-  const { schedule } = request;
+  const { schedule, method } = request;
   return setScheduleFailures(
     {
       ...state,
       backup: null,
-      lastBackup: schedule === undefined ? result : { ...result, schedule },
+      lastBackup: {
+        ...result,
+        ...(schedule !== undefined && { schedule }),
+        ...(result.problem !== null && { method }),
+      },
     },
     updateScheduleFailures(state.scheduleFailures ?? [], request, result),
   );

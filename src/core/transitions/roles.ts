@@ -137,8 +137,12 @@ export function beginSwitchover(
   return { ...state, changes: state.changes + 1, change };
 }
 
-export function beginOldPrimaryShutdown(state: ClusterState, change: RoleChange): ClusterState {
-  return { ...state, change: { ...change, phase: 'stopping' } };
+export function beginOldPrimaryShutdown(
+  state: ClusterState,
+  change: RoleChange,
+  stoppedAt: string,
+): ClusterState {
+  return { ...state, change: { ...change, phase: 'stopping', stoppedAt } };
 }
 
 /**
@@ -350,10 +354,18 @@ export function abortSwitchover(
       to: change.to ?? change.from,
       attempts: before + 1,
       ...(change.phase === 'stopping' ? { hasCausedDowntime: true as const } : {}),
+      ...(change.stoppedAt === undefined ? {} : { stoppedAt: change.stoppedAt }),
       ...why,
     },
   };
 }
+
+/** Records the write downtime that an aborted switchover caused. */
+export const recordAbortedSwitchoverDowntime = (
+  state: ClusterState,
+  writeGapMs: number,
+): ClusterState =>
+  state.refusal === null ? state : { ...state, refusal: { ...state.refusal, writeGapMs } };
 
 /**
  * Records one step in changing the synchronous standbys. `replication/sync.ts` defines the order of

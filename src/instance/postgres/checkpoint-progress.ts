@@ -16,6 +16,23 @@ export interface ProgressLimits {
   readonly totalMs?: number;
 }
 
+/** Returns a monitor that also tells `onStalled` whether the last progress is at least `afterMs` old. */
+export function withStallWarning(
+  monitor: CheckpointMonitor,
+  afterMs: number,
+  onStalled: (isStalled: boolean) => void,
+): CheckpointMonitor {
+  let progressedAtMs = performance.now();
+  return {
+    hasProgressed: async () => await monitor.hasProgressed(),
+    onSample: (hasProgressed) => {
+      if (hasProgressed) progressedAtMs = performance.now();
+      monitor.onSample(hasProgressed);
+      onStalled(performance.now() - progressedAtMs >= afterMs);
+    },
+  };
+}
+
 /**
  * Waits until `work` settles. Returns false if a limit is exceeded first. A sample that blocks, as
  * it can on a hung disk, counts as no progress.

@@ -4,10 +4,13 @@ import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { CHECKPOINT_SQL, FILL_WAL_SEGMENT_SQL } from '../../adapters/postgres/sql';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { shouldRepeatCheckpoint } from '../../core/postgres/checkpoints';
+import {
+  CHECKPOINT_STALL_WARNING_MS,
+  shouldRepeatCheckpoint,
+} from '../../core/postgres/checkpoints';
 import { type ActionDependencies } from '../action-context';
 import { type InstanceAction } from '../next-action/action';
-import { awaitWhileProgressing } from './checkpoint-progress';
+import { awaitWhileProgressing, withStallWarning } from './checkpoint-progress';
 
 type Dependencies = ActionDependencies<'environment' | 'log' | 'machine' | 'postgres' | 'state'>;
 
@@ -84,12 +87,18 @@ async function checkpointUntilShort(
 }
 
 async function runCheckpoint(
-  { postgres }: Dependencies,
+  { postgres, state }: Dependencies,
   connection: LocalConnection,
 ): Promise<void> {
   const query = connection.query(CHECKPOINT_SQL, { timeoutMs: NO_TIMEOUT_MS });
-  const limits = { stallMs: CHECKPOINT_STALL_MS };
-  if (!(await awaitWhileProgressing(query, postgres.createCheckpointMonitor(), limits))) {
+  const monitor = withStallWarning(
+    postgres.createCheckpointMonitor(),
+    CHECKPOINT_STALL_WARNING_MS,
+    (isCheckpointStalled) => state.set({ isCheckpointStalled }),
+  );
+  const hasSettled = await awaitWhileProgressing(query, monitor, { stallMs: CHECKPOINT_STALL_MS });
+  state.set({ isCheckpointStalled: false });
+  if (!hasSettled) {
     const message = `the checkpointer made no progress for ${CHECKPOINT_STALL_MS / 60_000} minutes`;
     throw new OperatingError('transient', 'ProgramFailed', message);
   }
