@@ -1,4 +1,5 @@
 /** Runs a busy cluster with backups, retention and a switchover every minute, and checks for growth. */
+import { note } from '../../lab/progress';
 import { pause } from '../../lab/shell';
 import { runPhase } from '../phase';
 import { BenchCluster } from './cluster';
@@ -28,6 +29,10 @@ export async function* measureSoak({ lab, minutes = 120 }: SizeOptions): AsyncIt
     );
     series['file descriptors']?.push(Math.max(...(await cluster.metric('process_open_fds'))));
     series['state record, bytes']?.push(await cluster.recordBytes());
+    const latest = Object.entries(series).map(
+      ([name, each]) => `${name}: ${each.at(-1)?.toFixed(0)}`,
+    );
+    note(latest.join('; '));
   };
   try {
     const { uri, place } = cluster;
