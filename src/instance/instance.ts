@@ -443,13 +443,15 @@ export class Instance {
       ...('because' in action ? { because: action.because } : {}),
     };
     const durationMs = (): number => Math.round(performance.now() - beganAtMs);
-    log.info('Action started', fields);
+    // Slots are advanced once per WAL segment, which would flood the log of a busy server.
+    const level = action.kind === 'advance-slots' ? 'debug' : 'info';
+    log.log(level, 'Action started', fields);
     const preemptionReason = PREEMPTING_ACTIONS[action.kind];
     if (preemptionReason !== undefined) this.#preemptBackgroundWork(preemptionReason);
     try {
       if (action.kind === 'discard-data') await this.#ledger.forget();
       await this.#runtime.perform(action, signal);
-      log.info('Action completed', { ...fields, durationMs: durationMs() });
+      log.log(level, 'Action completed', { ...fields, durationMs: durationMs() });
     } catch (error) {
       const isAborted = signal.aborted;
       const message = isAborted ? 'Action aborted' : 'Action failed';
