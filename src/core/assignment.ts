@@ -113,24 +113,25 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
 function checkpointForBackup({ state, servers }: ClusterView): string | null {
   const begun = state.backup?.begun ?? null;
   if (begun === null || begun.order.parent === null || begun.server === state.primary) return null;
-  const { report } = servers.find(({ name }) => name === begun.server) ?? { report: null };
-  const isUnderWay = report?.backup?.id === begun.order.id;
+  const isUnderWay =
+    servers.find(({ name }) => name === begun.server)?.lastReport?.backup?.id === begun.order.id;
   return isUnderWay || state.change !== null ? null : begun.order.id;
 }
 
 /**
  * Returns the backup that this server should take, or null if there is none. A new backup is
  * assigned only when PostgreSQL is running and the primary has completed any checkpoint that the
- * backup needs. Once the server has started the backup, these checks no longer apply.
+ * backup needs. Once the server has started the backup, these checks no longer apply. An outdated
+ * report is sufficient evidence of that, because withdrawing the order would abort the backup.
  */
 function backupOrder(
   view: ClusterView,
-  { name, report, ...server }: ServerView,
+  { name, lastReport, ...server }: ServerView,
 ): BackupInstruction | null {
   const begun = view.state.backup?.begun ?? null;
   if (begun?.server !== name) return null;
   const { order } = begun;
-  if (report?.backup?.id === order.id) return order;
+  if (lastReport?.backup?.id === order.id) return order;
   const awaited = checkpointForBackup(view);
   const isDone = awaited === null || view.primary?.report?.checkpointedFor === awaited;
   return isDone && (server.asPrimary ?? server.asStandby) !== null ? order : null;
@@ -145,10 +146,10 @@ function scratchRestoreOrder(
   { state }: ClusterView,
   server: ServerView,
 ): ScratchRestoreInstruction | null {
-  const { name, report, asPrimary, asStandby } = server;
+  const { name, lastReport, asPrimary, asStandby } = server;
   const begun = state.rehearsal?.begun;
   if (begun?.server !== name || hasHigherPriorityWork(state, name)) return null;
-  const isUnderWay = report?.rehearsal?.id === begun.order.id;
+  const isUnderWay = lastReport?.rehearsal?.id === begun.order.id;
   return isUnderWay || (asPrimary ?? asStandby) !== null ? begun.order : null;
 }
 

@@ -3,7 +3,7 @@ import { findAssignment } from '../../src/core/assignment';
 import { type Upstream } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type RoleChange } from '../../src/core/state';
-import { running, settle, spec, withReport, withSpec } from '../support/world';
+import { running, settle, spec, withReport, withSpec, withState } from '../support/world';
 
 const upstreamIn = (situation: ClusterSnapshot): Upstream | null => {
   const task = findAssignment(buildClusterView(situation, situation.state!), 'pg2')?.task;
@@ -122,5 +122,25 @@ describe('the open segment', () => {
     const [pg1, ...others] = pair.record.spec.servers;
     const servers = [pg1!, ...others.map((each) => ({ ...each, late }))];
     expect(isLeftOpen(withSpec(pair, { servers }))).to.equal(undefined);
+  });
+});
+
+describe('a server whose last report is outdated', () => {
+  const task = { request: {}, begun: { server: 'pg2', order: { id: 'x', parent: null } } } as never;
+  const ordered = withState(running(), { backup: task, rehearsal: task });
+  const ordersOf = (situation: ClusterSnapshot): unknown => {
+    const later = { ...situation, nowMs: situation.nowMs + 10_000 };
+    const assignment = findAssignment(buildClusterView(later, later.state!), 'pg2');
+    return [assignment?.backup?.id, assignment?.rehearsal?.id];
+  };
+
+  it('keeps the backup and the drill that it has started', () => {
+    const progress = { id: 'x', state: 'running', words: '' } as const;
+    const started = withReport(ordered, 'pg2', { backup: progress, rehearsal: progress as never });
+    expect(ordersOf(started)).to.deep.equal(['x', 'x']);
+  });
+
+  it('is not asked to start them', () => {
+    expect(ordersOf(ordered)).to.deep.equal([undefined, undefined]);
   });
 });

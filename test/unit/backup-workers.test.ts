@@ -7,6 +7,7 @@ import { type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
@@ -201,6 +202,22 @@ describe('backup workers', () => {
       await until(() => expect(own.ids).to.deep.equal(['a']));
     });
   }
+
+  it('do not attribute the failure of an aborted backup to its next attempt', async () => {
+    const order = { id: 'b1', method: 'base', parent: null } as never;
+    let failFirst: (error: Error) => void = () => undefined;
+    const catalogue = sinon.stub(own.backups, 'catalogue');
+    catalogue.returns(new Promise((_, reject) => (failFirst = reject)));
+    own.backups.applyOrder(order);
+    await Promise.resolve();
+    catalogue.rejects(new Error('second attempt'));
+    own.backups.applyOrder(null);
+    own.backups.applyOrder(order);
+    failFirst(new Error('first attempt'));
+    await nextTurn();
+    await until(() => expect(own.backups.report().backup?.state).to.equal('failed'));
+    expect(own.backups.report().backup?.words).to.equal('second attempt');
+  });
 
   it('report an unreadable backup, which suspends retention', async () => {
     mkdirSync(own.path('x'));

@@ -86,6 +86,8 @@ export class BackupManager {
     readonly opened: Promise<OpenCatalogue>;
   } | null = null;
   #active: ActiveBackup | null = null;
+  /** Settles when the last backup has ended and removed its partial files. */
+  #lastRun: Promise<void> = Promise.resolve();
   #progress: BackupTaskProgress | null = null;
   /** The backups on this volume, oldest first. */
   #listed: readonly BackupSummary[] = [];
@@ -237,17 +239,25 @@ export class BackupManager {
     this.#active = null;
     if (order === null || this.#progress?.id === order.id) return;
     this.#active = { id: order.id, abort: new AbortController() };
-    void this.#execute(order, this.#active);
+    this.#lastRun = this.#execute(order, this.#active, this.#lastRun);
   }
 
-  async #execute(order: BackupInstruction, { id, abort }: ActiveBackup): Promise<void> {
+  /** An aborted run can have the same ID as this one, so it must end first and must not report. */
+  async #execute(
+    order: BackupInstruction,
+    active: ActiveBackup,
+    previous: Promise<void>,
+  ): Promise<void> {
+    const { id, abort } = active;
     const { log } = this.#options;
     const setProgress = (state: BackupTaskProgress['state'], words: string): void => {
-      if (this.#active?.id === id) this.#progress = { id, state, words: truncate(words) };
+      if (this.#active === active) this.#progress = { id, state, words: truncate(words) };
     };
     log.info('Backup started', { id, method: order.method, parent: order.parent });
     setProgress('running', 'starting');
     try {
+      await previous;
+      abort.signal.throwIfAborted();
       const words = await this.#take(order, abort.signal, (each) => setProgress('running', each));
       await this.#refreshListing();
       setProgress('done', words);
