@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
 import { formatLsn, lsnToBytes } from '../../src/core/postgres/lsn';
 import { type ClusterSnapshot } from '../../src/core/situation';
-import { afterRecord, round, switchover, withReport } from '../support/world';
+import { afterRecord, round, switchover, withReport, withState } from '../support/world';
 
 const MEGABYTE = 1024n ** 2n;
 const { pair, asked, checkpointing } = switchover();
@@ -91,6 +91,19 @@ describe('a switchover that is aborted after the primary was stopped', () => {
   it('records no downtime while the primary is still down', () => {
     expect(aborted.state?.refusal?.hasCausedDowntime).to.equal(true);
     expect(decide(aborted).rule).not.to.equal('switchover-writes-resumed');
+  });
+
+  it('ends the promotion request, unlike an abort before the primary was stopped', () => {
+    const request = {
+      to: 'pg2',
+      at: pair.now,
+      by: 'ada',
+      acceptsLoss: false,
+      primaryIsDead: false,
+    };
+    const requestAfter = (situation: ClusterSnapshot): unknown =>
+      afterRecord(aged(withState(situation, { request }), 301_000, 301_000)).state?.request;
+    expect([stopping, unfinished].map(requestAfter)).to.deep.equal([null, request]);
   });
 
   it('reports the downtime once writes have resumed', () => {

@@ -339,16 +339,22 @@ export function recordTimeline(state: ClusterState, timeline: number): ClusterSt
   return { ...state, timeline };
 }
 
-/** Aborts a switchover before the new primary is recorded. The old primary keeps its role. */
+/**
+ * Aborts a switchover before the new primary is recorded. The old primary keeps its role. An attempt
+ * that interrupted writes also ends its promotion request, which would otherwise start a failover
+ * the next time that the primary is briefly unreachable.
+ */
 export function abortSwitchover(
   state: ClusterState,
   change: RoleChange,
   why: { readonly because: string; readonly at: string },
 ): ClusterState {
   const before = state.refusal?.generation === change.generation ? state.refusal.attempts : 0;
+  const isRequestOver = change.phase === 'stopping' && state.request?.to === change.to;
   return {
     ...state,
     change: null,
+    request: isRequestOver ? null : state.request,
     refusal: {
       generation: change.generation,
       to: change.to ?? change.from,
