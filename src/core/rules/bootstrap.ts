@@ -259,7 +259,7 @@ export const bootstrapRules: readonly Rule[] = [
       view.servers.find(({ name }) => isNew(view) && name === view.state.initialising) ?? null,
     because: ({ name, report }) =>
       report?.problem?.message ??
-      `${name} is being initialized${report === null ? ` but is not responding; to initialize a different server, remove ${name} from spec.servers` : ''}`,
+      `${name} is ${report?.busy ?? 'being initialized'}${report === null ? ` but is not responding; to initialize a different server, remove ${name} from spec.servers` : ''}`,
     condition: notReady('Initialising'),
   }),
   rule<string>({

@@ -36,6 +36,8 @@ export class BackupUploader {
   readonly #attemptedAtMs = new Map<string, number>();
   #progress: { readonly share: string; readonly estimate: string } | null = null;
   #progressedAtMs = 0;
+  /** Whether the current upload has got past the parts that an earlier attempt stored. */
+  #isSending = false;
 
   constructor(options: BackupUploaderOptions) {
     this.#options = options;
@@ -112,8 +114,13 @@ export class BackupUploader {
       this.#progressedAtMs = performance.now();
       work.progress();
     };
+    this.#isSending = false;
+    const stored = (): void => {
+      this.#isSending = true;
+      work.stored?.();
+    };
     try {
-      await this.#writer.write(BACKUPS_PREFIX + id, chunks, { ...work, progress });
+      await this.#writer.write(BACKUPS_PREFIX + id, chunks, { ...work, progress, stored });
     } finally {
       this.#progress = null;
     }
@@ -135,7 +142,7 @@ export class BackupUploader {
       const share = `${Math.floor((100 * done) / total)}% of ${Math.ceil(total / MEGABYTE)} MB`;
       this.#progress = {
         share: `uploading backup ${id}: ${share}`,
-        estimate: estimate(done, total),
+        estimate: this.#isSending ? estimate(done, total) : '',
       };
       this.#progressedAtMs = performance.now();
       yield chunk;
