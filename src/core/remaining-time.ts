@@ -2,6 +2,8 @@
 
 /** The rate is too unsteady for an estimate until it has been observed for this long. */
 const OBSERVATION_MIN_MS = 10_000;
+/** After this time without progress, an estimate is replaced by a notice. */
+export const STALL_NOTICE_MS = 30_000;
 const MINUTE_MS = 60_000;
 
 export interface TransferSample {

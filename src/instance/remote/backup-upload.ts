@@ -4,6 +4,7 @@ import { createRemainingTimeEstimator } from '../../adapters/remaining-time';
 import { isPhysicalBackup } from '../../core/backup/backup';
 import { totalFileBytes, type BackupFileList } from '../../core/backup/file-list';
 import { errorMessage, OperatingError } from '../../core/errors';
+import { STALL_NOTICE_MS } from '../../core/remaining-time';
 import { BACKUP_METADATA_PREFIX, BACKUPS_PREFIX } from '../../core/remote/items';
 import { UPLOAD_PART_SIZE_BYTES } from '../../core/remote/parts';
 import { type BackupManager } from '../backup/backups';
@@ -24,8 +25,6 @@ export interface BackupUploaderOptions {
 const MEGABYTE = 1024 ** 2;
 /** Three header blocks, and on average half a block of padding. */
 const TAR_BYTES_PER_FILE = 3.5 * 512;
-/** After this time without progress, the estimate is replaced by a notice. */
-const IDLE_NOTICE_MS = 30_000;
 const READ_AHEAD_BYTES = MAX_CONCURRENT_PART_UPLOADS * UPLOAD_PART_SIZE_BYTES;
 
 export class BackupUploader {
@@ -59,7 +58,7 @@ export class BackupUploader {
     if (this.#progress === null) return null;
     const { share, estimate } = this.#progress;
     const idleMs = performance.now() - this.#progressedAtMs;
-    return idleMs < IDLE_NOTICE_MS
+    return idleMs < STALL_NOTICE_MS
       ? share + estimate
       : `${share}, no progress for ${Math.floor(idleMs / 1000)} s`;
   }

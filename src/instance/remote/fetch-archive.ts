@@ -5,6 +5,7 @@
  */
 import { RetryWindow } from '../../adapters/retry-window';
 import { createRemainingTimeEstimator } from '../../adapters/remaining-time';
+import { createStallNotice } from '../../adapters/stall-notice';
 import { type Log } from '../../adapters/log';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -67,8 +68,8 @@ export async function downloadOffSiteArchive(
 }
 
 /**
- * Resumes a failed download for as long as it makes progress, and waits out short outages. This is in addition to the store
- * client's retries of individual requests.
+ * Resumes a failed download for as long as it makes progress, and waits out short outages. This is
+ * in addition to the store client's retries of individual requests.
  */
 async function fetchWithRetries(
   order: BootstrapRestoreConfig,
@@ -77,19 +78,21 @@ async function fetchWithRetries(
   let furthest = 0;
   const retries = new RetryWindow();
   const estimate = createRemainingTimeEstimator();
+  const notice = createStallNotice(options.onProgress);
   const onParts = (done: number, total: number): void => {
     if (done > furthest) retries.recordProgress();
     furthest = Math.max(furthest, done);
     const percent = Math.floor((100 * done) / total);
     const megabytes = Math.ceil((total * UPLOAD_PART_SIZE_BYTES) / 1024 ** 2);
-    options.onProgress(
-      `downloading from the off-site store: ${percent}% of about ${megabytes} MB${estimate(done, total)}`,
+    notice.report(
+      `downloading from the off-site store: ${percent}% of about ${megabytes} MB`,
+      estimate(done, total),
     );
   };
   for (let attempt = 1; ; attempt += 1) {
     const before = furthest;
     try {
-      return await fetchOnce(order, options, onParts);
+      return await fetchOnce(order, options, onParts).finally(() => notice.stop());
     } catch (error) {
       options.signal.throwIfAborted();
       const isTransient = error instanceof OperatingError && error.kind === 'transient';
