@@ -67,6 +67,24 @@ const committing = (mode: string): ClusterSnapshot =>
   withSpec(pair, { postgres: { ...spec().postgres, parameters: { synchronous_commit: mode } } });
 const obeys = pair.observation.reports['pg1']!.report.obeys!;
 
+describe('the list of losses', () => {
+  it('shows an actual loss in preference to later entries from a restore', () => {
+    const [loss] = failedOver(null).losses;
+    const restored = ['pg1', 'pg2', 'pg3'].map((server) => ({
+      ...loss!,
+      server,
+      term: 9,
+      isGivenUp: true as const,
+    }));
+    const status = { cluster: 'orders', losses: [loss!], givenUp: restored };
+    const shown = formatDataLossHistory(status, new Date(at));
+    expect(shown[0]).to.equal(
+      lines({ ...pair.state!, losses: [loss!] }).replace(/\nRunbook.*/, ''),
+    );
+    expect(shown.at(-1)).to.equal('Runbook: docs/runbooks/DataLost.md');
+  });
+});
+
 /** The state after the rules have seen this report of pg1. */
 function rejoined(state: ClusterState, report: Partial<Report>, base = pair): ClusterState {
   const situation = withReport(base, 'pg1', { obeys: { ...obeys, term: state.term }, ...report });

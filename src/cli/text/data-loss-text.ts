@@ -22,11 +22,14 @@ export function formatDataLossHistory(
   const earlier = all.length - MAX_ENTRIES_SHOWN;
   const before =
     earlier > 0 ? [`${earlier} more not shown; see pgswarm status ${cluster} -o json`] : [];
-  const recent = all.slice(-MAX_ENTRIES_SHOWN);
-  const needsReview = recent.some(
-    (loss) => loss.isGivenUp !== true && loss.isUnacknowledged !== true,
-  );
-  const runbook = needsReview ? ['Runbook: docs/runbooks/DataLost.md'] : [];
+  const needsReview = (loss: DataLoss): boolean =>
+    loss.isGivenUp !== true && loss.isUnacknowledged !== true;
+  // A restore adds an entry for every server, which must not displace an actual loss.
+  const shown = all
+    .toSorted((a, b) => Number(needsReview(a)) - Number(needsReview(b)))
+    .slice(-MAX_ENTRIES_SHOWN);
+  const recent = all.filter((loss) => shown.includes(loss));
+  const runbook = recent.some(needsReview) ? ['Runbook: docs/runbooks/DataLost.md'] : [];
   return [...recent.map((loss) => formatLoss(loss, now)), ...before, ...runbook];
 }
 
