@@ -23,7 +23,7 @@ RUN [ "$(id -u postgres):$(id -g postgres)" = 999:999 ] \
 RUN export DEBIAN_FRONTEND=noninteractive \
  && { apt-get update || true; } \
  && apt-get install -y --no-install-recommends \
-      tini socat pgbouncer zstd lz4 git openssh-client ca-certificates \
+      tini socat pgbouncer haproxy zstd lz4 git openssh-client ca-certificates \
  && apt-get clean \
  && rm -rf /var/lib/apt/lists/*
 

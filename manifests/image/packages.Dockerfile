@@ -32,7 +32,7 @@ RUN export DEBIAN_FRONTEND=noninteractive \
       && /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y; \
     fi \
  && apt-get install -y --no-install-recommends \
-      postgresql-${PG_MAJOR} postgresql-client-${PG_MAJOR} nodejs tini socat pgbouncer zstd lz4 \
+      postgresql-${PG_MAJOR} postgresql-client-${PG_MAJOR} nodejs tini socat pgbouncer haproxy zstd lz4 \
       git openssh-client ca-certificates \
  && localedef -i en_US -f UTF-8 en_US.UTF-8 \
  && apt-get clean \

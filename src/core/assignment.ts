@@ -11,7 +11,7 @@ import { buildDumpLoadInstruction, type DumpLoadInstruction } from './backup/loa
 import { cascadingStandbys, cascadingStandbyLsns, chooseUpstream } from './replication/cascade';
 import { hasDelayedReplay, usesLogShipping } from './replication/delayed';
 import { type Lsn } from './postgres/lsn';
-import { POSTGRES_PORT, slotName } from './names';
+import { endpointAlias, POSTGRES_PORT, slotName } from './names';
 import {
   HEARTBEAT_INTERVAL_MS,
   MIN_PROTOCOL_FOR_CASCADING,
@@ -41,7 +41,12 @@ import {
   usesSharedStorage,
   buildTakeoverTask,
 } from './shared-storage/shared-storage';
-import { findPrimaryMissingFromSpec, type ServerView, type ClusterView } from './situation';
+import {
+  endpointNodes,
+  findPrimaryMissingFromSpec,
+  type ServerView,
+  type ClusterView,
+} from './situation';
 import { type DelayedStandbySpec, type ServerSpec, type Spec } from './spec/spec';
 import { type ClusterState } from './state';
 import { isRecoverySourceMissing } from './recovery/identity';
@@ -172,10 +177,28 @@ function loadOrder(
     : null;
 }
 
-/** Returns the host names and addresses of the node that publishes the server's port. */
-function nodeNamesField({ swarm }: ClusterView, { nodeId }: ServerView): Pick<Assignment, 'names'> {
-  const node = swarm?.nodes.find(({ id }) => id === nodeId);
-  return node === undefined ? {} : { names: nodeAddresses(node) };
+/**
+ * Returns the names for a server's certificate: those of its node, and those of any transparent
+ * endpoints, which pass TLS connections through to the server.
+ */
+function nodeNamesField(view: ClusterView, { nodeId }: ServerView): Pick<Assignment, 'names'> {
+  const node = view.swarm?.nodes.find(({ id }) => id === nodeId);
+  if (node === undefined) return {};
+  return { names: [...new Set([...nodeAddresses(node), ...listProxyNames(view)])] };
+}
+
+function listProxyNames({ spec, swarm, servers }: ClusterView): readonly string[] {
+  const { cluster, endpoint } = spec;
+  if (endpoint?.pooling !== 'none') return [];
+  const nodes =
+    endpoint.nodes === undefined
+      ? servers.flatMap(({ nodeId }) => swarm?.nodes.find(({ id }) => id === nodeId) ?? [])
+      : endpointNodes(endpoint.nodes, swarm);
+  return [
+    endpointAlias(cluster, 'rw'),
+    endpointAlias(cluster, 'ro'),
+    ...nodes.flatMap(nodeAddresses),
+  ];
 }
 
 /**

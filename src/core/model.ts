@@ -70,6 +70,9 @@ function simulateMove(situation: ClusterSnapshot, server: string): ClusterSnapsh
   });
 }
 
+/** Stands for a subnet that Swarm will allocate. It is reserved for documentation (RFC 5737). */
+const PLACEHOLDER_SUBNET = '198.51.100.0/24';
+
 /** Placeholder fingerprints for keys that have not been derived yet. */
 const NO_FINGERPRINTS = { control: 'new', replication: 'new', owner: 'new', endpoint: 'new' };
 
@@ -79,12 +82,12 @@ function swarmAfter(
 ): ObservedSwarm {
   switch (step.kind) {
     case 'create-network': {
-      const { subnet, ...rest } = step.network;
+      const { subnet, isAttachable: _, ...rest } = step.network;
       const network = {
         ...rest,
         id: rest.name,
         driver: 'overlay',
-        subnets: subnet === undefined ? [] : [subnet],
+        subnets: [subnet ?? PLACEHOLDER_SUBNET],
       };
       return { ...swarm, networks: [...swarm.networks, network] };
     }

@@ -69,6 +69,8 @@ export const endpointAlias = (cluster: string, kind: 'rw' | 'ro'): string =>
   kind === 'rw' ? cluster : `${cluster}-ro`;
 /** The network on which applications in the Swarm reach the endpoints. */
 export const applicationNetworkName = (cluster: string): string => `${networkName(cluster)}_apps`;
+/** The network on which transparent endpoints reach the servers. */
+export const proxyNetworkName = (cluster: string): string => `${networkName(cluster)}_proxy`;
 export const dataVolumeName = (cluster: string, server: string): string =>
   `pgswarm.${cluster}.${server}.data`;
 /** The shared volume, which refers to the same storage on every node. */

@@ -49,8 +49,9 @@ import { type RecordTermHistory } from './rollback/lineage';
  * - 11: `settings.logical`
  * - 12: `isRemote`
  * - 13: `idle` and `take-over`
+ * - 14: `settings.endpoint.proxy`
  */
-export const PROTOCOL_VERSION = 13;
+export const PROTOCOL_VERSION = 14;
 /** First protocol version that supports recloning a standby that still has data. */
 export const MIN_PROTOCOL_FOR_RECLONE = 3;
 /** First protocol version that supports off-site uploads. */
@@ -93,6 +94,8 @@ export const MIN_PROTOCOL_FOR_LOGICAL_SLOTS = 10;
 export const MIN_PROTOCOL_FOR_LOGICAL_REPLICATION = 11;
 /** First protocol version that supports restore drills from the off-site copy. */
 export const MIN_PROTOCOL_FOR_OFF_SITE_DRILLS = 12;
+/** First protocol version that supports transparent endpoints (`pooling: none`). */
+export const MIN_PROTOCOL_FOR_PROXY = 14;
 
 /** The heartbeat interval when nothing changes. */
 export const HEARTBEAT_INTERVAL_MS = 1000;

@@ -5,6 +5,7 @@
  */
 import { buildDesiredSwarmObjects, resolveNode, type DesiredSwarmObjects } from './swarm/desired';
 import { buildDesiredEndpoints, type DesiredEndpoints } from './swarm/endpoints';
+import { findProxySubnet } from './swarm/proxy-network';
 import { nodeAddresses } from './swarm/nodes';
 import { getRecordedImage } from './swarm/image';
 import {
@@ -157,6 +158,7 @@ function desiredFor(
     ...(spec.endpoint?.nodes === undefined
       ? {}
       : { endpointNodes: endpointNodes(spec.endpoint.nodes, situation.observation.swarm) }),
+    ...findProxySubnet(spec, situation.observation.swarm),
     fingerprints,
     first:
       state.systemIdentifier === null

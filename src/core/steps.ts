@@ -57,6 +57,8 @@ export interface DesiredNetwork {
   readonly subnet?: string;
   /** Network driver options; absent if there are none. */
   readonly options?: Readonly<Record<string, string>>;
+  /** Whether standalone containers may join the network. The default is true. */
+  readonly isAttachable?: boolean;
 }
 
 /** Removes the cluster's records. This is the last step of a deletion. */

@@ -14,6 +14,8 @@ export interface EndpointEnvironment {
   readonly names: readonly string[];
   /** The port for client connections. */
   readonly port: number;
+  /** The client limit of a transparent endpoint, or null if the endpoint pools connections. */
+  readonly proxyClients: number | null;
   /** The port of the instance managers' peer API. */
   readonly peerPort: number;
   /**
@@ -40,6 +42,8 @@ export function parseEndpointEnvironment(variables: NodeJS.ProcessEnv): Endpoint
     servers: text('PGSWARM_SERVERS').split(','),
     names: text('PGSWARM_NAMES', 'localhost').split(','),
     port: Number(text('PGSWARM_PORT', String(POSTGRES_PORT))),
+    proxyClients:
+      'PGSWARM_PROXY_CLIENTS' in variables ? Number(text('PGSWARM_PROXY_CLIENTS')) : null,
     peerPort: Number(text('PGSWARM_PEER_PORT', String(PEER_PORT))),
     directory: text('PGSWARM_RUN_DIR', '/dev/shm/pgswarm'),
     secretsDirectory: text('PGSWARM_SECRETS_DIR', '/run/secrets'),

@@ -1,6 +1,6 @@
 /**
- * The endpoint process, which runs PgBouncer and configures it to route clients to the appropriate
- * servers.
+ * The endpoint process, which runs PgBouncer or HAProxy and configures it to route clients to the
+ * appropriate servers.
  */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
@@ -12,10 +12,12 @@ import { loadCustomCertificate } from '../adapters/tls/custom-certificate';
 import { CERTIFICATE_FILE } from '../core/names';
 import { errorMessage } from '../core/errors';
 import { createLog, type Log } from '../adapters/log';
-import { chooseRoute, type ServerRoutingReport } from '../core/endpoint/route';
+import { chooseRoute, requireProxyAddress, type ServerRoutingReport } from '../core/endpoint/route';
 import { parseEndpointEnvironment, readEndpointKey, type EndpointEnvironment } from './environment';
 import { RouteWatcher } from './route-watcher';
 import { Pooler } from './pooler';
+import { type EndpointProgram } from './program';
+import { TransparentProxy } from './proxy';
 
 /**
  * The certificate renewal interval. It is much shorter than the one-year validity period because
@@ -23,39 +25,48 @@ import { Pooler } from './pooler';
  */
 const RENEW_EVERY_MS = 20 * 24 * 60 * 60_000;
 
-/** Runs until SIGTERM, SIGINT or the exit of PgBouncer. Returns the process exit code. */
+/** Runs until SIGTERM, SIGINT or the exit of PgBouncer or HAProxy. Returns the process exit code. */
 export async function runEndpoint(variables: NodeJS.ProcessEnv): Promise<number> {
   const environment = parseEndpointEnvironment(variables);
-  const { cluster, kind, directory, port } = environment;
+  const { cluster, kind, directory, port, proxyClients } = environment;
   const log = createLog({ component: 'endpoint', cluster, kind });
   const key = await readEndpointKey(environment);
-  const pooler = await Pooler.begin({
-    directory,
-    port,
-    tls: await prepareCertificate(environment, key, log),
-    login: deriveEndpointLogin(key),
-    log,
-    onDrained: () => router.notifyServers(),
-  });
-  const router = new Router(environment, { key, pooler, log });
+  const onDrained = (): void => router.notifyServers();
+  const program =
+    proxyClients === null
+      ? await startPooler(environment, { key, log, onDrained })
+      : await TransparentProxy.begin({ directory, port, maxClients: proxyClients, log, onDrained });
+  const router = new Router(environment, { key, program, log });
   log.info('Endpoint started', { port });
+  const shutdown = new AbortController();
+  const end = (signal: NodeJS.Signals): void => {
+    log.info('Received a shutdown signal', { signal });
+    shutdown.abort();
+    void program.end();
+  };
+  process.on('SIGTERM', end).on('SIGINT', end);
+  await program.exited;
+  router.close();
+  log.info(`${program.name} exited`);
+  return shutdown.signal.aborted ? 0 : 1;
+}
+
+/** Starts PgBouncer, and renews its certificate for as long as it runs. */
+async function startPooler(
+  environment: EndpointEnvironment,
+  { key, log, onDrained }: { key: Buffer; log: Log; onDrained: () => void },
+): Promise<Pooler> {
+  const { directory, port } = environment;
+  const tls = await prepareCertificate(environment, key, log);
+  const login = deriveEndpointLogin(key);
+  const pooler = await Pooler.begin({ directory, port, tls, login, log, onDrained });
   const renew = async (): Promise<void> => {
     await prepareCertificate(environment, key, log);
     await pooler.reload();
   };
   const renewing = setInterval(() => void renew(), RENEW_EVERY_MS);
-  const shutdown = new AbortController();
-  const end = (signal: NodeJS.Signals): void => {
-    log.info('Received a shutdown signal', { signal });
-    shutdown.abort();
-    void pooler.end();
-  };
-  process.on('SIGTERM', end).on('SIGINT', end);
-  await pooler.exited;
-  clearInterval(renewing);
-  router.close();
-  log.info('PgBouncer exited');
-  return shutdown.signal.aborted ? 0 : 1;
+  void pooler.exited.then(() => clearInterval(renewing));
+  return pooler;
 }
 
 async function prepareCertificate(
@@ -85,7 +96,7 @@ async function prepareCertificate(
 
 interface RouterDependencies {
   readonly key: Buffer;
-  readonly pooler: Pooler;
+  readonly program: EndpointProgram;
   readonly log: Log;
 }
 
@@ -138,7 +149,7 @@ class Router {
         exchange: this.#exchange,
         peerPort,
         endpoint: this.#endpoint,
-        isDrained: () => this.#dependencies.pooler.isServerDrained(server),
+        isDrained: () => this.#dependencies.program.isServerDrained(server),
         onReport: (report, because) => this.#handleReport(server, report, because),
       });
       this.#watchers.set(server, watcher);
@@ -151,7 +162,10 @@ class Router {
     if (report === null) {
       const { log } = this.#dependencies;
       if (this.#reports.delete(server)) log.warn('Lost contact with a server', { server, because });
-    } else this.#reports.set(server, report);
+    } else {
+      const isProxy = this.#environment.proxyClients !== null;
+      this.#reports.set(server, isProxy ? requireProxyAddress(report) : report);
+    }
     this.#applyRoute();
     const newest = [...this.#reports.values()].toSorted((a, b) => b.term - a.term)[0];
     if (newest !== undefined) this.#watchServers(newest.servers);
@@ -182,7 +196,7 @@ class Router {
     const text = JSON.stringify(route);
     if (text === this.#route) return;
     this.#route = text;
-    this.#dependencies.pooler.send(route);
+    this.#dependencies.program.send(route);
     const { log } = this.#dependencies;
     if (route.kind === 'held') log.info('Pausing client connections', { because: route.because });
     else log.info('Routing client connections', { servers: route.to.map(({ server }) => server) });

@@ -6,7 +6,6 @@ import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { chmod, mkdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client } from 'pg';
 import { type EndpointLogin } from '../adapters/keys';
@@ -20,6 +19,7 @@ import {
 import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
 import { errorMessage } from '../core/errors';
 import { openAdminConsole } from './console';
+import { forwardOutput, retryUntilListening, type EndpointProgram } from './program';
 
 export interface PoolerOptions {
   readonly directory: string;
@@ -38,13 +38,13 @@ export interface PoolerOptions {
 
 /** The path of the PgBouncer executable on Debian and Ubuntu. */
 const PROGRAM = '/usr/sbin/pgbouncer';
-const START_POLL_MS = 5;
-const START_MAX_MS = 10_000;
+const RETRY_MS = 5;
 const DRAIN_POLL_MS = 2;
 /** Grace period for open transactions at shutdown. */
 const SHUTDOWN_GRACE_MS = 8000;
 
-export class Pooler {
+export class Pooler implements EndpointProgram {
+  readonly name = 'PgBouncer';
   readonly #options: PoolerOptions;
   readonly #machine: PoolerEnvironment;
   readonly #child: ChildProcess;
@@ -78,6 +78,7 @@ export class Pooler {
     const child = spawn(PROGRAM, [settingsFile(machine)], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
+    forwardOutput(child, (line) => options.log.info('PgBouncer', { line }));
     const exited = once(child, 'exit').then(() => undefined);
     const address = { directory, port };
     const first = await retryUntilListening(async () => await openAdminConsole(address), exited);
@@ -107,10 +108,6 @@ export class Pooler {
     });
     this.#console = started.first;
     this.#pauseConnection = started.second;
-    for (const stream of [started.child.stdout, started.child.stderr]) {
-      if (stream === null) continue;
-      createInterface(stream).on('line', (line) => options.log.info('PgBouncer', { line }));
-    }
     void this.#apply();
   }
 
@@ -163,7 +160,7 @@ export class Pooler {
           route: route.kind,
           error: errorMessage(error),
         });
-        await sleep(START_POLL_MS);
+        await sleep(RETRY_MS);
       }
     }
     this.#isApplying = false;
@@ -293,21 +290,4 @@ async function writeSettings(
 async function writeAtomically(path: string, text: string): Promise<void> {
   await writeFile(`${path}.new`, text, { mode: 0o600 });
   await rename(`${path}.new`, path);
-}
-
-/**
- * Retries `open` until PgBouncer is listening. Throws if PgBouncer exits or START_MAX_MS passes.
- */
-async function retryUntilListening<T>(open: () => Promise<T>, exited: Promise<void>): Promise<T> {
-  const giveUpAtMs = performance.now() + START_MAX_MS;
-  const gone = new AbortController();
-  void exited.then(() => gone.abort());
-  for (;;) {
-    try {
-      return await open();
-    } catch (error) {
-      if (gone.signal.aborted || performance.now() > giveUpAtMs) throw error;
-      await sleep(START_POLL_MS);
-    }
-  }
 }

@@ -1,6 +1,6 @@
 /** Builds the status report that endpoints use to route client connections. */
 import { type ServerRoutingReport } from '../core/endpoint/route';
-import { type Assignment, type PostgresReport } from '../core/protocol';
+import { type Assignment, type InstanceSettings, type PostgresReport } from '../core/protocol';
 
 export interface RouteReportInput {
   readonly assignment: Assignment | null;
@@ -13,6 +13,7 @@ export interface RouteReportInput {
   /** Address on the cluster network, or null if unknown. */
   readonly address: string | null;
   readonly port: number;
+  readonly proxy?: ServerRoutingReport['proxy'];
 }
 
 /**
@@ -20,7 +21,7 @@ export interface RouteReportInput {
  * address is unknown.
  */
 export function buildRouteReport(input: RouteReportInput): ServerRoutingReport | null {
-  const { assignment, address, port } = input;
+  const { assignment, address, port, proxy } = input;
   const endpoint = assignment?.settings.endpoint;
   if (assignment === null || endpoint === undefined || address === null) return null;
   const { server, term, others, task, settings } = assignment;
@@ -34,9 +35,27 @@ export function buildRouteReport(input: RouteReportInput): ServerRoutingReport |
       : {}),
     address,
     port,
+    ...(proxy === undefined ? {} : { proxy }),
     servers: [server, ...others],
     database: settings.database,
     settings: endpoint,
+  };
+}
+
+/**
+ * Returns a function that tells transparent endpoints how to reach this server. It uses the settings
+ * that PostgreSQL last loaded, because the admitted addresses belong with the rules in `pg_hba.conf`.
+ */
+export function createProxyReporter(
+  findAddress: () => string | null,
+): (applied: InstanceSettings | null) => ServerRoutingReport['proxy'] {
+  let loaded: InstanceSettings | null = null;
+  return (applied) => {
+    loaded = applied ?? loaded;
+    const ranges = loaded?.endpoint?.proxy?.ranges;
+    if (ranges === undefined) return undefined;
+    const address = findAddress();
+    return address === null ? undefined : { address, ranges };
   };
 }
 

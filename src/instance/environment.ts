@@ -44,6 +44,8 @@ export interface InstanceEnvironment {
   readonly httpPort: number;
   /** The port for requests from peers, such as lease extension requests. */
   readonly peerPort: number;
+  /** The subnet from which transparent endpoints connect, or null if the server is not on it. */
+  readonly proxySubnet: string | null;
   /** The container's Swarm task ID, or null outside Swarm. */
   readonly taskId: string | null;
   /** Docker kills the container this long after SIGTERM. */
@@ -107,6 +109,7 @@ export function parseInstanceEnvironment(variables: NodeJS.ProcessEnv): Instance
     previewPort: number('PGSWARM_PREVIEW_PORT', RESTORE_PREVIEW_PORT),
     httpPort: number('PGSWARM_HTTP_PORT', INSTANCE_PORT),
     peerPort: number('PGSWARM_PEER_PORT', PEER_PORT),
+    proxySubnet: variables['PGSWARM_PROXY_SUBNET'] ?? null,
     taskId: variables['PGSWARM_TASK'] ?? null,
     stopGraceMs: number('PGSWARM_STOP_GRACE_MS', STOP_GRACE_MS),
     startTimeoutMs: number('PGSWARM_START_TIMEOUT', START_TIMEOUT_MS),

@@ -9,18 +9,17 @@ import { subnetContainsAddress } from '../core/spec/subnet';
 const CACHE_TTL_MS = 10_000;
 
 export class LocalAddressResolver {
-  #known: { readonly subnet: string; readonly address: string; readonly atMs: number } | null =
-    null;
+  readonly #known = new Map<string, { readonly address: string; readonly atMs: number }>();
 
   /** This container's address in `subnet`, or null if it has none. */
   getAddress(subnet: string): string | null {
     const nowMs = performance.now();
-    const known = this.#known;
-    if (known?.subnet === subnet && nowMs - known.atMs < CACHE_TTL_MS) return known.address;
+    const known = this.#known.get(subnet);
+    if (known !== undefined && nowMs - known.atMs < CACHE_TTL_MS) return known.address;
     const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
     const address =
       own.find((each) => subnetContainsAddress(subnet, each.address))?.address ?? null;
-    this.#known = address === null ? null : { subnet, address, atMs: nowMs };
+    if (address !== null) this.#known.set(subnet, { address, atMs: nowMs });
     return address;
   }
 }

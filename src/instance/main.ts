@@ -20,7 +20,7 @@ import { OffSiteUploader } from './remote/off-site-uploader';
 import { readClusterKeys, type ClusterKeys } from './cluster-keys';
 import { parseInstanceEnvironment, type InstanceEnvironment } from './environment';
 import { EndpointCoordinator } from './endpoint-coordinator';
-import { buildRouteReport } from './endpoint-report';
+import { buildRouteReport, createProxyReporter } from './endpoint-report';
 import { DatabaseInspector } from './postgres/database-inspector';
 import { startWatchdog } from './lease/watchdog';
 import { startHealthServer } from './health-server';
@@ -284,14 +284,19 @@ function assemble(
   dependencies.superusers.setHbaUpdater(async () => {
     await allowSuperuserLogins({ environment, postgres, state });
   });
+  const { proxySubnet } = environment;
+  const reportProxy = createProxyReporter(() =>
+    proxySubnet === null ? null : ownAddress.getAddress(proxySubnet),
+  );
   endpoints.setReportSource(() => {
-    const { assignment } = state.values;
+    const { assignment, settingsApplied } = state.values;
     return buildRouteReport({
       assignment,
       postgres: postgres.report,
       isClientAccessDisabled: postgres.isClientAccessDisabled,
       address: assignment === null ? null : ownAddress.getAddress(assignment.settings.subnet),
       port: machine.port,
+      proxy: reportProxy(settingsApplied),
     });
   });
   const { majorVersion } = machine;

@@ -21,7 +21,7 @@ interface Options {
   readonly n: number;
   readonly clients: number;
   readonly pause: number;
-  readonly pooling: 'transaction' | 'session';
+  readonly pooling: 'transaction' | 'session' | 'none';
   readonly change: 'switchover' | 'kill';
   readonly image: 'build' | 'existing';
 }
@@ -46,7 +46,9 @@ const program = new Command('bench:endpoint')
   .option('--clients <count>', 'number of endpoint clients', Number, 16)
   .option('--pause <ms>', "pause between each client's inserts", Number, 50)
   .addOption(
-    new Option('--pooling <mode>').choices(['transaction', 'session']).default('transaction'),
+    new Option('--pooling <mode>')
+      .choices(['transaction', 'session', 'none'])
+      .default('transaction'),
   )
   .addOption(
     new Option('--change <what>', 'how to change the primary')

@@ -470,6 +470,9 @@ const SALES_LOST: DataLoss = {
   ...{ estimatedBytes: 100, measured: null },
 };
 
+const TRANSPARENT = { port: 6432, readOnlyPort: null, pooling: 'none', clientsMax: 100 } as const;
+const proxied = running({ endpoint: TRANSPARENT });
+
 const CASES: readonly Case[] = [
   { name: 'a spec without a record', situation: empty(), rule: 'declare' },
   {
@@ -616,6 +619,14 @@ const CASES: readonly Case[] = [
     name: 'initdb under way',
     situation: withState(heard, { initialising: 'pg1' }),
     rule: 'await-initialise',
+  },
+  {
+    name: 'a restore under way',
+    situation: withReport(withState(heard, { initialising: 'pg1' }), 'pg1', {
+      busy: 'restoring: 40%',
+    }),
+    rule: 'await-initialise',
+    because: /^pg1 is restoring: 40%$/,
   },
   {
     name: 'the server running initdb was removed from the spec',
@@ -851,6 +862,21 @@ const CASES: readonly Case[] = [
     }),
     rule: 'switchover-writes-resumed',
     because: /pg1 is acknowledging commits again/,
+  },
+  {
+    name: 'a transparent endpoint has been declared',
+    situation: withSpec(pair, { endpoint: TRANSPARENT }),
+    rule: 'proxy-network-create',
+    because: /pgswarm-orders_proxy does not exist/,
+  },
+  {
+    name: 'the proxy network has no subnet',
+    situation: withSwarm(proxied, {
+      networks: proxied.observation.swarm!.networks.map((each) =>
+        each.name.endsWith('_proxy') ? { ...each, subnets: [] } : each,
+      ),
+    }),
+    rule: 'proxy-network-waits',
   },
   {
     name: 'a checkpoint is stalled',

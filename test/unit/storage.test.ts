@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { validateDocument } from '../../src/adapters/files/documents';
 import { runCli } from '../../src/cli/main';
-import { assertStorageSupported } from '../../src/cli/storage-support';
+import { assertOperatorSupports } from '../../src/cli/operator-support';
 import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { simulateStep } from '../../src/core/model';
@@ -144,8 +144,8 @@ describe('storage locations', () => {
     it('rejects an operator that would ignore the field', async () => {
       const ports = portsOf(await world(running()), recordingOutput());
       ports.connect().operator.version = () => Promise.resolve('0.2.0');
-      await assertStorageSupported(ports, spec());
-      expect(await assertStorageSupported(ports, spec(placed(BOTH))).catch(String)).to.include(
+      await assertOperatorSupports(ports, spec());
+      expect(await assertOperatorSupports(ports, spec(placed(BOTH))).catch(String)).to.include(
         'older than 0.3.0',
       );
     });

@@ -64,8 +64,7 @@ async function createNetwork(docker: Docker, network: DesiredNetwork): Promise<v
       Name: network.name,
       CheckDuplicate: true,
       Driver: 'overlay',
-      // Allow standalone containers to connect to the database.
-      Attachable: true,
+      Attachable: network.isAttachable ?? true,
       ...(network.subnet === undefined ? {} : { IPAM: { Config: [{ Subnet: network.subnet }] } }),
       Options: network.options ?? {},
       Labels: { [CLUSTER_LABEL]: network.cluster },

@@ -24,7 +24,7 @@ import {
 } from '../proposal';
 import { waitUntilReady } from '../wait';
 import { storeNewClusterSpec } from '../subnet-claim';
-import { assertStorageSupported } from '../storage-support';
+import { assertOperatorSupports } from '../operator-support';
 import {
   lacksManagerFaultTolerance,
   layoutAfterApply,
@@ -154,7 +154,7 @@ async function apply(
   if (outcome !== 'unchanged' && spec.image !== null) {
     await assertImagePostgresVersion(ports, spec.image, spec);
   }
-  if (outcome !== 'unchanged') await assertStorageSupported(ports, spec);
+  if (outcome !== 'unchanged') await assertOperatorSupports(ports, spec);
   const offer = { spec, document, source, digest: null, now: appliedAt, ...expected };
   const acceptance =
     outcome === 'created'

@@ -13,7 +13,7 @@ import { createCommandError } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { explainBlockedCommits } from '../servers';
-import { assertStorageSupported } from '../storage-support';
+import { assertOperatorSupports } from '../operator-support';
 import { submitRequest } from '../submit-request';
 
 interface MoveOptions {
@@ -44,7 +44,7 @@ export async function requestStorageMove(ports: CliPorts, options: MoveOptions):
     throw createCommandError('MovePending', text);
   }
   assertCanMove(state, name);
-  await assertStorageSupported(ports, spec);
+  await assertOperatorSupports(ports, spec);
   await assertServersReady(ports, cluster, name);
   if (options.yes !== true) {
     const blocked = explainBlockedCommits(state, spec, name);

@@ -4,6 +4,7 @@ import { createFieldError, quoteForMessage, type ValidationFinding } from '../sp
 import { DEFAULTS } from '../spec/generated';
 import { endpointServiceName } from '../names';
 import { translateHbaForPgBouncer } from './hba';
+import { deriveProxyAccess } from './proxy-access';
 
 /** Swarm limits service names to the length of a DNS label. */
 const MAX_SERVICE_NAME_LENGTH = 63;
@@ -47,17 +48,34 @@ export function checkEndpointSpec(
           ),
         ]
       : []),
-    ...(postgres?.hba ?? []).flatMap((line, index) => {
-      const { unsupported } = translateHbaForPgBouncer(line ?? '');
-      if (unsupported === null) return [];
-      const message = `the endpoint cannot enforce this line, because it does not support ${unsupported}: ${quoteForMessage(line ?? '')}`;
-      return [
-        createFieldError(
-          `spec.postgres.hba[${index}]`,
-          message,
-          'use plain database and user names, an IP range or "all" as the address, and scram-sha-256 or reject as the method, with no options',
-        ),
-      ];
-    }),
+    ...(endpoint.pooling === 'none' ? checkProxiedHba : checkPooledHba)(
+      (postgres?.hba ?? []).map((line) => line ?? ''),
+    ),
   ];
 }
+
+function checkProxiedHba(lines: readonly string[]): ValidationFinding[] {
+  const result = deriveProxyAccess(lines);
+  if ('access' in result) return [];
+  return [
+    createFieldError(
+      `spec.postgres.hba[${result.index}]`,
+      `an endpoint with pooling: none cannot enforce this line, because ${result.problem}`,
+      'use IP ranges, and either reject a range completely or give it the same rules as all other admitted ranges; session and transaction pooling allow different rules per range',
+    ),
+  ];
+}
+
+const checkPooledHba = (lines: readonly string[]): ValidationFinding[] =>
+  lines.flatMap((line, index) => {
+    const { unsupported } = translateHbaForPgBouncer(line);
+    if (unsupported === null) return [];
+    const message = `the endpoint cannot enforce this line, because it does not support ${unsupported}: ${quoteForMessage(line)}`;
+    return [
+      createFieldError(
+        `spec.postgres.hba[${index}]`,
+        message,
+        'use plain database and user names, an IP range or "all" as the address, and scram-sha-256 or reject as the method, with no options',
+      ),
+    ];
+  });

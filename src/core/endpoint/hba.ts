@@ -3,7 +3,7 @@
  * that it cannot parse. Each line is parsed as in PostgreSQL (`src/backend/libpq/hba.c`) and
  * written in a form that has the same meaning in PgBouncer (`src/hba.c`).
  */
-import { normalizeAddressRange } from './hba-address';
+import { parseHbaLine, textOf, type HbaField } from './hba-line';
 
 export interface HbaTranslation {
   /**
@@ -15,14 +15,6 @@ export interface HbaTranslation {
    * A feature that the line uses but PgBouncer does not support; null if the translation is exact.
    */
   readonly unsupported: string | null;
-}
-
-interface Token {
-  readonly text: string;
-  /**
-   * Whether the token starts with a quotation mark. A quoted token is never treated as a keyword.
-   */
-  readonly isQuoted: boolean;
 }
 
 /**
@@ -42,11 +34,15 @@ const DATABASE_KEYWORDS = ['all', 'sameuser', 'replication'];
 const ALL_ADDRESSES = ['0.0.0.0/0', '::/0'];
 
 export function translateHbaForPgBouncer(line: string): HbaTranslation {
-  const [first = [], databases = [], users = [], ...rest] = parseFields(line);
-  const type = textOf(first).replace('hostnogssenc', 'host');
+  const { databases, users, ...parsed } = parseHbaLine(line);
+  const type = parsed.type.replace('hostnogssenc', 'host');
   // Clients of an endpoint use neither Unix-domain sockets nor GSSAPI encryption.
   if (['', 'local', 'hostgssenc'].includes(type)) return { rules: [], unsupported: null };
-  const { address, method } = addressAndMethod(rest);
+  const address: Column =
+    parsed.address === null
+      ? unsupportedColumn('addresses other than IP ranges and "all"')
+      : { text: parsed.address };
+  const method = parsed.method.map(textOf).join(' ');
   const [database, user] = [databaseColumn(databases), userColumn(users)];
   const rulesWith = (action: string): readonly string[] =>
     (address.text === 'all' ? ALL_ADDRESSES : [address.text]).map(
@@ -59,34 +55,14 @@ export function translateHbaForPgBouncer(line: string): HbaTranslation {
   return { rules: method === PASSWORD ? [] : rulesWith('reject'), unsupported };
 }
 
-/**
- * Splits a line into whitespace-separated fields. Each field is a comma-separated list of tokens.
- */
-function parseFields(line: string): readonly (readonly Token[])[] {
-  const fields: Token[][] = [];
-  let isContinued = false;
-  for (const [, word, comma] of line.matchAll(/#|((?:"[^"]*"|[^ \t,#"])+)(,?)/g)) {
-    if (word === undefined) break;
-    const text = word.replaceAll(/"((?:[^"]|"")*)"/g, (_, inner: string) =>
-      inner.replaceAll('""', '"'),
-    );
-    if (!isContinued) fields.push([]);
-    fields.at(-1)?.push({ text, isQuoted: word.startsWith('"') });
-    isContinued = comma === ',';
-  }
-  return fields;
-}
-
-const textOf = (field: readonly Token[]): string => field.map(({ text }) => text).join(',');
-
 const unsupportedColumn = (unsupported: string): Column => ({ text: 'all', unsupported });
 
-const databaseColumn = (tokens: readonly Token[]): Column =>
+const databaseColumn = (tokens: HbaField): Column =>
   tokens.some(({ text, isQuoted }) => !isQuoted && ['samerole', 'samegroup'].includes(text))
     ? unsupportedColumn('samerole')
     : nameColumn(tokens, DATABASE_KEYWORDS);
 
-const userColumn = (tokens: readonly Token[]): Column =>
+const userColumn = (tokens: HbaField): Column =>
   tokens.some(({ text, isQuoted }) => !isQuoted && text.startsWith('+'))
     ? unsupportedColumn('role membership (+)')
     : nameColumn(tokens, ['all']);
@@ -95,7 +71,7 @@ const userColumn = (tokens: readonly Token[]): Column =>
  * Translates the database or user column. Every name is quoted, because PgBouncer recognizes
  * database keywords even in the user column.
  */
-function nameColumn(tokens: readonly Token[], keywords: readonly string[]): Column {
+function nameColumn(tokens: HbaField, keywords: readonly string[]): Column {
   if (tokens.some(({ text }) => text.startsWith('/'))) {
     return unsupportedColumn('regular expressions');
   }
@@ -103,21 +79,6 @@ function nameColumn(tokens: readonly Token[], keywords: readonly string[]): Colu
     !isQuoted && keywords.includes(text) ? text : `"${text.replaceAll('"', '""')}"`,
   );
   return { text: names.join(',') };
-}
-
-/** Parses the address and the authentication method. The returned method includes any options. */
-function addressAndMethod(fields: readonly (readonly Token[])[]): {
-  readonly address: Column;
-  readonly method: string;
-} {
-  const [address = '', ...rest] = fields.map(textOf);
-  const netmask = /^[\d.]+$|:/.test(rest[0] ?? '') ? rest.shift() : undefined;
-  const text = address === 'all' ? address : normalizeAddressRange(address, netmask);
-  return {
-    address:
-      text === null ? unsupportedColumn('addresses other than IP ranges and "all"') : { text },
-    method: rest.join(' '),
-  };
 }
 
 function unsupportedMethod(method: string): string | null {

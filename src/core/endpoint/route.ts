@@ -3,12 +3,17 @@
  * reports, so routing continues without an operator leader.
  */
 
+import { type ProxyAccess } from './proxy-access';
+
 /** `rw` routes to the primary and `ro` to the standbys. */
 export type EndpointKind = 'rw' | 'ro';
 
 /** The endpoint's settings, derived from the spec. */
 export interface EndpointSettings {
+  /** With `pooling: none`, this applies to endpoints that have not been switched to HAProxy yet. */
   readonly pooling: 'session' | 'transaction';
+  /** The access rules for transparent endpoints. Absent unless `pooling` is `none` in the spec. */
+  readonly proxy?: ProxyAccess;
   /** The maximum number of clients per endpoint. */
   readonly clientsMax: number;
   /** The maximum number of server connections that each endpoint may open to each database. */
@@ -31,6 +36,11 @@ export interface ServerRoutingReport {
   readonly isUnresponsive?: true;
   readonly address: string;
   readonly port: number;
+  /**
+   * The server's address on the proxy network, and the client addresses to admit. Absent until
+   * PostgreSQL has the rules for proxied clients.
+   */
+  readonly proxy?: { readonly address: string; readonly ranges: ProxyAccess['ranges'] };
   /** The names of all servers in the cluster. */
   readonly servers: readonly string[];
   /** The database used for password lookups. */
@@ -40,7 +50,7 @@ export interface ServerRoutingReport {
 
 export type EndpointRoute =
   | { readonly kind: 'open'; readonly to: readonly ServerRoutingReport[] }
-  /** No server is ready to serve clients, so PgBouncer is paused and the clients wait. */
+  /** No server is ready to serve clients, so the clients wait. */
   | {
       readonly kind: 'held';
       readonly because: string;
@@ -49,7 +59,13 @@ export type EndpointRoute =
        * slow, and its sessions are kept.
        */
       readonly closesSessions?: true;
+      /** Set if the current server has been replaced, but may still be accepting writes. */
+      readonly isDeposed?: true;
     };
+
+/** Makes a transparent endpoint ignore a server that is not ready for proxied clients. */
+export const requireProxyAddress = (report: ServerRoutingReport): ServerRoutingReport =>
+  report.proxy === undefined ? { ...report, serves: 'nothing' } : report;
 
 /**
  * Chooses the servers to route clients to. `reports` must include only servers that are responding.
@@ -90,6 +106,7 @@ function routeToPrimary(reports: readonly ServerRoutingReport[]): EndpointRoute 
         kind: 'held',
         because: `${server} is no longer the primary, and the new primary is not available yet`,
         closesSessions: true,
+        isDeposed: true,
       };
 }
 

@@ -2,6 +2,7 @@
 import { userParameters } from '../postgres/settings';
 import { type EndpointSpec, type Spec } from '../spec/spec';
 import { translateHbaForPgBouncer } from './hba';
+import { deriveProxyAccess, NO_PROXY_ACCESS, type ProxyAccess } from './proxy-access';
 import { type EndpointSettings } from './route';
 
 /** PostgreSQL's default `max_connections`. */
@@ -16,12 +17,20 @@ export function buildEndpointSettings(spec: Spec, endpoint: EndpointSpec): Endpo
   const share = Math.floor((all - kept) / maxEndpointCount(spec));
   const rules = clientHbaRules(hba);
   return {
-    pooling: endpoint.pooling,
+    ...(endpoint.pooling === 'none'
+      ? { pooling: 'session', proxy: proxyAccess(hba) }
+      : { pooling: endpoint.pooling }),
     clientsMax: endpoint.clientsMax,
     connectionsMax: Math.max(share, 1),
     ...(spec.tls?.mode === 'required' ? { isTlsRequired: true as const } : {}),
     ...(rules === null ? {} : { hba: rules }),
   };
+}
+
+/** Validation rejects lines that a proxy cannot enforce. If there is one anyway, admit no client. */
+function proxyAccess(hba: readonly string[]): ProxyAccess {
+  const result = deriveProxyAccess(hba);
+  return 'access' in result ? result.access : NO_PROXY_ACCESS;
 }
 
 /**

@@ -31,6 +31,8 @@ export function renderClusterFile(plan: NewClusterPlan, schemaUrl: string): stri
     '  endpoint:',
     "    # Applications connect to this port on any server's node and are routed to the primary.",
     `    port: ${endpointPort}`,
+    '    # Pass connections through unchanged. Use transaction for pooling and error-free switchovers.',
+    '    pooling: none',
     '  backup:',
     '    # Take a base backup every day at 02:00 UTC.',
     '    schedules:',

@@ -10,10 +10,12 @@ import { GENERATED_FILE_HEADER, joinConfigLines } from './settings';
 /**
  * Renders `pg_hba.conf`. `superuserNetworks` lists the networks from which the temporary superuser
  * may log in. The operators' networks are added to this list when a user requests superuser access.
+ * `proxySubnet` is the subnet from which transparent endpoints connect, if the server has one.
  */
 export function renderHba(
   settings: InstanceSettings,
   superuserNetworks: readonly string[] = [],
+  proxySubnet: string | null = null,
 ): string {
   const replicas = [settings.subnet, '127.0.0.1/32', '::1/128'];
   return joinConfigLines([
@@ -34,6 +36,7 @@ export function renderHba(
       ? [hbaLine('hostnossl', 'all', 'all', 'all', 'reject')]
       : []),
     ...(settings.endpoint === undefined ? [] : endpointHba(settings)),
+    ...(proxySubnet === null ? [] : proxiedHba(settings, proxySubnet)),
     '',
     '# spec.postgres.hba',
     ...settings.hba,
@@ -48,6 +51,17 @@ const endpointHba = ({ subnet, database }: InstanceSettings): readonly string[] 
   hbaLine('host', database, `+${ENDPOINT_ROLE}`, subnet, 'scram-sha-256'),
   hbaLine('host', 'all', `+${ENDPOINT_ROLE}`, 'all', 'reject'),
   hbaLine('host', 'all', 'all', subnet, 'scram-sha-256'),
+];
+
+/**
+ * Rules for clients of a transparent endpoint, which has already checked their addresses. The final
+ * rule keeps the user's lines from being matched against the endpoint's address.
+ */
+const proxiedHba = ({ endpoint }: InstanceSettings, subnet: string): readonly string[] => [
+  ...(endpoint?.proxy?.rules ?? []).map(({ type, databases, users, method }) =>
+    hbaLine(type, databases, users, subnet, method),
+  ),
+  hbaLine('host', 'all', 'all', subnet, 'reject'),
 ];
 
 /**

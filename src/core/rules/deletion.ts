@@ -3,7 +3,7 @@
  * WAL. The other Swarm objects are removed next, and the cluster's records last. Volumes are kept
  * unless the user requested their removal.
  */
-import { applicationNetworkName, networkName } from '../names';
+import { applicationNetworkName, networkName, proxyNetworkName } from '../names';
 import { serverVolumeNames } from '../spec/volumes';
 import {
   type ObservedNetwork,
@@ -123,6 +123,9 @@ export const deletionRules: readonly Rule[] = [
           name: apps.name,
           ifUnused: true as const,
         })),
+      ...(swarm?.networks ?? [])
+        .filter((network) => network.name === proxyNetworkName(spec.cluster))
+        .map((proxy) => ({ kind: 'remove-network' as const, id: proxy.id, name: proxy.name })),
       { kind: 'remove-network', id, name },
     ],
     condition: deleting,

@@ -1,7 +1,7 @@
 /** Rules that manage endpoints, which give clients a stable address for the current primary. */
 import { hasStaleServerList } from '../endpoint/discovery';
 import { type ObservedService, type ObservedTask } from '../observation';
-import { MIN_PROTOCOL_FOR_ENDPOINTS } from '../protocol';
+import { MIN_PROTOCOL_FOR_ENDPOINTS, MIN_PROTOCOL_FOR_PROXY } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
 import { diffServiceSpec } from '../swarm/diff';
@@ -9,8 +9,11 @@ import { resolveNode } from '../swarm/nodes';
 import {
   isPinnedToNode,
   listEndpointServers,
+  postponeProxy,
   preserveEndpointServerList,
 } from '../swarm/endpoints';
+import { findServiceDrifts, isContainerBeingReplaced } from '../swarm/drift';
+import { findProxySubnet } from '../swarm/proxy-network';
 import { rule, type FailedCondition, type Rule } from './rule';
 
 const notReady = (reason: string): FailedCondition => ({ type: 'EndpointReady', reason });
@@ -95,12 +98,23 @@ function isStarting(view: ClusterView, service: DesiredService): boolean {
   return !isRunning(taskOf(view, service)) && !isNodeUnavailable;
 }
 
+/** Whether `pooling` is `none`, but some servers cannot accept proxied clients yet. */
+const isAwaitingProxySupport = (view: ClusterView): boolean =>
+  view.spec.endpoint?.pooling === 'none' &&
+  (findProxySubnet(view.spec, view.swarm).proxySubnet === undefined ||
+    view.primary?.asPrimary == null ||
+    findOutdatedServer(view) !== null ||
+    findServiceDrifts(view).length > 0 ||
+    view.servers.some((server) => isContainerBeingReplaced(server, view)));
+
 function drifts(view: ClusterView): readonly Drift[] {
   const services = endpointsOf(view)?.services ?? [];
   const ids = Object.fromEntries(view.swarm?.networks.map(({ name, id }) => [name, id]) ?? []);
-  return services.flatMap((service) => {
-    const observed = findService(view, service);
+  const mustWait = isAwaitingProxySupport(view);
+  return services.flatMap((final) => {
+    const observed = findService(view, final);
     if (observed === undefined) return [];
+    const service = mustWait ? postponeProxy(final, observed.spec, view.spec.cluster) : final;
     const task = taskOf(view, service);
     const cannotDiscoverCluster =
       task?.state === 'running' &&
@@ -134,12 +148,14 @@ function findStoppedEndpoints(view: ClusterView): readonly StoppedEndpoint[] | n
   return view.swarm === null || found.length === 0 ? null : found;
 }
 
-const findOutdatedServer = (view: ClusterView): ServerView | null =>
-  endpointsOf(view) === null
-    ? null
-    : (view.servers.find(
-        ({ report }) => report !== null && (report.protocol ?? 1) < MIN_PROTOCOL_FOR_ENDPOINTS,
-      ) ?? null);
+function findOutdatedServer(view: ClusterView): ServerView | null {
+  if (endpointsOf(view) === null) return null;
+  const isProxy = view.spec.endpoint?.pooling === 'none';
+  const required = isProxy ? MIN_PROTOCOL_FOR_PROXY : MIN_PROTOCOL_FOR_ENDPOINTS;
+  return (
+    view.servers.find(({ report }) => report !== null && (report.protocol ?? 1) < required) ?? null
+  );
+}
 
 /**
  * Explains why a selector in `endpoint.nodes` cannot be resolved, or returns null if every selector
@@ -168,7 +184,7 @@ export const endpointRules: readonly Rule[] = [
     about: 'A server runs an earlier version of pgswarm that does not support endpoints.',
     when: findOutdatedServer,
     because: ({ name }, { spec }) =>
-      `${name} runs an earlier version of pgswarm that does not support endpoints; run: pgswarm upgrade ${spec.cluster}`,
+      `${name} runs an earlier version of pgswarm that does not support ${spec.endpoint?.pooling === 'none' ? 'pooling: none' : 'endpoints'}; run: pgswarm upgrade ${spec.cluster}`,
     condition: notReady('ServersTooOld'),
   }),
   rule<true>({

@@ -8,6 +8,7 @@ import { buildDesiredNetwork, buildNetworkOptions } from '../swarm/desired';
 import { type ObservedNetwork, type ObservedService } from '../observation';
 import { findFreeSubnet, EMPTY_VALIDATION_CONTEXT, listUsedSubnets } from '../spec/free-subnet';
 import { readServiceImage } from '../swarm/image';
+import { buildProxyNetwork, findProxyNetwork, needsProxyNetwork } from '../swarm/proxy-network';
 import { isLocalImage } from '../swarm/image-name';
 import { isEndpointService, networkName, serviceName } from '../names';
 import { hasReportGracePeriodElapsed, type ServerView, type ClusterView } from '../situation';
@@ -168,6 +169,11 @@ function overlapHint(view: ClusterView): string {
 const missingNetwork = (view: ClusterView): boolean =>
   view.swarm?.networks.every(({ name }) => name !== networkName(view.spec.cluster)) ?? false;
 
+function findUnallocatedProxyNetwork({ spec, swarm }: ClusterView): ObservedNetwork | null {
+  const network = needsProxyNetwork(spec) ? findProxyNetwork(spec, swarm) : undefined;
+  return network?.subnets.length === 0 ? network : null;
+}
+
 type PortConflict = readonly [ServerView, ServerView];
 
 function findPortConflict({ servers }: ClusterView): PortConflict | null {
@@ -223,6 +229,27 @@ export const swarmObjectRules: readonly Rule[] = [
     because: (_, view) => `the network ${networkName(view.spec.cluster)} does not exist`,
     steps: (_, view) => [{ kind: 'create-network', network: buildDesiredNetwork(view.spec) }],
   }),
+  rule<true>({
+    id: 'proxy-network-create',
+    section: 'objects',
+    about:
+      'Creates the network between transparent endpoints and the servers if it does not exist.',
+    when: ({ spec, swarm }) =>
+      swarm !== null && needsProxyNetwork(spec) && findProxyNetwork(spec, swarm) === undefined
+        ? true
+        : null,
+    because: (_, { spec }) => `the network ${buildProxyNetwork(spec).name} does not exist`,
+    steps: (_, { spec }) => [{ kind: 'create-network', network: buildProxyNetwork(spec) }],
+  }),
+  rule<ObservedNetwork>({
+    id: 'proxy-network-waits',
+    section: 'objects',
+    about: 'Swarm has not allocated a subnet for the proxy network yet.',
+    when: findUnallocatedProxyNetwork,
+    because: ({ name }) =>
+      `Swarm has not allocated a subnet for the network ${name}; its default address pool may be exhausted`,
+    condition: { type: 'EndpointReady', reason: 'EndpointDown' },
+  }),
   rule<readonly ReconcileStep[]>({
     id: 'secrets-create',
     section: 'objects',
@@ -267,6 +294,9 @@ export const swarmObjectRules: readonly Rule[] = [
       'Creates the service for a new server, or recreates a service that was removed manually. Existing volumes are reused.',
     when: (view) => {
       if (view.swarm === null) return null;
+      // A new server would have to be restarted as soon as the subnet is known.
+      const isNew = view.state.systemIdentifier === null;
+      if (isNew && findUnallocatedProxyNetwork(view) !== null) return null;
       const missing = (view.desired?.services ?? []).filter(({ server }) =>
         view.servers.some(({ name, service }) => name === server && service === null),
       );

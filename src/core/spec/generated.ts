@@ -323,9 +323,9 @@ export interface PostgresCluster {
        */
       readOnlyPort?: number;
       /**
-       * Connection pooling mode. With `session`, a client keeps its server connection until it disconnects. With `transaction`, a client holds a server connection only during a transaction, so many clients can share a few connections and stay connected when the primary changes. Transaction pooling does not support `SET`, `LISTEN`, temporary tables or session-level advisory locks.
+       * Connection pooling mode. With `none`, the endpoint is a TCP proxy, and everything that works on a direct connection works through it. With `session`, a client keeps its server connection until it disconnects. With `transaction`, a client holds a server connection only during a transaction, so many clients can share a few connections and stay connected when the primary changes. Transaction pooling does not support `SET`, `LISTEN`, temporary tables or session-level advisory locks.
        */
-      pooling?: 'session' | 'transaction';
+      pooling?: 'none' | 'session' | 'transaction';
       /**
        * Maximum number of client connections to the endpoint on each node. Clients wait if no server connection is available.
        */

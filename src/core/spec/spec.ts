@@ -210,7 +210,7 @@ export interface EndpointSpec {
   readonly port: number;
   /** The port that routes to the standbys, or null if disabled. */
   readonly readOnlyPort: number | null;
-  readonly pooling: 'session' | 'transaction';
+  readonly pooling: 'none' | 'session' | 'transaction';
   /** The maximum number of clients per endpoint. */
   readonly clientsMax: number;
 }

@@ -13,6 +13,7 @@ import {
   subscriptionPasswordFile,
   OFF_SITE_CREDENTIALS_FILE,
   POSTGRES_PORT,
+  proxyNetworkName,
   secretName,
   sharedVolumeName,
   SERVER_LABEL,
@@ -116,6 +117,8 @@ export interface DesiredSwarmObjectInputs {
    * the servers' nodes.
    */
   readonly endpointNodes?: readonly ObservedNode[];
+  /** The subnet of the proxy network. Absent unless `pooling` is `none` and the network exists. */
+  readonly proxySubnet?: string;
   readonly fingerprints: KeyFingerprints;
   /** The server that is initialized first, or null once the cluster has data. */
   readonly first: string | null;
@@ -179,6 +182,7 @@ function desiredService(
         Networks: [
           { Target: networkName(cluster), Aliases: [server.name] },
           { Target: CONTROL_NETWORK },
+          ...(inputs.proxySubnet === undefined ? [] : [{ Target: proxyNetworkName(cluster) }]),
         ],
         ...resourcesOf(spec),
         ...loggingOf(spec),
@@ -267,6 +271,7 @@ function containerOf(
       `PGSWARM_STOP_GRACE_MS=${stopGracePeriodMs}`,
       ...sharedStorageEnv(spec, server),
       ...buildMountPointEnv(server),
+      ...(inputs.proxySubnet === undefined ? [] : [`PGSWARM_PROXY_SUBNET=${inputs.proxySubnet}`]),
       // Docker expands this template to the task ID, which Swarm uses when it reports the
       // container's exit.
       'PGSWARM_TASK={{.Task.ID}}',

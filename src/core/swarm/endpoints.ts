@@ -9,6 +9,7 @@ import {
   endpointServiceName,
   networkName,
   POSTGRES_PORT,
+  proxyNetworkName,
   secretName,
 } from '../names';
 import { type EndpointKind } from '../endpoint/route';
@@ -31,6 +32,9 @@ export interface DesiredEndpoints {
 
 /** Distinguishes endpoint services from server services. */
 export const ENDPOINT_LABEL = 'dev.pgswarm.endpoint';
+
+/** The presence of this variable makes an endpoint run HAProxy instead of PgBouncer. */
+const PROXY_CLIENTS = 'PGSWARM_PROXY_CLIENTS=';
 
 const NANOSECONDS = 1_000_000;
 const RESTART_DELAY_MS = 500;
@@ -122,7 +126,8 @@ function serviceOf(
   { nodeId, server, names }: EndpointPlacement,
   { kind, port, around }: Kind & { readonly around: DesiredSwarmObjectInputs },
 ): DesiredService {
-  const { cluster } = spec;
+  const { cluster, endpoint } = spec;
+  const isProxy = endpoint?.pooling === 'none';
   const name = endpointServiceName(cluster, server, kind);
   const identity = { [CLUSTER_LABEL]: cluster, [ENDPOINT_LABEL]: kind };
   return {
@@ -142,6 +147,7 @@ function serviceOf(
             `PGSWARM_ENDPOINT=${kind}`,
             `PGSWARM_NAMES=${[endpointAlias(cluster, kind), ...names].join(',')}`,
             `PGSWARM_SERVERS=${spec.servers.map((each) => each.name).join(',')}`,
+            ...(isProxy ? [`${PROXY_CLIENTS}${endpoint.clientsMax}`] : []),
           ],
           Init: false,
           StopGracePeriod: STOP_GRACE_MS * NANOSECONDS,
@@ -160,6 +166,7 @@ function serviceOf(
         Networks: [
           { Target: applicationNetworkName(cluster), Aliases: [endpointAlias(cluster, kind)] },
           { Target: networkName(cluster) },
+          ...(around.proxySubnet === undefined ? [] : [{ Target: proxyNetworkName(cluster) }]),
         ],
       },
       Mode: { Replicated: { Replicas: 1 } },
@@ -209,6 +216,25 @@ export function preserveEndpointServerList(
     ...desired,
     spec: { ...desired.spec, TaskTemplate: { ...template, ContainerSpec } },
   };
+}
+
+/**
+ * Keeps an endpoint on PgBouncer, unless it already runs HAProxy. Used while the servers are still
+ * being prepared for proxied clients.
+ */
+export function postponeProxy(
+  desired: DesiredService,
+  actual: unknown,
+  cluster: string,
+): DesiredService {
+  const isProxySetting = (each: string): boolean => each.startsWith(PROXY_CLIENTS);
+  const present = environmentOf((actual as typeof desired.spec).TaskTemplate.ContainerSpec);
+  if (present.some(isProxySetting)) return desired;
+  const { TaskTemplate: template } = desired.spec;
+  const Env = environmentOf(template.ContainerSpec).filter((each) => !isProxySetting(each));
+  const Networks = template.Networks.filter(({ Target }) => Target !== proxyNetworkName(cluster));
+  const TaskTemplate = { ...template, Networks, ContainerSpec: { ...template.ContainerSpec, Env } };
+  return { ...desired, spec: { ...desired.spec, TaskTemplate } };
 }
 
 /** Returns the servers that an existing endpoint service contacts when it starts. */

@@ -16,7 +16,7 @@ export const MANAGED_SETTINGS_LABEL = 'dev.pgswarm.from-spec';
  * such a setting, because a server must run on the node that holds its data.
  */
 export const isReservedServiceSetting = (item: string): boolean =>
-  /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret (next|remote|tls)$|^env PGSWARM_(DATA|ARCHIVE)_DISK$|^constraint node\.id ?==/.test(
+  /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret (next|remote|tls)$|^env PGSWARM_((DATA|ARCHIVE)_DISK|PROXY_CLIENTS)$|^constraint node\.id ?==/.test(
     item,
   );
 

@@ -165,7 +165,9 @@ export async function renderAssignedHba({
   state,
 }: ActionDependencies<'environment' | 'state'>): Promise<string> {
   const settings = getAssignedSettings(state);
-  if (settings.isIsolated !== true) return renderHba(settings, state.values.superuserNetworks);
+  if (settings.isIsolated !== true) {
+    return renderHba(settings, state.values.superuserNetworks, environment.proxySubnet);
+  }
   return renderRestoreInspectionHba(await findOperatorNetworks(environment.operators));
 }
 

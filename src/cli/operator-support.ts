@@ -1,6 +1,6 @@
 /**
- * Rejects specs with custom storage locations if the operator is too old to support them and would
- * ignore them.
+ * Rejects specs with custom storage locations or a transparent endpoint if the operator is too old to
+ * support them.
  */
 import { OperatingError } from '../core/errors';
 import { type Spec } from '../core/spec/spec';
@@ -9,12 +9,13 @@ import { createCommandError } from './exit';
 import { queryLeaderWithRetry } from './operator/leader';
 import { type CliPorts } from './ports';
 
-export async function assertStorageSupported(
+export async function assertOperatorSupports(
   ports: CliPorts,
-  { servers, bootstrap }: Spec,
+  { servers, bootstrap, endpoint }: Spec,
 ): Promise<void> {
-  const isUsed =
+  const hasLocations =
     servers.some(({ storage }) => storage !== undefined) || bootstrap?.restore.path !== undefined;
+  const isUsed = hasLocations || endpoint?.pooling === 'none';
   if (!isUsed || (await ports.connect().operatorImage()) === null) return;
   try {
     const version = await queryLeaderWithRetry(ports, () => ports.connect().operator.version());
@@ -27,6 +28,6 @@ export async function assertStorageSupported(
   }
   throw createCommandError(
     'VersionTooOld',
-    'Could not use the storage locations in the cluster file: the operator is older than 0.3.0 and would ignore them. To upgrade, run: pgswarm upgrade',
+    `${hasLocations ? 'Could not use the storage locations in the cluster file: the operator is older than 0.3.0 and would ignore them' : 'Could not use pooling: none, because the operator is older than 0.3.0'}. To upgrade, run: pgswarm upgrade`,
   );
 }

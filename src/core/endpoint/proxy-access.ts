@@ -1,0 +1,111 @@
+/**
+ * Divides `pg_hba.conf` between a transparent endpoint and PostgreSQL. The proxy sees only the
+ * client's address, and PostgreSQL sees everything except that address. Together they can enforce
+ * the user's lines exactly if every address is either rejected outright or subject to the same
+ * rules as all other admitted addresses.
+ */
+import { quoteForMessage } from '../spec/findings';
+import { containsSubnet, formatSubnet, type Subnet } from '../spec/subnet';
+import { parseHbaLine, sourceOf, textOf, type HbaLine } from './hba-line';
+
+/** A `pg_hba.conf` line without its address. */
+export interface ProxiedHbaRule {
+  readonly type: string;
+  readonly databases: string;
+  readonly users: string;
+  readonly method: string;
+}
+
+export interface ProxyAccess {
+  /** Whether the proxy admits each IPv4 range. The most specific range applies. */
+  readonly ranges: Readonly<Record<string, boolean>>;
+  /** The rules that PostgreSQL applies to proxied clients. It rejects those that match none. */
+  readonly rules: readonly ProxiedHbaRule[];
+}
+
+export type ProxyAccessResult =
+  { readonly access: ProxyAccess } | { readonly problem: string; readonly index: number };
+
+interface AddressRule {
+  readonly index: number;
+  readonly range: Subnet;
+  readonly rule: ProxiedHbaRule;
+}
+
+const EVERY_ADDRESS: Subnet = { first: 0, prefix: 0 };
+/** These methods contact the client's host or receive its address. */
+const ADDRESS_DEPENDENT_METHODS = ['ident', 'pam'];
+
+export const NO_PROXY_ACCESS: ProxyAccess = { ranges: { '0.0.0.0/0': false }, rules: [] };
+
+export function deriveProxyAccess(lines: readonly string[]): ProxyAccessResult {
+  const parsed: AddressRule[] = [];
+  for (const [index, text] of lines.entries()) {
+    const line = parseHbaLine(text);
+    // The proxy accepts only IPv4 connections.
+    if (['', 'local'].includes(line.type) || line.address?.includes(':') === true) continue;
+    const range = parseRange(line.address);
+    const method = textOf(line.method[0] ?? []);
+    if (range === null) {
+      return {
+        index,
+        problem: `its address is not an IP range or "all": ${quoteForMessage(text)}`,
+      };
+    }
+    if (ADDRESS_DEPENDENT_METHODS.includes(method)) {
+      return { index, problem: `${method} authentication depends on the client's address` };
+    }
+    parsed.push({ index, range, rule: withoutAddress(line) });
+  }
+  return combine(parsed);
+}
+
+function combine(lines: readonly AddressRule[]): ProxyAccessResult {
+  const ranges: Record<string, boolean> = {};
+  let shared: { readonly range: Subnet; readonly rules: readonly ProxiedHbaRule[] } | undefined;
+  // Two ranges are either nested or disjoint, so an address matches the same lines as the most
+  // specific range that contains it.
+  for (const { index, range } of [{ index: 0, range: EVERY_ADDRESS }, ...lines]) {
+    const matching = lines.filter((line) => containsSubnet(line.range, range));
+    const rules = simplify(matching.map(({ rule }) => rule));
+    ranges[formatSubnet(range)] = rules.length > 0;
+    if (rules.length === 0) continue;
+    shared ??= { range, rules };
+    if (JSON.stringify(rules) !== JSON.stringify(shared.rules)) {
+      const other = shared.range.prefix === 0 ? 'other addresses' : formatSubnet(shared.range);
+      const problem = `clients from ${formatSubnet(range)} and from ${other} have different rules, and PostgreSQL cannot tell them apart`;
+      return { index, problem };
+    }
+  }
+  return { access: { ranges, rules: shared?.rules ?? [] } };
+}
+
+/** Removes rules that are never reached, or that have the same effect as the final rule. */
+function simplify(rules: readonly ProxiedHbaRule[]): readonly ProxiedHbaRule[] {
+  const catchAll = rules.find(
+    ({ type, databases, users }) => type === 'host' && databases === 'all' && users === 'all',
+  );
+  const reached = catchAll === undefined ? rules : rules.slice(0, rules.indexOf(catchAll));
+  const fallback = catchAll?.method ?? 'reject';
+  const needed = reached.slice(0, reached.findLastIndex(({ method }) => method !== fallback) + 1);
+  return catchAll === undefined || fallback === 'reject' ? needed : [...needed, catchAll];
+}
+
+const withoutAddress = ({ type, databases, users, method }: HbaLine): ProxiedHbaRule => ({
+  type,
+  databases: sourceOf(databases),
+  users: sourceOf(users),
+  method: method.map(sourceOf).join(' '),
+});
+
+/** Parses a normalized IPv4 range. Returns null for a host name or a netmask with gaps. */
+function parseRange(address: string | null): Subnet | null {
+  if (address === null) return null;
+  if (address === 'all') return EVERY_ADDRESS;
+  const [network = '', size = ''] = address.split(/[/ ]/);
+  const prefix = size.includes('.') ? 32 - Math.log2(2 ** 32 - toNumber(size)) : Number(size);
+  return Number.isInteger(prefix) ? { first: toNumber(network), prefix } : null;
+}
+
+const toNumber = (address: string): number =>
+  address.split('.').reduce((sum, octet) => sum * 256 + Number(octet), 0);

@@ -1,0 +1,44 @@
+/** What PgBouncer and HAProxy have in common, from the endpoint's point of view. */
+import { type ChildProcess } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type EndpointRoute } from '../core/endpoint/route';
+
+export interface EndpointProgram {
+  readonly name: string;
+  readonly exited: Promise<void>;
+  /** Applies a route in the background. A later route supersedes an earlier one. */
+  send(route: EndpointRoute): void;
+  /** Whether the server may stop without waiting for this endpoint. */
+  isServerDrained(server: string): boolean;
+  /** Stops the program and waits for it to exit. */
+  end(): Promise<void>;
+}
+
+const START_POLL_MS = 5;
+const START_MAX_MS = 10_000;
+
+/** Retries `open` until the program is listening. Throws if it exits or does not start in time. */
+export async function retryUntilListening<T>(
+  open: () => Promise<T>,
+  exited: Promise<void>,
+): Promise<T> {
+  const giveUpAtMs = performance.now() + START_MAX_MS;
+  const gone = new AbortController();
+  void exited.then(() => gone.abort());
+  for (;;) {
+    try {
+      return await open();
+    } catch (error) {
+      if (gone.signal.aborted || performance.now() > giveUpAtMs) throw error;
+      await sleep(START_POLL_MS);
+    }
+  }
+}
+
+/** Passes on every line of output. Call this at once, so that startup errors are not lost. */
+export function forwardOutput(child: ChildProcess, onLine: (line: string) => void): void {
+  for (const stream of [child.stdout, child.stderr]) {
+    if (stream !== null) createInterface(stream).on('line', onLine);
+  }
+}

@@ -1,0 +1,94 @@
+/** Tests `pooling: none` on a Swarm: adopting it, access rules, TLS and changes of primary. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { eventually } from '../support/eventually';
+import { describeInTurn } from '../support/turns';
+import { queryOnce, whileClientsWrite } from './clients-writing';
+import { Deployment } from './deployment';
+
+const CLUSTER = 'orders';
+const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
+
+describeInTurn(4, 'a transparent endpoint', function () {
+  this.timeout(600_000);
+  let deployment: Deployment;
+  let uri: string;
+
+  async function declare({ primary = 'pg1', pooling = 'none', hba = [] as string[] }) {
+    const rules = JSON.stringify([...hba, 'host all all all scram-sha-256']);
+    const text = `${PAIR.replace(/^( {2}primary: ).*$/m, `$1${primary}`).replace(
+      /^ {2}postgres:.*\n( {4}.*\n)*/m,
+      `  postgres: { version: 17, hba: ${rules} }\n`,
+    )}  endpoint: { pooling: ${pooling}, readOnlyPort: 6433 }
+  replication: { synchronous: { number: 1 } }
+`;
+    await deployment.mustPgswarm('apply', '-f', deployment.file('p.yaml', text), '--wait=400');
+    await deployment.ready(CLUSTER, primary);
+  }
+
+  /** PgBouncer refuses this startup option. */
+  const searchPath = async (address = uri): Promise<unknown> =>
+    await queryOnce(`${address}?options=-c%20search_path%3Ds`, 'show search_path');
+
+  const untilTransparent = async (address = uri): Promise<void> =>
+    await eventually(async () => {
+      expect(await searchPath(address)).to.deep.equal([{ search_path: 's' }]);
+    });
+
+  before(async function () {
+    this.timeout(900_000);
+    deployment = await Deployment.open();
+    await declare({ pooling: 'session' });
+    uri = (await deployment.mustPgswarm('connect', CLUSTER, '--with-password')).trim();
+  });
+
+  afterEach(async function () {
+    if (this.currentTest?.isFailed() === true) await deployment.keepLogs(CLUSTER, 'proxy');
+  });
+
+  after(async () => await deployment.clear());
+
+  it('replaces PgBouncer while clients write', async () => {
+    const writers = { cluster: CLUSTER, uri, table: 'adopting', count: 4 };
+    await whileClientsWrite(deployment, writers, async () => {
+      await declare({});
+      await untilTransparent();
+    });
+  });
+
+  it('passes verified TLS connections to the primary and to the standby', async () => {
+    const ca = await deployment.mustPgswarm('connect', CLUSTER, '--ca');
+    const query = 'select pg_is_in_recovery() as "isStandby"';
+    const readOnly = uri.replace(':6432', ':6433');
+    await untilTransparent(readOnly);
+    expect(await queryOnce(uri, query, ca)).to.deep.equal([{ isStandby: false }]);
+    expect(await queryOnce(readOnly, query, ca)).to.deep.equal([{ isStandby: true }]);
+  });
+
+  it("applies address rules to the client's own address", async () => {
+    await declare({ hba: [`host all all ${deployment.addressForNodes()}/32 reject`] });
+    const outcome = await searchPath().then(() => 'admitted', String);
+    expect(outcome).to.match(/ECONNRESET|terminated unexpectedly/);
+    await declare({});
+    await untilTransparent();
+  });
+
+  it('loses no write in a switchover and a failover', async () => {
+    const writers = { cluster: CLUSTER, uri, table: 'changing', count: 4 };
+    const clients = await whileClientsWrite(deployment, writers, async () => {
+      await declare({ primary: 'pg2' });
+      const { term } = await deployment.ready(CLUSTER, 'pg2');
+      await deployment.killContainer('pgswarm-orders-pg2');
+      await deployment.until(CLUSTER, 'another term', (status) => status.term > term);
+    });
+    // New connections wait, so each change of primary costs a client only its open connection.
+    expect(Math.max(...clients.map(({ errors }) => errors.length))).to.be.at.most(4);
+  });
+
+  it('removes the proxy network with the cluster', async () => {
+    await deployment.clear();
+    const names = await deployment.docker(['network', 'ls', '--format', '{{.Name}}']);
+    expect(names).not.to.include('_proxy');
+  });
+});
