@@ -39,7 +39,7 @@ export interface ProxyOptions {
 const PROGRAM = '/usr/sbin/haproxy';
 const COMMAND_TIMEOUT_MS = 5000;
 const RETRY_MS = 100;
-/** The port is closed during this time, and sessions rarely end by themselves, so it is short. */
+/** The grace period at shutdown. It is short because HAProxy refuses new connections during it. */
 const SHUTDOWN_GRACE_MS = 1000;
 /** Warnings about the unlimited idle time, which is intended, and about requested changes. */
 const EXPECTED_OUTPUT =
