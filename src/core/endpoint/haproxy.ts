@@ -25,7 +25,7 @@ const WAIT_TIMEOUT_S = 120;
 
 /**
  * Makes a connection wait until a server is available. `set maxconn frontend` could do the same, but
- * it deadlocks several distributions' releases of HAProxy (haproxy/haproxy#2726).
+ * it deadlocks some HAProxy releases, including Debian 12's (haproxy/haproxy#2726).
  */
 export const WAIT_SCRIPT = `core.register_action("wait", { "tcp-req" }, function(txn)
   while txn.f:nbsrv("postgres") == 0 do core.msleep(20) end
@@ -36,7 +36,7 @@ export const renderHaproxyConfig = (environment: HaproxyEnvironment): string => 
   maxconn ${environment.maxClients}
   no strict-limits
   lua-load ${environment.script}
-  # The wait is limited by inspect-delay instead.
+  # Allow the script to run for the whole wait.
   tune.lua.session-timeout ${WAIT_TIMEOUT_S}s
   stats socket ${environment.socket} mode 600 level admin
 
