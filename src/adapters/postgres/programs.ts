@@ -16,6 +16,8 @@ export interface ProgramOptions {
    * Called for each line of standard error, including progress lines that end in a carriage return.
    */
   readonly onLine?: (line: string) => void;
+  /** Matches lines that are left out of the error message, such as progress lines. */
+  readonly omitted?: RegExp;
 }
 
 /** Maximum number of output lines in an error message. */
@@ -84,6 +86,7 @@ export async function runProgram(
   const handleLine = (line: string): void => {
     if (line.trim() === '') return;
     options.onLine?.(line);
+    if (options.omitted?.test(line) === true) return;
     lines.push(line);
     if (lines.length <= LINES_KEPT) return;
     const oldest = lines.findIndex((each, at) => at >= LINES_KEPT / 2 || !DIAGNOSIS.test(each));

@@ -10,6 +10,7 @@ import { isPhysicalBackup } from '../../core/backup/backup';
 import { OperatingError } from '../../core/errors';
 import { BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE, type StoredBackup } from './catalogue';
 import { requireDiskSpace } from './disk-space';
+import { createTarExtractor } from './extract-tar';
 
 export interface UnpackBackupOptions {
   /** The directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH. */
@@ -35,7 +36,6 @@ const BASE = /^base\.tar(\.zst|\.lz4|\.gz)?$/;
 const WAL = /^pg_wal\.tar(\.zst|\.lz4|\.gz)?$/;
 /** Matches a tablespace archive and captures its OID. */
 const TABLESPACE = /^(\d+)\.tar(\.zst|\.lz4|\.gz)?$/;
-const PROGRAMS: Readonly<Record<string, string>> = { '.zst': 'zstd', '.lz4': 'lz4', '.gz': 'gzip' };
 /**
  * Signal files to remove after unpacking. A backup of a standby contains `standby.signal`, but the
  * caller must choose the recovery mode.
@@ -128,15 +128,21 @@ export async function unpackSingleBackup(
     const message = `${base === undefined ? 'base.tar' : 'pg_wal.tar'} is missing from ${data}`;
     throw new OperatingError('refused', 'BackupBroken', message);
   }
-  await run('tar', ...tarArguments(join(data, base), into));
+  const extract = createTarExtractor({
+    signal,
+    isLowPriority,
+    totalBytes: await sumManifestBytes(directory),
+    onProgress: (text) => onProgress?.(`unpacking ${backup.id}: ${text}`),
+  });
+  await extract(join(data, base), into);
   await mkdir(join(into, 'pg_wal'), { recursive: true, mode: 0o700 });
-  await run('tar', ...tarArguments(join(data, wal), join(into, 'pg_wal')));
+  await extract(join(data, wal), join(into, 'pg_wal'));
   for (const name of names) {
     const [, oid] = TABLESPACE.exec(name) ?? [];
     if (oid === undefined) continue;
     const own = join(into, 'pg_tblspc', oid);
     await mkdir(own, { recursive: true, mode: 0o700 });
-    await run('tar', ...tarArguments(join(data, name), own));
+    await extract(join(data, name), own);
   }
   await convertTablespaceMap(into);
   await run('cp', '--archive', join(data, BACKUP_MANIFEST_FILE), into);
@@ -144,11 +150,14 @@ export async function unpackSingleBackup(
 
 /** Estimates the unpacked size. The WAL is never compressed and is not listed in the manifest. */
 export async function estimateUnpackedBytes({ backup, directory }: StoredBackup): Promise<number> {
-  if (backup.format === 'plain') return backup.bytes;
+  return backup.bytes + (backup.format === 'plain' ? 0 : await sumManifestBytes(directory));
+}
+
+async function sumManifestBytes(directory: string): Promise<number> {
   // Read the manifest line by line, because parsing it all at once would block the event loop.
   // PostgreSQL writes one line per file.
   const manifest = await open(join(directory, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE));
-  let { bytes } = backup;
+  let bytes = 0;
   for await (const line of manifest.readLines()) {
     for (const [, size] of line.matchAll(/"Size": *(\d+)/g)) bytes += Number(size);
   }
@@ -159,21 +168,6 @@ export async function estimateUnpackedBytes({ backup, directory }: StoredBackup)
 export async function estimateBackupChainBytes(chain: BackupChain): Promise<number> {
   const each = await Promise.all(chain.map(estimateUnpackedBytes));
   return each.reduce((sum, bytes) => sum + bytes, 0);
-}
-
-function tarArguments(archive: string, into: string): readonly string[] {
-  const program = PROGRAMS[archive.slice(archive.lastIndexOf('.'))];
-  return [
-    '--extract',
-    `--file=${archive}`,
-    `--directory=${into}`,
-    '--preserve-permissions',
-    '--no-same-owner',
-    // Read and write 64 kB at a time, which is the capacity of a pipe. The default is 10 kB.
-    '--blocking-factor=128',
-    '--read-full-records',
-    ...(program === undefined ? [] : [`--use-compress-program=${program}`]),
-  ];
 }
 
 /**
