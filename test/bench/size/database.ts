@@ -27,40 +27,50 @@ export async function* measureDatabase({
       postgres: { version: 17, parameters: LARGE_MEMORY },
     });
     try {
-      const { place, uri } = cluster;
-      const options = { n, load, place, warmUpMs: WARM_UP_MS, isPrepared: true };
-      const pair = await UnmanagedPair.start(place, { parameters: LARGE_MEMORY });
-      const baseline = await step(`${gigabytes} GB by hand`, async () => {
-        await prepareLoad(place, pair.uri, load);
-        return await runPhase(
-          { name: 'by hand', uri: pair.uri, switchOver: async () => await pair.switchOver() },
-          options,
-        );
-      }).finally(async () => await pair.remove());
-      yield { what: `${gigabytes} GB: switchover by hand`, result: spread(gaps(baseline), 'ms') };
-      await step(`loading ${gigabytes} GB`, async () => await prepareLoad(place, uri, load));
-      await cluster.caughtUp();
-      const phase = await runPhase(
-        { name: 'pgswarm', uri, switchOver: async () => await cluster.switchOver() },
-        options,
+      await step(
+        `loading ${gigabytes} GB`,
+        async () => await prepareLoad(cluster.place, cluster.uri, load),
       );
-      const ratio = median(gaps(phase)) / median(gaps(baseline));
-      yield {
-        what: `${gigabytes} GB: switchover`,
-        result: `${spread(gaps(phase), 'ms')}, ${ratio.toFixed(2)} ×`,
-        ...atMost(1.5, ratio, '× by hand'),
-      };
-      yield {
-        what: `${gigabytes} GB: writes lost in switchovers`,
-        result: String(phase.lost),
-        target: '0',
-        isMet: phase.lost === 0,
-      };
+      await cluster.caughtUp();
+      if (n > 0) yield* compareSwitchovers(cluster, { gigabytes, load, n });
       yield await crashRepeatedly(cluster, `${gigabytes} GB: crashed primaries`, { load, crashes });
     } finally {
       await cluster.remove();
     }
   }
+}
+
+async function* compareSwitchovers(
+  cluster: BenchCluster,
+  { gigabytes, load, n }: { gigabytes: number; load: LoadOptions; n: number },
+): AsyncIterable<Row> {
+  const { place, uri } = cluster;
+  const options = { n, load, place, warmUpMs: WARM_UP_MS, isPrepared: true };
+  const pair = await UnmanagedPair.start(place, { parameters: LARGE_MEMORY });
+  const baseline = await step(`${gigabytes} GB by hand`, async () => {
+    await prepareLoad(place, pair.uri, load);
+    return await runPhase(
+      { name: 'by hand', uri: pair.uri, switchOver: async () => await pair.switchOver() },
+      options,
+    );
+  }).finally(async () => await pair.remove());
+  yield { what: `${gigabytes} GB: switchover by hand`, result: spread(gaps(baseline), 'ms') };
+  const phase = await runPhase(
+    { name: 'pgswarm', uri, switchOver: async () => await cluster.switchOver() },
+    options,
+  );
+  const ratio = median(gaps(phase)) / median(gaps(baseline));
+  yield {
+    what: `${gigabytes} GB: switchover`,
+    result: `${spread(gaps(phase), 'ms')}, ${ratio.toFixed(2)} ×`,
+    ...atMost(1.5, ratio, '× by hand'),
+  };
+  yield {
+    what: `${gigabytes} GB: writes lost in switchovers`,
+    result: String(phase.lost),
+    target: '0',
+    isMet: phase.lost === 0,
+  };
 }
 
 export const gaps = ({ changes }: Phase<unknown>): readonly number[] =>

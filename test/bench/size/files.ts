@@ -6,16 +6,16 @@ import { timed, type Row, type SizeOptions } from './results';
 const BASE_FILES = 20_000;
 /** With the system catalogs, this makes about 700 files per database. */
 const TABLES = 400;
-const METHODS: Readonly<Record<string, readonly string[]>> = {
-  'base backup': [],
-  'plain backup': ['--plain'],
+export const METHODS: Readonly<Record<string, readonly string[]>> = {
+  base: [],
+  plain: ['--plain'],
   snapshot: ['--method', 'snapshot'],
   dump: ['--method', 'dump'],
 };
 /** Allows for variation between single measurements. */
 const LINEAR_TOLERANCE = 1.2;
 
-export async function* measureFiles({ lab, factors }: SizeOptions): AsyncIterable<Row> {
+export async function* measureFiles({ lab, factors, methods }: SizeOptions): AsyncIterable<Row> {
   const cluster = await BenchCluster.create(lab, { backup: { retention: { keep: 1 } } });
   const secondsPerFile = new Map<string, number>();
   try {
@@ -27,7 +27,7 @@ export async function* measureFiles({ lab, factors }: SizeOptions): AsyncIterabl
         `creating ${files} files`,
         async () => await grow(cluster, files),
       );
-      for await (const [what, seconds] of operations(cluster)) {
+      for await (const [what, seconds] of operations(cluster, methods)) {
         const limit = secondsPerFile.get(what);
         secondsPerFile.set(what, limit ?? seconds / files);
         yield {
@@ -73,15 +73,19 @@ async function grow(cluster: BenchCluster, files: number): Promise<number> {
   return databases + added;
 }
 
-async function* operations(cluster: BenchCluster): AsyncIterable<readonly [string, number]> {
+async function* operations(
+  cluster: BenchCluster,
+  methods: readonly string[],
+): AsyncIterable<readonly [string, number]> {
   let longestDelaySeconds = 0;
   const watch = async (): Promise<void> => {
     const delays = await cluster.metric('nodejs_eventloop_lag_max_seconds');
     longestDelaySeconds = Math.max(longestDelaySeconds, ...delays);
   };
-  for (const [method, options] of Object.entries(METHODS)) {
+  for (const method of methods) {
+    const options = METHODS[method] ?? [];
     yield [
-      method,
+      `${method} backup`,
       await timed(async () => await cluster.pgswarm('backup', '--server', 'pg1', ...options)),
     ];
     await watch();

@@ -9,7 +9,7 @@ import { table } from '../table';
 import { measureArchive } from './archive';
 import { measureBackups } from './backup';
 import { measureDatabase } from './database';
-import { measureFiles } from './files';
+import { measureFiles, METHODS } from './files';
 import { measureLatency } from './latency';
 import { type Case, type Row, type SizeOptions } from './results';
 import { measureSoak } from './soak';
@@ -38,7 +38,17 @@ const program = new Command('bench:size')
     (text) => text.split(',').map(Number),
     [1, 10],
   )
-  .option('-n <count>', 'repetitions of each timed operation', Number, 3)
+  .option(
+    '-n <count>',
+    'repetitions of each timed operation; 0 skips the switchovers of the database case',
+    Number,
+    3,
+  )
+  .addOption(
+    new Option('--methods <names...>', 'backup methods for the files case')
+      .choices(Object.keys(METHODS))
+      .default(Object.keys(METHODS)),
+  )
   .option('--crashes <count>', 'primary crashes per database size', Number, 10)
   .option(
     '--minutes <count>',

@@ -5,6 +5,7 @@ export interface SizeOptions {
   readonly lab: string;
   readonly factors: readonly number[];
   readonly n: number;
+  readonly methods: readonly string[];
   readonly crashes: number;
   readonly minutes?: number;
 }
