@@ -1577,6 +1577,13 @@ describe('decide', () => {
     });
   }
 
+  it('does not claim that a backup has not started if its server is not reporting', () => {
+    const { findings } = decide(withReport(withState(pair, { backup: TAKING }), 'pg2', null));
+    expect(findings.find(({ rule }) => rule === 'backup-waits')?.because).to.include(
+      'progress is unknown because the server is not reporting',
+    );
+  });
+
   it('has a case for every rule, and unique rule IDs', () => {
     const ids = RULES.map(({ id }) => id);
     expect(new Set(ids).size).to.equal(ids.length);

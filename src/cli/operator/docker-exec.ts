@@ -127,7 +127,7 @@ export class DockerExec {
     }
     const [container] = found;
     if (container !== undefined) return this.#engine.getContainer(container.Id);
-    const sentence = `No operator is running on the manager at ${this.#address}. To install the operator, run: pgswarm install`;
+    const sentence = `No operator is running on the manager at ${this.#address}. If the operators are restarting, try again shortly. If pgswarm is not installed, run: pgswarm install`;
     // The error is transient because Swarm may be replacing the container.
     throw new OperatingError('transient', 'OperatorMissing', sentence);
   }

@@ -23,7 +23,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
       Initialising: 'primary is being initialized',
       KeptVolumesRefused: 'existing data volumes cannot be used',
       NoCandidate: 'no standby is eligible for failover',
-      PrimaryStarting: 'primary is starting',
+      PrimaryStarting: 'primary is stopping or starting',
       PrimaryUnknown: 'state of the primary is unknown',
       Promoting: 'new primary is being promoted',
       RestoreEnding: 'restore is finishing',

@@ -7,6 +7,7 @@ import { hasDelayedReplay } from '../replication/delayed';
 import { type ServerView, type ClusterView } from '../situation';
 import { recordBackupStart, recordBackupResult } from '../transitions/backups';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { describeMissingProgress } from './task-progress';
 import { isReplicatingAsConfigured } from '../servers/following';
 
 /**
@@ -71,8 +72,11 @@ export const backupRules: readonly Rule[] = [
     when: ({ state }) => state.backup,
     because: ({ begun, request }, view) => {
       if (begun === null) return `a backup is waiting for ${describeBackupBlocker(view, request)}`;
-      const work = view.servers.find(({ name }) => name === begun.server)?.report?.backup ?? null;
-      const progress = work?.id === begun.order.id ? work.words : 'not started yet';
+      const report = view.servers.find(({ name }) => name === begun.server)?.report ?? null;
+      const progress =
+        report?.backup?.id === begun.order.id
+          ? report.backup.words
+          : describeMissingProgress(report);
       return `${begun.server} is taking backup ${begun.order.id}: ${progress} (requested at ${request.at})`;
     },
   }),

@@ -9,6 +9,7 @@ import {
 import { type ClusterView } from '../situation';
 import { recordDumpLoadStart, recordDumpLoadResult } from '../transitions/backups';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { describeMissingProgress } from './task-progress';
 
 export const dumpLoadRules: readonly Rule[] = [
   rule<DumpLoadResult>({
@@ -51,7 +52,8 @@ export const dumpLoadRules: readonly Rule[] = [
         return `waiting for a primary to become available before loading ${describeDumpLoad(request)}`;
       }
       const work = primary?.report?.load ?? null;
-      const progress = work?.id === request.at ? work.words : 'not started yet';
+      const progress =
+        work?.id === request.at ? work.words : describeMissingProgress(primary?.report ?? null);
       return `${begun.server} is loading ${describeDumpLoad(request)}: ${progress}`;
     },
   }),

@@ -23,6 +23,7 @@ import {
 } from '../transitions/backups';
 import { chooseBackupServer } from './backup';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { describeMissingProgress } from './task-progress';
 
 type StartedRestore = NonNullable<ScratchRestoreTask['begun']>;
 
@@ -191,7 +192,9 @@ function workOf(
 
 function describeProgress(view: ClusterView): string {
   const begun = view.state.rehearsal?.begun ?? null;
-  return (begun === null ? null : workOf(view, begun))?.words ?? 'not started yet';
+  if (begun === null) return 'not started yet';
+  const report = view.servers.find(({ name }) => name === begun.server)?.report ?? null;
+  return workOf(view, begun)?.words ?? describeMissingProgress(report);
 }
 
 /**
