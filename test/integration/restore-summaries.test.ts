@@ -39,7 +39,8 @@ describeInTurn(4, 'an in-place restore to a point before the last promotion', fu
     leader.assign('pg1', { kind: 'initialise', volumeId: 'v1' });
     await leader.until('pg1', ({ volume }) => volume.kind === 'tagged');
     leader.assign('pg1', primaryWith());
-    await leader.until('pg1', isPrimary);
+    // The backup needs the replication role, whose password is set shortly after the first start.
+    await leader.until('pg1', (report) => report.isPasswordChanged !== undefined);
     const order = { id: '20260101T000000Z', method: 'base', format: 'plain', compression: 'none' };
     const backup = { ...order, parent: null, bytesPerSecondMax: null, because: 'test', spec: null };
     leader.assign('pg1', primaryWith(), { backup: backup as never });
