@@ -19,7 +19,7 @@ export async function* measureDatabase({
   lab,
   factors,
   n,
-  crashes,
+  ...options
 }: SizeOptions): AsyncIterable<Row> {
   for (const gigabytes of factors) {
     const load = { clients: 4, scale: Math.ceil(gigabytes * SCALE_PER_GIGABYTE) };
@@ -33,7 +33,10 @@ export async function* measureDatabase({
       );
       await cluster.caughtUp();
       if (n > 0) yield* compareSwitchovers(cluster, { gigabytes, load, n });
-      yield await crashRepeatedly(cluster, `${gigabytes} GB: crashed primaries`, { load, crashes });
+      yield await crashRepeatedly(cluster, `${gigabytes} GB: crashed primaries`, {
+        ...options,
+        load,
+      });
     } finally {
       await cluster.remove();
     }
@@ -76,30 +79,44 @@ async function* compareSwitchovers(
 export const gaps = ({ changes }: Phase<unknown>): readonly number[] =>
   changes.map(({ gapMs }) => gapMs);
 
-async function crashRepeatedly(
+interface CrashOptions extends Pick<SizeOptions, 'crashes' | 'rejoinLoad'> {
+  readonly load: LoadOptions;
+}
+
+async function crashUnderLoad(
   cluster: BenchCluster,
-  what: string,
-  { load, crashes }: { load: LoadOptions; crashes: number },
-): Promise<Row> {
+  { load, rejoinLoad }: CrashOptions,
+): Promise<void> {
   const running = await startLoad(cluster.place, cluster.uri, load);
-  const actions = new Set<string>();
+  let rejoined: Promise<void>;
   try {
-    for (let count = 1; count <= crashes; count += 1) {
-      await running.busy();
-      const primary = (await cluster.whole()).primary ?? '';
-      await pause(WARM_UP_MS);
-      await cluster.caughtUp();
-      await cluster.inside(primary, ['sh', '-c', START_SPREAD_CHECKPOINT]);
-      await step(`crash ${count}`, async () => await cluster.crashPrimary());
-      // Swarm keeps only the last few containers, so read the logs each time.
-      for (const line of (await cluster.logs('pg1'))
-        .concat(await cluster.logs('pg2'))
-        .split('\n')) {
-        if (line.includes('Action completed')) actions.add(line);
-      }
-    }
+    await running.busy();
+    const primary = (await cluster.whole()).primary ?? '';
+    await pause(WARM_UP_MS);
+    await cluster.caughtUp();
+    await cluster.inside(primary, ['sh', '-c', START_SPREAD_CHECKPOINT]);
+    rejoined = cluster.crashPrimary();
+    await Promise.race([rejoined, ...(rejoinLoad === undefined ? [] : [pause(rejoinLoad * 1000)])]);
   } finally {
     await running.stop();
+  }
+  await rejoined;
+}
+
+export async function crashRepeatedly(
+  cluster: BenchCluster,
+  what: string,
+  options: CrashOptions,
+): Promise<Row> {
+  const { crashes } = options;
+  const actions = new Set<string>();
+  for (let count = 1; count <= crashes; count += 1) {
+    await step(`crash ${count}`, async () => await crashUnderLoad(cluster, options));
+    // Swarm keeps only the last few containers, so read the logs each time.
+    const logs = await Promise.all(SERVERS.map(async (each) => await cluster.logs(each)));
+    for (const line of logs.flatMap((text) => text.split('\n'))) {
+      if (line.includes('Action completed')) actions.add(line);
+    }
   }
   await cluster.caughtUp();
   const contents =

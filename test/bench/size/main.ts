@@ -51,6 +51,11 @@ const program = new Command('bench:size')
   )
   .option('--crashes <count>', 'primary crashes per database size', Number, 10)
   .option(
+    '--rejoin-load <seconds>',
+    'stop the load this long after each crash, so that a small machine rejoins sooner',
+    Number,
+  )
+  .option(
     '--minutes <count>',
     'duration of the latency and soak cases (default: 10 and 120)',
     Number,

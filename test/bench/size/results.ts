@@ -7,6 +7,8 @@ export interface SizeOptions {
   readonly n: number;
   readonly methods: readonly string[];
   readonly crashes: number;
+  /** How many seconds the load continues after a crash. By default, until the server has rejoined. */
+  readonly rejoinLoad?: number;
   readonly minutes?: number;
 }
 
