@@ -40,6 +40,14 @@ describe('cluster certificates', () => {
     expect(statSync(key).mode & 0o777).to.equal(0o600);
   });
 
+  it('are valid for a client whose clock is slow', async () => {
+    const { certificate, authority } = await make('a', 'pg1');
+    for (const file of [certificate, authority]) {
+      const { validFrom } = new X509Certificate(readFileSync(file));
+      expect((Date.now() - Date.parse(validFrom)) / 3_600_000).to.be.within(24, 25);
+    }
+  });
+
   it('can be verified with a CA certificate generated anywhere in the cluster', async () => {
     const { certificate, key } = await make('a', 'pg1', 'localhost');
     await make('b', 'pg2');

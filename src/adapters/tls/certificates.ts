@@ -4,7 +4,7 @@
  * distributed.
  */
 import { createECDH, createHmac, createPrivateKey, generateKeyPairSync } from 'node:crypto';
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { runProgram } from '../postgres/programs';
@@ -33,6 +33,8 @@ export interface CertificateOptions {
 }
 
 const CURVE = 'prime256v1';
+/** Certificates are valid from this long before they are issued, for clients with slow clocks. */
+const BACKDATING_MS = 24 * 60 * 60_000;
 const AUTHORITY_DAYS = 7300;
 export const CERTIFICATE_VALIDITY_DAYS = 365;
 
@@ -48,23 +50,19 @@ export async function generateKeyAndCertificate(options: CertificateOptions): Pr
   const files = tlsFilePaths(directory);
   const part = (name: string): string => join(directory, `${name}.new`);
   await writeAuthority(options);
-  const [settings, request] = [part('settings'), part('request')];
-  await writeFile(settings, opensslSettings(names[0] ?? '', names));
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: CURVE });
   await writeSecret(part('key'), privateKey.export({ type: 'sec1', format: 'pem' }));
-  await openssl('req', '-new', '-config', settings, '-key', part('key'), '-out', request);
-  await openssl(
-    ...['x509', '-req', '-in', request, '-days', String(CERTIFICATE_VALIDITY_DAYS), '-sha256'],
-    ...['-CA', files.authority, '-CAkey', part('ca.key'), '-CAcreateserial'],
-    ...['-extfile', settings, '-extensions', 'leaf', '-out', part('certificate')],
-  );
+  await issue(directory, {
+    subject: names[0] ?? '',
+    names,
+    key: part('key'),
+    days: CERTIFICATE_VALIDITY_DAYS,
+    signing: ['-extensions', 'leaf', '-cert', files.authority, '-keyfile', part('ca.key')],
+    output: part('certificate'),
+  });
   await rename(part('key'), files.key);
   await rename(part('certificate'), files.certificate);
-  await Promise.all(
-    [settings, request, part('ca.key'), join(directory, 'ca.srl')].map(
-      async (path) => await rm(path, { force: true }),
-    ),
-  );
+  await rm(part('ca.key'));
   return files;
 }
 
@@ -88,16 +86,49 @@ async function writeAuthority({
   directory,
 }: Omit<CertificateOptions, 'names'>): Promise<void> {
   await mkdir(directory, { recursive: true, mode: 0o700 });
-  const [key, settings] = [join(directory, 'ca.key.new'), join(directory, 'ca.settings.new')];
+  const key = join(directory, 'ca.key.new');
   await writeSecret(key, authorityKey(secret));
-  await writeFile(settings, opensslSettings(`pgswarm ${cluster}`, []));
   const { authority } = tlsFilePaths(directory);
-  await openssl(
-    ...['req', '-x509', '-new', '-config', settings, '-extensions', 'authority', '-sha256'],
-    ...['-key', key, '-days', String(AUTHORITY_DAYS), '-out', `${authority}.new`],
-  );
+  await issue(directory, {
+    subject: `pgswarm ${cluster}`,
+    names: [],
+    key,
+    days: AUTHORITY_DAYS,
+    signing: ['-extensions', 'authority', '-selfsign', '-keyfile', key],
+    output: `${authority}.new`,
+  });
   await rename(`${authority}.new`, authority);
-  await rm(settings);
+}
+
+interface CertificateRequest {
+  readonly subject: string;
+  readonly names: readonly string[];
+  readonly key: string;
+  readonly days: number;
+  /** The options for `openssl ca` that select the issuer and the extensions. */
+  readonly signing: readonly string[];
+  readonly output: string;
+}
+
+/** Uses `openssl ca`, because before OpenSSL 3.4 no other command can set the start date. */
+async function issue(
+  directory: string,
+  { subject, names, key, days, signing, output }: CertificateRequest,
+): Promise<void> {
+  const work = await mkdtemp(join(directory, 'issue-'));
+  try {
+    const [settings, request] = [join(work, 'settings'), join(work, 'request')];
+    await writeFile(settings, opensslSettings(subject, names, work));
+    await writeFile(join(work, 'index'), '');
+    await openssl('req', '-new', '-config', settings, '-key', key, '-out', request);
+    const start = new Date(Date.now() - BACKDATING_MS).toISOString().replaceAll(/[-:T]|\.\d+/g, '');
+    await openssl(
+      ...['ca', '-batch', '-notext', '-config', settings, '-in', request, '-out', output],
+      ...['-startdate', start, '-days', String(days), ...signing],
+    );
+  } finally {
+    await rm(work, { recursive: true, force: true });
+  }
 }
 
 function authorityKey(secret: Buffer): string {
@@ -117,9 +148,19 @@ function authorityKey(secret: Buffer): string {
 }
 
 /** Renders an OpenSSL configuration file (see "config" and "x509v3_config" in its manual). */
-function opensslSettings(subject: string, names: readonly string[]): string {
+function opensslSettings(subject: string, names: readonly string[], work: string): string {
   const others = names.map((name) => `${isIP(name) === 0 ? 'DNS' : 'IP'}:${name}`).join(',');
-  return `[req]
+  return `[ca]
+default_ca = issuer
+[issuer]
+database = ${work}/index
+new_certs_dir = ${work}
+rand_serial = yes
+default_md = sha256
+policy = policy
+[policy]
+commonName = supplied
+[req]
 distinguished_name = subject
 prompt = no
 [subject]
