@@ -144,6 +144,10 @@ function inspectionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comm
       )
       .option('--secret <NAME>', 'store the URI in a Docker secret for use by Swarm services')
       .option('--ca', 'print the CA certificate for sslmode=verify-full')
+      .option(
+        '--ca-file <PATH>',
+        'make the client verify the server with the CA certificate at this path',
+      )
       .option('--direct', 'connect directly to the servers, bypassing the endpoint')
       .action(async (cluster: string, options: ConnectOptions) => {
         setExitCode(await lazyCommands.connect().run(ports, cluster, options));

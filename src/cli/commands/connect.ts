@@ -11,7 +11,7 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts, type Credentials } from '../ports';
 import { CONNECTION_FORMATS, type ConnectionFormat } from '../text/connection-formats';
-import { buildBaseUri, type SessionAccessMode } from '../text/uri';
+import { buildEndpointUri, type ConnectionUriParts, type SessionAccessMode } from '../text/uri';
 
 export interface ConnectOptions {
   readonly role: SessionAccessMode;
@@ -30,6 +30,8 @@ export interface ConnectOptions {
   readonly format?: ConnectionFormat;
   /** Print the CA certificate instead of the connection settings. */
   readonly ca?: boolean;
+  /** The path at which the client has the CA certificate. If set, the server is verified. */
+  readonly caFile?: string;
   /** Connect directly to the servers even if the cluster has an endpoint. */
   readonly direct?: boolean;
   /** Store the URI in a Docker secret with this name, for use by Swarm services. */
@@ -49,9 +51,17 @@ export async function run(
   }
   const { view, status } = await loadCluster(ports, cluster);
   const { owner, database, password } = await resolveLogin(ports, view, options);
+  const tls = chooseTls(ports, view.spec, options);
   if (options.secret !== undefined) {
     const { secret: name, role } = options;
-    return await storeUriInSecret(ports, view.spec, { name, role, owner, database, password });
+    return await storeUriInSecret(ports, view.spec, {
+      name,
+      role,
+      owner,
+      database,
+      password,
+      ...tls,
+    });
   }
   const endpoints =
     options.direct === true ? [] : listEndpointAddresses(view, status, options.role);
@@ -63,7 +73,7 @@ export async function run(
   }
   const { role, format = 'uri' } = options;
   const [endpoint, ...others] = endpoints;
-  const parts = { owner, password, database, role };
+  const parts = { owner, password, database, role, ...tls };
   ports.output.print(
     endpoint === undefined
       ? CONNECTION_FORMATS[format]({ ...parts, hosts, isOneAddress: false })
@@ -75,12 +85,27 @@ export async function run(
   return EXIT_SUCCESS;
 }
 
+function chooseTls(
+  { output }: CliPorts,
+  { cluster, tls }: Spec,
+  { caFile }: ConnectOptions,
+): Pick<ConnectionUriParts, 'tls'> {
+  if (caFile !== undefined) return { tls: { sslmode: 'verify-full', sslrootcert: caFile } };
+  if (tls?.mode !== 'required') return {};
+  if (tls.secret === undefined) {
+    output.note(
+      `Some drivers, such as node-postgres, always verify the certificate. For these, run \`pgswarm connect ${cluster} --ca > FILE\`, and add --ca-file FILE.`,
+    );
+  }
+  return { tls: { sslmode: 'require' } };
+}
+
 interface Login extends Pick<Credentials, 'owner' | 'database'> {
   /** The password, or null if the user did not request it. */
   readonly password: string | null;
 }
 
-interface UriSecretOptions extends Login {
+interface UriSecretOptions extends Login, Pick<ConnectionUriParts, 'tls'> {
   readonly name: string;
   readonly role: SessionAccessMode;
 }
@@ -92,7 +117,7 @@ interface UriSecretOptions extends Login {
 async function storeUriInSecret(
   ports: CliPorts,
   { cluster, endpoint }: Spec,
-  { name, role, owner, database, password }: UriSecretOptions,
+  { name, role, ...login }: UriSecretOptions,
 ): Promise<ExitCode> {
   const port = role === 'rw' ? endpoint?.port : endpoint?.readOnlyPort;
   if (port == null) {
@@ -101,12 +126,12 @@ async function storeUriInSecret(
     throw createCommandError('NoEndpoint', sentence);
   }
   const hosts = [`${endpointAlias(cluster, role)}:${POSTGRES_PORT}`];
-  await ports.connect().createSecret(name, buildBaseUri({ owner, password, database, hosts }));
+  await ports.connect().createSecret(name, buildEndpointUri({ ...login, hosts }));
   ports.output.print(
     [
       `# The URI is stored in the Docker secret ${name}. Add the following to your stack file:`,
       'services:',
-      `  ${owner.replaceAll('_', '-')}:`,
+      `  ${login.owner.replaceAll('_', '-')}:`,
       `    networks: [${cluster}]`,
       `    secrets: [${name}] # /run/secrets/${name}`,
       'networks:',

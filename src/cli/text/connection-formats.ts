@@ -2,6 +2,7 @@
 import {
   buildConnectionUri,
   buildBaseUri,
+  buildEndpointUri,
   TARGET_SESSION_ATTRS_BY_MODE,
   type ConnectionUriParts,
 } from './uri';
@@ -14,7 +15,7 @@ export type ConnectionParameters = ConnectionUriParts & { readonly isOneAddress:
 
 export const CONNECTION_FORMATS = {
   uri: (parts: ConnectionParameters): string =>
-    parts.isOneAddress ? buildBaseUri(parts) : buildConnectionUri(parts),
+    parts.isOneAddress ? buildEndpointUri(parts) : buildConnectionUri(parts),
   env,
   jdbc,
   npgsql,
@@ -37,6 +38,7 @@ function env(parts: ConnectionParameters): string {
     ...(isOneAddress
       ? []
       : [`PGTARGETSESSIONATTRS=${TARGET_SESSION_ATTRS_BY_MODE[role]}`, 'PGCONNECT_TIMEOUT=2']),
+    ...Object.entries(parts.tls ?? {}).map(([name, value]) => `PG${name.toUpperCase()}=${value}`),
   ].join('\n');
 }
 
@@ -51,6 +53,7 @@ function jdbc(parts: ConnectionParameters): string {
     user: owner,
     ...(password === null ? {} : { password }),
     ...(isOneAddress ? {} : { targetServerType: target, connectTimeout: '2' }),
+    ...parts.tls,
   });
   const place = buildBaseUri(parts).replace(/^postgresql:\/\/.*@/u, '');
   return `jdbc:postgresql://${place}?${query.toString()}`;
@@ -63,6 +66,7 @@ function npgsql({
   hosts,
   role,
   isOneAddress,
+  tls,
 }: ConnectionParameters): string {
   const target = role === 'rw' ? 'primary' : 'prefer-standby';
   return [
@@ -71,13 +75,29 @@ function npgsql({
     `Username=${owner}`,
     ...(password === null ? [] : [`Password=${password}`]),
     ...(isOneAddress ? [] : [`Target Session Attributes=${target}`, 'Timeout=2']),
+    ...(tls === undefined
+      ? []
+      : [`SSL Mode=${tls.sslmode === 'require' ? 'Require' : 'VerifyFull'}`]),
+    ...(tls?.sslrootcert === undefined
+      ? []
+      : [`Root Certificate=${quoteNpgsqlValue(tls.sslrootcert)}`]),
   ].join(';');
 }
 
 function django(parts: ConnectionParameters): string {
   const { owner, password, database, role, isOneAddress } = parts;
   const { hosts, ports } = splitHostsAndPorts(parts);
-  const options = `{'target_session_attrs': '${TARGET_SESSION_ATTRS_BY_MODE[role]}', 'connect_timeout': 2}`;
+  const options = [
+    ...(isOneAddress
+      ? []
+      : [
+          `'target_session_attrs': '${TARGET_SESSION_ATTRS_BY_MODE[role]}'`,
+          "'connect_timeout': 2",
+        ]),
+    ...Object.entries(parts.tls ?? {}).map(
+      ([name, value]) => `'${name}': ${quotePythonString(value)}`,
+    ),
+  ].join(', ');
   return [
     'DATABASES = {',
     "    'default': {",
@@ -87,7 +107,7 @@ function django(parts: ConnectionParameters): string {
     `        'NAME': ${quotePythonString(database)},`,
     `        'USER': '${owner}',`,
     ...(password === null ? [] : [`        'PASSWORD': '${password}',`]),
-    ...(isOneAddress ? [] : [`        'OPTIONS': ${options},`]),
+    ...(options === '' ? [] : [`        'OPTIONS': {${options}},`]),
     '    }',
     '}',
   ].join('\n');

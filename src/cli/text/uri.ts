@@ -13,6 +13,8 @@ export interface ConnectionUriParts {
   /** Hosts in `address:port` form, in the order in which the client should try them. */
   readonly hosts: readonly string[];
   readonly role: SessionAccessMode;
+  /** The libpq parameters for TLS. Absent if the client's defaults are sufficient. */
+  readonly tls?: { readonly sslmode: 'require' | 'verify-full'; readonly sslrootcert?: string };
 }
 
 /**
@@ -29,8 +31,19 @@ export const TARGET_SESSION_ATTRS_BY_MODE: Readonly<Record<SessionAccessMode, st
 
 export function buildConnectionUri({ role, ...parts }: ConnectionUriParts): string {
   const query = `target_session_attrs=${TARGET_SESSION_ATTRS_BY_MODE[role]}&connect_timeout=${CONNECT_TIMEOUT_S}`;
-  return `${buildBaseUri(parts)}?${query}`;
+  return `${buildBaseUri(parts)}?${[query, ...tlsParameters(parts)].join('&')}`;
 }
+
+/** Returns the URI for an endpoint, which needs no parameters other than those for TLS. */
+export function buildEndpointUri(parts: Omit<ConnectionUriParts, 'role'>): string {
+  const query = tlsParameters(parts).join('&');
+  return `${buildBaseUri(parts)}${query === '' ? '' : `?${query}`}`;
+}
+
+const tlsParameters = ({ tls }: Pick<ConnectionUriParts, 'tls'>): readonly string[] =>
+  Object.entries(tls ?? {}).map(
+    ([name, value]) => `${name}=${encode(value).replaceAll('%2F', '/')}`,
+  );
 
 /** Returns a URI without query parameters, for clients that do not support them. */
 export function buildBaseUri({
