@@ -1,6 +1,5 @@
-/** `pgswarm logs`: fetches server logs from any node through a Swarm manager. */
-import { serviceName } from '../../core/names';
-import { type Spec } from '../../core/spec/spec';
+/** `pgswarm logs`: fetches the logs of servers and endpoints from any node through a Swarm manager. */
+import { isEndpointService, serviceName } from '../../core/names';
 import { readSpec } from '../cluster';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { formatLogLine } from '../text/log-lines';
@@ -21,10 +20,17 @@ export async function run(
 ): Promise<ExitCode> {
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   const servers = server === undefined ? spec.servers : [requireServer(spec, server)];
-  const width = Math.max(...servers.map(({ name }) => name.length));
+  const hasEndpoints = server === undefined && spec.endpoint !== undefined;
+  const { services = [] } = hasEndpoints ? await ports.connect().observe(cluster) : {};
+  const endpoints = services.map(({ name }) => name).filter(isEndpointService);
+  const names = [
+    ...servers.map(({ name }) => name),
+    ...endpoints.map((name) => name.slice(serviceName(cluster, '').length)),
+  ];
+  const width = Math.max(...names.map(({ length }) => length));
   const show = (name: string): Promise<void> =>
-    showLog(ports, spec, { name, label: servers.length > 1 ? name.padEnd(width) : null, options });
-  await Promise.all(servers.map(({ name }) => show(name)));
+    showLog(ports, cluster, { name, label: names.length > 1 ? name.padEnd(width) : null, options });
+  await Promise.all(names.map(show));
   return EXIT_SUCCESS;
 }
 
@@ -37,7 +43,7 @@ interface ServerLogOptions {
 
 async function showLog(
   ports: CliPorts,
-  { cluster }: Spec,
+  cluster: string,
   { name, label, options }: ServerLogOptions,
 ): Promise<void> {
   const { output } = ports;

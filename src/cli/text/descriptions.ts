@@ -95,7 +95,8 @@ export const COMMAND_DESCRIPTIONS = {
     examples: ['pgswarm page', 'xdg-open "$(pgswarm page)"'],
   },
   logs: {
-    description: 'Shows the PostgreSQL and pgswarm logs from the servers.',
+    description:
+      'Shows the PostgreSQL and pgswarm logs from the servers. If no server is specified, the logs from the endpoints are included.',
     summary: 'show server logs',
     examples: ['pgswarm logs orders', 'pgswarm logs orders pg1 -f --tail 10'],
   },
