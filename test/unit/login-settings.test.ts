@@ -42,3 +42,32 @@ for (const [title, login] of Object.entries({
     });
   });
 }
+
+describe('the second login', () => {
+  const OWN = ['role=web', 'pgswarm.login_of=web', 'pgswarm.login_number=1'];
+  const plan = (base: Partial<ObservedRole>, second: Partial<ObservedRole>): readonly string[] => {
+    const observed = [
+      { ...role('web', []), ...base },
+      { ...role('web_2', OWN), ...second },
+    ];
+    const login = { number: 1, isOverlapping: true };
+    return planLoginChange('web', login, { observed, verifier: () => 'unused' }).statements;
+  };
+
+  it("follows the base role's settings for individual databases", () => {
+    const base = { databaseSettings: { shop: ['search_path=s, public'] } };
+    expect(plan(base, { databaseSettings: { old: ['jit=off'] } })).to.deep.equal([
+      `alter role "web_2" in database "shop" set "search_path" = 's', 'public'`,
+      'alter role "web_2" in database "old" reset "jit"',
+    ]);
+    expect(plan(base, base)).to.deep.equal([]);
+  });
+
+  it("follows the base role's NOLOGIN, but stays disabled if a user disabled it directly", () => {
+    expect(plan({ canLogin: false }, {})[0]).to.equal('alter role "web_2" nologin');
+    const blocked = { canLogin: false, settings: [...OWN, 'pgswarm.login_blocked=on'] };
+    expect(plan({ canLogin: false }, blocked)).to.deep.equal([]);
+    expect(plan({}, blocked)[0]).to.equal('alter role "web_2" login');
+    expect(plan({}, { canLogin: false })).to.deep.equal([]);
+  });
+});

@@ -239,6 +239,10 @@ select rolpassword, rolcanlogin, rolreplication,
 export const LIST_ROLES_SQL = `
 select rolname as name, rolcanlogin as "canLogin", rolconnlimit as "connectionLimit",
        rolpassword as verifier, rolreplication as "canReplicate", rolbypassrls as "canBypassRls",
+       rolcreatedb as "canCreateDatabases", rolcreaterole as "canCreateRoles",
+       (select coalesce(json_object_agg(datname, setconfig), '{}')
+          from pg_db_role_setting join pg_database d on d.oid = setdatabase
+         where setrole = r.oid) as "databaseSettings",
        (select coalesce(json_agg(pg_get_userbyid(m.roleid)), '[]')
           from pg_auth_members m where m.member = r.oid) as "memberOf",
        (select coalesce(json_agg(each), '[]') from pg_db_role_setting, unnest(setconfig) as each

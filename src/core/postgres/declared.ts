@@ -15,6 +15,10 @@ export interface ObservedRole {
   /** The REPLICATION attribute. Absent means false. */
   readonly canReplicate?: boolean;
   readonly canBypassRls?: boolean;
+  readonly canCreateDatabases?: boolean;
+  readonly canCreateRoles?: boolean;
+  /** The settings that apply only in one database, by database name. */
+  readonly databaseSettings?: Readonly<Record<string, readonly string[]>>;
 }
 
 export interface ObservedDatabase {
@@ -37,11 +41,11 @@ export interface InstalledExtension {
  * declared role and on databases with settings.
  */
 const GRANTS_SETTING = 'pgswarm.given';
-interface ManagedGrants {
+const ATTRIBUTES = ['replication', 'bypassrls', 'createdb', 'createrole'] as const;
+type GrantedAttributes = Readonly<Partial<Record<(typeof ATTRIBUTES)[number], true>>>;
+interface ManagedGrants extends GrantedAttributes {
   readonly memberOf: readonly string[];
   readonly settings: readonly string[];
-  readonly replication?: true;
-  readonly bypassrls?: true;
 }
 
 /**
@@ -74,7 +78,7 @@ export function buildRolePrivilegeStatements(
   const present = parseObservedSettings(observed);
   const before = parseManagedGrants(present.get(GRANTS_SETTING));
   const groups = observed?.memberOf ?? [];
-  const attributes = replicationAttributes(role, observed, before);
+  const attributes = reconcileAttributes(role, observed, before);
   const wanted = byLowerCase(role.settings);
   // If a membership existed before it was added to the spec, a user granted it manually. Do not
   // record it as a managed grant, so that pgswarm never revokes it.
@@ -98,28 +102,35 @@ export function buildRolePrivilegeStatements(
 }
 
 /**
- * Grants REPLICATION and BYPASSRLS to a role with `access: replication`. For any other role,
- * revokes these attributes if pgswarm granted them. Without BYPASSRLS, a subscription's initial
- * copy would omit rows hidden by row-level security.
+ * Grants the declared attributes, and revokes those that pgswarm granted but that are no longer
+ * declared. `access: replication` implies BYPASSRLS, because a subscription's initial copy would
+ * otherwise omit rows hidden by row-level security.
  */
-function replicationAttributes(
+function reconcileAttributes(
   role: RoleSpec,
   observed: ObservedRole | undefined,
   before: ManagedGrants,
-): { readonly statements: readonly string[]; readonly managedGrants: Partial<ManagedGrants> } {
+): { readonly statements: readonly string[]; readonly managedGrants: GrantedAttributes } {
+  const { canReplicate, canBypassRls, canCreateDatabases, canCreateRoles } = observed ?? {};
   const present = {
-    replication: observed?.canReplicate === true,
-    bypassrls: observed?.canBypassRls === true,
+    replication: canReplicate === true,
+    bypassrls: canBypassRls === true,
+    createdb: canCreateDatabases === true,
+    createrole: canCreateRoles === true,
   };
-  const all = ['replication', 'bypassrls'] as const;
+  const wanted: readonly string[] = [
+    ...(role.replication === true ? ['replication', 'bypassrls'] : []),
+    ...(role.attributes ?? []),
+  ];
   const alter = `alter role ${quoted(role.name)}`;
-  if (role.replication !== true) {
-    const revoked = all.filter((each) => before[each] === true && present[each]);
-    return { statements: revoked.map((each) => `${alter} no${each}`), managedGrants: {} };
-  }
-  const granted = all.filter((each) => before[each] === true || !present[each]);
+  const granted = ATTRIBUTES.filter(
+    (each) => wanted.includes(each) && (before[each] === true || !present[each]),
+  );
   return {
-    statements: all.filter((each) => !present[each]).map((each) => `${alter} ${each}`),
+    statements: ATTRIBUTES.flatMap((each) => {
+      if (wanted.includes(each)) return present[each] ? [] : [`${alter} ${each}`];
+      return before[each] === true && present[each] ? [`${alter} no${each}`] : [];
+    }),
     managedGrants: Object.fromEntries(granted.map((each) => [each, true])),
   };
 }
@@ -254,15 +265,13 @@ export const buildExtensionStatements = (
 /** Parses `GRANTS_SETTING` defensively, because a role can change its own settings. */
 function parseManagedGrants(grantsJson: string | undefined): ManagedGrants {
   try {
-    const { memberOf, settings, replication, bypassrls } = JSON.parse(grantsJson ?? '{}') as Record<
-      keyof ManagedGrants,
-      unknown
-    >;
+    const grants = JSON.parse(grantsJson ?? '{}') as Record<keyof ManagedGrants, unknown>;
     return {
-      memberOf: textsOf(memberOf),
-      settings: textsOf(settings),
-      ...(replication === true ? { replication } : {}),
-      ...(bypassrls === true ? { bypassrls } : {}),
+      memberOf: textsOf(grants.memberOf),
+      settings: textsOf(grants.settings),
+      ...Object.fromEntries(
+        ATTRIBUTES.filter((each) => grants[each] === true).map((each) => [each, true]),
+      ),
     };
   } catch {
     return { memberOf: [], settings: [] };
@@ -292,11 +301,21 @@ const isSame = (setting: string, value: string, present: string | undefined): bo
 const assignment = (setting: string, value: string): string =>
   `${parameter(setting)} = ${NAME_LISTS.includes(setting) ? parseIdentifierList(value).map(quoteSqlLiteral).join(', ') || "''" : quoteSqlLiteral(value)}`;
 
-export const buildRoleSettingStatement = (role: string, setting: string, value: string): string =>
-  `alter role ${quoted(role)} set ${assignment(setting, value)}`;
+const roleSubject = (role: string, database?: string): string =>
+  `role ${quoted(role)}${database === undefined ? '' : ` in database ${quoted(database)}`}`;
 
-export const buildResetRoleSettingStatement = (role: string, setting: string): string =>
-  `alter role ${quoted(role)} reset ${parameter(setting)}`;
+export const buildRoleSettingStatement = (
+  role: string,
+  setting: string,
+  value: string,
+  database?: string,
+): string => `alter ${roleSubject(role, database)} set ${assignment(setting, value)}`;
+
+export const buildResetRoleSettingStatement = (
+  role: string,
+  setting: string,
+  database?: string,
+): string => `alter ${roleSubject(role, database)} reset ${parameter(setting)}`;
 
 /** Splits an identifier list: `"$user", Public` yields `$user` and `public`. */
 const parseIdentifierList = (list: string): readonly string[] =>

@@ -26,9 +26,13 @@ const SECOND = '_2';
  */
 export const BASE_ROLE_SETTING = 'pgswarm.login_of';
 export const ROTATION_NUMBER_SETTING = 'pgswarm.login_number';
+/** Marks a second login that was set to NOLOGIN because its base role is NOLOGIN. */
+const BLOCKED_SETTING = 'pgswarm.login_blocked';
+
+export const secondLoginName = (role: string): string => `${role}${SECOND}`;
 
 const nameOf = (role: string, number: number): string =>
-  number % 2 === 0 ? role : `${role}${SECOND}`;
+  number % 2 === 0 ? role : secondLoginName(role);
 
 /** The user name that clients should currently use. */
 export const loginName = (role: string, login: LoginRotation | undefined): string =>
@@ -114,14 +118,35 @@ function enableLoginStatements(
     ...(isSecond ? syncSettingStatements(base, name, observed) : []),
     ...(isNew
       ? [
-          `alter role ${quoteSqlIdentifier(name)} login password '${verifier()}'`,
+          `alter role ${quoteSqlIdentifier(name)} ${isSecond ? 'login ' : ''}password '${verifier()}'`,
           buildRoleSettingStatement(name, ROTATION_NUMBER_SETTING, String(number)),
         ]
       : []),
     ...(isSecond ? changedAttributes(base, observed) : []).map(
       (attribute) => `alter role ${quoteSqlIdentifier(name)} ${attribute}`,
     ),
+    ...(isSecond ? syncLoginStatements(base, name, isNew ? undefined : observed) : []),
   ];
+}
+
+/**
+ * Applies the base role's NOLOGIN to the second login. A login that a user has disabled directly
+ * stays disabled. `login` is undefined if the same transaction enables the login.
+ */
+function syncLoginStatements(
+  base: ObservedRole,
+  name: string,
+  login: ObservedRole | undefined,
+): readonly string[] {
+  const alter = `alter role ${quoteSqlIdentifier(name)}`;
+  if (!base.canLogin) {
+    return login?.canLogin === false
+      ? []
+      : [`${alter} nologin`, buildRoleSettingStatement(name, BLOCKED_SETTING, 'on')];
+  }
+  return login === undefined || valueOf(login, BLOCKED_SETTING) === undefined
+    ? []
+    : [`${alter} login`, buildResetRoleSettingStatement(name, BLOCKED_SETTING)];
 }
 
 /**
@@ -134,7 +159,10 @@ const overlapStatements = (
 ): readonly string[] =>
   previous === undefined || previous.name === base.name
     ? []
-    : syncSettingStatements(base, previous.name, previous);
+    : [
+        ...syncSettingStatements(base, previous.name, previous),
+        ...syncLoginStatements(base, previous.name, previous),
+      ];
 
 /**
  * Mirrors the base role's settings on the second login, because a session loads only the settings
@@ -145,20 +173,46 @@ function syncSettingStatements(
   name: string,
   login: ObservedRole | undefined,
 ): readonly string[] {
-  const isInternal = (setting: string): boolean => setting.startsWith('pgswarm.');
-  const current = new Map((login?.settings ?? []).map(splitSetting));
-  const desired = new Map<string, string>([
-    ...base.settings.map(splitSetting).filter(([setting]) => !isInternal(setting)),
-    ['role', base.name],
-    [BASE_ROLE_SETTING, base.name],
-  ]);
+  const own = [
+    ...base.settings.filter((each) => !isInternal(each)),
+    `role=${base.name}`,
+    `${BASE_ROLE_SETTING}=${base.name}`,
+  ];
+  const [wanted, present] = [base, login].map(
+    (each) => new Map(Object.entries(each?.databaseSettings ?? {})),
+  );
+  const databases = new Set([...(wanted?.keys() ?? []), ...(present?.keys() ?? [])]);
+  return [
+    ...mirrorSettings(name, { desired: own, current: login?.settings ?? [] }),
+    ...[...databases].flatMap((database) =>
+      mirrorSettings(name, {
+        desired: wanted?.get(database) ?? [],
+        current: present?.get(database) ?? [],
+        database,
+      }),
+    ),
+  ];
+}
+
+const isInternal = (setting: string): boolean => setting.startsWith('pgswarm.');
+
+function mirrorSettings(
+  name: string,
+  lists: {
+    readonly desired: readonly string[];
+    readonly current: readonly string[];
+    readonly database?: string;
+  },
+): readonly string[] {
+  const current = new Map(lists.current.map(splitSetting));
+  const desired = new Map(lists.desired.map(splitSetting));
   return [
     ...[...current.keys()]
       .filter((setting) => !desired.has(setting) && !isInternal(setting))
-      .map((setting) => buildResetRoleSettingStatement(name, setting)),
+      .map((setting) => buildResetRoleSettingStatement(name, setting, lists.database)),
     ...[...desired]
       .filter(([setting, value]) => current.get(setting) !== value)
-      .map(([setting, value]) => buildRoleSettingStatement(name, setting, value)),
+      .map(([setting, value]) => buildRoleSettingStatement(name, setting, value, lists.database)),
   ];
 }
 

@@ -61,7 +61,10 @@ export interface Spec {
    * own copy.
    */
   readonly sharedStorage?: SharedStorageSpec;
-  /** Database roles in addition to `postgres.owner`, if any. */
+  /**
+   * Database roles in addition to `postgres.owner`, if any. The list includes `postgres` if
+   * `postgres.networkSuperuser` is set.
+   */
   readonly roles?: readonly RoleSpec[];
   /** Databases in addition to `postgres.database`, if any. */
   readonly databases?: readonly DatabaseSpec[];
@@ -73,6 +76,8 @@ export interface Spec {
     readonly mode: 'offered' | 'required';
     /** Docker secret with the user's own certificate. */
     readonly secret?: string;
+    /** Additional DNS names and IP addresses for the generated certificates. */
+    readonly names?: readonly string[];
   };
   /** The endpoint settings. If absent, clients connect directly to the servers. */
   readonly endpoint?: EndpointSpec;
@@ -156,7 +161,10 @@ export interface RoleSpec {
   readonly settings: Readonly<Record<string, string>>;
   /** Set if the role may open replication connections, as subscribers do. */
   readonly replication?: true;
+  readonly attributes?: readonly RoleAttribute[];
 }
+
+export type RoleAttribute = 'createdb' | 'createrole' | 'bypassrls';
 
 export interface DatabaseSpec {
   readonly name: string;
@@ -213,6 +221,17 @@ export interface EndpointSpec {
   readonly pooling: 'none' | 'session' | 'transaction';
   /** The maximum number of clients per endpoint. */
   readonly clientsMax: number;
+  /** How long open transactions may delay a switchover. If absent, the default applies. */
+  readonly drainTimeoutMs?: number;
+  /** Existing overlay networks that the endpoints join, if any. */
+  readonly networks?: readonly EndpointNetworkSpec[];
+}
+
+export interface EndpointNetworkSpec {
+  readonly name: string;
+  /** The DNS names of the read-write endpoint on this network, in lower case. */
+  readonly aliases: readonly string[];
+  readonly readOnlyAliases: readonly string[];
 }
 
 /** A window for image updates that opens on a cron schedule and lasts `forMs`. */
