@@ -59,6 +59,14 @@ groups:
           summary: '{{ $labels.cluster }}: an endpoint is not accepting connections'
           runbook_url: docs/runbooks/EndpointReady.md
 
+      - alert: PgswarmClientsWaiting
+        expr: max by (cluster) (pgswarm_endpoint_wait_seconds) > 5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.cluster }}: clients are waiting for a server connection'
+          runbook_url: docs/runbooks/ClientsWaiting.md
+
       - alert: PgswarmDatabasesDiffer
         expr: min by (cluster) (pgswarm_cluster_condition{type="DatabasesReady"}) == 0
         for: 2m

@@ -160,6 +160,14 @@ const addInstallOptions = (install: Command): Command =>
       '--allow-secrets <PATTERNS>',
       'Docker secrets allowed in cluster files from Git or the watched directory; default: none',
     )
+    .option(
+      '--allow-networks <PATTERNS>',
+      'networks that endpoints may join in cluster files from Git or the watched directory; default: none',
+    )
+    .option(
+      '--allow-superuser <PATTERNS>',
+      'clusters whose files from Git or the watched directory may give clients superuser access; default: none',
+    )
     .option('--move-swarm-lead', 'move Swarm leadership away from nodes that run a primary')
     .option('--no-move-swarm-lead', 'do not move Swarm leadership (default)')
     .option(

@@ -52,6 +52,8 @@ import { type ClusterState } from './state';
 import { isRecoverySourceMissing } from './recovery/identity';
 import { buildPasswordSettings } from './recovery/passwords';
 import { withRollbackProtection } from './rollback/assignment';
+import { extendHbaToSecondLogins } from './postgres/login-hba';
+import { secondLoginName } from './postgres/logins';
 
 /**
  * The report interval while the old primary is stopping. The switchover target already reports
@@ -86,7 +88,10 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
     term: state.term,
     task: taskFor(view, server),
     settings: {
-      ...buildInstanceSettings(spec, server.name === state.primary ? undefined : server.spec.late),
+      ...buildInstanceSettings(
+        withLoginRules(spec, state),
+        server.name === state.primary ? undefined : server.spec.late,
+      ),
       ...buildPasswordSettings(state),
       ...buildLogicalSettings(spec, server),
       ...buildKeySettings(view),
@@ -184,7 +189,31 @@ function loadOrder(
 function nodeNamesField(view: ClusterView, { nodeId }: ServerView): Pick<Assignment, 'names'> {
   const node = view.swarm?.nodes.find(({ id }) => id === nodeId);
   if (node === undefined) return {};
-  return { names: [...new Set([...nodeAddresses(node), ...listProxyNames(view)])] };
+  return {
+    names: [
+      ...new Set([
+        ...nodeAddresses(node),
+        ...(view.spec.tls?.names ?? []),
+        ...listProxyNames(view),
+      ]),
+    ],
+  };
+}
+
+/** A server whose container is being stopped has no time for a longer drain. */
+function drainField({ spec }: ClusterView, { report }: ServerView): { readonly drainMs?: number } {
+  const drainMs = spec.endpoint?.drainTimeoutMs;
+  return drainMs === undefined || report?.isLeaving === true ? {} : { drainMs };
+}
+
+/** Adds `hba` rules for the second login of each role whose password has been rotated. */
+function withLoginRules(spec: Spec, { logins = {} }: ClusterState): Spec {
+  const isDeclared = (login: string): boolean =>
+    spec.postgres.owner === login || spec.roles?.some(({ name }) => name === login) === true;
+  const roles = Object.keys(logins).filter((role) => !isDeclared(secondLoginName(role)));
+  if (roles.length === 0) return spec;
+  const hba = extendHbaToSecondLogins(spec.postgres.hba, roles);
+  return { ...spec, postgres: { ...spec.postgres, hba } };
 }
 
 function listProxyNames({ spec, swarm, servers }: ClusterView): readonly string[] {
@@ -197,6 +226,7 @@ function listProxyNames({ spec, swarm, servers }: ClusterView): readonly string[
   return [
     endpointAlias(cluster, 'rw'),
     endpointAlias(cluster, 'ro'),
+    ...(endpoint.networks ?? []).flatMap((each) => [...each.aliases, ...each.readOnlyAliases]),
     ...nodes.flatMap(nodeAddresses),
   ];
 }
@@ -358,6 +388,7 @@ function primaryTask(view: ClusterView, server: ServerView): AssignedTask {
     return {
       kind: 'stop',
       because: `a switchover to ${change.to ?? 'another server'} is in progress`,
+      ...drainField(view, server),
     };
   }
   if (change?.phase === 'electing') {

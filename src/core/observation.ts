@@ -111,6 +111,16 @@ export interface ObservedSwarm {
   readonly networks: readonly ObservedNetwork[];
   readonly secrets: readonly ObservedSecret[];
   readonly tasks: readonly ObservedTask[];
+  /** The DNS names of all services in the Swarm. Observed only if the endpoints join networks. */
+  readonly networkNames?: readonly ObservedNetworkNames[];
+}
+
+/** The names under which a service can be reached on one network. */
+export interface ObservedNetworkNames {
+  readonly service: string;
+  /** The network's ID or name. */
+  readonly network: string;
+  readonly names: readonly string[];
 }
 
 export interface ObservedNode {

@@ -32,6 +32,7 @@ import { type WorkerReport } from './workers';
 import { type DiskHealth } from './servers/disk-health';
 import { type ReplicatedProgressMarkers, type VolumeLedger } from './rollback/ledger';
 import { type RecordTermHistory } from './rollback/lineage';
+import type { EndpointStatus } from './endpoint/status';
 
 /**
  * The protocol version, incremented for every task or order that earlier instance managers do not
@@ -50,8 +51,9 @@ import { type RecordTermHistory } from './rollback/lineage';
  * - 12: `isRemote`
  * - 13: `idle` and `take-over`
  * - 14: `settings.endpoint.proxy`
+ * - 15: role attributes, network logins as `postgres`, and `drainMs`
  */
-export const PROTOCOL_VERSION = 14;
+export const PROTOCOL_VERSION = 15;
 /** First protocol version that supports recloning a standby that still has data. */
 export const MIN_PROTOCOL_FOR_RECLONE = 3;
 /** First protocol version that supports off-site uploads. */
@@ -96,6 +98,8 @@ export const MIN_PROTOCOL_FOR_LOGICAL_REPLICATION = 11;
 export const MIN_PROTOCOL_FOR_OFF_SITE_DRILLS = 12;
 /** First protocol version that supports transparent endpoints (`pooling: none`). */
 export const MIN_PROTOCOL_FOR_PROXY = 14;
+/** First protocol version that supports role attributes and network logins as `postgres`. */
+export const MIN_PROTOCOL_FOR_ROLE_ATTRIBUTES = 15;
 
 /** The heartbeat interval when nothing changes. */
 export const HEARTBEAT_INTERVAL_MS = 1000;
@@ -245,6 +249,11 @@ export interface Report {
   readonly certificateExpiresAt?: string;
   /** The enabled background workers; absent in reports of versions before 0.3.0. */
   readonly workers?: readonly WorkerReport[];
+  /**
+   * The endpoints that are in contact with this server. Absent if the spec has no endpoint, or if the
+   * server or an endpoint predates 0.3.0.
+   */
+  readonly endpoints?: readonly EndpointStatus[];
   /** Disk space on the data volume, reported even if PostgreSQL is stopped; null until measured. */
   readonly dataVolume: VolumeSpace | null;
   /** The health of the data disk. Absent if unknown. Versions before 0.3.0 omit this field. */
@@ -819,6 +828,8 @@ export type AssignedTask =
        * was rolled back.
        */
       readonly isHeld?: true;
+      /** How long to wait for the endpoints' open transactions. If absent, the default applies. */
+      readonly drainMs?: number;
     };
 
 /** The conditions under which a primary may accept writes. */

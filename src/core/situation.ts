@@ -27,6 +27,7 @@ import { serviceName, type KeyFingerprints } from './names';
 import { type NodeSelector, type ServerSpec, type Spec, type SpecRecord } from './spec/spec';
 import { type ClusterState } from './state';
 import { withActiveStorage } from './storage/active';
+import { resolveJoinedNetworks } from './swarm/joined-networks';
 
 /** All inputs of `decide`, including the time, IDs and key fingerprints. */
 export interface ClusterSnapshot {
@@ -159,6 +160,7 @@ function desiredFor(
       ? {}
       : { endpointNodes: endpointNodes(spec.endpoint.nodes, situation.observation.swarm) }),
     ...findProxySubnet(spec, situation.observation.swarm),
+    joinedNetworks: resolveJoinedNetworks(spec, situation.observation.swarm).networks,
     fingerprints,
     first:
       state.systemIdentifier === null

@@ -49,6 +49,8 @@ import { buildReplicationStatus, type ReplicationStatus } from './replication/re
 import { describeSyncSet } from './replication/sync';
 import { findUnsynchronizedSlots, type UnsynchronizedSlot } from './replication/subscribers';
 import { findDiskFault, type DiskHealth } from './servers/disk-health';
+import { listEndpointStatuses } from './endpoint/health';
+import { type EndpointStatus } from './endpoint/status';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
@@ -100,6 +102,8 @@ export interface ClusterStatus {
   readonly warnings?: readonly ClusterWarning[];
   /** Addresses (`host:port`) for applications; absent if the operator predates 0.3.0. */
   readonly endpoints?: readonly string[];
+  /** The routing and load of each endpoint, as sent to the primary; absent if unknown. */
+  readonly endpointStatuses?: readonly EndpointStatus[];
   readonly lastChange: LastRoleChange | null;
   /** A description of the requested or running backup; null if there is none. */
   readonly backupUnderWay: string | null;
@@ -257,6 +261,7 @@ export function buildClusterStatus(
     conditions,
     warnings: collectWarnings(view),
     endpoints: endpointsOf(view),
+    ...endpointStatusesOf(view),
     lastChange: state.lastChange,
     backupUnderWay: findingMessage('backup-waits', decision),
     lastBackup: state.lastBackup,
@@ -270,6 +275,11 @@ export function buildClusterStatus(
     schedules: buildScheduleStatuses(view),
     decision: { rule: decision.rule, because: decision.because },
   };
+}
+
+function endpointStatusesOf(view: ClusterView): Pick<ClusterStatus, 'endpointStatuses'> {
+  const endpointStatuses = listEndpointStatuses(view);
+  return endpointStatuses === undefined ? {} : { endpointStatuses };
 }
 
 function subscriptionsOf({ primary, state }: ClusterView): Pick<ClusterStatus, 'subscriptions'> {

@@ -3,6 +3,7 @@
  * transactions can finish, and new ones wait.
  */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { randomBytes, randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { chmod, mkdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,12 +13,18 @@ import { type EndpointLogin } from '../adapters/keys';
 import { type Log } from '../adapters/log';
 import { type TlsFiles } from '../adapters/tls/certificates';
 import {
+  isVersionAtLeast,
+  MAX_PEER_ID,
+  MIN_PGBOUNCER_VERSION,
   renderPgBouncerConfig,
   parsePgBouncerVersion,
   type PoolerEnvironment,
 } from '../core/endpoint/pgbouncer';
 import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
-import { errorMessage } from '../core/errors';
+import { summarizePools, type PoolRow } from '../core/endpoint/pools';
+import { type EndpointLoad, type EndpointNeighbors } from '../core/endpoint/status';
+import { errorMessage, OperatingError } from '../core/errors';
+import { PoolLimits } from './pool-limits';
 import { openAdminConsole } from './console';
 import { forwardOutput, retryUntilListening, type EndpointProgram } from './program';
 
@@ -45,6 +52,14 @@ const SHUTDOWN_GRACE_MS = 8000;
 
 export class Pooler implements EndpointProgram {
   readonly name = 'PgBouncer';
+  /** Clients may wait for up to two intervals before their database's limit is raised. */
+  readonly measureEveryMs = 200;
+  readonly peer: { readonly id: number; readonly port: number };
+  readonly #limits = new PoolLimits();
+  /** The configuration that PgBouncer last loaded. */
+  #loaded = '';
+  /** Serializes changes to the configuration. */
+  #changes: Promise<unknown> = Promise.resolve();
   readonly #options: PoolerOptions;
   readonly #machine: PoolerEnvironment;
   readonly #child: ChildProcess;
@@ -69,16 +84,25 @@ export class Pooler implements EndpointProgram {
       hba: join(directory, 'hba.conf'),
       tls,
     };
-    const version = parsePgBouncerVersion(
-      execFileSync(PROGRAM, ['--version'], { encoding: 'utf8' }),
-    );
-    const machine = { port, role: login.role, files, version };
+    const machine = {
+      port,
+      role: login.role,
+      files,
+      version: requireSupportedVersion(),
+      lookupDatabase: `pgswarm_lookup_${randomBytes(16).toString('hex')}`,
+      peerId: randomInt(MAX_PEER_ID) + 1,
+    };
     await writeFile(files.users, `"${login.role}" "${login.password}"\n`, { mode: 0o600 });
-    await writeSettings(machine, []);
+    await writeAtomically(settingsFile(machine), renderPgBouncerConfig([], machine));
     const child = spawn(PROGRAM, [settingsFile(machine)], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
-    forwardOutput(child, (line) => options.log.info('PgBouncer', { line }));
+    forwardOutput(child, (output) => {
+      // Limits change with the load, so reloads are routine.
+      if (output.endsWith('RELOAD command issued')) return;
+      const line = output.replaceAll(machine.lookupDatabase, 'password lookup');
+      options.log.info('PgBouncer', { line });
+    });
     const exited = once(child, 'exit').then(() => undefined);
     const address = { directory, port };
     const first = await retryUntilListening(async () => await openAdminConsole(address), exited);
@@ -102,6 +126,7 @@ export class Pooler implements EndpointProgram {
   ) {
     this.#options = options;
     this.#machine = machine;
+    this.peer = { id: machine.peerId, port: machine.port };
     this.#child = started.child;
     this.exited = started.exited.then(() => {
       this.#hasExited = true;
@@ -126,6 +151,51 @@ export class Pooler implements EndpointProgram {
     void this.#apply();
   }
 
+  get appliedRoute(): EndpointRoute | null {
+    return this.#applied;
+  }
+
+  setNeighbors(neighbors: EndpointNeighbors): void {
+    this.#limits.setNeighbors(neighbors);
+  }
+
+  async measure(): Promise<EndpointLoad> {
+    return await this.#exclusively(async () => {
+      const { rows } = await this.#console.query<PoolRow>('SHOW POOLS');
+      const { usage, load } = summarizePools(rows, this.#machine.lookupDatabase);
+      const route = this.#applied;
+      const server = route?.kind === 'open' ? route.to[0] : undefined;
+      if (server === undefined) return load;
+      if (route === this.#desiredRoute) {
+        const hasClients = (name: string): boolean =>
+          rows.some((row) => row.database === name && row.cl_active > 0);
+        // After a failed reload, the measurement does not reflect the limits that were computed.
+        if (this.#loaded !== '') this.#limits.update(server, usage, hasClients);
+        await this.#load([server]);
+      }
+      return { ...load, connectionsMax: this.#limits.budget(server) };
+    });
+  }
+
+  async #exclusively<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#changes.then(work);
+    this.#changes = Promise.allSettled([result]);
+    return await result;
+  }
+
+  /** Writes and loads the configuration, unless it is unchanged. */
+  async #load(to: readonly ServerRoutingReport[]): Promise<void> {
+    const hba = to[0]?.settings.hba?.join('\n');
+    const settings = renderPgBouncerConfig(to, this.#machine, this.#limits.forServer(to[0]));
+    const text = `${settings}${hba ?? ''}`;
+    if (text === this.#loaded) return;
+    this.#loaded = '';
+    if (hba !== undefined) await writeAtomically(this.#machine.files.hba, `${hba}\n`);
+    await writeAtomically(settingsFile(this.#machine), settings);
+    await this.#console.query('RELOAD');
+    this.#loaded = text;
+  }
+
   /** Reloads PgBouncer's configuration so that it picks up a renewed certificate. */
   async reload(): Promise<void> {
     await this.#console.query('RELOAD');
@@ -148,12 +218,14 @@ export class Pooler implements EndpointProgram {
   async #apply(): Promise<void> {
     if (this.#isApplying) return;
     this.#isApplying = true;
-    while (this.#applied !== this.#desiredRoute) {
+    while (this.#applied !== this.#desiredRoute && !this.#hasExited) {
       const route = this.#desiredRoute;
       try {
-        if (route.kind === 'held') await this.#hold(route.closesSessions === true);
-        else await this.#open(route.to);
-        this.#applied = route;
+        await this.#exclusively(async () => {
+          if (route.kind === 'held') await this.#hold(route.closesSessions === true);
+          else await this.#open(route.to);
+          this.#applied = route;
+        });
         if (route.kind === 'open') this.#options.onDrained();
       } catch (error) {
         this.#options.log.error('Could not update the PgBouncer routing configuration; retrying', {
@@ -209,8 +281,7 @@ export class Pooler implements EndpointProgram {
   }
 
   async #open(to: readonly ServerRoutingReport[]): Promise<void> {
-    await writeSettings(this.#machine, to);
-    await this.#console.query('RELOAD');
+    await this.#load(to);
     if (this.#isPaused) {
       await this.#console.query('RESUME');
       const wasDrained = this.#isDrained;
@@ -278,13 +349,11 @@ interface ClientRow {
 const settingsFile = ({ files }: PoolerEnvironment): string =>
   join(files.directory, 'pgbouncer.ini');
 
-async function writeSettings(
-  machine: PoolerEnvironment,
-  to: readonly ServerRoutingReport[],
-): Promise<void> {
-  const hba = to[0]?.settings.hba;
-  if (hba !== undefined) await writeAtomically(machine.files.hba, `${hba.join('\n')}\n`);
-  await writeAtomically(settingsFile(machine), renderPgBouncerConfig(to, machine));
+function requireSupportedVersion(): PoolerEnvironment['version'] {
+  const version = parsePgBouncerVersion(execFileSync(PROGRAM, ['--version'], { encoding: 'utf8' }));
+  if (isVersionAtLeast(version, MIN_PGBOUNCER_VERSION)) return version;
+  const message = `found PgBouncer ${version.join('.')}, but connection pooling requires ${MIN_PGBOUNCER_VERSION.join('.')} or later; rebuild the image from a newer base image, or use pooling: none`;
+  throw new OperatingError('fatal', 'ProgramFailed', message);
 }
 
 async function writeAtomically(path: string, text: string): Promise<void> {

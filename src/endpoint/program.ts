@@ -3,12 +3,25 @@ import { type ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type EndpointRoute } from '../core/endpoint/route';
+import {
+  type EndpointLoad,
+  type EndpointNeighbors,
+  type PoolerPeer,
+} from '../core/endpoint/status';
 
 export interface EndpointProgram {
   readonly name: string;
   readonly exited: Promise<void>;
   /** Applies a route in the background. A later route supersedes an earlier one. */
   send(route: EndpointRoute): void;
+  /** The route that is in effect, or null if that is unknown. */
+  readonly appliedRoute: EndpointRoute | null;
+  readonly measureEveryMs: number;
+  /** Measures the load, and adjusts any connection limits to it. */
+  measure(): Promise<EndpointLoad>;
+  /** The ID and port under which other endpoints forward cancel requests, if they need to. */
+  readonly peer?: Omit<PoolerPeer, 'address'>;
+  setNeighbors?(neighbors: EndpointNeighbors): void;
   /** Whether the server may stop without waiting for this endpoint. */
   isServerDrained(server: string): boolean;
   /** Stops the program and waits for it to exit. */

@@ -15,7 +15,9 @@ import {
   hasSlots,
   isSupportedHaproxy,
   MIN_HAPROXY_VERSION,
+  parseProxyLoad,
   renderHaproxyConfig,
+  SHOW_LOAD_COMMAND,
   SHOW_SLOTS_COMMAND,
   WAIT_SCRIPT,
   type HaproxyEnvironment,
@@ -25,6 +27,7 @@ import { type ProxyAccess } from '../core/endpoint/proxy-access';
 import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
 import { errorMessage, OperatingError } from '../core/errors';
 import { forwardOutput, retryUntilListening, type EndpointProgram } from './program';
+import { type EndpointLoad } from '../core/endpoint/status';
 
 export interface ProxyOptions {
   readonly directory: string;
@@ -47,6 +50,7 @@ const EXPECTED_OUTPUT =
 
 export class TransparentProxy implements EndpointProgram {
   readonly name = 'HAProxy';
+  readonly measureEveryMs = 1000;
   readonly exited: Promise<void>;
   readonly #environment: HaproxyEnvironment;
   readonly #child: ChildProcess;
@@ -95,6 +99,17 @@ export class TransparentProxy implements EndpointProgram {
   isServerDrained(server: string): boolean {
     const route = this.#applied;
     return route?.kind !== 'open' || route.to.every((each) => each.server !== server);
+  }
+
+  get appliedRoute(): EndpointRoute | null {
+    return this.#applied;
+  }
+
+  async measure(): Promise<EndpointLoad> {
+    const reply = await this.#run([SHOW_LOAD_COMMAND]);
+    const load = parseProxyLoad(reply);
+    if (load === null) throw commandError([SHOW_LOAD_COMMAND], reply);
+    return load;
   }
 
   send(route: EndpointRoute): void {

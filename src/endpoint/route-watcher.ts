@@ -12,6 +12,7 @@ import { type SignedHttpClient } from '../adapters/control/signed-client';
 import { type ServerRoutingReport } from '../core/endpoint/route';
 import { errorMessage, OperatingError } from '../core/errors';
 import { ignoreAbortError } from '../adapters/abort';
+import { type EndpointAnnouncement, type EndpointNeighbors } from '../core/endpoint/status';
 
 export interface RouteWatcherOptions {
   readonly server: string;
@@ -24,6 +25,8 @@ export interface RouteWatcherOptions {
    * any.
    */
   readonly isDrained: () => boolean;
+  readonly status: () => EndpointAnnouncement;
+  readonly onNeighbors: (neighbors: EndpointNeighbors) => void;
   /**
    * Called with the result of a poll. If the request failed, `report` is null and `because` gives
    * the cause.
@@ -65,7 +68,8 @@ export class RouteWatcher {
   async run(): Promise<void> {
     while (!this.#ended.signal.aborted) {
       try {
-        const { digest, report } = await this.#poll();
+        const { digest, report, neighbors } = await this.#poll();
+        if (neighbors !== undefined) this.#options.onNeighbors(neighbors);
         this.#retryMs = RETRY_MS;
         if (digest === this.#digest) continue;
         this.#digest = digest;
@@ -127,6 +131,7 @@ export class RouteWatcher {
     const request = {
       ...{ to: server, endpoint, known: this.#digest },
       isHeld: this.#reportedDrained,
+      status: this.#options.status(),
     };
     const answer = await exchange.request(
       { host: this.#address, port: peerPort },

@@ -72,7 +72,7 @@ export const createInstanceComponents = (
       },
     },
     { report: () => ({ workers: components.supervisor.report() }) },
-    { report: () => ({}), follow: () => endpoints.changed() },
+    { report: () => endpoints.report(), follow: () => endpoints.changed() },
     { report: () => ({ dataVolume: diskSpace.report() }) },
     components.diskHealth,
     {

@@ -13,6 +13,11 @@ import { type SigningKeys } from '../adapters/control/signing';
 import { type Log } from '../adapters/log';
 import { type ServerRoutingReport } from '../core/endpoint/route';
 import { OperatingError } from '../core/errors';
+import {
+  describeNeighbors,
+  type EndpointAnnouncement,
+  type EndpointStatus,
+} from '../core/endpoint/status';
 
 /**
  * The long-poll timeout. An endpoint receives a response from each running server at least this
@@ -21,14 +26,22 @@ import { OperatingError } from '../core/errors';
 const LONG_POLL_TIMEOUT_MS = 1000;
 /** An endpoint is considered disconnected if it does not poll within this timeout. */
 const ENDPOINT_INACTIVITY_TIMEOUT_MS = 3000;
-/** How long a shutdown waits for open transactions to finish. */
+/** An endpoint's status is discarded if the endpoint has not polled for this long. */
+const STATUS_MAX_AGE_MS = 8000;
+/** How long a shutdown waits for open transactions to finish, unless the operator sets the time. */
 const DRAIN_TIMEOUT_MS = 1000;
+
+interface LastRequest {
+  readonly atMs: number;
+  readonly isHeld: boolean;
+  readonly status: EndpointAnnouncement | undefined;
+}
 
 export class EndpointCoordinator implements EndpointRoutingPort {
   readonly key: SigningKeys;
   readonly #log: Log;
   /** The most recent request from each endpoint. */
-  readonly #lastRequests = new Map<string, { readonly atMs: number; readonly isHeld: boolean }>();
+  readonly #lastRequests = new Map<string, LastRequest>();
   readonly #waiting = new Set<() => void>();
   #report: () => ServerRoutingReport | null = () => null;
   #digest = '';
@@ -48,19 +61,57 @@ export class EndpointCoordinator implements EndpointRoutingPort {
   }
 
   async answer(
-    { endpoint, known, isHeld }: EndpointRouteRequest,
+    { endpoint, known, isHeld, status }: EndpointRouteRequest,
     signal: AbortSignal,
   ): Promise<EndpointRouteResponse> {
     const isNewlyDrained = isHeld && this.#lastRequests.get(endpoint)?.isHeld !== true;
-    this.#lastRequests.set(endpoint, { atMs: performance.now(), isHeld });
+    this.#lastRequests.set(endpoint, { atMs: performance.now(), isHeld, status });
     // Wake `drainAndRun` only when an endpoint finishes draining, because that is the event it is
     // waiting for.
     if (isNewlyDrained) this.#wake();
     if (known === this.#snapshot().digest) await this.#waitForChange(signal);
     const { report, digest } = this.#snapshot();
-    if (report !== null) return { report, digest };
+    if (report !== null) {
+      if (status === undefined) return { report, digest };
+      const neighbors = describeNeighbors(this.#announcements(), status.kind, report.server);
+      return { report, digest, neighbors };
+    }
     const message = 'This server has not received the endpoint configuration yet.';
     throw new OperatingError('transient', 'NoEndpoint', message);
+  }
+
+  /** The endpoints' status. It is omitted if an endpoint is too old to send one. */
+  report(): { readonly endpoints?: readonly EndpointStatus[] } {
+    const hasOldEndpoint = this.#recent(STATUS_MAX_AGE_MS).some(
+      ({ status }) => status === undefined,
+    );
+    if (hasOldEndpoint || this.#report() === null) return {};
+    return {
+      endpoints: this.#announcements().map(({ kind, node, servers, problem, load }) => ({
+        kind,
+        node,
+        servers,
+        ...(problem === undefined ? {} : { problem }),
+        ...(load === undefined ? {} : { load }),
+      })),
+    };
+  }
+
+  /** The latest status of each endpoint. A restarted endpoint replaces its predecessor. */
+  #announcements(): readonly EndpointAnnouncement[] {
+    const all = this.#recent(STATUS_MAX_AGE_MS)
+      .toSorted((a, b) => a.atMs - b.atMs)
+      .flatMap(({ status }) => status ?? []);
+    const latest = new Map(all.map((each) => [`${each.node} ${each.kind === 'rw' ? 0 : 1}`, each]));
+    return [...latest].toSorted(([a], [b]) => a.localeCompare(b)).map(([, each]) => each);
+  }
+
+  #recent(maxAgeMs: number): readonly LastRequest[] {
+    const nowMs = performance.now();
+    for (const [endpoint, { atMs }] of this.#lastRequests) {
+      if (nowMs - atMs > STATUS_MAX_AGE_MS) this.#lastRequests.delete(endpoint);
+    }
+    return [...this.#lastRequests.values()].filter(({ atMs }) => nowMs - atMs <= maxAgeMs);
   }
 
   /** Answers pending long polls if the report has changed. */
@@ -72,12 +123,12 @@ export class EndpointCoordinator implements EndpointRoutingPort {
   }
 
   /** Runs `stop` once all endpoints have drained their transactions, or after a timeout. */
-  async drainAndRun(stop: () => Promise<void>): Promise<void> {
+  async drainAndRun(stop: () => Promise<void>, timeoutMs = DRAIN_TIMEOUT_MS): Promise<void> {
     this.#pendingStops += 1;
     try {
       this.changed();
       const sinceMs = performance.now();
-      const untilMs = sinceMs + DRAIN_TIMEOUT_MS;
+      const untilMs = sinceMs + timeoutMs;
       while (this.#hasUndrainedEndpoint() && performance.now() < untilMs) {
         await this.#waitForChange(AbortSignal.timeout(Math.ceil(untilMs - performance.now())));
       }
@@ -106,11 +157,7 @@ export class EndpointCoordinator implements EndpointRoutingPort {
   }
 
   #hasUndrainedEndpoint(): boolean {
-    const nowMs = performance.now();
-    for (const [endpoint, { atMs }] of this.#lastRequests) {
-      if (nowMs - atMs > ENDPOINT_INACTIVITY_TIMEOUT_MS) this.#lastRequests.delete(endpoint);
-    }
-    return [...this.#lastRequests.values()].some(({ isHeld }) => !isHeld);
+    return this.#recent(ENDPOINT_INACTIVITY_TIMEOUT_MS).some(({ isHeld }) => !isHeld);
   }
 
   /** Resolves on a change, on the long-poll timeout, or when `signal` is aborted. */

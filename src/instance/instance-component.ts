@@ -34,6 +34,7 @@ export type ComponentReportFields = Pick<
   | 'certificateExpiresAt'
   | 'workers'
   | 'logicalSlots'
+  | 'endpoints'
   | 'shared'
 >;
 

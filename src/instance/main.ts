@@ -273,7 +273,10 @@ function assemble(
     onInterruption: (reason, message) => state.interrupted(reason, message),
     isDiskHung: () => isDiskHung(diskHealth.report().dataDisk),
     onCheckpointProgress: (isCheckpointing) => state.set({ isCheckpointing }),
-    withClientsPaused: async (stop) => await endpoints.drainAndRun(stop),
+    withClientsPaused: async (stop) => {
+      const task = state.values.assignment?.task;
+      await endpoints.drainAndRun(stop, task?.kind === 'stop' ? task.drainMs : undefined);
+    },
     onChange: () => {
       archive.stopping(postgres.report.state === 'stopping');
       endpoints.changed();

@@ -44,6 +44,8 @@ export function parseOperatorEnvironment(variables: NodeJS.ProcessEnv): Operator
         images: variables['PGSWARM_ALLOW_IMAGES'],
         sources: variables['PGSWARM_ALLOW_SOURCES'],
         secrets: variables['PGSWARM_ALLOW_SECRETS'],
+        networks: variables['PGSWARM_ALLOW_NETWORKS'],
+        superuser: variables['PGSWARM_ALLOW_SUPERUSER'],
       },
       publishedPorts(git, page),
     ),

@@ -2,7 +2,7 @@
 import { h } from './dom.mjs';
 
 /** @param {import('../core/overview').ClusterDetail} cluster */
-export function renderConnectPanel({ cluster, endpoints = [], servers }) {
+export function renderConnectPanel({ cluster, endpoints = [], endpointStatuses = [], servers }) {
   const hasEndpoint = endpoints.length > 0;
   const addresses = hasEndpoint ? endpoints : servers.flatMap(({ address }) => address ?? []);
   const instructions = hasEndpoint
@@ -22,6 +22,7 @@ export function renderConnectPanel({ cluster, endpoints = [], servers }) {
       { class: 'addresses' },
       addresses.map((address) => h('li', {}, h('code', {}, address))),
     ),
+    endpointStatuses.map((status) => h('p', { class: 'note endpoint-load' }, describeLoad(status))),
     h(
       'p',
       { class: 'note' },
@@ -30,4 +31,14 @@ export function renderConnectPanel({ cluster, endpoints = [], servers }) {
       '.',
     ),
   );
+}
+
+/** @param {import('../core/endpoint/status').EndpointStatus} status */
+function describeLoad({ node, kind, load }) {
+  const subject = kind === 'ro' ? `${node} (read-only)` : node;
+  if (load === undefined) return `${subject}: the number of clients is unknown`;
+  const { clients, waiting, connections, connectionsMax } = load;
+  const pool =
+    connectionsMax === undefined ? '' : `, ${connections} of ${connectionsMax} server connections`;
+  return `${subject}: ${clients} connected, ${waiting} waiting${pool}`;
 }

@@ -152,6 +152,11 @@ const rows: readonly Row[] = [
     'orders: an endpoint is not accepting connections',
   ),
   {
+    alert: 'PgswarmClientsWaiting',
+    says: 'orders: clients are waiting for a server connection',
+    world: { 'pgswarm_endpoint_wait_seconds{cluster="orders",node="n1",kind="rw"}': '30x40' },
+  },
+  {
     ...{ alert: 'PgswarmReplicationLag', says: 'orders: pg2 is 128MiB behind', ...PG2 },
     world: { ...server('lag_bytes', `${128 * MEGABYTE}x40`), ...server('late', '0x40') },
     at: '6m',

@@ -23,7 +23,6 @@ const SESSION_LIMITS = {
   'channel binding': 'server did not offer an authentication method that supports channel binding',
   'a wrong password': 'SASL authentication failed',
   'the process ID sent at login': 'pg_backend_pid()',
-  'DROP DATABASE after use': 'is being accessed by other users',
 };
 const LIMITS = {
   session: SESSION_LIMITS,
@@ -55,12 +54,18 @@ describe('client behaviours', () => {
     const port = await freePort();
     const files = { directory: server.directory, users: file('users'), hba: file('hba'), tls };
     const report = await postgres!.configure([ALLOW_ALL], pooling);
-    const ini = renderPgBouncerConfig([report], {
-      port,
-      role: 'postgres',
-      files,
-      version: [1, 24],
-    });
+    const ini = renderPgBouncerConfig(
+      [report],
+      {
+        port,
+        role: 'postgres',
+        files,
+        version: [1, 24],
+        lookupDatabase: 'lookup',
+        peerId: 1,
+      },
+      { databases: new Map([['shop', 10]]), overLimit: [], roles: new Map(), peers: [] },
+    );
     writeFileSync(file('pgbouncer.ini'), `${ini}listen_addr = 127.0.0.1\n`);
     writeFileSync(files.users, '"postgres" "secret"\n');
     const pooler = server.help(PGBOUNCER, [file('pgbouncer.ini')]);

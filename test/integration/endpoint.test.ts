@@ -65,7 +65,14 @@ describe('PgBouncer in front of PostgreSQL', () => {
       database: 'postgres',
       settings,
     } as const;
-    const ini = renderPgBouncerConfig([route], { port, role: 'postgres', files, version: [1, 24] });
+    const ini = renderPgBouncerConfig([route], {
+      port,
+      role: 'postgres',
+      files,
+      version: [1, 24],
+      lookupDatabase: 'lookup',
+      peerId: 1,
+    });
     writeFileSync(
       file('pgbouncer.ini'),
       `${ini}listen_addr = 127.0.0.1,::1\nadmin_users = postgres\n`,

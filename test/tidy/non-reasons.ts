@@ -14,10 +14,11 @@ export const NON_REASONS: readonly string[] = [
   // Names defined by Docker, PostgreSQL or Node.js.
   'Image Secrets Description ManagerStatus Spec Platforms Target TargetPort Name Aliases',
   'CapabilityDrop Sysctls Env File Mode LogDriver Downloading Pushing UTF8 SHA256 DateStyle',
+  'TaskTemplate Networks',
   'IntervalStyle TimeZone Heap Standby Tablespace Transaction AbortError TimeoutError',
   // Labels, status values, phases and warnings.
   'PostgresCluster PostgreSQL Git OperatingError AgeMs True False Ample Switchover Failover',
-  'Degraded Unavailable Paused BackupsUnknown TooFewManagers',
+  'Degraded Unavailable Paused BackupsUnknown TooFewManagers ClientsWaiting',
   // Causes of interruptions, which appear in events and metrics.
   'LeaseEnded GuardGone ManagerHung Crashed SessionsEnded NotShutDown',
   // Errors of the control API, the webhook and the metrics server.

@@ -128,11 +128,18 @@ describe('the configuration of PgBouncer', () => {
     hba: '/run/x/hba.conf',
     tls: null,
   };
-  const machine = { port: 5432, role: 'pgswarm_endpoint_1', files, version: [1, 24] } as const;
+  const machine = {
+    port: 5432,
+    role: 'pgswarm_endpoint_1',
+    files,
+    version: [1, 24],
+    lookupDatabase: 'lookup',
+    peerId: 1,
+  } as const;
 
-  it('lists the servers of the route', () => {
-    const text = renderPgBouncerConfig([to('10.0.0.5'), to('10.0.0.6')], machine);
-    expect(text).to.include('* = host=10.0.0.5,10.0.0.6 port=5432\n');
+  it("names the route's server", () => {
+    const text = renderPgBouncerConfig([to('10.0.0.5')], machine);
+    expect(text).to.include('* = host=10.0.0.5 port=5432\n');
     expect(text).to.include('pool_mode = transaction\n');
     expect(text).to.include('max_client_conn = 1000\n');
     expect(text).to.include('default_pool_size = 28\n');
@@ -159,9 +166,10 @@ describe('the configuration of PgBouncer', () => {
 
   it('omits settings that the installed version does not support', () => {
     expect(parsePgBouncerVersion('PgBouncer 1.18.0\nlibevent 2.1.12')).to.deep.equal([1, 18]);
-    expect(renderPgBouncerConfig([], { ...machine, version: [1, 18] })).not.to.include(
-      'max_prepared',
-    );
-    expect(renderPgBouncerConfig([], machine)).to.include('max_prepared_statements = 200\n');
+    const roles = new Map([['web', 5]]);
+    const limits = { databases: new Map([['app', 3]]), overLimit: ['app'], roles, peers: [] };
+    const newer = /server_lifetime|max_user_connections/g;
+    expect(renderPgBouncerConfig([], { ...machine, version: [1, 23] }, limits)).not.to.match(newer);
+    expect(renderPgBouncerConfig([], machine, limits).match(newer)).to.have.length(2);
   });
 });

@@ -30,6 +30,8 @@ import {
 } from './json-http';
 import { type SigningKeys } from './signing';
 import { createSignedServer, type AuthenticatedRequest } from './signed-server';
+import { type EndpointAnnouncement, type EndpointNeighbors } from '../../core/endpoint/status';
+import { parseEndpointAnnouncement } from './endpoint-announcement';
 
 export const LEASE_EXTENSION_API_PATH = '/v1/promise';
 export const ARCHIVE_LIST_API_PATH = '/v1/archive';
@@ -86,11 +88,15 @@ export interface EndpointRouteRequest {
   readonly known: string | null;
   /** Whether the endpoint has no open transaction on this server and will not start one. */
   readonly isHeld: boolean;
+  /** Absent if the endpoint predates 0.3.0. */
+  readonly status?: EndpointAnnouncement;
 }
 
 export interface EndpointRouteResponse {
   readonly digest: string;
   readonly report: ServerRoutingReport;
+  /** Present if the request had a status. Changes do not affect `digest`. */
+  readonly neighbors?: EndpointNeighbors;
 }
 
 /** The identity under which an endpoint signs its requests. */
@@ -178,7 +184,13 @@ async function handleEndpointRequest(
     );
   }
   const endpoint = requireStringField(payload, 'endpoint');
-  const routeRequest = { endpoint, known: isString(known) ? known : null, isHeld: isHeld === true };
+  const status = parseEndpointAnnouncement(payload['status']);
+  const routeRequest = {
+    endpoint,
+    known: isString(known) ? known : null,
+    isHeld: isHeld === true,
+    ...(status === null ? {} : { status }),
+  };
   return jsonResponse(await endpoints.answer(routeRequest, signal));
 }
 

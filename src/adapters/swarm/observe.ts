@@ -2,6 +2,7 @@
 import { CLUSTER_LABEL } from '../../core/names';
 import {
   type ObservedNetwork,
+  type ObservedNetworkNames,
   type ObservedNode,
   type ObservedSecret,
   type ObservedService,
@@ -11,6 +12,7 @@ import {
 import { isTerminalTaskState } from '../../core/swarm/tasks';
 import { type Docker } from './docker';
 import { type SwarmSnapshotLookup } from './batched-observer';
+import { JOINS_NETWORKS_LABEL } from '../../core/swarm/joined-networks';
 
 export async function observeSwarm(
   docker: Docker,
@@ -72,6 +74,8 @@ interface SwarmResponses extends Pick<ObservedSwarm, 'seenAtMs' | 'nodes' | 'net
   readonly services: readonly ServiceResponse[];
   readonly secrets: readonly SecretResponse[];
   readonly tasks: readonly TaskResponse[];
+  /** Empty unless one of `services` joins networks. */
+  readonly networkNames: readonly ObservedNetworkNames[];
 }
 
 /**
@@ -100,13 +104,35 @@ async function querySwarm(
     services,
     secrets,
     tasks,
+    networkNames: services.some(joinsNetworks) ? await listNetworkNames(docker) : [],
   };
 }
 
-function buildSnapshot({ services, secrets, tasks, ...rest }: SwarmResponses): ObservedSwarm {
+const joinsNetworks = ({ Spec: spec }: ServiceResponse): boolean =>
+  spec.Labels?.[JOINS_NETWORKS_LABEL] !== undefined;
+
+async function listNetworkNames(docker: Docker): Promise<readonly ObservedNetworkNames[]> {
+  const services = (await docker.get('/services')) as ServiceResponse[];
+  return services.flatMap(({ Spec: { Name: service, TaskTemplate, Networks } }) =>
+    [...(TaskTemplate?.Networks ?? []), ...(Networks ?? [])].map(({ Target, Aliases }) => ({
+      service,
+      network: Target,
+      names: [service, ...(Aliases ?? [])],
+    })),
+  );
+}
+
+function buildSnapshot({
+  services,
+  secrets,
+  tasks,
+  networkNames,
+  ...rest
+}: SwarmResponses): ObservedSwarm {
   const serviceNames = new Map(services.map(({ ID: id, Spec: { Name: name } }) => [id, name]));
   return {
     ...rest,
+    ...(services.some(joinsNetworks) ? { networkNames } : {}),
     services: services.map(parseService).toSorted(byName),
     secrets: secrets.map(parseSecret).toSorted(byName),
     tasks: [...serviceNames].flatMap(([id, name]) => listServiceTasks(tasks, id, name)),
@@ -130,7 +156,13 @@ export interface DockerNodeResponse {
 interface ServiceResponse {
   readonly ID: string;
   readonly Version: { readonly Index: number };
-  readonly Spec: LabelledSpec;
+  /** Older clients put `Networks` directly in the spec. */
+  readonly Spec: LabelledSpec & Attachments & { readonly TaskTemplate?: Attachments };
+}
+
+interface Attachments {
+  readonly Networks?:
+    readonly { readonly Target: string; readonly Aliases?: readonly string[] | null }[] | null;
 }
 
 export interface DockerNetworkResponse {

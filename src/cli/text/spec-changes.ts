@@ -7,6 +7,7 @@ import {
   type ResourceQuantities,
   type DelayedStandbySpec,
   type NodeSelector,
+  type RoleSpec,
   type Spec,
 } from '../../core/spec/spec';
 import { DEFAULT_DISK_TIMEOUT_MS } from '../../core/servers/disk-health';
@@ -87,10 +88,7 @@ function flattenSpec(spec: Spec): Field[] {
 }
 
 const declaredFields = ({ roles = [], databases = [] }: Spec): Field[] => [
-  ...roles.flatMap(({ name, settings, memberOf, ...fields }) => [
-    ...flattenFields(`spec.roles.${name}`, { ...fields, memberOf: memberOf.join(', ') || null }),
-    ...flattenFields(`spec.roles.${name}.settings`, settings),
-  ]),
+  ...roles.flatMap(roleFields),
   ...databases.flatMap(({ name, extensions, settings = {}, ...fields }) => [
     ...flattenFields(`spec.databases.${name}`, {
       ...fields,
@@ -99,6 +97,20 @@ const declaredFields = ({ roles = [], databases = [] }: Spec): Field[] => [
     ...flattenFields(`spec.databases.${name}.settings`, settings),
   ]),
 ];
+
+function roleFields({ name, settings, memberOf, attributes = [], ...fields }: RoleSpec): Field[] {
+  if (name === 'postgres') {
+    return [['spec.postgres.networkSuperuser.passwordSecret', fields.passwordSecret ?? '']];
+  }
+  const lists = {
+    memberOf: memberOf.join(', ') || null,
+    attributes: attributes.join(', ') || null,
+  };
+  return [
+    ...flattenFields(`spec.roles.${name}`, { ...fields, ...lists }),
+    ...flattenFields(`spec.roles.${name}.settings`, settings),
+  ];
+}
 
 const logicalFields = ({ publications = [], subscriptions = [] }: Spec): Field[] => [
   ...publications.flatMap(({ name, database, tables, schemas, publish }) =>
@@ -117,12 +129,22 @@ const logicalFields = ({ publications = [], subscriptions = [] }: Spec): Field[]
 
 function endpointFields({ endpoint }: Spec): Field[] {
   if (endpoint === undefined) return [];
-  const { clientsMax, nodes, ...fields } = endpoint;
+  const { clientsMax, nodes, drainTimeoutMs, networks = [], ...fields } = endpoint;
   return [
     ...(nodes === undefined
       ? []
       : [['spec.endpoint.nodes', nodes.map(selectorText).join(', ')] as const]),
-    ...flattenFields('spec.endpoint', { ...fields, maxClients: clientsMax }),
+    ...flattenFields('spec.endpoint', {
+      ...fields,
+      maxClients: clientsMax,
+      drainTimeout: drainTimeoutMs === undefined ? null : formatDuration(drainTimeoutMs),
+    }),
+    ...networks.flatMap(({ name, aliases, readOnlyAliases }) =>
+      flattenFields(`spec.endpoint.networks.${name}`, {
+        aliases: aliases.join(', ') || 'none',
+        readOnlyAliases: readOnlyAliases.join(', ') || null,
+      }),
+    ),
   ];
 }
 

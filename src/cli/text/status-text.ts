@@ -24,6 +24,7 @@ import { formatConditions } from './condition-text';
 import { formatDataLossHistory, summarizeDataLoss } from './data-loss-text';
 import { wrapText, formatTable, type TextStyler, type TextStyle } from './output';
 import { formatAge, formatByteCount } from './quantity-text';
+import { describeEndpoint, describeLoad } from '../../core/endpoint/status';
 
 export interface StatusView {
   readonly status: ClusterStatus;
@@ -76,6 +77,7 @@ function remarks(status: ClusterStatus, now: Date): readonly string[] {
     ...upstreamText(status),
     ...blockedReplayText(status),
     ...connectionsText(status),
+    ...endpointLoadText(status),
     ...swarmLeadText(status),
     ...recoveryText(status, now),
     ...archivesText(status),
@@ -93,6 +95,13 @@ function remarks(status: ClusterStatus, now: Date): readonly string[] {
 
 const endpointText = ({ endpoints = [] }: ClusterStatus): readonly string[] =>
   endpoints.length === 0 ? [] : [`endpoint: ${endpoints.join(', ')}`];
+
+const endpointLoadText = ({ endpointStatuses = [] }: ClusterStatus): readonly string[] =>
+  endpointStatuses.flatMap(({ load, ...endpoint }) =>
+    load === undefined || load.clients === 0
+      ? []
+      : [`${describeEndpoint(endpoint).replace(/^the /, '')}: ${describeLoad(load)}`],
+  );
 
 /** Shows the current upstream of each cascading standby. */
 const upstreamText = ({ servers }: ClusterStatus): readonly string[] =>

@@ -17,6 +17,8 @@ import {
   type ConditionCheck,
   type ConditionCheckResult,
 } from './verdict';
+import { findRoutingProblem } from '../endpoint/health';
+import { resolveJoinedNetworks } from '../swarm/joined-networks';
 
 type NamedObjects = readonly { readonly name: string }[];
 
@@ -43,7 +45,8 @@ export const checkObjectsReady: ConditionCheck = ({ swarm, desired, spec }) => {
  * Checks that the endpoints are ready. Endpoints without a running task are reported separately by
  * the `endpoint-waits` rule.
  */
-export const checkEndpointReady: ConditionCheck = ({ spec, swarm, desired }) => {
+export const checkEndpointReady: ConditionCheck = (view) => {
+  const { spec, swarm, desired } = view;
   if (spec.endpoint === undefined) return createNotConfiguredResult('no endpoint is configured');
   const services = desired?.endpoints?.services ?? [];
   if (swarm === null || services.length === 0) return SWARM_STATE_UNKNOWN_RESULT;
@@ -57,9 +60,12 @@ export const checkEndpointReady: ConditionCheck = ({ spec, swarm, desired }) => 
   if (stranded !== undefined) {
     return createFailedResult('EndpointDown', `the node that hosts ${stranded.name} is down`);
   }
+  const problem = resolveJoinedNetworks(spec, swarm).problems[0] ?? findRoutingProblem(view);
   return (
     failIfMissing('EndpointDown', findMissingNames(services, swarm.services)) ??
-    createPassedResult('every endpoint is running')
+    (problem === null
+      ? createPassedResult('every endpoint is running')
+      : createFailedResult(problem.reason, problem.message))
   );
 };
 

@@ -89,7 +89,11 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
     subject: 'the endpoints',
     fallback: 'an endpoint is not ready',
     reasons: {
+      AliasInUse: "another service has one of the endpoint's aliases",
       EndpointDown: 'an endpoint is down',
+      EndpointUnreachable: 'an endpoint is not in contact with the primary',
+      NetworkMissing: "one of the endpoint's networks does not exist",
+      NotRouting: 'an endpoint is not serving clients',
       NodeUnresolved: "an endpoint's node could not be resolved",
     },
   },

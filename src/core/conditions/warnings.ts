@@ -4,6 +4,7 @@ import { checkBackupListStaleness, checkRunningServers } from './evidence';
 import { listUsableBackups } from './recovery';
 import { currentLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
+import { listEndpointWarnings } from '../endpoint/health';
 
 export interface ClusterWarning {
   readonly reason: string;
@@ -16,6 +17,7 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   const quorum = buildQuorumWarning(currentLayout(spec, state, view.swarm?.nodes ?? []));
   return [
     ...checkBackups(view),
+    ...listEndpointWarnings(view),
     ...(quorum === null ? [] : [{ reason: 'TooFewManagers', message: quorum.message }]),
   ];
 }

@@ -48,10 +48,46 @@ export function checkEndpointSpec(
           ),
         ]
       : []),
+    ...checkNetworks(endpoint, servers),
     ...(endpoint.pooling === 'none' ? checkProxiedHba : checkPooledHba)(
       (postgres?.hba ?? []).map((line) => line ?? ''),
     ),
   ];
+}
+
+function checkNetworks(
+  { networks = [], readOnlyPort }: NonNullable<SpecDraft['endpoint']>,
+  servers: NonNullable<SpecDraft['servers']>,
+): ValidationFinding[] {
+  return networks.flatMap((network, index) => {
+    const { name, aliases = [], readOnlyAliases = [] } = network ?? {};
+    const problem = (field: string, message: string, hint: string): ValidationFinding[] => [
+      createFieldError(`spec.endpoint.networks[${index}].${field}`, message, hint),
+    ];
+    if (name === undefined) return [];
+    if (name === 'ingress' || /^pgswarm[-_]/.test(name)) {
+      const message = `the network ${name} is reserved by Docker or pgswarm`;
+      return problem('name', message, "use one of your applications' networks");
+    }
+    if (networks.findIndex((each) => each?.name === name) < index) {
+      return problem('name', `${name} is listed more than once`, 'merge the entries');
+    }
+    if (readOnlyAliases.length > 0 && readOnlyPort === undefined) {
+      const hint = 'set `spec.endpoint.readOnlyPort`';
+      return problem('readOnlyAliases', 'there is no read-only endpoint', hint);
+    }
+    // The endpoint finds the servers by name, so an alias would make it find itself instead.
+    const names = [...servers.map((each) => each?.name), ...aliases, ...readOnlyAliases].map(
+      (each) => each?.toLowerCase(),
+    );
+    const at = names.findIndex(
+      (each, place) => each !== undefined && place >= servers.length && names.indexOf(each) < place,
+    );
+    if (at === -1) return [];
+    const field = at < servers.length + aliases.length ? 'aliases' : 'readOnlyAliases';
+    const message = `${names[at] ?? ''} is already the name of a server or another alias`;
+    return problem(field, message, 'use a different name');
+  });
 }
 
 function checkProxiedHba(lines: readonly string[]): ValidationFinding[] {

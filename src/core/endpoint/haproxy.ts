@@ -4,6 +4,7 @@
  * would keep its sessions on a former primary.
  */
 import { type ProxyAccess } from './proxy-access';
+import { type EndpointLoad } from './status';
 
 export interface HaproxyEnvironment {
   readonly port: number;
@@ -171,6 +172,19 @@ export function hasSlots(output: string, slots: ProxySlots, isHeld: boolean): bo
     [`s${slot}`, each.address, each.port, isHeld].join(),
   );
   return rows.length === SLOT_COUNT && enabled.toSorted().join() === wanted.toSorted().join();
+}
+
+/** Requests one CSV row for the frontend and one for the backend. */
+export const SHOW_LOAD_COMMAND = 'show stat -1 3 -1';
+
+/** Parses the output of `SHOW_LOAD_COMMAND`. Returns null if it is incomplete. */
+export function parseProxyLoad(output: string): EndpointLoad | null {
+  const [columns = [], ...rows] = output.split('\n').map((line) => line.split(','));
+  const sessionsOf = (proxy: string): number =>
+    Number(rows.find(([name]) => name === proxy)?.[columns.indexOf('scur')]);
+  const [clients, connections] = [sessionsOf('clients'), sessionsOf('postgres')];
+  if (Number.isNaN(clients + connections)) return null;
+  return { clients, waiting: Math.max(clients - connections, 0), connections };
 }
 
 /** Whether the output of `haproxy -v` names a supported version. */

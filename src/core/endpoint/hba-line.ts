@@ -24,7 +24,7 @@ export interface HbaLine {
 }
 
 export function parseHbaLine(line: string): HbaLine {
-  const [type = [], databases = [], users = [], first = [], ...rest] = parseFields(line);
+  const [type = [], databases = [], users = [], first = [], ...rest] = parseHbaFields(line);
   const address = textOf(first);
   const netmask = /^[\d.]+$|:/.test(textOf(rest[0] ?? [])) ? textOf(rest.shift() ?? []) : undefined;
   const isAll = address === 'all' && first[0]?.isQuoted === false;
@@ -40,7 +40,7 @@ export function parseHbaLine(line: string): HbaLine {
 export const textOf = (field: HbaField): string => field.map(({ text }) => text).join(',');
 export const sourceOf = (field: HbaField): string => field.map(({ source }) => source).join(',');
 
-function parseFields(line: string): readonly HbaField[] {
+export function parseHbaFields(line: string): readonly HbaField[] {
   const fields: HbaToken[][] = [];
   let isContinued = false;
   for (const [, source, comma] of line.matchAll(/#|((?:"[^"]*"|[^ \t,#"])+)(,?)/g)) {

@@ -1,5 +1,7 @@
 /** Renders the PgBouncer configuration (PgBouncer manual: "pgbouncer.ini"). */
+import { MIN_DATABASE_LIMIT, type DatabaseLimits } from './budget';
 import { type ServerRoutingReport } from './route';
+import { type PoolerPeer } from './status';
 
 export interface PoolerFiles {
   /** PgBouncer's directory, which also contains the admin console's socket. */
@@ -17,7 +19,34 @@ export interface PoolerEnvironment {
   readonly files: PoolerFiles;
   /** The installed PgBouncer version, such as `[1, 24]`. */
   readonly version: readonly [major: number, minor: number];
+  /**
+   * The name of the pool for password lookups. It must be unguessable, because a client that
+   * connected to it would bypass the `hba` rules for the underlying database.
+   */
+  readonly lookupDatabase: string;
+  /** Identifies this PgBouncer in cancel keys. It must be between 1 and `MAX_PEER_ID`. */
+  readonly peerId: number;
 }
+
+export interface PoolerLimits {
+  readonly databases: DatabaseLimits;
+  /** The databases that must close connections to get below their limit. */
+  readonly overLimit: readonly string[];
+  /** Connection limits by role, where 0 means unlimited. */
+  readonly roles: ReadonlyMap<string, number>;
+  readonly peers: readonly PoolerPeer[];
+}
+
+export const MAX_PEER_ID = 16_383;
+/** PgBouncer 1.21 is the first release in which `auth_dbname` works with the `*` database. */
+export const MIN_PGBOUNCER_VERSION = [1, 21] as const;
+/** The first release that has both `server_lifetime` per database and limits for looked-up roles. */
+const FULL_LIMITS_VERSION = [1, 24] as const;
+
+export const isVersionAtLeast = (
+  [major, minor]: PoolerEnvironment['version'],
+  [minMajor, minMinor]: PoolerEnvironment['version'],
+): boolean => major > minMajor || (major === minMajor && minor >= minMinor);
 
 /**
  * The query that looks up a client's password. It runs at each login, so new roles and changed
@@ -32,19 +61,29 @@ const PASSWORD_QUERY =
 /** A closed port, used as a placeholder until a server is known. */
 const PLACEHOLDER_DESTINATION = 'host=127.0.0.1 port=1';
 
-/**
- * PgBouncer 1.21 is the first release that supports prepared statements with transaction pooling.
- */
-const PREPARED_SINCE = 21;
 const PREPARED_MAX = 200;
+/** The client limit until a server has reported the configured one. */
+const INITIAL_MAX_CLIENTS = 1000;
+/**
+ * Idle server connections are closed after this time, so that other endpoints and roles can use
+ * their slots. It is shorter than the five seconds that `DROP DATABASE` waits for other sessions.
+ */
+const IDLE_TIMEOUT_S = 3;
+
+const NO_LIMITS: PoolerLimits = {
+  databases: new Map(),
+  overLimit: [],
+  roles: new Map(),
+  peers: [],
+};
 
 export function renderPgBouncerConfig(
   to: readonly ServerRoutingReport[],
-  { port, role, files, version: [major, minor] }: PoolerEnvironment,
+  environment: PoolerEnvironment,
+  limits: PoolerLimits = NO_LIMITS,
 ): string {
-  const [first] = to;
-  const settings = first?.settings;
-  const connections = settings?.connectionsMax ?? 1;
+  const { port, role, files, lookupDatabase, peerId } = environment;
+  const settings = to[0]?.settings;
   const isHbaWanted = settings?.hba !== undefined;
   const values: Readonly<Record<string, string | number>> = {
     listen_addr: '*',
@@ -56,12 +95,14 @@ export function renderPgBouncerConfig(
     auth_file: files.users,
     auth_user: role,
     auth_query: PASSWORD_QUERY,
-    auth_dbname: first?.database ?? 'postgres',
+    auth_dbname: lookupDatabase,
+    peer_id: peerId,
     pool_mode: settings?.pooling ?? 'session',
-    max_client_conn: settings?.clientsMax ?? 1,
-    default_pool_size: connections,
-    max_db_connections: connections,
-    ...(major > 1 || minor >= PREPARED_SINCE ? { max_prepared_statements: PREPARED_MAX } : {}),
+    max_client_conn: settings?.clientsMax ?? INITIAL_MAX_CLIENTS,
+    default_pool_size: settings?.connectionsMax ?? 1,
+    max_db_connections: defaultLimit(limits),
+    server_idle_timeout: IDLE_TIMEOUT_S,
+    max_prepared_statements: PREPARED_MAX,
     ...tlsSettings(files, settings?.isTlsRequired === true),
     // JDBC always sends this parameter. It is safe to ignore, because PostgreSQL's default has the
     // same effect.
@@ -84,9 +125,7 @@ export function renderPgBouncerConfig(
     log_stats: 0,
   };
   return [
-    '[databases]',
-    `* = ${destination(to)}`,
-    '',
+    ...renderPoolSections(to[0], environment, limits),
     '[pgbouncer]',
     ...Object.entries(values).map(([name, value]) => `${name} = ${value}`),
     '',
@@ -105,11 +144,49 @@ function tlsSettings({ tls }: PoolerFiles, isRequired: boolean): Readonly<Record
   };
 }
 
-function destination(to: readonly ServerRoutingReport[]): string {
-  const [first] = to;
-  if (first === undefined) return PLACEHOLDER_DESTINATION;
-  return `host=${to.map(({ address }) => address).join(',')} port=${first.port}`;
+function renderPoolSections(
+  server: ServerRoutingReport | undefined,
+  { lookupDatabase, peerId, version }: PoolerEnvironment,
+  { databases, overLimit, roles, peers }: PoolerLimits,
+): readonly string[] {
+  const destination =
+    server === undefined ? PLACEHOLDER_DESTINATION : `host=${server.address} port=${server.port}`;
+  const hasFullLimits = isVersionAtLeast(version, FULL_LIMITS_VERSION);
+  const lookedUpIn = (server?.database ?? 'postgres').replaceAll("'", "''");
+  // A short lifetime closes a connection when it is released, even if other clients are waiting.
+  const lifetime = (name: string): string =>
+    hasFullLimits && overLimit.includes(name) ? ' server_lifetime=1' : '';
+  return [
+    '[databases]',
+    `* = ${destination}`,
+    `${lookupDatabase} = ${destination} dbname='${lookedUpIn}'`,
+    ...[...databases]
+      .filter(([name]) => isPlainName(name))
+      .map(
+        ([name, limit]) => `${name} = ${destination} max_db_connections=${limit}${lifetime(name)}`,
+      ),
+    '',
+    '[users]',
+    ...(hasFullLimits ? [...roles] : []).map(
+      ([name, limit]) => `${name} = max_user_connections=${limit}`,
+    ),
+    '',
+    '[peers]',
+    ...peers
+      .filter(({ id }) => id !== peerId)
+      .map(({ id, address, port }) => `${id} = host=${address} port=${port}`),
+    '',
+  ];
 }
+
+/** Whether a name can be a key in the file. PgBouncer 1.24 rejects quoted keys, despite its manual. */
+const isPlainName = (name: string): boolean => /^[\w.-]+$/.test(name);
+
+/** Databases that cannot have an entry get their limit through the default for all databases. */
+const defaultLimit = ({ databases }: PoolerLimits): number =>
+  [...databases]
+    .filter(([name]) => !isPlainName(name))
+    .reduce((most, [, limit]) => Math.max(most, limit), MIN_DATABASE_LIMIT);
 
 /** Parses the output of `pgbouncer --version`, such as `PgBouncer 1.24.1`. */
 export function parsePgBouncerVersion(text: string): readonly [major: number, minor: number] {

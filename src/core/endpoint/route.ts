@@ -16,8 +16,14 @@ export interface EndpointSettings {
   readonly proxy?: ProxyAccess;
   /** The maximum number of clients per endpoint. */
   readonly clientsMax: number;
-  /** The maximum number of server connections that each endpoint may open to each database. */
+  /** The maximum number of server connections that each endpoint may open. */
   readonly connectionsMax: number;
+  /** The number of databases in the spec. Absent if there is only one. */
+  readonly databaseCount?: number;
+  /** Each endpoint's share of `connectionLimit`, by database. Set only for transaction pooling. */
+  readonly databaseLimits?: Readonly<Record<string, number>>;
+  /** Each endpoint's share of `connectionLimit`, by role. Set only for transaction pooling. */
+  readonly roleLimits?: Readonly<Record<string, number>>;
   /** Set if clients must use TLS. */
   readonly isTlsRequired?: true;
   /** The `pg_hba.conf` lines applied to clients. Absent if clients may log in from any address. */
@@ -41,6 +47,8 @@ export interface ServerRoutingReport {
    * PostgreSQL has the rules for proxied clients.
    */
   readonly proxy?: { readonly address: string; readonly ranges: ProxyAccess['ranges'] };
+  /** Set by a transparent endpoint on the report of a primary that lacks `proxy`. */
+  readonly isAwaitingProxyRules?: true;
   /** The names of all servers in the cluster. */
   readonly servers: readonly string[];
   /** The database used for password lookups. */
@@ -65,7 +73,13 @@ export type EndpointRoute =
 
 /** Makes a transparent endpoint ignore a server that is not ready for proxied clients. */
 export const requireProxyAddress = (report: ServerRoutingReport): ServerRoutingReport =>
-  report.proxy === undefined ? { ...report, serves: 'nothing' } : report;
+  report.proxy === undefined
+    ? {
+        ...report,
+        serves: 'nothing',
+        ...(report.serves === 'writes' ? { isAwaitingProxyRules: true } : {}),
+      }
+    : report;
 
 /**
  * Chooses the servers to route clients to. `reports` must include only servers that are responding.
@@ -86,13 +100,33 @@ export function chooseRoute(
   return standbys.length === 0 ? primary : { kind: 'open', to: standbys.toSorted(byName) };
 }
 
+/**
+ * Reduces a route to one server, and keeps the current server for as long as it is available.
+ * PgBouncer closes all sessions when its host list changes, and sends cancel requests to any host in
+ * the list. `seed` spreads the endpoints over the standbys.
+ */
+export function keepOneServer(
+  route: EndpointRoute,
+  current: readonly string[],
+  seed: number,
+): EndpointRoute {
+  if (route.kind === 'held') return route;
+  const { to } = route;
+  const kept = to.find(({ server }) => current.includes(server)) ?? to[seed % to.length];
+  return kept === undefined ? route : { kind: 'open', to: [kept] };
+}
+
 function routeToPrimary(reports: readonly ServerRoutingReport[]): EndpointRoute {
   const primary = reports
     .filter(({ serves }) => serves === 'writes')
     .toSorted((a, b) => b.term - a.term)[0];
   if (primary === undefined) {
     // Sessions that PostgreSQL has not closed itself are closed when a new primary is found.
-    return { kind: 'held', because: 'no server is accepting writes' };
+    const isUnprepared = reports.some(({ isAwaitingProxyRules }) => isAwaitingProxyRules === true);
+    const because = isUnprepared
+      ? 'the primary has not loaded the rules for proxied clients'
+      : 'no server is accepting writes';
+    return { kind: 'held', because };
   }
   const { server, term, isEnding } = primary;
   if (isEnding) {

@@ -1,9 +1,10 @@
 /** Derives the settings for servers and endpoints from `spec.endpoint`. */
 import { userParameters } from '../postgres/settings';
-import { type EndpointSpec, type Spec } from '../spec/spec';
+import { type DatabaseSpec, type EndpointSpec, type RoleSpec, type Spec } from '../spec/spec';
 import { translateHbaForPgBouncer } from './hba';
 import { deriveProxyAccess, NO_PROXY_ACCESS, type ProxyAccess } from './proxy-access';
 import { type EndpointSettings } from './route';
+import { secondLoginName } from '../postgres/logins';
 
 /** PostgreSQL's default `max_connections`. */
 const DEFAULT_MAX_CONNECTIONS = 100;
@@ -22,8 +23,43 @@ export function buildEndpointSettings(spec: Spec, endpoint: EndpointSpec): Endpo
       : { pooling: endpoint.pooling }),
     clientsMax: endpoint.clientsMax,
     connectionsMax: Math.max(share, 1),
+    ...databaseCountOf(spec),
+    ...(endpoint.pooling === 'transaction' ? divideConnectionLimits(spec) : {}),
     ...(spec.tls?.mode === 'required' ? { isTlsRequired: true as const } : {}),
     ...(rules === null ? {} : { hba: rules }),
+  };
+}
+
+function databaseCountOf({
+  postgres,
+  databases = [],
+}: Spec): Pick<EndpointSettings, 'databaseCount'> {
+  const databaseCount = new Set([postgres.database, ...databases.map(({ name }) => name)]).size;
+  return databaseCount === 1 ? {} : { databaseCount };
+}
+
+/**
+ * Divides each `connectionLimit` among the endpoints, so that clients wait instead of being refused.
+ * This is not done for session pooling, where all sessions may need to use one endpoint.
+ */
+function divideConnectionLimits(
+  spec: Spec,
+): Pick<EndpointSettings, 'databaseLimits' | 'roleLimits'> {
+  const count = maxEndpointCount(spec);
+  const shares = (all: readonly (RoleSpec | DatabaseSpec)[] = []): (readonly [string, number])[] =>
+    all
+      .filter(({ connectionLimit }) => connectionLimit > 0)
+      .map(({ name, connectionLimit }) => [name, Math.max(Math.floor(connectionLimit / count), 1)]);
+  const databases = shares(spec.databases);
+  const roles = shares(spec.roles).flatMap(([name, share]) =>
+    [name, secondLoginName(name)].map((login) => [login, share] as const),
+  );
+  return {
+    ...(databases.length === 0 ? {} : { databaseLimits: Object.fromEntries(databases) }),
+    // A declared role keeps its own limit even if its name is that of a second login.
+    ...(roles.length === 0
+      ? {}
+      : { roleLimits: Object.fromEntries([...roles, ...shares(spec.roles)]) }),
   };
 }
 

@@ -48,6 +48,8 @@ export interface InstallationOptions extends GitOpsOptions {
   readonly allowImages?: string;
   readonly allowSources?: string;
   readonly allowSecrets?: string;
+  readonly allowNetworks?: string;
+  readonly allowSuperuser?: string;
   readonly logLevel?: string;
   readonly moveSwarmLead?: boolean;
 }
@@ -72,6 +74,8 @@ const MOVE_LEAD = 'PGSWARM_MOVE_SWARM_LEAD';
 const IMAGES = 'PGSWARM_ALLOW_IMAGES';
 const SOURCES = 'PGSWARM_ALLOW_SOURCES';
 const SECRETS = 'PGSWARM_ALLOW_SECRETS';
+const NETWORKS = 'PGSWARM_ALLOW_NETWORKS';
+const SUPERUSER = 'PGSWARM_ALLOW_SUPERUSER';
 
 const allowed = (patterns: string | undefined): string | null | undefined =>
   patterns === 'any' ? null : patterns;
@@ -97,6 +101,8 @@ export function applyInstallationOptions(
     setEnvVariable(IMAGES, allowed(choices.allowImages)),
     setEnvVariable(SOURCES, allowed(choices.allowSources)),
     setEnvVariable(SECRETS, allowed(choices.allowSecrets)),
+    setEnvVariable(NETWORKS, allowed(choices.allowNetworks)),
+    setEnvVariable(SUPERUSER, allowed(choices.allowSuperuser)),
   ];
   const spec = changes.reduce((each, change) => change(each), before);
   const message =
@@ -207,6 +213,8 @@ export function readInstallationOptions(spec: ServiceSpec): Omit<InstallationOpt
       allowImages: IMAGES,
       allowSources: SOURCES,
       allowSecrets: SECRETS,
+      allowNetworks: NETWORKS,
+      allowSuperuser: SUPERUSER,
     }),
     ...(port === null ? {} : { page: port }),
     ...(getEnvVariable(spec, MOVE_LEAD) === 'on' ? { moveSwarmLead: true } : {}),
@@ -244,6 +252,8 @@ export function summarizeInstallationOptions(
       ['allowed images', getEnvVariable(spec, IMAGES)] as const,
       ['allowed sources', getEnvVariable(spec, SOURCES)] as const,
       ['allowed secrets', getEnvVariable(spec, SECRETS)] as const,
+      ['allowed networks', getEnvVariable(spec, NETWORKS)] as const,
+      ['superuser allowed for', getEnvVariable(spec, SUPERUSER)] as const,
     ].flatMap(([what, patterns]) => (patterns === null ? [] : [[what, patterns] as const])),
   ];
 }

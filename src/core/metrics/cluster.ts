@@ -15,6 +15,7 @@ import {
   type MetricSample,
 } from './family';
 import { isDataLoss, getDataLossStatus, totalLostBytes } from '../failover/data-loss';
+import { collectEndpointSamples, endpointMetricFamilies } from './endpoint';
 
 export const clusterMetricFamilies = {
   pgswarm_cluster_phase: gauge(
@@ -147,6 +148,7 @@ export const clusterMetricFamilies = {
   ),
   pgswarm_cluster_drill_last_failed: gauge('1 if the last restore drill failed.', 'cluster'),
   ...serverMetricFamilies,
+  ...endpointMetricFamilies,
 } as const satisfies MetricFamilies;
 
 type ClusterSample = MetricSample<keyof typeof clusterMetricFamilies>;
@@ -210,6 +212,7 @@ export function collectClusterSamples(status: ClusterStatus): readonly ClusterSa
     ...offSiteSamples(status),
     ...drillSamples(status),
     ...subscriptionSamples(status),
+    ...(status.endpointStatuses ?? []).flatMap((each) => collectEndpointSamples(cluster, each)),
     ...servers.flatMap((server) => collectServerSamples(cluster, server)),
   ];
 }

@@ -1,6 +1,11 @@
 /** Validation of `spec.roles` and `spec.databases` that the schema cannot express. */
 import { type SpecDraft } from '../spec/draft';
-import { createFieldError, quoteForMessage, type ValidationFinding } from '../spec/findings';
+import {
+  createFieldError,
+  createFieldWarning,
+  quoteForMessage,
+  type ValidationFinding,
+} from '../spec/findings';
 import { DEFAULTS } from '../spec/generated';
 
 /**
@@ -24,6 +29,7 @@ export function checkRolesAndDatabases({
   const { owner = DEFAULTS.postgres.owner, database = DEFAULTS.postgres.database } = postgres ?? {};
   return [
     ...checkNames('spec.roles', roles, { taken: RESERVED_ROLES, first: owner }),
+    ...warnAboutPrivileges({ roles, ...(postgres === undefined ? {} : { postgres }) }),
     ...checkNames('spec.databases', databases, { taken: RESERVED_DATABASES }),
     ...databases.flatMap((each, index) => {
       const other = each?.name === database ? each.owner : undefined;
@@ -43,6 +49,31 @@ export function checkRolesAndDatabases({
     ),
   ];
 }
+
+/**
+ * Returns the fields that give a client access to the server's files. Before PostgreSQL 16, a role
+ * with CREATEROLE can make itself a member of `pg_execute_server_program`.
+ */
+export function listSuperuserFields({ roles = [], postgres }: SpecDraft): readonly string[] {
+  const canEscalate = postgres?.version === 15;
+  return [
+    ...(postgres?.networkSuperuser === undefined ? [] : ['spec.postgres.networkSuperuser']),
+    ...roles.flatMap((role, index) =>
+      canEscalate && role?.attributes?.includes('createrole') === true
+        ? [`spec.roles[${index}].attributes`]
+        : [],
+    ),
+  ];
+}
+
+const warnAboutPrivileges = (spec: SpecDraft): ValidationFinding[] =>
+  listSuperuserFields(spec).map((at) =>
+    createFieldWarning(
+      at,
+      `${at.includes('roles') ? 'in PostgreSQL 15, a role with createrole' : 'a client that logs in as postgres'} can run programs on the server, read the cluster's keys and break replication`,
+      'use a role with fewer privileges if the application allows it, and restrict the login with `postgres.hba`',
+    ),
+  );
 
 interface Names {
   readonly taken: readonly string[];

@@ -1,7 +1,7 @@
 /**
  * Renders `pg_hba.conf`. The first matching line wins (manual: "The pg_hba.conf File"), so the
  * user's lines, which come last, cannot expose the superuser or the replication role to the
- * network.
+ * network. The exception is `postgres` if the spec sets `postgres.networkSuperuser`.
  */
 import { ENDPOINT_ROLE, REPLICATION_ROLE, SUPERUSER_ROLE } from '../names';
 import { type InstanceSettings } from '../protocol';
@@ -27,7 +27,9 @@ export function renderHba(
     ),
     hbaLine('host', 'replication,all', REPLICATION_ROLE, 'all', 'reject'),
     hbaLine('host', 'replication', 'all', 'all', 'reject'),
-    hbaLine('host', 'all', 'postgres', 'all', 'reject'),
+    ...(settings.roles?.some(({ name }) => name === 'postgres') === true
+      ? []
+      : [hbaLine('host', 'all', 'postgres', 'all', 'reject')]),
     ...superuserNetworks.map((net) => hbaLine('host', 'all', SUPERUSER_ROLE, net, 'scram-sha-256')),
     hbaLine('host', 'all', SUPERUSER_ROLE, 'all', 'reject'),
     // This rule does not lock out the endpoints, which connect to PostgreSQL with TLS regardless of

@@ -1,6 +1,7 @@
 /** Rules that report on the declared roles, databases, publications and subscriptions. */
 import {
   MIN_PROTOCOL_FOR_DATABASES,
+  MIN_PROTOCOL_FOR_ROLE_ATTRIBUTES,
   MIN_PROTOCOL_FOR_LOGICAL_REPLICATION,
   type Report,
 } from '../protocol';
@@ -17,13 +18,27 @@ interface Difference {
   readonly sentence: string;
 }
 
+function findUnsupportedFields(
+  { roles = [] }: ClusterView['spec'],
+  protocol: number,
+): string | null {
+  if (protocol < MIN_PROTOCOL_FOR_DATABASES) return '`spec.roles` and `spec.databases`';
+  const isUsed = roles.some(
+    ({ name, attributes }) => attributes !== undefined || name === 'postgres',
+  );
+  return isUsed && protocol < MIN_PROTOCOL_FOR_ROLE_ATTRIBUTES
+    ? '`roles[].attributes` and `postgres.networkSuperuser`'
+    : null;
+}
+
 function findDifference({ spec, primary }: ClusterView): Difference | null {
   const report = primary?.report ?? null;
   if (report === null || report.postgres.state !== 'primary') return null;
   if (spec.roles === undefined && spec.databases === undefined) return null;
   const name = primary?.name ?? '';
-  if ((report.protocol ?? 1) < MIN_PROTOCOL_FOR_DATABASES) {
-    const sentence = `${name} runs an earlier version of pgswarm that does not support \`spec.roles\` and \`spec.databases\`; run: pgswarm upgrade ${spec.cluster}`;
+  const unsupported = findUnsupportedFields(spec, report.protocol ?? 1);
+  if (unsupported !== null) {
+    const sentence = `${name} runs an earlier version of pgswarm that does not support ${unsupported}; run: pgswarm upgrade ${spec.cluster}`;
     return { reason: 'ServersTooOld', sentence };
   }
   const { isDone = false, problem = null } = report.declared ?? {};

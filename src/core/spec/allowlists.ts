@@ -8,6 +8,7 @@ import { type SpecDraft } from './draft';
 import { createFieldError, quoteForMessage, type ValidationFinding } from './findings';
 import { archiveVolumeName } from '../names';
 import { listDeclaredVolumes } from '../storage/checks';
+import { listSuperuserFields } from '../postgres/declared-checks';
 
 /** Allowlists of patterns, with `*` as a wildcard. Null allows everything. */
 export interface SpecAllowlists {
@@ -21,6 +22,10 @@ export interface SpecAllowlists {
    * cluster file and the image can read these secrets.
    */
   readonly secrets: readonly string[];
+  /** Existing networks that endpoints may join. */
+  readonly networks: readonly string[];
+  /** The clusters whose files may give clients superuser access. */
+  readonly superuser: readonly string[];
   /** Ports reserved for the operators on manager nodes. */
   readonly ports: readonly number[];
 }
@@ -34,7 +39,11 @@ export function parseAllowlists(
     images,
     sources,
     secrets,
-  }: Readonly<Partial<Record<'images' | 'sources' | 'secrets', string | undefined>>>,
+    networks,
+    superuser,
+  }: Readonly<
+    Partial<Record<'images' | 'sources' | 'secrets' | 'networks' | 'superuser', string | undefined>>
+  >,
   ports: readonly number[],
 ): SpecAllowlists {
   const listIn = (text = ''): readonly string[] | null => {
@@ -48,6 +57,8 @@ export function parseAllowlists(
     // written for earlier releases have neither, and must keep accepting the same cluster files.
     sharedStorage: /(^|[\s,])(path|driver):/.test(sources ?? '') ? listIn(sources) : null,
     secrets: listIn(secrets) ?? [],
+    networks: listIn(networks) ?? [],
+    superuser: listIn(superuser) ?? [],
     ports,
   };
 }
@@ -100,6 +111,35 @@ export function checkAllowlists(
     ...servers.flatMap((server, index) => taken(`spec.servers[${index}].port`, server?.port)),
     ...taken('spec.endpoint.port', endpoint?.port),
     ...taken('spec.endpoint.readOnlyPort', endpoint?.readOnlyPort),
+  ];
+}
+
+/** Checks the fields that extend access beyond the cluster's own network and database. */
+export function checkAccessAllowlists(
+  spec: SpecDraft,
+  cluster: string,
+  { networks, superuser, secrets }: SpecAllowlists,
+): ValidationFinding[] {
+  const isTrusted = superuser.some((pattern) => matchesPattern(cluster, pattern));
+  return [
+    ...(spec.endpoint?.networks ?? []).flatMap((network, index) =>
+      checkAllowlist(`spec.endpoint.networks[${index}].name`, network?.name, {
+        patterns: networks,
+        option: '--allow-networks',
+      }),
+    ),
+    ...checkSecret(
+      'spec.postgres.networkSuperuser.passwordSecret',
+      spec.postgres?.networkSuperuser?.passwordSecret,
+      secrets,
+    ),
+    ...(isTrusted ? [] : listSuperuserFields(spec)).map((at) =>
+      createFieldError(
+        at,
+        'superuser access is not allowed in cluster files from a Git repository or watched directory',
+        `allow it for this cluster with: pgswarm install --allow-superuser ${cluster}`,
+      ),
+    ),
   ];
 }
 

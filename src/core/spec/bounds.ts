@@ -112,6 +112,27 @@ const STOP_GRACE_PERIOD: Range = {
   defaultValue: '1m',
 };
 
+const DRAIN_TIMEOUT: Range = {
+  minMs: 100,
+  maxMs: 5 * 60_000,
+  tooShort: 'the drain timeout is too short to pause the clients',
+  tooLong: 'the drain timeout is too long and would allow excessive write downtime',
+  defaultValue: '1s',
+};
+
+/** The drain counts toward the switchover timeout, so it must leave time for the shutdown. */
+const checkDrainTimeout =
+  (switchoverTimeout = TIMEOUT.defaultValue): Check =>
+  (at, ms) => {
+    const timeout = parseDuration(switchoverTimeout);
+    const findings = within(DRAIN_TIMEOUT)(at, ms);
+    if (findings.length > 0 || timeout.kind === 'problem' || 2 * ms <= timeout.value) {
+      return findings;
+    }
+    const hint = `set \`spec.switchover.timeout\` to at least ${formatDuration(2 * ms)}`;
+    return [createFieldError(at, 'the drain timeout exceeds half of the switchover timeout', hint)];
+  };
+
 /** Checks the syntax and range of the sizes and durations in a spec. */
 export function checkSpecValueRanges({
   switchover,
@@ -121,6 +142,7 @@ export function checkSpecValueRanges({
   servers,
   update,
   stopGracePeriod,
+  endpoint,
 }: SpecDraft): ValidationFinding[] {
   return [
     ...(servers ?? []).flatMap((server, index) =>
@@ -132,6 +154,11 @@ export function checkSpecValueRanges({
     ),
     ...checkQuantity('spec.switchover.maxLag', switchover?.maxLag, parseSize),
     ...checkDuration('spec.switchover.timeout', switchover?.timeout, within(TIMEOUT)),
+    ...checkDuration(
+      'spec.endpoint.drainTimeout',
+      endpoint?.drainTimeout,
+      checkDrainTimeout(switchover?.timeout),
+    ),
     ...checkQuantity('spec.failover.maxLag', failover?.maxLag, parseSize),
     ...checkDuration('spec.failover.ttl', failover?.ttl, checkLeaseTtl),
     ...checkDuration('spec.failover.delay', failover?.delay, within(DELAY)),

@@ -3,7 +3,7 @@
  * Each check skips missing fields, so that all errors and warnings for an invalid document can be
  * reported together.
  */
-import { checkAllowlists } from './allowlists';
+import { checkAccessAllowlists, checkAllowlists } from './allowlists';
 import { checkHighAvailabilitySpec } from './availability';
 import { checkEndpointSpec } from '../endpoint/checks';
 import { checkBackupSchedules } from '../backup/check-schedules';
@@ -77,7 +77,12 @@ export function checkSpec(
     ...checkEndpointSpec(spec, cluster),
     ...checkRolesAndDatabases(spec),
     ...checkLogicalReplication(spec),
-    ...(context.allowed === undefined ? [] : checkAllowlists(spec, context.allowed)),
+    ...(context.allowed === undefined
+      ? []
+      : [
+          ...checkAllowlists(spec, context.allowed),
+          ...checkAccessAllowlists(spec, cluster ?? '', context.allowed),
+        ]),
   ]);
 }
 

@@ -162,9 +162,12 @@ const ACCESS: Readonly<Record<string, Pick<RoleSpec, 'memberOf' | 'settings' | '
 const NO_ACCESS: (typeof ACCESS)[string] = { memberOf: [], settings: {} };
 
 function declaredObjects(
-  { roles, databases }: PostgresCluster['spec'],
+  { roles: declared, databases, postgres }: PostgresCluster['spec'],
   owner: string,
 ): Pick<Spec, 'roles' | 'databases'> {
+  const superuser = postgres.networkSuperuser;
+  const roles: typeof declared =
+    superuser === undefined ? declared : [...(declared ?? []), { name: 'postgres', ...superuser }];
   return {
     ...(roles === undefined
       ? {}
@@ -231,6 +234,7 @@ function endpointOf(endpoint: NonNullable<PostgresCluster['spec']['endpoint']>):
     pooling,
     maxClients,
     nodes,
+    networks = [],
   } = { ...DEFAULTS.endpoint, ...endpoint };
   return {
     port,
@@ -238,6 +242,18 @@ function endpointOf(endpoint: NonNullable<PostgresCluster['spec']['endpoint']>):
     pooling,
     clientsMax: maxClients,
     ...(nodes === undefined ? {} : { nodes: nodes.map(parseNodeSelector) }),
+    ...(endpoint.drainTimeout === undefined
+      ? {}
+      : { drainTimeoutMs: valueOf(parseDuration(endpoint.drainTimeout)) }),
+    ...(networks.length === 0
+      ? {}
+      : {
+          networks: networks.map(({ name, aliases = [], readOnlyAliases = [] }) => ({
+            name,
+            aliases: aliases.map((alias) => alias.toLowerCase()),
+            readOnlyAliases: readOnlyAliases.map((alias) => alias.toLowerCase()),
+          })),
+        }),
   };
 }
 

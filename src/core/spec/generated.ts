@@ -47,6 +47,15 @@ export interface PostgresCluster {
         [k: string]: string | number | boolean;
       };
       /**
+       * Allows network logins as the superuser `postgres`, subject to `hba`. Use this only for applications that cannot use a different role, because a superuser can read the cluster's keys and break replication.
+       */
+      networkSuperuser?: {
+        /**
+         * Docker secret that contains the password for `postgres`. Changing the secret causes a rolling restart.
+         */
+        passwordSecret: string;
+      };
+      /**
        * Client authentication rules in `pg_hba.conf` format. They replace the default rule and are evaluated in order, after pgswarm's own rules. Passwords always use scram-sha-256.
        *
        * @maxItems 100
@@ -87,6 +96,14 @@ export interface PostgresCluster {
        * Predefined set of privileges. `reader` can read all data, for example for reporting. `dump` can take dumps. `monitor` can view statistics and settings. `replication` is for external subscribers and can copy all data in the cluster.
        */
       access?: 'reader' | 'dump' | 'monitor' | 'replication';
+      /**
+       * Role attributes to grant, as in `CREATE ROLE`. pgswarm revokes an attribute that it granted when you remove it from the list.
+       *
+       * @maxItems 3
+       *
+       * Items: A role attribute.
+       */
+      attributes?: ('createdb' | 'createrole' | 'bypassrls')[];
       /**
        * Roles that this role is a member of.
        *
@@ -302,7 +319,7 @@ export interface PostgresCluster {
       };
     };
     /**
-     * Provides a stable address for clients by running PgBouncer on each server's node and routing connections to the current primary. If omitted, clients connect directly to the servers.
+     * Provides a stable address for clients by running a proxy on each server's node and routing connections to the current primary. If omitted, clients connect directly to the servers.
      */
     endpoint?: {
       /**
@@ -327,6 +344,39 @@ export interface PostgresCluster {
        */
       pooling?: 'none' | 'session' | 'transaction';
       /**
+       * How long a switchover waits for the open transactions of pooled clients. New transactions wait during this time. It must not exceed half of `switchover.timeout`, and has no effect with `pooling: none`.
+       */
+      drainTimeout?: string;
+      /**
+       * Existing overlay networks that the endpoint joins, so that applications can keep their database host name. The endpoint listens on port 5432 on these networks. Changing the list restarts the endpoints one at a time.
+       *
+       * @maxItems 20
+       *
+       * Items: A network and the endpoint's names on it.
+       */
+      networks?: {
+        /**
+         * Name of the overlay network.
+         */
+        name: string;
+        /**
+         * Names that route to the primary. A name is not assigned while another service on the network has it.
+         *
+         * @maxItems 10
+         *
+         * Items: A DNS name.
+         */
+        aliases?: string[];
+        /**
+         * Names that route to the standbys. Requires `readOnlyPort`.
+         *
+         * @maxItems 10
+         *
+         * Items: A DNS name.
+         */
+        readOnlyAliases?: string[];
+      }[];
+      /**
        * Maximum number of client connections to the endpoint on each node. Clients wait if no server connection is available.
        */
       maxClients?: number;
@@ -339,6 +389,14 @@ export interface PostgresCluster {
        * Whether clients must use TLS. With `offered`, TLS is optional. With `required`, unencrypted connections are rejected.
        */
       mode?: 'offered' | 'required';
+      /**
+       * Additional DNS names or IPv4 addresses for the generated certificates, such as the name of a load balancer. Ignored if `secret` is set.
+       *
+       * @maxItems 50
+       *
+       * Items: A DNS name, which may start with `*.`, or an IPv4 address.
+       */
+      names?: string[];
       /**
        * Docker secret that contains your own certificate chain and private key in PEM format. The servers and the endpoint use this certificate instead of the generated ones. Changing the secret causes a rolling restart.
        */
@@ -845,7 +903,7 @@ export const DEFAULTS = {
   subscriptions: { from: { tls: 'offered' } },
   network: { encrypted: false },
   servers: { port: 5432, replication: 'streaming', hotStandby: true, applyDelay: '0s' },
-  endpoint: { port: 6432, pooling: 'session', maxClients: 1000 },
+  endpoint: { port: 6432, pooling: 'session', drainTimeout: '1s', maxClients: 1000 },
   tls: { mode: 'offered' },
   replication: { synchronous: { mode: 'any', durability: 'preferred' } },
   switchover: { maxLag: '16MB', timeout: '10s' },

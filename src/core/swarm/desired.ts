@@ -23,6 +23,7 @@ import {
   type SecretPurpose,
 } from '../names';
 import {
+  type EndpointNetworkSpec,
   type ResourceQuantities,
   type NetworkSpec,
   type ServerSpec,
@@ -119,6 +120,8 @@ export interface DesiredSwarmObjectInputs {
   readonly endpointNodes?: readonly ObservedNode[];
   /** The subnet of the proxy network. Absent unless `pooling` is `none` and the network exists. */
   readonly proxySubnet?: string;
+  /** The entries of `endpoint.networks` that can be applied. */
+  readonly joinedNetworks?: readonly EndpointNetworkSpec[];
   readonly fingerprints: KeyFingerprints;
   /** The server that is initialized first, or null once the cluster has data. */
   readonly first: string | null;

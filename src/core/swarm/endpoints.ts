@@ -23,6 +23,7 @@ import {
   CLUSTER_UID_LABEL,
   type DesiredSwarmObjectInputs,
 } from './desired';
+import { aliasesOf, JOINS_NETWORKS_LABEL } from './joined-networks';
 
 export interface DesiredEndpoints {
   readonly network: DesiredNetwork;
@@ -136,7 +137,11 @@ function serviceOf(
     isEndpoint: true,
     spec: {
       Name: name,
-      Labels: { ...identity, [CLUSTER_UID_LABEL]: around.uid },
+      Labels: {
+        ...identity,
+        [CLUSTER_UID_LABEL]: around.uid,
+        ...(endpoint?.networks === undefined ? {} : { [JOINS_NETWORKS_LABEL]: 'true' }),
+      },
       TaskTemplate: {
         ContainerSpec: {
           Image: spec.image ?? around.image,
@@ -145,7 +150,7 @@ function serviceOf(
           Env: [
             `PGSWARM_CLUSTER=${cluster}`,
             `PGSWARM_ENDPOINT=${kind}`,
-            `PGSWARM_NAMES=${[endpointAlias(cluster, kind), ...names].join(',')}`,
+            `${NAMES}${[endpointAlias(cluster, kind), ...names, ...extraNames(spec, kind)].join(',')}`,
             `PGSWARM_SERVERS=${spec.servers.map((each) => each.name).join(',')}`,
             ...(isProxy ? [`${PROXY_CLIENTS}${endpoint.clientsMax}`] : []),
           ],
@@ -167,6 +172,7 @@ function serviceOf(
           { Target: applicationNetworkName(cluster), Aliases: [endpointAlias(cluster, kind)] },
           { Target: networkName(cluster) },
           ...(around.proxySubnet === undefined ? [] : [{ Target: proxyNetworkName(cluster) }]),
+          ...joinedNetworks(around, kind),
         ],
       },
       Mode: { Replicated: { Replicas: 1 } },
@@ -184,6 +190,39 @@ function serviceOf(
         ],
       },
     },
+  };
+}
+
+/** Further names for PgBouncer's certificate. HAProxy passes the servers' certificates through. */
+function extraNames({ endpoint, tls }: Spec, kind: EndpointKind): readonly string[] {
+  if (endpoint?.pooling === 'none') return [];
+  const aliases = (endpoint?.networks ?? []).flatMap((each) => aliasesOf(each, kind));
+  return [...new Set([...aliases, ...(tls?.names ?? [])])];
+}
+
+const joinedNetworks = (
+  { joinedNetworks: networks = [] }: DesiredSwarmObjectInputs,
+  kind: EndpointKind,
+): DesiredService['spec']['TaskTemplate']['Networks'] =>
+  networks.map((each) => {
+    const Aliases = aliasesOf(each, kind);
+    return { Target: each.name, ...(Aliases.length === 0 ? {} : { Aliases }) };
+  });
+
+/** The names for the certificate. The second one, the node's host name, identifies the endpoint. */
+const NAMES = 'PGSWARM_NAMES=';
+
+/** Returns the kind and node under which an endpoint reports its status. */
+export function identifyEndpoint({ spec }: DesiredService): {
+  readonly kind: EndpointKind;
+  readonly node: string;
+} {
+  const names = environmentOf(spec.TaskTemplate.ContainerSpec).find((each) =>
+    each.startsWith(NAMES),
+  );
+  return {
+    kind: spec.Labels[ENDPOINT_LABEL] === 'ro' ? 'ro' : 'rw',
+    node: names?.split(',')[1] ?? '',
   };
 }
 

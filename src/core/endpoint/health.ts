@@ -1,0 +1,65 @@
+/** Evaluates the status that the endpoints have sent to the primary. */
+import { type ClusterView } from '../situation';
+import { identifyEndpoint } from '../swarm/endpoints';
+import { describeEndpoint, describeLoad, ENDPOINT_GRACE_MS, type EndpointStatus } from './status';
+
+interface Finding {
+  readonly reason: string;
+  readonly message: string;
+}
+
+/** Undefined if the primary is not reporting, or if it or an endpoint predates 0.3.0. */
+export function listEndpointStatuses({
+  primary,
+  desired,
+}: ClusterView): readonly EndpointStatus[] | undefined {
+  const wanted = (desired?.endpoints?.services ?? []).map(identifyEndpoint);
+  // An endpoint that has been removed is still reported for a few seconds.
+  return primary?.report?.endpoints?.filter((each) => wanted.some(isSameEndpoint(each)));
+}
+
+const isSameEndpoint =
+  (one: Pick<EndpointStatus, 'kind' | 'node'>) =>
+  (other: Pick<EndpointStatus, 'kind' | 'node'>): boolean =>
+    one.kind === other.kind && one.node === other.node;
+
+/** Finds an endpoint that cannot serve clients although the primary is running. */
+export function findRoutingProblem(view: ClusterView): Finding | null {
+  const statuses = listEndpointStatuses(view);
+  if (statuses === undefined || view.primary?.asPrimary == null) return null;
+  for (const endpoint of (view.desired?.endpoints?.services ?? []).map(identifyEndpoint)) {
+    const status = statuses.find(isSameEndpoint(endpoint));
+    const subject = describeEndpoint(endpoint);
+    if (status === undefined) {
+      const message = `${subject} is not in contact with ${view.primary.name}`;
+      return { reason: 'EndpointUnreachable', message };
+    }
+    if (status.problem !== undefined) {
+      return {
+        reason: 'NotRouting',
+        message: `${subject} is not serving clients: ${status.problem}`,
+      };
+    }
+  }
+  return null;
+}
+
+/** Warns about endpoints whose clients are waiting for a limit that the user can raise. */
+export function listEndpointWarnings(view: ClusterView): readonly Finding[] {
+  const clientsMax = view.spec.endpoint?.clientsMax ?? Infinity;
+  const messages = (listEndpointStatuses(view) ?? []).flatMap(({ load, ...status }) => {
+    if (load === undefined || status.servers.length === 0) return [];
+    const subject = describeEndpoint(status);
+    if (load.clients >= clientsMax) {
+      return [
+        `The limit of ${clientsMax} clients has been reached at ${subject}. Raise endpoint.maxClients.`,
+      ];
+    }
+    const { waitedMs = 0 } = load;
+    if (waitedMs < ENDPOINT_GRACE_MS) return [];
+    return [
+      `Clients have been waiting for up to ${Math.floor(waitedMs / 1000)} s at ${subject} (${describeLoad(load)}). Raise max_connections or connectionLimit, or reduce the applications' pool sizes.`,
+    ];
+  });
+  return messages.length === 0 ? [] : [{ reason: 'ClientsWaiting', message: messages.join(' ') }];
+}

@@ -1,0 +1,81 @@
+/** The status that endpoints send to the servers, which pass it on to the operator. */
+import { type EndpointKind } from './route';
+
+export interface EndpointLoad {
+  readonly clients: number;
+  /** The clients that are waiting for a server connection. */
+  readonly waiting: number;
+  /** The current wait of the client that has waited longest. Absent for `pooling: none`. */
+  readonly waitedMs?: number;
+  /** The open server connections. */
+  readonly connections: number;
+  /** The limit of `connections`. Absent for `pooling: none`. */
+  readonly connectionsMax?: number;
+}
+
+export interface EndpointStatus {
+  readonly kind: EndpointKind;
+  /** The host name of the endpoint's node. */
+  readonly node: string;
+  /** The servers to which new connections are routed. Empty while clients are paused. */
+  readonly servers: readonly string[];
+  /** Why the endpoint has been unable to serve clients for several seconds, if that is the case. */
+  readonly problem?: string;
+  /** Absent if the last measurement is stale. */
+  readonly load?: EndpointLoad;
+}
+
+/** Another PgBouncer, to which cancel requests for its clients are forwarded. */
+export interface PoolerPeer {
+  readonly id: number;
+  readonly address: string;
+  readonly port: number;
+}
+
+export interface EndpointAnnouncement extends EndpointStatus {
+  readonly peer?: PoolerPeer;
+}
+
+/** What an endpoint needs to know about the other endpoints. */
+export interface EndpointNeighbors {
+  /** The endpoints of the same kind, including the one that asks. */
+  readonly peers: readonly PoolerPeer[];
+  /** The connections that all endpoints of the other kind hold on the responding server. */
+  readonly sharedConnections: number;
+}
+
+/** A pause or a slow response is not reported as a problem until it has lasted this long. */
+export const ENDPOINT_GRACE_MS = 5000;
+
+export function describeNeighbors(
+  all: readonly EndpointAnnouncement[],
+  kind: EndpointKind,
+  server: string,
+): EndpointNeighbors {
+  const peers = all.flatMap((each) => (each.kind === kind ? (each.peer ?? []) : []));
+  return {
+    peers: peers.toSorted((a, b) => a.id - b.id),
+    sharedConnections: all
+      .filter((each) => each.kind !== kind && each.servers.includes(server))
+      .reduce((sum, { load }) => sum + (load?.connections ?? 0), 0),
+  };
+}
+
+export const describeEndpoint = ({ kind, node }: Pick<EndpointStatus, 'kind' | 'node'>): string =>
+  `the ${kind === 'ro' ? 'read-only ' : ''}endpoint on ${node}`;
+
+/** Formats the load, as in `45 clients, 3 waiting, 42 of 42 server connections`. */
+export function describeLoad({
+  clients,
+  waiting,
+  connections,
+  connectionsMax,
+}: EndpointLoad): string {
+  return [
+    `${clients} ${clients === 1 ? 'client' : 'clients'}`,
+    ...(waiting === 0 ? [] : [`${waiting} waiting`]),
+    ...(connectionsMax === undefined
+      ? []
+      : [`${connections} of ${connectionsMax} server connections`]),
+  ].join(', ');
+}

@@ -1,0 +1,68 @@
+/** Measures the endpoint's program periodically, and builds the status that the servers receive. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ignoreAbortError } from '../adapters/abort';
+import { type Log } from '../adapters/log';
+import { ENDPOINT_GRACE_MS, type EndpointLoad, type EndpointStatus } from '../core/endpoint/status';
+import { errorMessage } from '../core/errors';
+import { type EndpointProgram } from './program';
+
+type MonitoredProgram = Pick<
+  EndpointProgram,
+  'name' | 'measure' | 'measureEveryMs' | 'appliedRoute'
+>;
+
+export class StatusMonitor {
+  readonly #program: MonitoredProgram;
+  readonly #log: Log;
+  #load: EndpointLoad | null = null;
+  #measuredAtMs = performance.now();
+  #openAtMs = performance.now();
+  #failure: string | null = null;
+  #isWaitLogged = false;
+
+  constructor(program: MonitoredProgram, log: Log) {
+    this.#program = program;
+    this.#log = log;
+  }
+
+  async run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      await this.measure();
+      await sleep(this.#program.measureEveryMs, undefined, { signal }).catch(ignoreAbortError);
+    }
+  }
+
+  async measure(): Promise<void> {
+    const { name } = this.#program;
+    try {
+      this.#load = await this.#program.measure();
+      this.#measuredAtMs = performance.now();
+      if (this.#program.appliedRoute?.kind === 'open') this.#openAtMs = this.#measuredAtMs;
+      this.#failure = null;
+      const isWaiting = (this.#load.waitedMs ?? 0) >= ENDPOINT_GRACE_MS;
+      if (isWaiting && !this.#isWaitLogged) {
+        this.#log.warn('Clients are waiting for a server connection', { ...this.#load });
+      }
+      this.#isWaitLogged = isWaiting;
+    } catch (thrown) {
+      const error = errorMessage(thrown);
+      if (error !== this.#failure) this.#log.error(`Could not query ${name}; retrying`, { error });
+      this.#failure = error;
+    }
+  }
+
+  status(): Omit<EndpointStatus, 'kind' | 'node'> {
+    const { name, appliedRoute: route } = this.#program;
+    const servers = route?.kind === 'open' ? route.to.map(({ server }) => server) : [];
+    const nowMs = performance.now();
+    if (nowMs - this.#measuredAtMs > ENDPOINT_GRACE_MS) {
+      return { servers, problem: `${name} is not responding` };
+    }
+    const load = this.#load === null ? {} : { load: this.#load };
+    if (route?.kind === 'open' || nowMs - this.#openAtMs <= ENDPOINT_GRACE_MS) {
+      return { servers, ...load };
+    }
+    const problem = route?.because ?? `could not apply the route to ${name}`;
+    return { servers, problem, ...load };
+  }
+}

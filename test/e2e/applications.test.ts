@@ -1,0 +1,120 @@
+/** Tests the settings that let an existing application keep its host name and login. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { Client } from 'pg';
+import { productImage } from '../lab/images';
+import { eventually } from '../support/eventually';
+import { describeInTurn } from '../support/turns';
+import { queryOnce } from './clients-writing';
+import { Deployment } from './deployment';
+
+const CLUSTER = 'orders';
+const NETWORK = 'shop-backend';
+const OLD_SERVICE = 'shop-postgres';
+const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
+
+describeInTurn(5, 'an application that moves to pgswarm', function () {
+  this.timeout(600_000);
+  let deployment: Deployment;
+  let uri: string;
+
+  async function declare(primary: string, ...options: readonly string[]): Promise<void> {
+    const text = `${PAIR.replace(/^( {2}primary: ).*$/m, `$1${primary}`).replace(
+      /^ {2}postgres:.*\n( {4}.*\n)*/m,
+      '  postgres: { version: 17, networkSuperuser: { passwordSecret: shop-password } }\n',
+    )}  endpoint:
+    pooling: transaction
+    drainTimeout: 20s
+    networks: [{ name: ${NETWORK}, aliases: [db] }]
+  switchover: { timeout: 40s }
+  tls: { mode: required }
+  roles: [{ name: shop, attributes: [createdb] }]
+`;
+    await deployment.mustPgswarm('apply', '-f', deployment.file('a.yaml', text), ...options);
+  }
+
+  const untilEndpointReason = async (expected: string): Promise<unknown> =>
+    await deployment.until(CLUSTER, expected, ({ conditions }) =>
+      conditions.some(({ type, reason }) => type === 'EndpointReady' && reason === expected),
+    );
+
+  before(async function () {
+    this.timeout(900_000);
+    deployment = await Deployment.open();
+    await deployment.secret('shop-password', 'old-password');
+    await deployment.docker(['network', 'create', '--driver=overlay', '--attachable', NETWORK]);
+    await deployment.docker([
+      ...['service', 'create', '--detach', '--no-resolve-image', '--replicas=0'],
+      ...[`--name=${OLD_SERVICE}`, `--network=name=${NETWORK},alias=db`, productImage],
+    ]);
+    await declare('pg1');
+  });
+
+  afterEach(async function () {
+    if (this.currentTest?.isFailed() === true) await deployment.keepLogs(CLUSTER, 'applications');
+  });
+
+  after(async () => {
+    await deployment.clear();
+    const services = await deployment.docker(['service', 'ls', '--format={{.Name}}']);
+    if (services.includes(OLD_SERVICE)) await deployment.docker(['service', 'rm', OLD_SERVICE]);
+    await eventually(async () => await deployment.docker(['network', 'rm', NETWORK]));
+  });
+
+  it('gets its old host name only after the old service is removed', async () => {
+    await untilEndpointReason('AliasInUse');
+    await deployment.docker(['service', 'rm', OLD_SERVICE]);
+    await deployment.ready(CLUSTER, 'pg1');
+    const output = await eventually(
+      async () =>
+        await deployment.docker([
+          ...['run', '--rm', `--network=${NETWORK}`, '--entrypoint=psql', productImage],
+          ...['postgresql://postgres:old-password@db/app', '-Atc', 'select current_user'],
+        ]),
+    );
+    expect(output.trim()).to.equal('postgres');
+  });
+
+  it('connects with the printed URI, and can create a database', async () => {
+    const ca = deployment.file('ca.pem', await deployment.mustPgswarm('connect', CLUSTER, '--ca'));
+    const options = ['--as=shop', '--with-password', `--ca-file=${ca}`];
+    uri = (await deployment.mustPgswarm('connect', CLUSTER, ...options)).trim();
+    await eventually(async () => await queryOnce(uri, 'select 1'));
+    await queryOnce(uri, 'create database shop');
+    uri = uri.replace('/app?', '/shop?');
+    expect(await queryOnce(uri, 'select current_database() as name')).to.deep.equal([
+      { name: 'shop' },
+    ]);
+  });
+
+  it('commits a transaction that lasts longer than the lease during a switchover', async () => {
+    const client = new Client(uri);
+    await client.connect();
+    try {
+      await client.query('begin; create table migrated as select 1 as n');
+      await deployment.until(CLUSTER, 'the client in the status', ({ endpointStatuses = [] }) =>
+        endpointStatuses.some(({ load }) => load?.clients === 1 && load.connections > 0),
+      );
+      await declare('pg2');
+      await deployment.untilLogged('pgswarm-orders-pg1_rw', /pg1 is about to stop/);
+      await client.query('select pg_sleep(7); commit');
+      await deployment.ready(CLUSTER, 'pg2');
+      expect((await client.query('table migrated')).rows).to.deep.equal([{ n: 1 }]);
+    } finally {
+      await client.end();
+    }
+  });
+
+  it('is reported as not served while PgBouncer hangs', async () => {
+    const signal = async (name: string): Promise<unknown> =>
+      await deployment.inside('pgswarm-orders-pg1_rw', [
+        ...['sh', '-c'],
+        `kill -${name} $(grep -lx pgbouncer /proc/[0-9]*/comm | cut -d/ -f3)`,
+      ]);
+    await signal('STOP');
+    await untilEndpointReason('NotRouting').finally(async () => await signal('CONT'));
+    await deployment.ready(CLUSTER, 'pg2');
+    expect(await deployment.mustPgswarm('logs', CLUSTER)).to.include('Routing client connections');
+  });
+});
