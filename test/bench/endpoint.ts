@@ -13,11 +13,13 @@ import { Writer } from '../support/writer';
 import { useRealtimePriority } from './realtime-priority';
 import { Installation } from './installation';
 import { ManagedPair } from './managed-pair';
+import { compareProxyThroughput } from './proxy-throughput';
 import { summarise } from './statistics';
 import { table } from './table';
 
 interface Options {
   readonly lab?: string;
+  readonly throughput?: true;
   readonly n: number;
   readonly clients: number;
   readonly pause: number;
@@ -42,7 +44,8 @@ const WAIT_MAX_MS = 60_000;
 
 const program = new Command('bench:endpoint')
   .option('--lab <name>', 'use this lab, with its operator, and leave it up')
-  .option('-n <count>', 'changes of the primary', Number, 20)
+  .option('--throughput', 'instead compare the throughput of pooling: none with a plain HAProxy')
+  .option('-n <count>', 'changes of the primary, or rounds of --throughput', Number, 20)
   .option('--clients <count>', 'number of endpoint clients', Number, 16)
   .option('--pause <ms>', "pause between each client's inserts", Number, 50)
   .addOption(
@@ -67,7 +70,11 @@ async function main(options: Options): Promise<void> {
       ? await Installation.create(OWN_LAB, options.image)
       : await Installation.find(options.lab);
   try {
-    console.log(report(await measure(installation, options)));
+    console.log(
+      options.throughput === true
+        ? await compareProxyThroughput(installation.lab.name, options.n)
+        : report(await measure(installation, options)),
+    );
   } finally {
     if (options.lab === undefined) await installation.lab.down();
   }
