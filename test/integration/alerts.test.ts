@@ -154,7 +154,15 @@ const rows: readonly Row[] = [
   {
     alert: 'PgswarmClientsWaiting',
     says: 'orders: clients are waiting for a server connection',
-    world: { 'pgswarm_endpoint_wait_seconds{cluster="orders",node="n1",kind="rw"}': '30x40' },
+    world: {
+      'pgswarm_endpoint_wait_seconds{cluster="orders",endpoint_node="n1",kind="rw"}': '30x40',
+    },
+  },
+  {
+    ...{ alert: 'PgswarmClientsWaiting', says: null, name: 'for short waits' },
+    world: {
+      'pgswarm_endpoint_wait_seconds{cluster="orders",endpoint_node="n1",kind="rw"}': '4x40',
+    },
   },
   {
     ...{ alert: 'PgswarmReplicationLag', says: 'orders: pg2 is 128MiB behind', ...PG2 },

@@ -25,5 +25,7 @@ export function alertRules(): readonly AlertRule[] {
 
 /** Lists the distinct metric names that occur in a text. */
 export const metricsNamedIn = (text: string): readonly string[] => [
-  ...new Set(text.match(/\b(?:pgswarm_(?:cluster|server|operator|instance)|process|nodejs)_\w+/g)),
+  ...new Set(
+    text.match(/\b(?:pgswarm_(?:cluster|server|endpoint|operator|instance)|process|nodejs)_\w+/g),
+  ),
 ];

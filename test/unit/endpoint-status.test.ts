@@ -162,7 +162,7 @@ describe('endpoint status', () => {
         statusWith(on('n1'), { kind: 'rw', node: 'n2', servers: [] }),
       )
         .filter(({ name }) => name.startsWith('pgswarm_endpoint_'))
-        .map(({ name, labels, value }) => `${name} ${labels['node']} ${value}`);
+        .map(({ name, labels, value }) => `${name} ${labels['endpoint_node']} ${value}`);
       expect(samples).to.deep.equal([
         'pgswarm_endpoint_clients n1 45',
         'pgswarm_endpoint_clients_waiting n1 3',

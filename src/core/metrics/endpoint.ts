@@ -8,7 +8,8 @@ import {
   type MetricSample,
 } from './family';
 
-const LABELS = ['cluster', 'node', 'kind'];
+/** The scrape configuration already uses the label `node` for the operator's node. */
+const LABELS = ['cluster', 'endpoint_node', 'kind'];
 
 export const endpointMetricFamilies = {
   pgswarm_endpoint_clients: gauge('Number of clients connected to the endpoint.', ...LABELS),
@@ -37,7 +38,7 @@ export const collectEndpointSamples = (
   load === undefined
     ? []
     : buildMetricSamples(
-        { cluster, node, kind },
+        { cluster, endpoint_node: node, kind },
         {
           pgswarm_endpoint_clients: load.clients,
           pgswarm_endpoint_clients_waiting: load.waiting,
