@@ -49,6 +49,7 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     "pgswarm psql orders --superuser -- -c 'CREATE EXTENSION pg_stat_statements'",
     "pgswarm psql orders --role ro -- -c 'SELECT now()'",
     "pgswarm psql orders -- -c 'SELECT slot_name, active, pg_size_pretty(pg_current_wal_lsn() - restart_lsn) FROM pg_replication_slots'",
+    "pgswarm psql orders --superuser -- -c 'select datname, usename, state, count(*) from pg_stat_activity group by 1, 2, 3'",
     'pgswarm simulate orders --lose n1',
     'pgswarm simulate orders --lose n1,n2',
     'pgswarm simulate orders --lose server:pg1',

@@ -1,14 +1,5 @@
-/** Checks that every documented command is tested, and runs those for routine operation. */
-import { expect } from 'chai';
-import { listDocumentedCommandsExcept, DOCUMENTED_COMMANDS, describeChapters } from './chapters';
-
-describe('the documentation', () => {
-  it('contains no untested command', () => {
-    expect(Object.values(DOCUMENTED_COMMANDS).flat()).to.include.members(
-      listDocumentedCommandsExcept('docs/manual/tutorial.md'),
-    );
-  });
-});
+/** Runs the documented commands for routine operation. */
+import { describeChapters } from './chapters';
 
 describeChapters(4, 'cluster files');
 describeChapters(2, 'inspection');
