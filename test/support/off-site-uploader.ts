@@ -240,7 +240,9 @@ export class Uploader {
   }
 
   /** Exchanges heartbeats until the report satisfies the predicate. */
-  async until(isExpected: (report: OffSiteReport) => boolean): Promise<OffSiteReport> {
+  async until(
+    isExpected: (report: OffSiteReport, askedAtMs: number) => boolean,
+  ): Promise<OffSiteReport> {
     for (const endsAtMs = performance.now() + 20_000; ;) {
       const { clusterUid, primary, keep } = this;
       this.#copies!.follow({
@@ -254,8 +256,9 @@ export class Uploader {
         },
         postgres: { state: 'unknown' },
       });
+      const askedAtMs = performance.now();
       const report = this.#copies!.report().remote!;
-      if (isExpected(report)) return report;
+      if (isExpected(report, askedAtMs)) return report;
       if (performance.now() > endsAtMs) throw new Error(`timed out: ${JSON.stringify(report)}`);
       await sleep(5);
     }
@@ -268,8 +271,9 @@ export class Uploader {
   /** Waits for a listing that starts after this call. */
   async untilListed(): Promise<OffSiteReport> {
     const calledAtMs = performance.now();
+    // Reading the clock after the report would make a listing look newer if the process stalls.
     return await this.until(
-      ({ store }) => performance.now() - (store?.listingAgeMs ?? Infinity) > calledAtMs + 10,
+      ({ store }, askedAtMs) => askedAtMs - (store?.listingAgeMs ?? Infinity) > calledAtMs + 10,
     );
   }
 
