@@ -45,7 +45,7 @@ export interface PoolerOptions {
 
 /** The path of the PgBouncer executable on Debian and Ubuntu. */
 const PROGRAM = '/usr/sbin/pgbouncer';
-const RETRY_MS = 5;
+const RETRY_MS = 100;
 const DRAIN_POLL_MS = 2;
 /** Grace period for open transactions at shutdown. */
 const SHUTDOWN_GRACE_MS = 8000;
@@ -191,8 +191,16 @@ export class Pooler implements EndpointProgram {
     if (text === this.#loaded) return;
     this.#loaded = '';
     if (hba !== undefined) await writeAtomically(this.#machine.files.hba, `${hba}\n`);
-    await writeAtomically(settingsFile(this.#machine), settings);
+    // PgBouncer stops reading at the first invalid line, but versions up to 1.24 still report
+    // success. An unused setting on the last line shows whether the whole file was read.
+    const marker = `pgswarm-${randomBytes(8).toString('hex')}`;
+    await writeAtomically(settingsFile(this.#machine), `${settings}syslog_ident = ${marker}\n`);
     await this.#console.query('RELOAD');
+    const { rows } = await this.#console.query<{ value: string | null }>('SHOW CONFIG');
+    if (!rows.some(({ value }) => value === marker)) {
+      const message = 'PgBouncer rejected the configuration; its log shows the invalid line';
+      throw new OperatingError('transient', 'ProgramFailed', message);
+    }
     this.#loaded = text;
   }
 
@@ -228,6 +236,8 @@ export class Pooler implements EndpointProgram {
         });
         if (route.kind === 'open') this.#options.onDrained();
       } catch (error) {
+        // Part of the change may have been applied, so no route is known to be in effect.
+        this.#applied = null;
         this.#options.log.error('Could not update the PgBouncer routing configuration; retrying', {
           route: route.kind,
           error: errorMessage(error),

@@ -88,6 +88,16 @@ describe('a pooling endpoint', () => {
     expect(backends()).to.equal(BUDGET);
   });
 
+  it('does not report a route whose configuration PgBouncer rejected', async () => {
+    const pooler = await start();
+    const settings = { ...report.settings, pooling: 'invalid' as never };
+    await pooler.send({ route: { kind: 'open', to: [{ ...report, server: 'pg2', settings }] } });
+    await eventually(async () => expect((await pooler.send()).servers).to.deep.equal([]));
+    await route(pooler, {});
+    const { rows } = await (await connect(pooler, 'one')).query('select current_user');
+    expect(rows).to.deep.equal([{ current_user: 'web' }]);
+  });
+
   it('serves other databases while the first one is full, within the budget', async () => {
     const pooler = await start();
     const served = await occupy(pooler, 'one', 20);
