@@ -34,7 +34,7 @@ const DRAIN_TIMEOUT_MS = 1000;
 interface LastRequest {
   readonly atMs: number;
   readonly isHeld: boolean;
-  readonly status: EndpointAnnouncement | undefined;
+  readonly status: EndpointRouteRequest['status'];
 }
 
 export class EndpointCoordinator implements EndpointRoutingPort {
@@ -64,7 +64,11 @@ export class EndpointCoordinator implements EndpointRoutingPort {
     { endpoint, known, isHeld, status }: EndpointRouteRequest,
     signal: AbortSignal,
   ): Promise<EndpointRouteResponse> {
-    const isNewlyDrained = isHeld && this.#lastRequests.get(endpoint)?.isHeld !== true;
+    const previous = this.#lastRequests.get(endpoint);
+    const isNewlyDrained = isHeld && previous?.isHeld !== true;
+    if (status === null && previous?.status !== null) {
+      this.#log.warn('Ignoring a malformed endpoint status', { endpoint });
+    }
     this.#lastRequests.set(endpoint, { atMs: performance.now(), isHeld, status });
     // Wake `drainAndRun` only when an endpoint finishes draining, because that is the event it is
     // waiting for.
@@ -72,7 +76,7 @@ export class EndpointCoordinator implements EndpointRoutingPort {
     if (known === this.#snapshot().digest) await this.#waitForChange(signal);
     const { report, digest } = this.#snapshot();
     if (report !== null) {
-      if (status === undefined) return { report, digest };
+      if (status == null) return { report, digest };
       const neighbors = describeNeighbors(this.#announcements(), status.kind, report.server);
       return { report, digest, neighbors };
     }

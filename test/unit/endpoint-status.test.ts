@@ -100,6 +100,13 @@ describe('endpoint status', () => {
       expect(coordinator.report()).to.deep.equal({});
     });
 
+    it('still covers the other endpoints if one sends a malformed status', async () => {
+      await poll('new', on('n1'));
+      const request = { endpoint: 'broken', known: null, isHeld: false, status: null };
+      await coordinator.answer(request, new AbortController().signal);
+      expect(coordinator.report()).to.deep.equal({ endpoints: [on('n1')] });
+    });
+
     it('tells an endpoint about its peers and the connections of the other kind', async () => {
       const peer = (id: number) => ({ id, address: `10.0.0.${id}`, port: 5432 });
       await poll('a', on('n1', { peer: peer(7) }));

@@ -10,7 +10,7 @@ type Fields = Readonly<Record<string, unknown>>;
 const isText = (value: unknown): boolean => typeof value === 'string' && value.length <= 1000;
 const isCount = (value: unknown): boolean => Number.isSafeInteger(value);
 
-/** Returns null if the status is absent or malformed. */
+/** Returns null if the status is malformed. */
 export function parseEndpointAnnouncement(value: unknown): EndpointAnnouncement | null {
   const { kind, node, servers, problem = '', load, peer } = (value ?? {}) as Fields;
   const isValid =

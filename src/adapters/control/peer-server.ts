@@ -88,8 +88,8 @@ export interface EndpointRouteRequest {
   readonly known: string | null;
   /** Whether the endpoint has no open transaction on this server and will not start one. */
   readonly isHeld: boolean;
-  /** Absent if the endpoint predates 0.3.0. */
-  readonly status?: EndpointAnnouncement;
+  /** Absent if the endpoint predates 0.3.0, and null if it is malformed. */
+  readonly status?: EndpointAnnouncement | null;
 }
 
 export interface EndpointRouteResponse {
@@ -184,12 +184,12 @@ async function handleEndpointRequest(
     );
   }
   const endpoint = requireStringField(payload, 'endpoint');
-  const status = parseEndpointAnnouncement(payload['status']);
+  const { status } = payload;
   const routeRequest = {
     endpoint,
     known: isString(known) ? known : null,
     isHeld: isHeld === true,
-    ...(status === null ? {} : { status }),
+    ...(status === undefined ? {} : { status: parseEndpointAnnouncement(status) }),
   };
   return jsonResponse(await endpoints.answer(routeRequest, signal));
 }
