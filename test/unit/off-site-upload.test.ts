@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { restore, spy, stub } from 'sinon';
@@ -526,6 +527,9 @@ describe('off-site uploads', () => {
         server.start(store, [NEW_KEY, KEY]);
         const interrupted = await server.until(({ problem }) => problem !== null);
         expect(interrupted.store?.oldKeyItems).to.be.above(0);
+        // Let pending requests fail. A late PUT would leave a second copy, which is never deleted.
+        server.stop();
+        await nextTurn();
         server.start(store, [NEW_KEY, KEY]);
         store.refuse('remove');
         await server.until((report) => report.store?.oldKeyItems === 0);
