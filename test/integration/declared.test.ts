@@ -171,6 +171,29 @@ describe('declared roles and databases', () => {
     expect(await change(2, false)).to.deep.equal({ problem: null, passwordsChanged: ['clerk'] });
   });
 
+  it("apply a role's NOLOGIN and database settings to its second login", async () => {
+    const reconcile = async (): Promise<string> => {
+      const rotations = { teller: { number: 1, isOverlapping: true } };
+      expect((await ensureLoginRoles(server.address, rotations, () => 'x')).problem).to.equal(null);
+      return server.sql("select rolcanlogin from pg_roles where rolname = 'teller_2'");
+    };
+    server.sql('create role teller login');
+    server.sql('alter role teller in database sales set search_path = s, public');
+    expect(await reconcile()).to.equal('t');
+    expect(
+      server.sql(`
+        select datname, setconfig from pg_db_role_setting join pg_database d on d.oid = setdatabase
+          where setrole = 'teller_2'::regrole`),
+    ).to.equal('sales|{"search_path=s, public"}');
+    server.sql('alter role teller nologin');
+    expect(await reconcile()).to.equal('f');
+    server.sql('alter role teller login');
+    expect(await reconcile()).to.equal('t');
+    // Earlier releases left no marker, and ignored NOLOGIN on the base role.
+    server.sql('alter role teller_2 reset pgswarm.login_blocked; alter role teller nologin');
+    expect(await reconcile()).to.equal('t');
+  });
+
   it('give the second login the REPLICATION attribute only while its role has it', async () => {
     server.sql('create role feeder login');
     for (const [attribute, expected] of [

@@ -194,6 +194,25 @@ describe('the web UI in a browser', function () {
     ]);
   });
 
+  it('shows the load of each endpoint, and never shows an unknown load as zero', async () => {
+    const load = { clients: 45, waiting: 3, connections: 42 };
+    served.say = () =>
+      changed({
+        endpointStatuses: [
+          { kind: 'rw', node: 'n1', servers: ['pg1'], load: { ...load, connectionsMax: 42 } },
+          { kind: 'ro', node: 'n1', servers: ['pg2'], load },
+          { kind: 'rw', node: 'n2', servers: [], problem: 'PgBouncer is not responding' },
+        ],
+      });
+    await open();
+    await shows('45 connected');
+    expect(await texts('.endpoint-load')).to.deep.equal([
+      'n1: 45 connected, 3 waiting, 42 of 42 server connections',
+      'n1 (read-only): 45 connected, 3 waiting',
+      'n2: the number of clients is unknown',
+    ]);
+  });
+
   it('collapses healthy conditions, and keeps them expanded once opened', async () => {
     await open();
     expect(await inPage('document.body.innerText')).not.to.include('WAL archived');

@@ -3,6 +3,9 @@ import { expect } from 'chai';
 import { type ObservedRole } from '../../src/core/postgres/declared';
 import { planLoginChange, type LoginRotation } from '../../src/core/postgres/logins';
 
+const IDENTITY = ['role=web', 'pgswarm.login_of=web', 'pgswarm.login_number=1'];
+const OWN = [...IDENTITY, 'pgswarm.login_blocked=off'];
+
 const role = (name: string, settings: readonly string[]): ObservedRole => ({
   name,
   canLogin: true,
@@ -18,7 +21,7 @@ function statementsFor(
 ): readonly string[] {
   const observed = [
     role('web', ['pgswarm.login_number=2', ...base]),
-    role('web_2', ['role=web', 'pgswarm.login_of=web', 'pgswarm.login_number=1', ...second]),
+    role('web_2', [...OWN, ...second]),
   ];
   return planLoginChange('web', login, { observed, verifier: () => 'unused' }).statements;
 }
@@ -44,7 +47,6 @@ for (const [title, login] of Object.entries({
 }
 
 describe('the second login', () => {
-  const OWN = ['role=web', 'pgswarm.login_of=web', 'pgswarm.login_number=1'];
   const plan = (base: Partial<ObservedRole>, second: Partial<ObservedRole>): readonly string[] => {
     const observed = [
       { ...role('web', []), ...base },
@@ -65,9 +67,16 @@ describe('the second login', () => {
 
   it("follows the base role's NOLOGIN, but stays disabled if a user disabled it directly", () => {
     expect(plan({ canLogin: false }, {})[0]).to.equal('alter role "web_2" nologin');
-    const blocked = { canLogin: false, settings: [...OWN, 'pgswarm.login_blocked=on'] };
+    const blocked = { canLogin: false, settings: [...IDENTITY, 'pgswarm.login_blocked=on'] };
     expect(plan({ canLogin: false }, blocked)).to.deep.equal([]);
     expect(plan({}, blocked)[0]).to.equal('alter role "web_2" login');
     expect(plan({}, { canLogin: false })).to.deep.equal([]);
+  });
+
+  it('stays enabled if its base role was set to NOLOGIN under an earlier release', () => {
+    expect(plan({ canLogin: false }, { settings: IDENTITY })).to.deep.equal([]);
+    expect(plan({}, { settings: IDENTITY })).to.deep.equal([
+      `alter role "web_2" set "pgswarm"."login_blocked" = 'off'`,
+    ]);
   });
 });

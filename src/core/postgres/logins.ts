@@ -26,7 +26,10 @@ const SECOND = '_2';
  */
 export const BASE_ROLE_SETTING = 'pgswarm.login_of';
 export const ROTATION_NUMBER_SETTING = 'pgswarm.login_number';
-/** Marks a second login that was set to NOLOGIN because its base role is NOLOGIN. */
+/**
+ * `on` if a second login was set to NOLOGIN because its base role is NOLOGIN, and otherwise `off`.
+ * Absent on logins that were created before 0.3.0.
+ */
 const BLOCKED_SETTING = 'pgswarm.login_blocked';
 
 export const secondLoginName = (role: string): string => `${role}${SECOND}`;
@@ -132,6 +135,9 @@ function enableLoginStatements(
 /**
  * Applies the base role's NOLOGIN to the second login. A login that a user has disabled directly
  * stays disabled. `login` is undefined if the same transaction enables the login.
+ *
+ * Before 0.3.0, NOLOGIN could be used to retire only the base role's password. An existing second
+ * login therefore follows the attribute only after the base role has been seen with LOGIN.
  */
 function syncLoginStatements(
   base: ObservedRole,
@@ -139,14 +145,14 @@ function syncLoginStatements(
   login: ObservedRole | undefined,
 ): readonly string[] {
   const alter = `alter role ${quoteSqlIdentifier(name)}`;
-  if (!base.canLogin) {
-    return login?.canLogin === false
-      ? []
-      : [`${alter} nologin`, buildRoleSettingStatement(name, BLOCKED_SETTING, 'on')];
+  const blocked = login === undefined ? undefined : valueOf(login, BLOCKED_SETTING);
+  if (base.canLogin) {
+    if (blocked === 'off') return [];
+    const mark = buildRoleSettingStatement(name, BLOCKED_SETTING, 'off');
+    return blocked === 'on' ? [`${alter} login`, mark] : [mark];
   }
-  return login === undefined || valueOf(login, BLOCKED_SETTING) === undefined
-    ? []
-    : [`${alter} login`, buildResetRoleSettingStatement(name, BLOCKED_SETTING)];
+  if (login !== undefined && (!login.canLogin || blocked === undefined)) return [];
+  return [`${alter} nologin`, buildRoleSettingStatement(name, BLOCKED_SETTING, 'on')];
 }
 
 /**
