@@ -292,12 +292,12 @@ const TEXTS = [
       'spec.postgres.parameters.autovacuum_naptime: value "0" is out of range for autovacuum_naptime → use a value from 1s to 2147483s',
       'spec.postgres.parameters.checkpoint_timeout: invalid value "5m" for checkpoint_timeout: unknown unit m → use 5min',
       'spec.postgres.parameters.huge_pages: invalid value "maybe" for huge_pages → use one of off, on, try',
-      'spec.postgres.parameters.io_method: PostgreSQL 17 has no parameter io_method → remove this parameter, which exists only in PostgreSQL 18',
       'spec.postgres.parameters.jit: jit requires a Boolean value → use on or off',
       'spec.postgres.parameters.max_connections: invalid value "10MB" for max_connections: this parameter does not accept a unit → use 10',
       "spec.postgres.parameters.port: port is managed by pgswarm: PostgreSQL always listens on port 5432 inside its container → set the server's `port` under `spec.servers`",
       'spec.postgres.parameters.shared_buffers: invalid value "64mb" for shared_buffers: unknown unit mb → use 64MB',
       'spec.postgres.parameters.work_men: PostgreSQL 17 has no parameter work_men → did you mean work_mem?',
+      'spec.postgres.parameters.io_method: PostgreSQL 17 has no parameter io_method → remove this parameter, which exists only in PostgreSQL 18',
     ],
   },
   {
@@ -330,6 +330,18 @@ describe('documents', () => {
     expect(
       validateDocument(warned.document, [{ cluster: 'b', subnet: '10.0.0.0/16' }]).spec,
     ).to.equal(null);
+  });
+
+  it('warns about parameters that depend on the minor release or on Docker', () => {
+    const severities = (version: number, parameter: string): readonly string[] =>
+      findingsOf(HEAD + SPEC.replace('17 }', `${version}, parameters: { ${parameter} } }`)).map(
+        ({ severity }) => severity,
+      );
+    expect(severities(15, 'output_plugin_libraries: wal2json')).to.deep.equal([]);
+    expect(severities(15, 'transaction_timeout: 1s')).to.deep.equal(['warning']);
+    expect(severities(17, 'old_snapshot_threshold: 1')).to.deep.equal(['error']);
+    expect(severities(18, 'io_method: IO_URING')).to.deep.equal(['warning']);
+    expect(severities(18, 'io_method: worker')).to.deep.equal([]);
   });
 
   it('limits the number of reported errors', () => {

@@ -97,7 +97,7 @@ function checkParameter(
 ): ParameterProblem | null {
   const all = Object.hasOwn(forms, name) ? (forms[name] ?? []) : [];
   const form = all.find(({ versions }) => versions.includes(version));
-  if (form !== undefined) return checkValue(name, text, form);
+  if (form !== undefined) return checkValue(name, text, form) ?? checkContainerSupport(name, text);
   if (OLD_NAMES.includes(name)) return null;
   const message = `PostgreSQL ${version} has no parameter ${name}`;
   const others = all.flatMap(({ versions }) => versions);
@@ -105,12 +105,23 @@ function checkParameter(
     return {
       message,
       hint: `remove this parameter, which exists only in PostgreSQL ${others.join(', ')}`,
+      // Security fixes sometimes add a newer parameter to older branches.
+      isWarning: others.every((other) => other > version),
     };
   }
   const names = Object.keys(forms).filter((each) => isIn(forms[each], version));
   const suggestion = findClosestMatch(name, names);
   if (suggestion !== null) return { message, hint: `did you mean ${suggestion}?` };
   return { message, hint: 'check the parameter name in the PostgreSQL manual', isWarning: true };
+}
+
+function checkContainerSupport(name: string, text: string): ParameterProblem | null {
+  if (name !== 'io_method' || text.toLowerCase() !== 'io_uring') return null;
+  return {
+    message: "Docker's default seccomp profile blocks io_uring, so PostgreSQL may fail to start",
+    hint: 'use worker, unless the Docker daemons use a profile that allows io_uring',
+    isWarning: true,
+  };
 }
 
 /** Parameters that hold a file mode, which is conventionally written in octal with a leading 0. */
