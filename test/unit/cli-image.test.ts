@@ -112,6 +112,12 @@ describe('pgswarm image', () => {
       expect(docker.context['Dockerfile']).to.include('AS node');
     });
 
+    it('pulls only the latest tag of a base image that has no tag', async () => {
+      docker.registry['postgres:latest'] = image('official', 'PG_MAJOR=18');
+      await build({ from: 'postgres' });
+      expect(docker.images).to.have.keys('postgres:latest', `pgswarm:${version()}-pg18-postgres`);
+    });
+
     it('reports the failed build step with a hint', async () => {
       docker.says = [
         { stream: 'Step 2/2 : RUN apt-get update\n' },

@@ -56,6 +56,7 @@ export class ImageClient {
     }
   }
 
+  /** `name` must have a tag or digest. Otherwise Docker pulls every tag of the repository. */
   async *pull(name: string, registryAuth: string | null): DockerProgressStream {
     const query = { fromImage: name };
     yield* this.#postWithProgress('/images/create', { query, registryAuth });

@@ -22,6 +22,7 @@ import {
   formatLocalImageName,
   isLocalImage,
   DEFAULT_POSTGRES_VERSION,
+  withDefaultImageTag,
 } from '../../core/swarm/image-name';
 import { showDockerProgress } from '../operator/docker-progress';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
@@ -82,7 +83,8 @@ async function recipeFor(
 ): Promise<ImageBuildConfig> {
   const wanted = postgres ?? DEFAULT_POSTGRES_VERSION;
   if (from === undefined) return { kind: 'packages', postgres: requireSupportedVersion(wanted) };
-  const { environment } = (await images.find(from)) ?? (await pullImage(ports, images, from));
+  const base = withDefaultImageTag(from);
+  const { environment } = (await images.find(base)) ?? (await pullImage(ports, images, base));
   const found = postgresVersionFromEnv(environment) ?? postgres;
   if (found === undefined) {
     throw createCommandError(
