@@ -27,8 +27,9 @@ if ! command -v prometheus > /dev/null && [ ! -x $prometheus/usr/bin/promtool ] 
   (
     cd $prometheus
     apt-get download -qq prometheus || { apt-get update -qq && apt-get download -qq prometheus; }
-    dpkg -x prometheus_*.deb .
-    rm prometheus_*.deb
+    # Debian 13 has promtool in a separate package.
+    if apt-cache show promtool | grep -q .; then apt-get download -qq promtool; fi
+    for package in *.deb; do dpkg -x "$package" . && rm "$package"; done
   ) 2> /dev/null || true
 fi
 

@@ -44,7 +44,16 @@ export async function findDaemon(): Promise<Docker | null> {
 
 /** Returns a running daemon. If necessary, installs Docker and starts a private daemon. */
 export async function ensureDaemon(): Promise<Docker> {
-  return (await findDaemon()) ?? withLock(join(stateDir, 'daemon.lock'), installOrStart);
+  const daemon = await findDaemon();
+  if (daemon === null) return withLock(join(stateDir, 'daemon.lock'), installOrStart);
+  const { stdout } = await tryDocker(daemon, ['info', '--format', '{{.OperatingSystem}}']);
+  if (stdout.includes('Docker Desktop')) {
+    throw new LabError(
+      'The lab does not work with Docker Desktop, because the host cannot reach the addresses of ' +
+        'its containers. Use Docker Engine on Linux, for example in a virtual machine.',
+    );
+  }
+  return daemon;
 }
 
 /** Stops the private daemon. Returns false if it was not running. */
