@@ -250,7 +250,7 @@ export const COMMAND_DESCRIPTIONS = {
       'pgswarm image load --to ada@n2,ada@n3',
       'pgswarm image build --postgres 16 --tag registry.example.com/pgswarm:0.3.0-pg16',
       'pgswarm image push registry.example.com/pgswarm:0.3.0-pg16',
-      'pgswarm image build --from postgis/postgis:17-3.5',
+      'pgswarm image build --from postgis/postgis:18-3.6',
     ],
   },
   install: {
