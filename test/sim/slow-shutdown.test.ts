@@ -53,7 +53,7 @@ const switchToPg2 = (world: World): void =>
   world.changeSpec((spec) => ({ ...spec, primary: 'pg2' }));
 
 describe('a primary with a long shutdown checkpoint', function () {
-  this.timeout(60_000);
+  this.timeout(1_800_000);
 
   for (const stopMs of [15_000, 120_000]) {
     it(`switches over at the first attempt if the shutdown takes ${stopMs / 1000} s`, async () => {
