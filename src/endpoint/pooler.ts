@@ -27,6 +27,7 @@ import { errorMessage, OperatingError } from '../core/errors';
 import { PoolLimits } from './pool-limits';
 import { openAdminConsole } from './console';
 import { forwardOutput, retryUntilListening, type EndpointProgram } from './program';
+import { RouteApplier } from './route-applier';
 
 export interface PoolerOptions {
   readonly directory: string;
@@ -45,7 +46,6 @@ export interface PoolerOptions {
 
 /** The path of the PgBouncer executable on Debian and Ubuntu. */
 const PROGRAM = '/usr/sbin/pgbouncer';
-const RETRY_MS = 100;
 const DRAIN_POLL_MS = 2;
 /** Grace period for open transactions at shutdown. */
 const SHUTDOWN_GRACE_MS = 8000;
@@ -67,9 +67,7 @@ export class Pooler implements EndpointProgram {
   #console: Client;
   /** A separate connection for PAUSE, which blocks while any transaction is open. */
   #pauseConnection: Client;
-  #desiredRoute: EndpointRoute = { kind: 'held', because: 'no server has reported its status yet' };
-  #applied: EndpointRoute | null = null;
-  #isApplying = false;
+  readonly #routes: RouteApplier;
   #isPaused = false;
   #isDrained = false;
   #hasExited = false;
@@ -133,7 +131,16 @@ export class Pooler implements EndpointProgram {
     });
     this.#console = started.first;
     this.#pauseConnection = started.second;
-    void this.#apply();
+    this.#routes = new RouteApplier({
+      name: this.name,
+      log: options.log,
+      apply: async (route) => await this.#exclusively(async () => await this.#apply(route)),
+      onApplied: (route) => {
+        if (route.kind === 'open') options.onDrained();
+      },
+      isRunning: () => !this.#hasExited,
+    });
+    this.send({ kind: 'held', because: 'no server has reported its status yet' });
   }
 
   /**
@@ -142,17 +149,16 @@ export class Pooler implements EndpointProgram {
    */
   isServerDrained(server: string): boolean {
     if (this.#isDrained) return true;
-    const route = this.#applied;
+    const route = this.#routes.applied;
     return route?.kind === 'open' && route.to.every((each) => each.server !== server);
   }
 
   send(route: EndpointRoute): void {
-    this.#desiredRoute = route;
-    void this.#apply();
+    this.#routes.send(route);
   }
 
   get appliedRoute(): EndpointRoute | null {
-    return this.#applied;
+    return this.#routes.applied;
   }
 
   setNeighbors(neighbors: EndpointNeighbors): void {
@@ -163,10 +169,10 @@ export class Pooler implements EndpointProgram {
     return await this.#exclusively(async () => {
       const { rows } = await this.#console.query<PoolRow>('SHOW POOLS');
       const { usage, load } = summarizePools(rows, this.#machine.lookupDatabase);
-      const route = this.#applied;
+      const route = this.#routes.applied;
       const server = route?.kind === 'open' ? route.to[0] : undefined;
       if (server === undefined) return load;
-      if (route === this.#desiredRoute) {
+      if (this.#routes.isUpToDate) {
         const hasClients = (name: string): boolean =>
           rows.some((row) => row.database === name && row.cl_active > 0);
         // After a failed reload, the measurement does not reflect the limits that were computed.
@@ -223,29 +229,9 @@ export class Pooler implements EndpointProgram {
     await this.exited;
   }
 
-  async #apply(): Promise<void> {
-    if (this.#isApplying) return;
-    this.#isApplying = true;
-    while (this.#applied !== this.#desiredRoute && !this.#hasExited) {
-      const route = this.#desiredRoute;
-      try {
-        await this.#exclusively(async () => {
-          if (route.kind === 'held') await this.#hold(route.closesSessions === true);
-          else await this.#open(route.to);
-          this.#applied = route;
-        });
-        if (route.kind === 'open') this.#options.onDrained();
-      } catch (error) {
-        // Part of the change may have been applied, so no route is known to be in effect.
-        this.#applied = null;
-        this.#options.log.error('Could not update the PgBouncer routing configuration; retrying', {
-          route: route.kind,
-          error: errorMessage(error),
-        });
-        await sleep(RETRY_MS);
-      }
-    }
-    this.#isApplying = false;
+  async #apply(route: EndpointRoute): Promise<void> {
+    if (route.kind === 'held') await this.#hold(route.closesSessions === true);
+    else await this.#open(route.to);
   }
 
   async #hold(closesSessions: boolean): Promise<void> {

@@ -27,6 +27,7 @@ import { type ProxyAccess } from '../core/endpoint/proxy-access';
 import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
 import { errorMessage, OperatingError } from '../core/errors';
 import { forwardOutput, retryUntilListening, type EndpointProgram } from './program';
+import { RouteApplier } from './route-applier';
 import { type EndpointLoad } from '../core/endpoint/status';
 
 export interface ProxyOptions {
@@ -41,7 +42,6 @@ export interface ProxyOptions {
 /** The path of the HAProxy executable on Debian and Ubuntu. */
 const PROGRAM = '/usr/sbin/haproxy';
 const COMMAND_TIMEOUT_MS = 5000;
-const RETRY_MS = 100;
 /** The grace period at shutdown. It is short because HAProxy refuses new connections during it. */
 const SHUTDOWN_GRACE_MS = 1000;
 /** Warnings about the unlimited idle time, which is intended, and about requested changes. */
@@ -54,12 +54,9 @@ export class TransparentProxy implements EndpointProgram {
   readonly exited: Promise<void>;
   readonly #environment: HaproxyEnvironment;
   readonly #child: ChildProcess;
-  readonly #options: ProxyOptions;
-  #desired: EndpointRoute | null = null;
-  #applied: EndpointRoute | null = null;
+  readonly #routes: RouteApplier;
   #slots: ProxySlots = new Map();
   #appliedRanges = '';
-  #isApplying = false;
 
   static async begin(options: ProxyOptions): Promise<TransparentProxy> {
     const { directory, port, maxClients } = options;
@@ -88,7 +85,14 @@ export class TransparentProxy implements EndpointProgram {
   private constructor(environment: HaproxyEnvironment, child: ChildProcess, options: ProxyOptions) {
     this.#environment = environment;
     this.#child = child;
-    this.#options = options;
+    this.#routes = new RouteApplier({
+      name: this.name,
+      log: options.log,
+      apply: async (route) =>
+        await (route.kind === 'open' ? this.#open(route.to) : this.#hold(route.isDeposed === true)),
+      onApplied: options.onDrained,
+      isRunning: () => this.#isRunning,
+    });
     this.exited = once(child, 'exit').then(() => undefined);
     forwardOutput(child, (line) => {
       if (!EXPECTED_OUTPUT.test(line)) options.log.info('HAProxy', { line });
@@ -97,12 +101,12 @@ export class TransparentProxy implements EndpointProgram {
 
   /** HAProxy cannot see transactions, so the server only waits until new connections avoid it. */
   isServerDrained(server: string): boolean {
-    const route = this.#applied;
+    const route = this.#routes.applied;
     return route?.kind !== 'open' || route.to.every((each) => each.server !== server);
   }
 
   get appliedRoute(): EndpointRoute | null {
-    return this.#applied;
+    return this.#routes.applied;
   }
 
   async measure(): Promise<EndpointLoad> {
@@ -113,8 +117,7 @@ export class TransparentProxy implements EndpointProgram {
   }
 
   send(route: EndpointRoute): void {
-    this.#desired = route;
-    void this.#apply();
+    this.#routes.send(route);
   }
 
   async end(): Promise<void> {
@@ -126,28 +129,6 @@ export class TransparentProxy implements EndpointProgram {
 
   get #isRunning(): boolean {
     return this.#child.exitCode === null && this.#child.signalCode === null && !this.#child.killed;
-  }
-
-  async #apply(): Promise<void> {
-    if (this.#isApplying) return;
-    this.#isApplying = true;
-    while (this.#desired !== null && this.#applied !== this.#desired && this.#isRunning) {
-      const route = this.#desired;
-      try {
-        await (route.kind === 'open' ? this.#open(route.to) : this.#hold(route.isDeposed === true));
-        this.#applied = route;
-        this.#options.onDrained();
-      } catch (error) {
-        // Some commands may have succeeded, so no route is known to be in effect.
-        this.#applied = null;
-        this.#options.log.error('Could not update the HAProxy routing configuration; retrying', {
-          route: route.kind,
-          error: errorMessage(error),
-        });
-        await sleep(RETRY_MS);
-      }
-    }
-    this.#isApplying = false;
   }
 
   /**
