@@ -550,6 +550,8 @@ export interface PrimaryReport {
   readonly freeBytes?: number;
   /** Client connection counts. Older versions omit this field. */
   readonly connections?: ClientConnectionCounts;
+  /** The PostgreSQL version, such as `17.6`. Older pgswarm versions omit this field. */
+  readonly version?: string;
 }
 
 /**
@@ -604,6 +606,8 @@ export interface StandbyReport {
   readonly freeBytes?: number;
   /** Client connection counts. Older versions omit this field. */
   readonly connections?: ClientConnectionCounts;
+  /** The PostgreSQL version, such as `17.6`. Older pgswarm versions omit this field. */
+  readonly version?: string;
 }
 
 export interface ServerProblem {

@@ -207,6 +207,8 @@ export interface ServerStatus {
   readonly replication?: ReplicationStatus;
   /** Why replay is blocked and how to resume it; absent if it is not blocked. */
   readonly replayHeldBy?: string;
+  /** The version of the running PostgreSQL server, such as `17.6`; absent if unknown. */
+  readonly postgresVersion?: string;
   /** The client connection counts; null if unknown. */
   readonly connections: ClientConnectionCounts | null;
   /** Disk space on the data volume; null if unknown. */
@@ -361,6 +363,7 @@ function endpointsOf({ spec: { endpoint, servers }, swarm }: ClusterView): reado
 function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
   const follows = buildUpstreamStatus(view, server);
   const { workers, certificateExpiresAt, dataDisk } = server.report ?? {};
+  const { connections = null, version } = server.asPrimary ?? server.asStandby ?? {};
   return {
     name: server.name,
     node: server.nodeName,
@@ -373,7 +376,8 @@ function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
     late: hasDelayedReplay(server.spec),
     ...positionsOf(view, server),
     ...replicationOf(view, server),
-    connections: (server.asPrimary ?? server.asStandby)?.connections ?? null,
+    ...(version === undefined ? {} : { postgresVersion: version }),
+    connections,
     dataVolume: getDataVolumeStatus(server.report),
     ...(dataDisk === undefined ? {} : { dataDisk }),
     archive: getArchiveStatus(server.report, view.situation.now),

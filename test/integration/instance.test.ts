@@ -233,6 +233,13 @@ describe('an instance manager with PostgreSQL', () => {
     for (const each of [pg1, pg2]) expect(each.log).not.to.match(/(replication|owner)-password/);
   });
 
+  it("reports PostgreSQL's minor version", async () => {
+    const number = Number(await pg1.sql('show server_version_num'));
+    const { report } = await leader.until('pg1', ({ postgres }) => 'version' in postgres);
+    const version = `${Math.floor(number / 10_000)}.${number % 10_000}`;
+    expect(report.postgres).to.have.property('version', version);
+  });
+
   it('reloads changed settings and reports those that need a restart', async () => {
     const parameters = { ...SETTINGS.parameters, work_mem: '5MB', max_connections: '41' };
     leader.assign('pg1', primary(null, ['pg2']), { settings: { ...SETTINGS, parameters } });

@@ -438,6 +438,21 @@ describe('status text', () => {
     expect(isClusterRunningAsDeclared({ ...READY, phase: 'Switchover' })).to.equal(false);
   });
 
+  for (const [versions, expected] of [
+    [['17.6', '17.6'], 'PostgreSQL version: 17.6'],
+    [['17.5', '17.6'], 'PostgreSQL version: 17.5 on pg1; 17.6 on pg2'],
+    [['17.5'], 'PostgreSQL version: 17.5 on pg1'],
+  ] as const) {
+    it(`shows "${expected}"`, () => {
+      const servers = READY.servers.map((each, index) => {
+        const postgresVersion = versions.at(index);
+        return postgresVersion === undefined ? each : { ...each, postgresVersion };
+      });
+      const view = { status: { ...READY, servers }, operatorError: null };
+      expect(formatClusterStatus(view, NOW, plainTextStyler).split('\n')).to.include(expected);
+    });
+  }
+
   for (const [since, expected] of [
     ['2026-01-01T12:00:01.000Z', '0 s'],
     ['2026-01-01T11:59:01.000Z', '59 s'],

@@ -23,6 +23,7 @@ export interface ServerDetails {
   /** Free space on the file system that holds the data directory. */
   readonly freeBytes?: number;
   readonly connections?: ClientConnectionCounts;
+  readonly version?: string;
   /** Physical slots with the `pgswarm_` prefix. */
   readonly slots: readonly PhysicalSlotInfo[];
   readonly logicalSlots: readonly LogicalSlotReport[];
@@ -146,6 +147,7 @@ export async function observeServerDetails(
     lacks_slot_copier: boolean;
     is_provided: boolean;
     connections: ClientConnectionCounts;
+    version: string;
   }>(SERVER_DETAILS_SQL, {
     name: 'observe_rarely',
     values: [provision?.database ?? '', provision?.owner ?? ''],
@@ -161,6 +163,7 @@ export async function observeServerDetails(
     lacksSlotCopier: row.lacks_slot_copier,
     freeBytes: bavail * bsize,
     connections: row.connections,
+    version: row.version,
     ...(provision === null ? {} : { isProvided: row.is_provided }),
   };
 }

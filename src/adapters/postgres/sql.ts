@@ -93,6 +93,7 @@ select
     where pending_restart and name !~ '^recovery_target') as pending_restart,
   exists (select from pg_database where datname = $1)
     and exists (select from pg_authid where rolname = $2) as is_provided,
+  split_part(current_setting('server_version'), ' ', 1) as version,
   json_build_object(
     'used', (select count(*) from pg_stat_activity where backend_type = 'client backend'),
     'allowed', current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int

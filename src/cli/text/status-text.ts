@@ -66,6 +66,7 @@ function remarks(status: ClusterStatus, now: Date): readonly string[] {
   return [
     ...endpointText(status),
     ...sourceText(status, now),
+    ...versionText(status),
     ...upgradeText(status),
     ...(pause === null
       ? []
@@ -142,6 +143,19 @@ function sourceText({ source, followed }: ClusterStatus, now: Date): readonly st
   return [
     `applied manually by ${source.by} ${formatAge(source.appliedAt, now)} ago, overriding ${path} in Git (${describeCommit(commit)})`,
   ];
+}
+
+/** Shows the PostgreSQL version, with the server names unless all servers report the same one. */
+function versionText({ servers }: ClusterStatus): readonly string[] {
+  const versions = [...new Set(servers.map(({ postgresVersion }) => postgresVersion))];
+  const parts = versions.flatMap((version) => {
+    if (version === undefined) return [];
+    const names = servers
+      .filter((each) => each.postgresVersion === version)
+      .map(({ name }) => name);
+    return versions.length === 1 ? version : `${version} on ${names.join(', ')}`;
+  });
+  return parts.length === 0 ? [] : [`PostgreSQL version: ${parts.join('; ')}`];
 }
 
 const upgradeText = ({ cluster, image, upgrade }: ClusterStatus): readonly string[] =>

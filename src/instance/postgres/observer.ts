@@ -170,11 +170,12 @@ export class PostgresObserver {
       const running = await observeServer(this.connection, this.#details?.pendingRestart ?? []);
       if (details !== null) this.#slotCopies.triggerSync(running, details);
       if (!(await this.#trackTimeline(running))) return;
-      const { freeBytes, connections } = this.#details ?? {};
+      const { freeBytes, connections, version } = this.#details ?? {};
       const observed = {
         ...running,
         ...(freeBytes === undefined ? {} : { freeBytes }),
         ...(connections === undefined ? {} : { connections }),
+        ...(version === undefined ? {} : { version }),
       };
       this.#running = {
         ...observed,
