@@ -19,10 +19,7 @@ import { type RecoveryInstallOptions } from './recovery-file/install';
 
 type ExitCodeHandler = (code: ExitCode) => void;
 
-export const createInstallationCommands = (
-  ports: CliPorts,
-  setExitCode: ExitCodeHandler,
-): readonly Command[] => [
+const createImageCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Command =>
   createCommandWithHelp('image')
     .addArgument(new Argument('<ACTION>', 'build, push or load').choices(['build', 'push', 'load']))
     .argument(
@@ -35,6 +32,12 @@ export const createInstallationCommands = (
       parseCountOption,
     )
     .option('--from <IMAGE>', 'build: base image that provides PostgreSQL and extensions')
+    .option(
+      '--extensions <NAMES>',
+      'build: comma-separated extensions to install, such as pgvector,postgis',
+      collectNameList,
+    )
+    .option('--cache', 'build: reuse the base image and packages of an earlier build')
     .option('--tag <NAME>', 'build: name of the new image; default pgswarm:VERSION-pg17')
     .option('--network <MODE>', 'build: network mode, as for docker build')
     .option(
@@ -50,7 +53,13 @@ export const createInstallationCommands = (
       ) => {
         setExitCode(await lazyCommands.image().IMAGE_SUBCOMMANDS[action](ports, name, options));
       },
-    ),
+    );
+
+export const createInstallationCommands = (
+  ports: CliPorts,
+  setExitCode: ExitCodeHandler,
+): readonly Command[] => [
+  createImageCommand(ports, setExitCode),
   createInstallCommand(ports, setExitCode),
   createRecoveryFileCommand(ports, setExitCode),
   createCommandWithHelp('root-key')

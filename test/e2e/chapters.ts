@@ -161,7 +161,7 @@ const ROWS_AFTER: Readonly<Record<string, string>> = {
 };
 /** These commands need a registry, a bucket, an external repository or SSH access to the nodes. */
 const NEEDS_EXTERNAL_RESOURCES =
-  /^pgswarm image |registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file|--include-secret|--from-off-site/;
+  /^pgswarm image |-b[\da-f]{8}\b|registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file|--include-secret|--from-off-site/;
 
 export const listDocumentedCommandsExcept = (tutorial: string): readonly string[] =>
   PAGES.filter((page) => page !== tutorial)

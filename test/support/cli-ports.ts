@@ -139,7 +139,13 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
   };
   const find: ImageClient['find'] = (name) => {
     const environment = world.images?.[name];
-    const seen = { createdAt: '', layers: [], environment: environment ?? [] };
+    const seen = {
+      createdAt: '',
+      layers: [],
+      architecture: 'amd64',
+      wasPulled: false,
+      environment: environment ?? [],
+    };
     return Promise.resolve(environment === undefined ? null : seen);
   };
   const access: SwarmConnection = {

@@ -6,12 +6,15 @@ import { type AddressInfo } from 'node:net';
 
 interface Image {
   readonly Created: string;
+  readonly Architecture: string;
+  readonly RepoDigests?: readonly string[];
   readonly RootFS: { readonly Layers: readonly string[] };
   readonly Config: { readonly Env: readonly string[] };
 }
 
 export const image = (layer: string, ...Env: readonly string[]): Image => ({
   Created: '2026-01-01T00:00:00Z',
+  Architecture: 'amd64',
   RootFS: { Layers: [layer] },
   Config: { Env },
 });
@@ -19,7 +22,10 @@ export const image = (layer: string, ...Env: readonly string[]): Image => ({
 export class DockerImages {
   images: Record<string, Image> = {};
   /** The images that are available in registries. */
-  registry: Record<string, Image> = {};
+  registry: Record<string, Image> = { 'debian:trixie-slim': image('debian') };
+  architecture = 'amd64';
+  /** The layer of the next image that is built. */
+  builtLayer = 'built';
   /** The names of the Swarm's nodes. This daemon is the first node. */
   nodes: readonly string[] = ['n1'];
   /** The messages that a build emits after its first step. The last one may be an error. */
@@ -78,7 +84,7 @@ export class DockerImages {
     if (path === '/images/create' && from !== null) {
       const found = this.registry[from];
       if (found === undefined) return [{ error: `pull access denied for ${from}` }];
-      this.images[from] = found;
+      this.images[from] = { ...found, RepoDigests: [`${from}@sha256:1`] };
       return [{ status: 'Downloading', id: 'a', progressDetail: { current: 5e6, total: 9e6 } }];
     }
     if (path === '/images/load') {
@@ -86,16 +92,21 @@ export class DockerImages {
       this.images[name] = image;
       return [{ stream: `Loaded image: ${name}\n` }];
     }
+    if (path.endsWith('/tag')) {
+      const source = this.images[path.slice('/images/'.length, -'/tag'.length)]!;
+      this.images[`${query.get('repo')}:${query.get('tag')}`] = source;
+      return [{}];
+    }
     if (path === '/build') {
       this.context = unpacked(body);
-      this.images[query.get('t') ?? ''] = image('built');
+      this.images[query.get('t') ?? ''] = image(this.builtLayer);
       return [{ stream: 'Step 1/2 : FROM somewhere\n' }, ...this.says];
     }
     return path.endsWith('/push') ? [{ status: 'Pushed', id: 'a' }, ...this.says] : null;
   }
 
   #value(path: string): unknown {
-    if (path === '/version') return { MinAPIVersion: '1.24' };
+    if (path === '/version') return { MinAPIVersion: '1.24', Arch: this.architecture };
     if (path === '/info') return { Swarm: { NodeID: 'id-n1' } };
     if (path === '/nodes') {
       return this.nodes.map((name) => ({ ID: `id-${name}`, Description: { Hostname: name } }));

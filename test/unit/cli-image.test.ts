@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -6,7 +7,7 @@ import { locateInstalledPackage } from '../../src/adapters/package/context';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { ImageClient } from '../../src/adapters/swarm/images';
 import { PACKAGE_DIRECTORY, version } from '../../src/adapters/version';
-import * as Image from '../../src/cli/commands/image';
+import { runImageBuild, type ImageBuildOptions } from '../../src/cli/commands/image-build';
 import { runCli } from '../../src/cli/main';
 import { type CliOutput } from '../../src/cli/text/output';
 import { type CliPorts, type SwarmConnection } from '../../src/cli/ports';
@@ -53,6 +54,8 @@ describe('pgswarm image', () => {
   };
   const calls = (): readonly string[] => docker.requests.map(({ call }) => call);
 
+  const lastBuild = (): string => calls().findLast((call) => call.startsWith('POST /build'))!;
+
   describe('build', () => {
     /** Mimics an npm installation that contains both a dependency and an unrelated package. */
     const modules = join(folder, 'lib/node_modules');
@@ -80,9 +83,9 @@ describe('pgswarm image', () => {
       cpSync(own, join(program, 'manifests/image'), { recursive: true });
     });
 
-    const build = async (options: Image.ImageOptions): Promise<string> => {
+    const build = async (options: ImageBuildOptions): Promise<string> => {
       const output = recordingOutput();
-      await Image.runImageBuild(portsAt(output, await world(null)), undefined, options, () =>
+      await runImageBuild(portsAt(output, await world(null)), undefined, options, () =>
         locateInstalledPackage(program),
       );
       return output.text();
@@ -108,14 +111,74 @@ describe('pgswarm image', () => {
       docker.registry['postgis/postgis:16-3.4'] = image('gis', 'PG_MAJOR=16');
       expect(await build({ from: 'postgis/postgis:16-3.4' })).to.include('5 of 9 MB');
       expect(docker.images).to.have.property(`pgswarm:${version()}-pg16-postgis-3.4`);
-      expect(calls().at(-1)).to.include('"BASE":"postgis/postgis:16-3.4"');
+      expect(lastBuild()).to.include('"BASE":"postgis/postgis:16-3.4"');
       expect(docker.context['Dockerfile']).to.include('AS node');
     });
 
     it('pulls only the latest tag of a base image that has no tag', async () => {
       docker.registry['postgres:latest'] = image('official', 'PG_MAJOR=18');
       await build({ from: 'postgres' });
-      expect(docker.images).to.have.keys('postgres:latest', `pgswarm:${version()}-pg18-postgres`);
+      expect(calls()[0]).to.equal('POST /images/create?fromImage=postgres:latest');
+      expect(docker.images).to.have.property(`pgswarm:${version()}-pg18-postgres`);
+    });
+
+    it('fetches the base image and the packages again on every build', async () => {
+      await build({});
+      docker.registry['debian:trixie-slim'] = image('patched');
+      await build({});
+      expect(docker.images['debian:trixie-slim']!.RootFS.Layers).to.eql(['patched']);
+      expect(lastBuild()).to.include('nocache=true');
+    });
+
+    it('reuses the base image and the packages with --cache', async () => {
+      await build({});
+      docker.registry['debian:trixie-slim'] = image('patched');
+      await build({ cache: true });
+      expect(docker.images['debian:trixie-slim']!.RootFS.Layers).to.eql(['debian']);
+      expect(lastBuild()).to.include('nocache=false');
+    });
+
+    it('warns and uses the local base image if the pull fails', async () => {
+      await build({});
+      docker.registry = {};
+      expect(await build({})).to.match(/local copy of debian:trixie-slim[^]*Built pgswarm/);
+    });
+
+    it('does not replace a locally built base image with a public one', async () => {
+      docker.images['team/postgres:17'] = image('private', 'PG_MAJOR=17');
+      docker.registry['team/postgres:17'] = image('public', 'PG_MAJOR=17');
+      await build({ from: 'team/postgres:17' });
+      expect(docker.images['team/postgres:17'].RootFS.Layers).to.eql(['private']);
+    });
+
+    it('gives different contents different names, and keeps the usual name', async () => {
+      const buildWith = async (layer: string): Promise<string> => {
+        docker.builtLayer = layer;
+        return /unique name: (\S+)/.exec(await build({}))![1]!;
+      };
+      const [first, second] = [await buildWith('17.5'), await buildWith('17.6')];
+      const layers = [first, second, BUILT].map((name) => docker.images[name]!.RootFS.Layers[0]);
+      expect(layers).to.eql(['17.5', '17.6', '17.6']);
+      expect(await buildWith('17.5')).to.equal(first);
+    });
+
+    it("installs extensions from the distribution's packages", async () => {
+      await build({ postgres: 18, extensions: ['PostGIS', 'pgvector', ' pg_cron', 'pgvector'] });
+      expect(docker.images).to.have.property(`pgswarm:${version()}-pg18-pg_cron-pgvector-postgis`);
+      const packages = ['cron', 'pgvector', 'postgis-3', 'postgis-3-scripts'];
+      expect(lastBuild().replaceAll('+', ' ')).to.include(
+        `"EXTENSION_PACKAGES":"${packages.map((name) => `postgresql-18-${name}`).join(' ')}"`,
+      );
+      expect(docker.context['Dockerfile']).to.match(/\$\{EXTENSION_PACKAGES}[^]*USER postgres/);
+    });
+
+    it('explains that an extension has no package', async () => {
+      docker.says = [
+        { stream: 'E: Unable to locate package postgresql-17-vectr\n' },
+        { error: "The command '/bin/sh -c apt-get' returned a non-zero code: 100" },
+      ];
+      const error = await failureOf(build({ extensions: ['vectr'] }));
+      expect(error.message).to.include('no package for this extension');
     });
 
     it('reports the failed build step with a hint', async () => {
@@ -138,6 +201,8 @@ describe('pgswarm image', () => {
       ['--from debian:13', 'Could not detect the PostgreSQL version'],
       ['--from nowhere/postgres', 'pull access denied'],
       ['--postgres 12', 'PostgreSQL 12 is not supported'],
+      ['--extensions cron;id', 'Invalid extension name "cron;id"'],
+      ['--extensions cron-', 'Invalid extension name'],
       ['pgswarm:1', '--tag pgswarm:1'],
     ] as const) {
       expect(await pgswarm(`image build ${options}`))
@@ -180,8 +245,20 @@ describe('pgswarm image', () => {
     const text = await pgswarm('image load');
     expect(text).to.match(/^0: /).and.include(`n2: already has ${BUILT}`);
     expect(text).to.include(`n3: loaded ${BUILT}`);
-    expect(others['n3']!.images).to.deep.equal(docker.images);
-    expect(others['n2']!.requests).to.deep.equal([]);
+    const digest = createHash('sha256').update('new').digest('hex').slice(0, 8);
+    for (const node of Object.values(others)) {
+      expect(node.images).to.eql({ [BUILT]: image('new'), [`${BUILT}-b${digest}`]: image('new') });
+    }
+    expect(others['n2']!.requests.filter(({ call }) => call.includes('/load'))).to.eql([]);
+  });
+
+  it('does not load an image on a node with a different CPU architecture', async () => {
+    docker.images = { [BUILT]: image('new') };
+    others['n2']!.architecture = 'arm64';
+    const text = await pgswarm('image load');
+    expect(text).to.match(/^1: /).and.include('n2: the image is for amd64, but the node is arm64');
+    expect(others['n2']!.images).to.eql({});
+    expect(others['n3']!.images).to.have.property(BUILT);
   });
 
   it('continues past an unreachable node and prints a hint', async () => {

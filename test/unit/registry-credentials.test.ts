@@ -117,4 +117,10 @@ describe('an image name', () => {
       ...['pgswarm:0.2.0-pg16', 'r/pgswarm:0.2.0-pg17-postgis-3.5', 'pgswarm:0.2.0'],
     ]);
   });
+
+  it('keeps its build suffix only within the same version', () => {
+    const name = 'pgswarm:0.3.0-pg17-postgis-b0123abcd';
+    expect(imageForVersion(name, '0.3.0')).to.equal(name);
+    expect(imageForVersion(name, '0.4.0')).to.equal('pgswarm:0.4.0-pg17-postgis');
+  });
 });

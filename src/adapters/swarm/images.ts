@@ -12,6 +12,10 @@ export interface ImageInfo {
    */
   readonly createdAt: string;
   readonly layers: readonly string[];
+  /** The CPU architecture, such as `amd64`, or an empty string if unknown. */
+  readonly architecture: string;
+  /** Whether the image has a registry digest. */
+  readonly wasPulled: boolean;
   /** The image's environment variables. */
   readonly environment: readonly string[];
 }
@@ -24,6 +28,8 @@ export interface ImageBuildRequest {
   readonly values: Readonly<Record<string, string>>;
   /** Equivalent to `docker build --network`. If absent, Docker's default is used. */
   readonly network?: string;
+  /** Whether layers from earlier builds may be reused. */
+  readonly usesCache: boolean;
 }
 
 /** Docker's progress messages. The consumer must check them for errors. */
@@ -49,7 +55,13 @@ export class ImageClient {
     try {
       const response = (await this.#docker.get(`/images/${name}/json`)) as ImageResponse;
       const { Created: createdAt = '', RootFS: files, Config: config } = response;
-      return { createdAt, layers: files?.Layers ?? [], environment: config?.Env ?? [] };
+      return {
+        createdAt,
+        layers: files?.Layers ?? [],
+        architecture: response.Architecture ?? '',
+        wasPulled: (response.RepoDigests ?? []).length > 0,
+        environment: config?.Env ?? [],
+      };
     } catch (error) {
       if (hasErrorCode(error, 'NotFound')) return null;
       throw error;
@@ -62,10 +74,29 @@ export class ImageClient {
     yield* this.#postWithProgress('/images/create', { query, registryAuth });
   }
 
-  async *build({ name, context, values, network }: ImageBuildRequest): DockerProgressStream {
+  async *build(request: ImageBuildRequest): DockerProgressStream {
+    const { name, context, values, network, usesCache } = request;
     const networkmode = network === undefined ? {} : { networkmode: network };
-    const query = { t: name, buildargs: values, forcerm: true, ...networkmode };
+    const query = {
+      t: name,
+      buildargs: values,
+      forcerm: true,
+      nocache: !usesCache,
+      ...networkmode,
+    };
     yield* this.#postWithProgress('/build', { query, body: context });
+  }
+
+  /** Gives an image an additional name, which must have a tag. */
+  async tag(image: string, name: string): Promise<void> {
+    const colon = name.lastIndexOf(':');
+    const query = { repo: name.slice(0, colon), tag: name.slice(colon + 1) };
+    await this.#docker.post(`/images/${image}/tag`, { query });
+  }
+
+  /** The daemon's CPU architecture, in the notation of `ImageInfo`. */
+  async architecture(): Promise<string> {
+    return ((await this.#docker.get('/version')) as { readonly Arch?: string }).Arch ?? '';
   }
 
   async *push(name: string, registryAuth: string | null): DockerProgressStream {
@@ -156,6 +187,8 @@ async function* parseMessages(answer: Readable): DockerProgressStream {
 
 interface ImageResponse {
   readonly Created?: string;
+  readonly Architecture?: string;
+  readonly RepoDigests?: readonly string[] | null;
   readonly RootFS?: { readonly Layers?: readonly string[] };
   readonly Config?: { readonly Env?: readonly string[] | null } | null;
 }

@@ -1,5 +1,6 @@
 /** `pgswarm upgrade CLUSTER`: performs a rolling upgrade of the servers to a new image. */
 import { isSameImage, getRecordedImage } from '../../core/swarm/image';
+import { isLocalImage } from '../../core/swarm/image-name';
 import { findPrimaryServiceDrift, hasServiceDrifted } from '../../core/swarm/drift';
 import { type ClusterView } from '../../core/situation';
 import { isClusterRunningAsDeclared } from '../../core/status';
@@ -48,6 +49,11 @@ export async function run(
     !view.servers.some((each) => hasServiceDrifted(each, view))
   ) {
     output.print(`The servers in ${cluster} are already running ${image}.`);
+    if (isLocalImage(image)) {
+      output.note(
+        'To roll out a rebuilt image, pass the unique name from pgswarm image build to --image.',
+      );
+    }
     return EXIT_SUCCESS;
   }
   await assertImagePostgresVersion(ports, image, view.spec);

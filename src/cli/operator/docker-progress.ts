@@ -70,6 +70,10 @@ function reportFailure({ output }: CliPorts, attempt: string, failure: Failure):
 /** Hints for common Docker errors. */
 const HINTS: readonly (readonly [RegExp, string])[] = [
   [
+    /^(?![^]*(?:failure resolving|could not resolve|unable to connect))[^]*Unable to locate package postgresql-\d+-/i,
+    ' The distribution has no package for this extension. Check the name, or use --from with an image that contains it.',
+  ],
+  [
     /no basic auth|unauthorized|authentication required|denied: /i,
     ' The registry requires authentication. Run `docker login` first.',
   ],

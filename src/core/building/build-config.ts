@@ -1,30 +1,42 @@
 /** Selects the Dockerfile fragments and build arguments for an image. */
 
 import { type PostgresVersion } from '../spec/spec';
+import { listExtensionPackages } from './extensions';
 
 /** The PostgreSQL major versions that a cluster file may specify. */
 export const POSTGRES_VERSIONS: readonly PostgresVersion[] = [15, 16, 17, 18];
 
 /** Describes how an image gets PostgreSQL: either from Debian packages or from a base image. */
-export type ImageBuildConfig =
-  | { readonly kind: 'packages'; readonly postgres: number }
-  | { readonly kind: 'image'; readonly postgres: number; readonly from: string };
+export type ImageBuildConfig = {
+  readonly postgres: number;
+  /** The extensions to install from the distribution's packages. */
+  readonly extensions?: readonly string[];
+} & ({ readonly kind: 'packages' } | { readonly kind: 'image'; readonly from: string });
+
+/** The base image of a build from packages. It is also the default in packages.Dockerfile. */
+export const DEFAULT_BASE_IMAGE = 'debian:trixie-slim';
 
 /**
  * Lists the Dockerfile fragments to use from manifests/image. The first provides PostgreSQL and the
- * second adds pgswarm.
+ * last adds pgswarm.
  */
 export const listDockerfileFragments = ({
   kind,
-}: Pick<ImageBuildConfig, 'kind'>): readonly string[] => [
+  extensions = [],
+}: Pick<ImageBuildConfig, 'kind' | 'extensions'>): readonly string[] => [
   `${kind}.Dockerfile`,
+  ...(extensions.length === 0 ? [] : ['extensions.Dockerfile']),
   'program.Dockerfile',
 ];
 
 /** Returns the values for the Dockerfile's `ARG` instructions. */
-export const getDockerBuildArguments = (
+export function getDockerBuildArguments(
   recipe: ImageBuildConfig,
-): Readonly<Record<string, string>> => ({
-  PG_MAJOR: String(recipe.postgres),
-  ...(recipe.kind === 'image' ? { BASE: recipe.from } : {}),
-});
+): Readonly<Record<string, string>> {
+  const packages = listExtensionPackages(recipe.extensions ?? [], recipe.postgres);
+  return {
+    PG_MAJOR: String(recipe.postgres),
+    ...(recipe.kind === 'image' ? { BASE: recipe.from } : {}),
+    ...(packages.length === 0 ? {} : { EXTENSION_PACKAGES: packages.join(' ') }),
+  };
+}

@@ -5,8 +5,7 @@ export const DEFAULT_POSTGRES_VERSION = 17;
 
 /**
  * Returns the image name used by `pgswarm image build`. The tag includes the pgswarm version, the
- * PostgreSQL version and an optional suffix that identifies the base image (`more`), so that
- * different builds do not share a name.
+ * PostgreSQL version and an optional suffix that identifies the base image and extensions (`more`).
  */
 export const formatLocalImageName = (
   version: string,
@@ -29,19 +28,26 @@ const TAG = /:(?<tag>[\w][\w.-]*)$/;
 export const withDefaultImageTag = (image: string): string =>
   image.includes('@') || TAG.test(image) ? image : `${image}:latest`;
 
+const BUILD_SUFFIX = /-b[\da-f]{8}$/;
+
+/** Returns the name that identifies one build of an image. `digest` is a hash of its contents. */
+export const withBuildSuffix = (image: string, digest: string): string =>
+  `${withDefaultImageTag(image).replace(BUILD_SUFFIX, '')}-b${digest.slice(0, 8)}`;
+
 const VERSION = /^v?\d+\.\d+\.\d+/;
 /** Matches the tag suffix that starts with the PostgreSQL version, such as `-pg17`. */
 const CONTENTS = /-pg\d+(-.*)?$/;
 
 /**
  * Returns the image name for a different pgswarm version, keeping the repository and PostgreSQL
- * version. Floating tags such as `dev` and `latest` are left unchanged.
+ * version, but not the build suffix. Floating tags such as `dev` and `latest` are left unchanged.
  */
 export function imageForVersion(image: string, version: string): string {
   const name = stripImageDigest(image);
   const tag = TAG.exec(name)?.groups?.['tag'] ?? '';
-  if (!VERSION.test(tag)) return name;
-  return `${name.slice(0, -tag.length)}${version}${CONTENTS.exec(tag)?.[0] ?? ''}`;
+  if (!VERSION.test(tag) || tag.startsWith(`${version}-pg`)) return name;
+  const contents = CONTENTS.exec(tag.replace(BUILD_SUFFIX, ''))?.[0] ?? '';
+  return `${name.slice(0, -tag.length)}${version}${contents}`;
 }
 
 /**

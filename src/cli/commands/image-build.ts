@@ -1,0 +1,176 @@
+/** `pgswarm image build`: builds the image used by both the operators and the servers. */
+import {
+  listBuildContext,
+  packBuildContext,
+  locateInstalledPackage,
+} from '../../adapters/package/context';
+import { resolveRegistryAuth } from '../../adapters/registry-credentials';
+import { type ImageClient, type ImageInfo } from '../../adapters/swarm/images';
+import { version } from '../../adapters/version';
+import { baseImageSuffix, postgresVersionFromEnv } from '../../core/building/base';
+import {
+  DEFAULT_BASE_IMAGE,
+  getDockerBuildArguments,
+  POSTGRES_VERSIONS,
+  type ImageBuildConfig,
+} from '../../core/building/build-config';
+import { isValidExtensionName, normalizeExtensionNames } from '../../core/building/extensions';
+import { errorMessage } from '../../core/errors';
+import {
+  formatLocalImageName,
+  isLocalImage,
+  DEFAULT_POSTGRES_VERSION,
+  withDefaultImageTag,
+} from '../../core/swarm/image-name';
+import { showDockerProgress } from '../operator/docker-progress';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { addBuildName } from '../image-build-name';
+import { type CliPorts } from '../ports';
+
+export interface ImageBuildOptions {
+  readonly postgres?: number;
+  readonly from?: string;
+  readonly extensions?: readonly string[];
+  readonly tag?: string;
+  readonly network?: string;
+  readonly cache?: boolean;
+}
+
+/** Leaves room for the versions and the build suffix in Docker's limit of 128 characters. */
+const MAX_TAG_SUFFIX_LENGTH = 80;
+
+export async function runImageBuild(
+  ports: CliPorts,
+  name: string | undefined,
+  options: ImageBuildOptions,
+  installed = locateInstalledPackage,
+): Promise<ExitCode> {
+  if (name !== undefined) {
+    throw createCommandError(
+      'NameMisplaced',
+      `To set the name of the new image, use --tag ${name}`,
+    );
+  }
+  const { output, connect, signal } = ports;
+  const images = connect().images(signal);
+  const extensions = requireValidExtensions(options.extensions ?? []);
+  const recipe = { ...(await recipeFor(ports, images, options)), extensions };
+  const program = installed();
+  const tag = options.tag ?? defaultTag(recipe);
+  output.note(`Building ${tag} on the Docker daemon at ${images.address}.`);
+  const messages = images.build({
+    name: tag,
+    context: packBuildContext(listBuildContext(program, recipe)),
+    values: { ...getDockerBuildArguments(recipe), ...proxies(options.network) },
+    usesCache: options.cache === true,
+    ...(options.network === undefined ? {} : { network: options.network }),
+  });
+  await showDockerProgress(ports, messages, `build ${tag}`);
+  output.print(`Built ${tag} with PostgreSQL ${recipe.postgres}.`);
+  const buildName = await addBuildName(images, tag);
+  if (buildName !== null) {
+    output.print(`To upgrade to this build, use its unique name: ${buildName}`);
+  }
+  output.note(
+    `Distribute the image to the other nodes with: pgswarm image ${isLocalImage(tag) ? 'load' : 'push'} ${tag}`,
+  );
+  return EXIT_SUCCESS;
+}
+
+function defaultTag(recipe: ImageBuildConfig): string {
+  const base = recipe.kind === 'image' ? [baseImageSuffix(recipe.from, recipe.postgres)] : [];
+  const suffix = [...base, ...(recipe.extensions ?? [])].join('-');
+  return formatLocalImageName(version(), recipe.postgres, suffix.slice(0, MAX_TAG_SUFFIX_LENGTH));
+}
+
+function requireValidExtensions(given: readonly string[]): readonly string[] {
+  const names = normalizeExtensionNames(given);
+  const invalid = names.find((name) => !isValidExtensionName(name));
+  if (invalid === undefined) return names;
+  const text = `Invalid extension name ${JSON.stringify(invalid)}. Use names such as pgvector, postgis or pg_cron.`;
+  throw createCommandError('ExtensionInvalid', text);
+}
+
+async function recipeFor(
+  ports: CliPorts,
+  images: ImageClient,
+  { from, postgres, cache = false }: ImageBuildOptions,
+): Promise<ImageBuildConfig> {
+  if (from === undefined) {
+    const wanted = requireSupportedVersion(postgres ?? DEFAULT_POSTGRES_VERSION);
+    await fetchBaseImage(ports, images, DEFAULT_BASE_IMAGE, cache);
+    return { kind: 'packages', postgres: wanted };
+  }
+  const { environment } = await fetchBaseImage(ports, images, withDefaultImageTag(from), cache);
+  const found = postgresVersionFromEnv(environment) ?? postgres;
+  if (found === undefined) {
+    throw createCommandError(
+      'VersionUnknown',
+      `Could not detect the PostgreSQL version in image ${from}. Specify the version explicitly, for example with --postgres 17.`,
+    );
+  }
+  if (postgres !== undefined && postgres !== found) {
+    throw createCommandError(
+      'VersionDiffers',
+      `Image ${from} contains PostgreSQL ${found}, not ${postgres}.`,
+    );
+  }
+  return { kind: 'image', postgres: requireSupportedVersion(found), from };
+}
+
+function requireSupportedVersion(postgres: number): number {
+  if (POSTGRES_VERSIONS.some((each) => each === postgres)) return postgres;
+  const text = `PostgreSQL ${postgres} is not supported. Supported versions: ${POSTGRES_VERSIONS.join(', ')}.`;
+  throw createCommandError('VersionUnsupported', text);
+}
+
+/** Pulls the latest base image. A local copy is used if the registry does not provide the image. */
+async function fetchBaseImage(
+  ports: CliPorts,
+  images: ImageClient,
+  name: string,
+  usesCache: boolean,
+): Promise<ImageInfo> {
+  const local = await images.find(name);
+  // An image that was built locally must not be replaced by a public image of the same name.
+  if (local !== null && (usesCache || !local.wasPulled)) return local;
+  try {
+    return await pullImage(ports, images, name);
+  } catch (error) {
+    if (local === null || ports.signal.aborted) throw error;
+    ports.output.note(
+      `warning: using the local copy of ${name}, which may lack security updates. ${errorMessage(error)}`,
+    );
+    return local;
+  }
+}
+
+async function pullImage(ports: CliPorts, images: ImageClient, name: string): Promise<ImageInfo> {
+  ports.output.note(`Pulling ${name}.`);
+  await showDockerProgress(
+    ports,
+    images.pull(name, await resolveRegistryAuth(name)),
+    `pull ${name}`,
+  );
+  const image = await images.find(name);
+  if (image === null) {
+    throw createCommandError('ImageMissing', `Could not find image ${name} after pulling it.`);
+  }
+  return image;
+}
+
+const PROXIES = ['http_proxy', 'https_proxy', 'no_proxy'];
+
+/**
+ * Returns the proxy settings for a build. They are inherited from the local environment only if the
+ * build uses the host network.
+ */
+const proxies = (network: string | undefined): Readonly<Record<string, string>> =>
+  Object.fromEntries(
+    (network === 'host' ? PROXIES : [])
+      .flatMap((name) => [name, name.toUpperCase()])
+      .flatMap((name) => {
+        const value = process.env[name];
+        return value === undefined ? [] : [[name, value]];
+      }),
+  );
