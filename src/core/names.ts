@@ -143,6 +143,11 @@ export const hasClusterPrefix = (cluster: string, name: string): boolean =>
 export const REPLICATION_ROLE = 'pgswarm_replication';
 /** Database role that endpoints use to look up clients' passwords. */
 export const ENDPOINT_ROLE = 'pgswarm_endpoint';
+/**
+ * The database in which endpoints look up passwords. Restrictions on an application's database must
+ * not block all logins, so that database is only a fallback.
+ */
+export const PASSWORD_LOOKUP_DATABASE = 'postgres';
 /** Database role that gives users superuser access. */
 export const SUPERUSER_ROLE = 'pgswarm_superuser';
 /** Temporary database role that inserts the rows while a dump is loaded. */

@@ -23,7 +23,7 @@ import {
   type HaproxyEnvironment,
   type ProxySlots,
 } from '../core/endpoint/haproxy';
-import { type ProxyAccess } from '../core/endpoint/proxy-access';
+import { intersectRanges, type ProxyAccess } from '../core/endpoint/proxy-access';
 import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
 import { errorMessage, OperatingError } from '../core/errors';
 import { forwardOutput, retryUntilListening, type EndpointProgram } from './program';
@@ -145,7 +145,8 @@ export class TransparentProxy implements EndpointProgram {
       proxy === undefined ? [] : [{ server, port, address: proxy.address }],
     );
     const slots = assignSlots(this.#slots, targets, to[0]?.servers ?? []);
-    await this.#setRanges(to[0]?.proxy?.ranges ?? {});
+    // The servers load new rules at different times, so admit only the addresses that all accept.
+    await this.#setRanges(intersectRanges(to.map(({ proxy }) => proxy?.ranges ?? {})));
     await this.#setSlots(slots);
   }
 

@@ -25,6 +25,8 @@ export interface RouteWatcherOptions {
    * any.
    */
   readonly isDrained: () => boolean;
+  /** Whether the route that follows from the last reports is in effect. */
+  readonly isApplied: () => boolean;
   readonly status: () => EndpointAnnouncement;
   readonly onNeighbors: (neighbors: EndpointNeighbors) => void;
   /**
@@ -131,6 +133,7 @@ export class RouteWatcher {
     const request = {
       ...{ to: server, endpoint, known: this.#digest },
       isHeld: this.#reportedDrained,
+      isApplied: this.#options.isApplied(),
       status: this.#options.status(),
     };
     const answer = await exchange.request(

@@ -81,6 +81,7 @@ export class Router {
         peerPort,
         endpoint: this.#endpoint,
         isDrained: () => this.#dependencies.program.isServerDrained(server),
+        isApplied: () => JSON.stringify(this.#dependencies.program.appliedRoute) === this.#route,
         status: () => this.#status(),
         onNeighbors: (neighbors) => {
           if (this.#destinations[0] === server) {

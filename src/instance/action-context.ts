@@ -4,6 +4,7 @@ import { type ServerEnvironment } from '../core/postgres/settings';
 import { type Archive } from './archive/archive';
 import { type BackupManager } from './backup/backups';
 import { type ClusterKeys } from './cluster-keys';
+import { type EndpointCoordinator } from './endpoint-coordinator';
 import { type InstanceEnvironment } from './environment';
 import { type LocalPostgres } from './postgres/local-postgres';
 import { type LocalState } from './local-state';
@@ -23,6 +24,7 @@ export interface ActionContext {
   readonly restoreMonitor: RestoreMonitor;
   readonly summaries: WalSummarizerController;
   readonly walConsistency: Pick<WalConsistencyMonitor, 'begin'>;
+  readonly endpoints: Pick<EndpointCoordinator, 'waitForNarrowedAccess'>;
   readonly state: LocalState;
   readonly log: Log;
 }

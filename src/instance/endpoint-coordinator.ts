@@ -4,6 +4,7 @@
  * pause.
  */
 import { createHash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type EndpointRouteResponse,
   type EndpointRouteRequest,
@@ -30,10 +31,15 @@ const ENDPOINT_INACTIVITY_TIMEOUT_MS = 3000;
 const STATUS_MAX_AGE_MS = 8000;
 /** How long a shutdown waits for open transactions to finish, unless the operator sets the time. */
 const DRAIN_TIMEOUT_MS = 1000;
+/** An endpoint confirms a route with its next poll, which follows within the long-poll timeout. */
+const CONFIRMATION_TIMEOUT_MS = 3000;
+const CONFIRMATION_POLL_MS = 20;
 
 interface LastRequest {
   readonly atMs: number;
   readonly isHeld: boolean;
+  /** The digest of the last report that the endpoint has put into effect, or null if unknown. */
+  readonly appliedDigest: string | null;
   readonly status: EndpointRouteRequest['status'];
 }
 
@@ -61,7 +67,7 @@ export class EndpointCoordinator implements EndpointRoutingPort {
   }
 
   async answer(
-    { endpoint, known, isHeld, status }: EndpointRouteRequest,
+    { endpoint, known, isHeld, isApplied, status }: EndpointRouteRequest,
     signal: AbortSignal,
   ): Promise<EndpointRouteResponse> {
     const previous = this.#lastRequests.get(endpoint);
@@ -69,7 +75,8 @@ export class EndpointCoordinator implements EndpointRoutingPort {
     if (status === null && previous?.status !== null) {
       this.#log.warn('Ignoring a malformed endpoint status', { endpoint });
     }
-    this.#lastRequests.set(endpoint, { atMs: performance.now(), isHeld, status });
+    const appliedDigest = isApplied === false ? null : known;
+    this.#lastRequests.set(endpoint, { atMs: performance.now(), isHeld, appliedDigest, status });
     // Wake `drainAndRun` only when an endpoint finishes draining, because that is the event it is
     // waiting for.
     if (isNewlyDrained) this.#wake();
@@ -148,6 +155,24 @@ export class EndpointCoordinator implements EndpointRoutingPort {
       this.#pendingStops -= 1;
       this.changed();
     }
+  }
+
+  /**
+   * Waits until the endpoints reject the addresses that the assigned `hba` rules exclude. Returns at
+   * once if there are none, and after a timeout if an endpoint does not confirm.
+   */
+  async waitForNarrowedAccess(timeoutMs = CONFIRMATION_TIMEOUT_MS): Promise<void> {
+    const untilMs = performance.now() + timeoutMs;
+    for (;;) {
+      const { report, digest } = this.#snapshot();
+      if (report?.proxy?.isNarrowed !== true) return;
+      this.changed();
+      const requests = this.#recent(ENDPOINT_INACTIVITY_TIMEOUT_MS);
+      if (requests.every(({ appliedDigest }) => appliedDigest === digest)) return;
+      if (performance.now() >= untilMs) break;
+      await sleep(CONFIRMATION_POLL_MS);
+    }
+    this.#log.warn('An endpoint did not confirm the new hba addresses; loading the rules anyway');
   }
 
   #snapshot(): { readonly report: ServerRoutingReport | null; readonly digest: string } {

@@ -1,5 +1,7 @@
 /** Builds the status report that endpoints use to route client connections. */
+import { intersectRanges, rejectsMore } from '../core/endpoint/proxy-access';
 import { type ServerRoutingReport } from '../core/endpoint/route';
+import { PASSWORD_LOOKUP_DATABASE } from '../core/names';
 import { type Assignment, type InstanceSettings, type PostgresReport } from '../core/protocol';
 
 export interface RouteReportInput {
@@ -14,6 +16,8 @@ export interface RouteReportInput {
   readonly address: string | null;
   readonly port: number;
   readonly proxy?: ServerRoutingReport['proxy'];
+  /** Whether endpoints can connect to `PASSWORD_LOOKUP_DATABASE`. */
+  readonly hasLookupDatabase?: boolean;
 }
 
 /**
@@ -37,25 +41,35 @@ export function buildRouteReport(input: RouteReportInput): ServerRoutingReport |
     port,
     ...(proxy === undefined ? {} : { proxy }),
     servers: [server, ...others],
-    database: settings.database,
+    database: input.hasLookupDatabase === true ? PASSWORD_LOOKUP_DATABASE : settings.database,
     settings: endpoint,
   };
 }
 
 /**
- * Returns a function that tells transparent endpoints how to reach this server. It uses the settings
- * that PostgreSQL last loaded, because the admitted addresses belong with the rules in `pg_hba.conf`.
+ * Returns a function that tells transparent endpoints how to reach this server. The admitted
+ * addresses belong with the rules in `pg_hba.conf`, so it uses the settings that PostgreSQL last
+ * loaded. The endpoints and PostgreSQL cannot change at the same instant, and the old addresses with
+ * the new rules could admit a login that both versions reject. Until the assigned settings are
+ * loaded, the report therefore contains only the addresses that both versions admit.
  */
 export function createProxyReporter(
   findAddress: () => string | null,
-): (applied: InstanceSettings | null) => ServerRoutingReport['proxy'] {
+): (
+  applied: InstanceSettings | null,
+  assigned: InstanceSettings | undefined,
+) => ServerRoutingReport['proxy'] {
   let loaded: InstanceSettings | null = null;
-  return (applied) => {
+  return (applied, assigned) => {
     loaded = applied ?? loaded;
     const ranges = loaded?.endpoint?.proxy?.ranges;
     if (ranges === undefined) return undefined;
     const address = findAddress();
-    return address === null ? undefined : { address, ranges };
+    if (address === null) return undefined;
+    const next = assigned?.endpoint?.proxy?.ranges ?? ranges;
+    return rejectsMore(next, ranges)
+      ? { address, ranges: intersectRanges([ranges, next]), isNarrowed: true }
+      : { address, ranges };
   };
 }
 

@@ -299,7 +299,9 @@ function assemble(
       isClientAccessDisabled: postgres.isClientAccessDisabled,
       address: assignment === null ? null : ownAddress.getAddress(assignment.settings.subnet),
       port: machine.port,
-      proxy: reportProxy(settingsApplied),
+      // A pg_hba.conf that an older version wrote does not admit endpoints to that database.
+      hasLookupDatabase: settingsApplied !== null && postgres.details?.hasLookupDatabase === true,
+      proxy: reportProxy(postgres.hasSeenReload ? settingsApplied : null, assignment?.settings),
     });
   });
   const { majorVersion } = machine;
@@ -404,6 +406,7 @@ function assemble(
           restoreMonitor,
           summaries,
           walConsistency,
+          endpoints,
           state,
           log,
         },

@@ -88,6 +88,31 @@ describeInTurn(5, 'an application that moves to pgswarm', function () {
     ]);
   });
 
+  it('can log in while other databases are restricted', async () => {
+    const run = async (statement: string): Promise<string> =>
+      await deployment.mustPgswarm('psql', CLUSTER, '--superuser', '--', '-Atc', statement);
+    const address = new URL(uri);
+    address.pathname = '/unrestricted';
+    const logIn = async (): Promise<void> =>
+      await eventually(async () => {
+        // An open lookup connection would hide the restriction.
+        await run(
+          "select pg_terminate_backend(pid) from pg_stat_activity where usename ~ '^pgswarm_endpoint'",
+        );
+        const rows = await queryOnce(address.href, 'select current_user');
+        expect(rows).to.deep.equal([{ current_user: 'shop' }]);
+      });
+    await run('create database unrestricted');
+    for (const database of ['app', 'postgres']) {
+      await run(`alter database ${database} connection limit 0`);
+      await logIn();
+      await run(`alter database ${database} connection limit -1`);
+    }
+    await run('revoke connect on database app, postgres from public');
+    await logIn();
+    await run('grant connect on database app, postgres to public');
+  });
+
   it('commits a transaction that lasts longer than the lease during a switchover', async () => {
     const client = new Client(uri);
     await client.connect();

@@ -9,14 +9,15 @@ import { Deployment } from './deployment';
 
 const CLUSTER = 'orders';
 const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
+const ADMIT_ALL = 'host all all all scram-sha-256';
 
 describeInTurn(4, 'a transparent endpoint', function () {
   this.timeout(600_000);
   let deployment: Deployment;
   let uri: string;
 
-  async function declare({ primary = 'pg1', pooling = 'none', hba = [] as string[] }) {
-    const rules = JSON.stringify([...hba, 'host all all all scram-sha-256']);
+  async function declare({ primary = 'pg1', pooling = 'none', hba = [ADMIT_ALL] }) {
+    const rules = JSON.stringify(hba);
     const text = `${PAIR.replace(/^( {2}primary: ).*$/m, `$1${primary}`).replace(
       /^ {2}postgres:.*\n( {4}.*\n)*/m,
       `  postgres: { version: 17, hba: ${rules} }\n`,
@@ -67,9 +68,36 @@ describeInTurn(4, 'a transparent endpoint', function () {
   });
 
   it("applies address rules to the client's own address", async () => {
-    await declare({ hba: [`host all all ${deployment.addressForNodes()}/32 reject`] });
+    await declare({ hba: [`host all all ${deployment.addressForNodes()}/32 reject`, ADMIT_ALL] });
     const outcome = await searchPath().then(() => 'admitted', String);
     expect(outcome).to.match(/ECONNRESET|terminated unexpectedly/);
+    await declare({});
+    await untilTransparent();
+  });
+
+  it('never admits a login that both the old and the new rules reject', async () => {
+    const otherRole = ['host all somebody all scram-sha-256'];
+    const otherNetwork = ['host all all 192.0.2.0/24 scram-sha-256'];
+    await declare({ hba: otherRole });
+    const changed = new AbortController();
+    const outcomes = new Set<string>();
+    const probes = [uri, uri.replace(':6432', ':6433')].map(async (address) => {
+      while (!changed.signal.aborted) {
+        const outcome = await searchPath(address).then(() => 'admitted', String);
+        outcomes.add(
+          outcome
+            .replace(/.*pg_hba\.conf.*/, 'rejected by PostgreSQL')
+            .replace(/.*(ECONNRESET|EPIPE|terminated unexpectedly).*/, 'rejected by the endpoint'),
+        );
+      }
+    });
+    try {
+      for (const hba of [otherNetwork, otherRole, otherNetwork]) await declare({ hba });
+    } finally {
+      changed.abort();
+      await Promise.all(probes);
+    }
+    expect([...outcomes]).to.have.members(['rejected by PostgreSQL', 'rejected by the endpoint']);
     await declare({});
     await untilTransparent();
   });

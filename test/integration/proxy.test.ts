@@ -197,4 +197,14 @@ describe('a transparent endpoint', () => {
     await fc.assert(property, { seed: 32, numRuns: 30, endOnFailure: true });
     expect(outcomes.size).to.equal(2);
   });
+
+  it('rejects an address while any server in the route rejects it', async () => {
+    const to = [
+      await servers[0]!.configure(['host all all all scram-sha-256']),
+      await servers[1]!.configure(['host all all 127.1.0.0/16 scram-sha-256']),
+    ];
+    await proxy.route({ kind: 'open', to });
+    expect(await isAdmitted({ from: '127.1.1.1', port: proxy.port })).to.equal(true);
+    expect(await isAdmitted({ from: '127.2.0.1', port: proxy.port })).to.equal(false);
+  });
 });

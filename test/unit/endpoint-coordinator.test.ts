@@ -51,6 +51,23 @@ describe('the endpoint coordinator', () => {
     expect(await next).to.deep.equal(report);
   });
 
+  it('waits until every endpoint has applied narrowed addresses', async () => {
+    const { next } = await follow('one');
+    await desk.waitForNarrowedAccess(Infinity);
+    report = { ...REPORT, proxy: { address: '10.9.0.4', ranges: {}, isNarrowed: true } };
+    let isOver = false;
+    const waiting = desk.waitForNarrowedAccess(Infinity).then(() => (isOver = true));
+    expect(await next).to.eql(report);
+    const request = { endpoint: 'one', known: null, isHeld: false };
+    const { digest: known } = await desk.answer(request, signal);
+    void desk.answer({ ...request, known, isApplied: false }, signal);
+    // This call times out after several checks, which the first call has then also made.
+    await desk.waitForNarrowedAccess(100);
+    expect(isOver).to.equal(false);
+    void desk.answer({ ...request, known, isApplied: true }, signal);
+    await waiting;
+  });
+
   it("does not end a long poll because of another endpoint's request", async () => {
     await follow('other', true);
     const { isAnswered } = await follow('one');

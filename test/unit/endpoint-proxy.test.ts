@@ -83,7 +83,31 @@ describe('access rules for a transparent endpoint', () => {
     const offer = { address: '10.9.0.4', ranges: { '0.0.0.0/0': true } };
     const pooled = assignmentOf(running({ endpoint: session })).settings;
     const sequence = [null, assignmentOf(transparent).settings, null, pooled];
-    expect(sequence.map(report)).to.deep.equal([undefined, offer, offer, undefined]);
+    expect(sequence.map((each) => report(each, undefined))).to.deep.equal([
+      undefined,
+      offer,
+      offer,
+      undefined,
+    ]);
+  });
+
+  it('admits only the addresses of both the old and the new rules until the new ones are loaded', () => {
+    const { settings } = assignmentOf(transparent);
+    const admitting = (ranges: Record<string, boolean>): typeof settings => ({
+      ...settings,
+      endpoint: { ...settings.endpoint!, proxy: { ranges, rules: [] } },
+    });
+    const before = { '0.0.0.0/0': true, '10.1.2.0/24': false };
+    const after = { '0.0.0.0/0': false, '10.1.0.0/16': true };
+    const report = createProxyReporter(() => '10.9.0.4');
+    expect(report(admitting(before), admitting(after))).to.eql({
+      address: '10.9.0.4',
+      ranges: { '0.0.0.0/0': false, '10.1.0.0/16': true, '10.1.2.0/24': false },
+      isNarrowed: true,
+    });
+    const unchanged = { address: '10.9.0.4', ranges: after };
+    expect(report(admitting(after), admitting(after))).to.eql(unchanged);
+    expect(report(admitting(after), admitting({ '0.0.0.0/0': true }))).to.eql(unchanged);
   });
 });
 

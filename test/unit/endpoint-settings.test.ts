@@ -103,6 +103,7 @@ describe('pg_hba.conf with endpoints', () => {
       (line) => !plain.includes(line),
     );
     expect(more).to.deep.equal([
+      'host postgres +pgswarm_endpoint 10.0.200.0/24 scram-sha-256',
       'host app +pgswarm_endpoint 10.0.200.0/24 scram-sha-256',
       'host all +pgswarm_endpoint all reject',
       'host all all 10.0.200.0/24 scram-sha-256',

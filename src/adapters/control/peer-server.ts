@@ -88,6 +88,8 @@ export interface EndpointRouteRequest {
   readonly known: string | null;
   /** Whether the endpoint has no open transaction on this server and will not start one. */
   readonly isHeld: boolean;
+  /** False while the endpoint is still applying the route that follows from `known`. */
+  readonly isApplied?: boolean;
   /** Absent if the endpoint predates 0.3.0, and null if it is malformed. */
   readonly status?: EndpointAnnouncement | null;
 }
@@ -168,7 +170,7 @@ async function handleEndpointRequest(
     throw invalidRequestError('This server does not accept requests from endpoints.');
   }
   const payload = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
-  const { known = null, isHeld } = payload;
+  const { known = null, isHeld, isApplied } = payload;
   if (requireStringField(payload, 'to') !== server) {
     return errorResponse(
       HTTP_MISDIRECTED_REQUEST,
@@ -189,6 +191,7 @@ async function handleEndpointRequest(
     endpoint,
     known: isString(known) ? known : null,
     isHeld: isHeld === true,
+    ...(isApplied === false ? { isApplied } : {}),
     ...(status === undefined ? {} : { status: parseEndpointAnnouncement(status) }),
   };
   return jsonResponse(await endpoints.answer(routeRequest, signal));

@@ -24,6 +24,8 @@ export interface ServerDetails {
   readonly freeBytes?: number;
   readonly connections?: ClientConnectionCounts;
   readonly version?: string;
+  /** Whether endpoints can connect to `PASSWORD_LOOKUP_DATABASE` without restriction. */
+  readonly hasLookupDatabase?: boolean;
   /** Physical slots with the `pgswarm_` prefix. */
   readonly slots: readonly PhysicalSlotInfo[];
   readonly logicalSlots: readonly LogicalSlotReport[];
@@ -148,6 +150,7 @@ export async function observeServerDetails(
     is_provided: boolean;
     connections: ClientConnectionCounts;
     version: string;
+    has_lookup_database: boolean;
   }>(SERVER_DETAILS_SQL, {
     name: 'observe_rarely',
     values: [provision?.database ?? '', provision?.owner ?? ''],
@@ -164,6 +167,7 @@ export async function observeServerDetails(
     freeBytes: bavail * bsize,
     connections: row.connections,
     version: row.version,
+    hasLookupDatabase: row.has_lookup_database,
     ...(provision === null ? {} : { isProvided: row.is_provided }),
   };
 }

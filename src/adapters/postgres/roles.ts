@@ -220,7 +220,7 @@ async function ensureDatabase(
 
 /**
  * Reconciles the endpoints' login roles. These roles can read all password verifiers in
- * `pg_authid`, so `pg_hba.conf` restricts them to one database and to the cluster's network.
+ * `pg_authid`, so `pg_hba.conf` restricts them to the lookup databases and the cluster's network.
  */
 async function ensureEndpointRoles(
   connection: LocalConnection,

@@ -1,5 +1,5 @@
 /** SQL statements that pgswarm runs on the local server. */
-import { ENDPOINT_ROLE, REPLICATION_ROLE } from '../../core/names';
+import { ENDPOINT_ROLE, PASSWORD_LOOKUP_DATABASE, REPLICATION_ROLE } from '../../core/names';
 
 /**
  * The `application_name` used while cloning. It differs from the server name so that the connection
@@ -93,6 +93,10 @@ select
     where pending_restart and name !~ '^recovery_target') as pending_restart,
   exists (select from pg_database where datname = $1)
     and exists (select from pg_authid where rolname = $2) as is_provided,
+  exists (select from pg_database, pg_roles
+    where datname = '${PASSWORD_LOOKUP_DATABASE}' and rolname = '${ENDPOINT_ROLE}'
+      and datallowconn and datconnlimit = -1
+      and has_database_privilege(pg_roles.oid, pg_database.oid, 'connect')) as has_lookup_database,
   split_part(current_setting('server_version'), ' ', 1) as version,
   json_build_object(
     'used', (select count(*) from pg_stat_activity where backend_type = 'client backend'),
@@ -306,15 +310,15 @@ select format('grant %s to ${REPLICATION_ROLE}', lacking) as statement from (
 ) as rights(lacking)`;
 
 /**
- * Generates GRANT statements for the privileges that the endpoint role lacks. $1 is the database
- * used for password lookups.
+ * Generates GRANT statements for the privileges that the endpoint role lacks. $1 is the fallback
+ * database for password lookups.
  */
 export const MISSING_ENDPOINT_GRANTS_SQL = `
 select format('grant pg_read_all_data to ${ENDPOINT_ROLE}') as statement
  where not pg_has_role('${ENDPOINT_ROLE}', 'pg_read_all_data', 'usage')
 union all
 select format('grant connect on database %I to ${ENDPOINT_ROLE}', datname)
-  from pg_database where datname = $1
+  from pg_database where datname in ($1, '${PASSWORD_LOOKUP_DATABASE}') and datconnlimit <> -2
    and not has_database_privilege('${ENDPOINT_ROLE}', oid, 'connect')`;
 
 /**

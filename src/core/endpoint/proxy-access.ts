@@ -80,6 +80,36 @@ function combine(lines: readonly AddressRule[]): ProxyAccessResult {
   return { access: { ranges, rules: shared?.rules ?? [] } };
 }
 
+type AddressRanges = ProxyAccess['ranges'];
+
+/** Returns ranges that admit an address only if every set in `sets` admits it. */
+export function intersectRanges(sets: readonly AddressRanges[]): AddressRanges {
+  const names = new Set(sets.flatMap((ranges) => Object.keys(ranges)));
+  return Object.fromEntries(
+    [...names].map((name) => [name, sets.every((ranges) => admitsRange(ranges, name))]),
+  );
+}
+
+/** Whether `next` rejects an address that `current` admits. */
+export const rejectsMore = (next: AddressRanges, current: AddressRanges): boolean =>
+  Object.keys({ ...current, ...next }).some(
+    (name) => admitsRange(current, name) && !admitsRange(next, name),
+  );
+
+/** Returns the decision of the most specific entry that contains the whole range. */
+function admitsRange(ranges: AddressRanges, name: string): boolean {
+  const exact = ranges[name];
+  if (exact !== undefined) return exact;
+  const inner = parseRange(name);
+  const containing = Object.entries(ranges).flatMap(([text, isAdmitted]) => {
+    const outer = parseRange(text);
+    return inner !== null && outer !== null && containsSubnet(outer, inner)
+      ? [{ prefix: outer.prefix, isAdmitted }]
+      : [];
+  });
+  return containing.toSorted((a, b) => b.prefix - a.prefix)[0]?.isAdmitted ?? false;
+}
+
 /** Removes rules that are never reached, or that have the same effect as the final rule. */
 function simplify(rules: readonly ProxiedHbaRule[]): readonly ProxiedHbaRule[] {
   const catchAll = rules.find(

@@ -46,7 +46,12 @@ export interface ServerRoutingReport {
    * The server's address on the proxy network, and the client addresses to admit. Absent until
    * PostgreSQL has the rules for proxied clients.
    */
-  readonly proxy?: { readonly address: string; readonly ranges: ProxyAccess['ranges'] };
+  readonly proxy?: {
+    readonly address: string;
+    readonly ranges: ProxyAccess['ranges'];
+    /** Set while `ranges` excludes addresses in preparation for new rules. */
+    readonly isNarrowed?: true;
+  };
   /** Set by a transparent endpoint on the report of a primary that lacks `proxy`. */
   readonly isAwaitingProxyRules?: true;
   /** The names of all servers in the cluster. */

@@ -3,7 +3,12 @@
  * user's lines, which come last, cannot expose the superuser or the replication role to the
  * network. The exception is `postgres` if the spec sets `postgres.networkSuperuser`.
  */
-import { ENDPOINT_ROLE, REPLICATION_ROLE, SUPERUSER_ROLE } from '../names';
+import {
+  ENDPOINT_ROLE,
+  PASSWORD_LOOKUP_DATABASE,
+  REPLICATION_ROLE,
+  SUPERUSER_ROLE,
+} from '../names';
 import { type InstanceSettings } from '../protocol';
 import { GENERATED_FILE_HEADER, joinConfigLines } from './settings';
 
@@ -50,6 +55,7 @@ export function renderHba(
  * instead, because PostgreSQL does not see the original client's address.
  */
 const endpointHba = ({ subnet, database }: InstanceSettings): readonly string[] => [
+  hbaLine('host', PASSWORD_LOOKUP_DATABASE, `+${ENDPOINT_ROLE}`, subnet, 'scram-sha-256'),
   hbaLine('host', database, `+${ENDPOINT_ROLE}`, subnet, 'scram-sha-256'),
   hbaLine('host', 'all', `+${ENDPOINT_ROLE}`, 'all', 'reject'),
   hbaLine('host', 'all', 'all', subnet, 'scram-sha-256'),

@@ -47,9 +47,12 @@ export async function applyAssignedSettings(
 }
 
 export async function reconfigurePostgres(
-  context: ActionDependencies<'archive' | 'environment' | 'machine' | 'postgres' | 'state'>,
+  context: ActionDependencies<
+    'archive' | 'endpoints' | 'environment' | 'machine' | 'postgres' | 'state'
+  >,
 ): Promise<void> {
   const { environment, postgres, state } = context;
+  await context.endpoints.waitForNarrowedAccess();
   let settings: InstanceSettings;
   try {
     settings = await applyAssignedSettings(context, async () => {
