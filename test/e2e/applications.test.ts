@@ -18,11 +18,12 @@ describeInTurn(5, 'an application that moves to pgswarm', function () {
   this.timeout(600_000);
   let deployment: Deployment;
   let uri: string;
+  let superuser = 'networkSuperuser: { passwordSecret: shop-password }';
 
   async function declare(primary: string, ...options: readonly string[]): Promise<void> {
     const text = `${PAIR.replace(/^( {2}primary: ).*$/m, `$1${primary}`).replace(
       /^ {2}postgres:.*\n( {4}.*\n)*/m,
-      '  postgres: { version: 17, networkSuperuser: { passwordSecret: shop-password } }\n',
+      `  postgres: { version: 17, ${superuser} }\n`,
     )}  endpoint:
     pooling: transaction
     drainTimeout: 20s
@@ -128,6 +129,25 @@ describeInTurn(5, 'an application that moves to pgswarm', function () {
       expect((await client.query('table migrated')).rows).to.deep.equal([{ n: 1 }]);
     } finally {
       await client.end();
+    }
+  });
+
+  it('cannot log in as postgres once that is disallowed, even if the pool has a connection', async () => {
+    const address = Object.assign(new URL(uri), { username: 'postgres', password: 'old-password' });
+    const busy = new Client({ connectionString: address.href }).on('error', () => undefined);
+    await busy.connect();
+    try {
+      await busy.query('begin');
+      superuser = '';
+      await declare('pg2', '--wait=120');
+      await busy.query('commit');
+      await eventually(async () => {
+        await busy.query('select 1');
+        const outcome = await queryOnce(address.href, 'select 1').then(() => 'admitted', String);
+        expect(outcome).to.match(/authentication failed|no such user/);
+      });
+    } finally {
+      await busy.end();
     }
   });
 

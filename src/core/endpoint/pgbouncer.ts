@@ -1,6 +1,6 @@
 /** Renders the PgBouncer configuration (PgBouncer manual: "pgbouncer.ini"). */
 import { MIN_DATABASE_LIMIT, type DatabaseLimits } from './budget';
-import { type ServerRoutingReport } from './route';
+import { type EndpointSettings, type ServerRoutingReport } from './route';
 import { type PoolerPeer } from './status';
 
 export interface PoolerFiles {
@@ -57,6 +57,14 @@ const PASSWORD_QUERY =
   'SELECT rolname, CASE WHEN rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() THEN NULL ELSE rolpassword END ' +
   'FROM pg_catalog.pg_authid WHERE rolname OPERATOR(pg_catalog.=) $1 AND rolcanlogin ' +
   "AND NOT pg_catalog.starts_with(rolname, 'pgswarm_')";
+/**
+ * PostgreSQL's own rule against `postgres` is not enough, because a new client can reuse a pooled
+ * connection that was opened while `postgres.networkSuperuser` was set.
+ */
+const passwordQuery = (settings: EndpointSettings | undefined): string =>
+  settings?.admitsSuperuser === true
+    ? PASSWORD_QUERY
+    : `${PASSWORD_QUERY} AND rolname OPERATOR(pg_catalog.<>) 'postgres'`;
 
 /** A closed port, used as a placeholder until a server is known. */
 const PLACEHOLDER_DESTINATION = 'host=127.0.0.1 port=1';
@@ -94,7 +102,7 @@ export function renderPgBouncerConfig(
     ...(isHbaWanted ? { auth_hba_file: files.hba } : {}),
     auth_file: files.users,
     auth_user: role,
-    auth_query: PASSWORD_QUERY,
+    auth_query: passwordQuery(settings),
     auth_dbname: lookupDatabase,
     peer_id: peerId,
     pool_mode: settings?.pooling ?? 'session',

@@ -24,6 +24,8 @@ export interface EndpointSettings {
   readonly databaseLimits?: Readonly<Record<string, number>>;
   /** Each endpoint's share of `connectionLimit`, by role. Set only for transaction pooling. */
   readonly roleLimits?: Readonly<Record<string, number>>;
+  /** Set if clients may log in as `postgres`. */
+  readonly admitsSuperuser?: true;
   /** Set if clients must use TLS. */
   readonly isTlsRequired?: true;
   /** The `pg_hba.conf` lines applied to clients. Absent if clients may log in from any address. */

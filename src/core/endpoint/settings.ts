@@ -26,6 +26,9 @@ export function buildEndpointSettings(spec: Spec, endpoint: EndpointSpec): Endpo
     ...databaseCountOf(spec),
     ...(endpoint.pooling === 'transaction' ? divideConnectionLimits(spec) : {}),
     ...(spec.tls?.mode === 'required' ? { isTlsRequired: true as const } : {}),
+    ...(spec.roles?.some(({ name }) => name === 'postgres') === true
+      ? { admitsSuperuser: true as const }
+      : {}),
     ...(rules === null ? {} : { hba: rules }),
   };
 }
