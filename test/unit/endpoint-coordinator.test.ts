@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { createLogger } from 'winston';
+import { spy } from 'sinon';
+import { createLogger, type Logger } from 'winston';
 import { EndpointCoordinator } from '../../src/instance/endpoint-coordinator';
 import { type ServerRoutingReport } from '../../src/core/endpoint/route';
 import { failureOf } from '../support/failure';
@@ -19,11 +20,13 @@ const REPORT: ServerRoutingReport = {
 describe('the endpoint coordinator', () => {
   const { signal } = new AbortController();
   let desk: EndpointCoordinator;
+  let log: Logger;
   let report: ServerRoutingReport | null;
 
   beforeEach(() => {
     report = REPORT;
-    desk = new EndpointCoordinator(Buffer.from('key'), createLogger({ silent: true }));
+    log = createLogger({ silent: true });
+    desk = new EndpointCoordinator(Buffer.from('key'), log);
     desk.setReportSource(() => report);
     desk.changed();
   });
@@ -62,7 +65,9 @@ describe('the endpoint coordinator', () => {
     const { digest: known } = await desk.answer(request, signal);
     void desk.answer({ ...request, known, isApplied: false }, signal);
     // This call times out after several checks, which the first call has then also made.
+    const warn = spy(log, 'warn');
     await desk.waitForNarrowedAccess(100);
+    expect(warn.args.join()).to.include('did not confirm');
     expect(isOver).to.equal(false);
     void desk.answer({ ...request, known, isApplied: true }, signal);
     await waiting;
