@@ -67,7 +67,7 @@ describe('the endpoint coordinator', () => {
     // This call times out after several checks, which the first call has then also made.
     const warn = spy(log, 'warn');
     await desk.waitForNarrowedAccess(100);
-    expect(warn.args.join()).to.include('did not confirm');
+    expect(warn.firstCall.firstArg).to.include('did not confirm');
     expect(isOver).to.equal(false);
     void desk.answer({ ...request, known, isApplied: true }, signal);
     await waiting;

@@ -25,6 +25,8 @@ const HOUR_MS = 3_600_000;
 const WHOLE_LOCATION = new RegExp(`^${BASE}/$`);
 
 describe('off-site uploads', () => {
+  afterEach(() => restore());
+
   let store: MemoryObjects;
   let server: Uploader;
   let other: Uploader;
