@@ -10,6 +10,7 @@ import { CERTIFICATE_FILE } from '../core/names';
 import { errorMessage } from '../core/errors';
 import { createLog, type Log } from '../adapters/log';
 import { parseEndpointEnvironment, readEndpointKey, type EndpointEnvironment } from './environment';
+import { startHangWatchdog } from './hang-watchdog';
 import { Pooler } from './pooler';
 import { TransparentProxy } from './proxy';
 import { Router } from './router';
@@ -32,6 +33,7 @@ export async function runEndpoint(variables: NodeJS.ProcessEnv): Promise<number>
       ? await startPooler(environment, { key, log, onDrained })
       : await TransparentProxy.begin({ directory, port, maxClients: proxyClients, log, onDrained });
   const router = new Router(environment, { key, program, log });
+  startHangWatchdog(log);
   log.info('Endpoint started', { port });
   const shutdown = new AbortController();
   const end = (signal: NodeJS.Signals): void => {
