@@ -21,9 +21,10 @@ import {
   type PoolerEnvironment,
 } from '../core/endpoint/pgbouncer';
 import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
-import { summarizePools, type PoolRow } from '../core/endpoint/pools';
+import { hasServerConnection, summarizePools, type PoolRow } from '../core/endpoint/pools';
 import { type EndpointLoad, type EndpointNeighbors } from '../core/endpoint/status';
 import { errorMessage, OperatingError } from '../core/errors';
+import { LookupFailures } from './lookup-failures';
 import { PoolLimits } from './pool-limits';
 import { openAdminConsole } from './console';
 import { forwardOutput, retryUntilListening, type EndpointProgram } from './program';
@@ -63,6 +64,7 @@ export class Pooler implements EndpointProgram {
   readonly #options: PoolerOptions;
   readonly #machine: PoolerEnvironment;
   readonly #child: ChildProcess;
+  readonly #lookups: LookupFailures;
   readonly exited: Promise<void>;
   #console: Client;
   /** A separate connection for PAUSE, which blocks while any transaction is open. */
@@ -95,7 +97,9 @@ export class Pooler implements EndpointProgram {
     const child = spawn(PROGRAM, [settingsFile(machine)], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
+    const lookups = new LookupFailures(machine.lookupDatabase);
     forwardOutput(child, (output) => {
+      lookups.readLogLine(output);
       // Limits change with the load, so reloads are routine.
       if (output.endsWith('RELOAD command issued')) return;
       const line = output.replaceAll(machine.lookupDatabase, 'password lookup');
@@ -107,6 +111,7 @@ export class Pooler implements EndpointProgram {
     return new Pooler(options, machine, {
       child,
       exited,
+      lookups,
       first,
       second: await openAdminConsole(address),
     });
@@ -118,6 +123,7 @@ export class Pooler implements EndpointProgram {
     started: {
       readonly child: ChildProcess;
       readonly exited: Promise<void>;
+      readonly lookups: LookupFailures;
       readonly first: Client;
       readonly second: Client;
     },
@@ -126,6 +132,7 @@ export class Pooler implements EndpointProgram {
     this.#machine = machine;
     this.peer = { id: machine.peerId, port: machine.port };
     this.#child = started.child;
+    this.#lookups = started.lookups;
     this.exited = started.exited.then(() => {
       this.#hasExited = true;
     });
@@ -136,6 +143,7 @@ export class Pooler implements EndpointProgram {
       log: options.log,
       apply: async (route) => await this.#exclusively(async () => await this.#apply(route)),
       onApplied: (route) => {
+        this.#lookups.clear();
         if (route.kind === 'open') options.onDrained();
       },
       isRunning: () => !this.#hasExited,
@@ -161,6 +169,10 @@ export class Pooler implements EndpointProgram {
     return this.#routes.applied;
   }
 
+  get loginProblem(): string | null {
+    return this.#lookups.problem;
+  }
+
   setNeighbors(neighbors: EndpointNeighbors): void {
     this.#limits.setNeighbors(neighbors);
   }
@@ -169,6 +181,7 @@ export class Pooler implements EndpointProgram {
     return await this.#exclusively(async () => {
       const { rows } = await this.#console.query<PoolRow>('SHOW POOLS');
       const { usage, load } = summarizePools(rows, this.#machine.lookupDatabase);
+      if (hasServerConnection(rows, this.#machine.lookupDatabase)) this.#lookups.clear();
       const route = this.#routes.applied;
       const server = route?.kind === 'open' ? route.to[0] : undefined;
       if (server === undefined) return load;

@@ -16,6 +16,8 @@ export interface EndpointProgram {
   send(route: EndpointRoute): void;
   /** The route that is in effect, or null if that is unknown. */
   readonly appliedRoute: EndpointRoute | null;
+  /** Why logins are failing although the route is open, if the program can tell. */
+  readonly loginProblem?: string | null;
   readonly measureEveryMs: number;
   /** Measures the load, and adjusts any connection limits to it. */
   measure(): Promise<EndpointLoad>;

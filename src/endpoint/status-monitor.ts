@@ -8,7 +8,7 @@ import { type EndpointProgram } from './program';
 
 type MonitoredProgram = Pick<
   EndpointProgram,
-  'name' | 'measure' | 'measureEveryMs' | 'appliedRoute'
+  'name' | 'measure' | 'measureEveryMs' | 'appliedRoute' | 'loginProblem'
 >;
 
 export class StatusMonitor {
@@ -52,13 +52,15 @@ export class StatusMonitor {
   }
 
   status(): Omit<EndpointStatus, 'kind' | 'node'> {
-    const { name, appliedRoute: route } = this.#program;
+    const { name, appliedRoute: route, loginProblem = null } = this.#program;
     const servers = route?.kind === 'open' ? route.to.map(({ server }) => server) : [];
     const nowMs = performance.now();
     if (nowMs - this.#measuredAtMs > ENDPOINT_GRACE_MS) {
       return { servers, problem: `${name} is not responding` };
     }
     const load = this.#load === null ? {} : { load: this.#load };
+    if (servers.length > 0 && loginProblem !== null)
+      return { servers, problem: loginProblem, ...load };
     if (route?.kind === 'open' || nowMs - this.#openAtMs <= ENDPOINT_GRACE_MS) {
       return { servers, ...load };
     }

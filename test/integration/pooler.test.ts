@@ -192,6 +192,26 @@ describe('a pooling endpoint', () => {
     });
   });
 
+  it('reports that passwords cannot be looked up, until a lookup succeeds', async () => {
+    const pooler = await start();
+    const login = async (database: string, user?: string): Promise<string> =>
+      await connect(pooler, database, user).then(() => 'admitted', String);
+    postgres!.server.sql('alter database one allow_connections false');
+    try {
+      await eventually(async () => {
+        expect(await login('two')).to.include('not currently accepting connections');
+        expect((await pooler.send()).problem).to.match(
+          /^could not look up passwords: .*database "one" is not currently accepting/,
+        );
+      });
+    } finally {
+      postgres!.server.sql('alter database one allow_connections true');
+    }
+    await eventually(async () => expect(await login('two')).to.equal('admitted'));
+    expect(await login('two', 'unknown')).not.to.equal('admitted');
+    await eventually(async () => expect(await pooler.send()).not.to.have.property('problem'));
+  });
+
   it('queues clients that arrive before the first route', async () => {
     const pooler = await start(null);
     const connecting = [1, 2, 3].map(async () => await connect(pooler, 'one'));

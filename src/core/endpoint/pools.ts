@@ -38,3 +38,7 @@ export function summarizePools(
   }
   return { usage, load: { clients, waiting, waitedMs, connections } };
 }
+
+/** Whether a database's pool has a server connection that has logged in. */
+export const hasServerConnection = (rows: readonly PoolRow[], database: string): boolean =>
+  rows.some((row) => row.database === database && row.sv_active + row.sv_idle + row.sv_used > 0);
