@@ -4,6 +4,7 @@
  * cascading standby's upstream is chosen based on the server reports (`replication/cascade.ts`).
  */
 import { nodeAddresses } from './swarm/nodes';
+import { runsProxy } from './swarm/endpoints';
 import { buildEndpointSettings } from './endpoint/settings';
 import { assignedLeaseContract } from './failover/contract';
 import { type BackupInstruction } from './backup/backup';
@@ -11,7 +12,7 @@ import { buildDumpLoadInstruction, type DumpLoadInstruction } from './backup/loa
 import { cascadingStandbys, cascadingStandbyLsns, chooseUpstream } from './replication/cascade';
 import { hasDelayedReplay, usesLogShipping } from './replication/delayed';
 import { type Lsn } from './postgres/lsn';
-import { endpointAlias, POSTGRES_PORT, slotName } from './names';
+import { endpointAlias, isEndpointService, POSTGRES_PORT, slotName } from './names';
 import {
   HEARTBEAT_INTERVAL_MS,
   MIN_PROTOCOL_FOR_CASCADING,
@@ -81,6 +82,7 @@ export function buildAssignment(view: ClusterView, server: ServerView): Assignme
 
 function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment {
   const { spec, state } = view;
+  const effective = withLoginRules(spec, state);
   return {
     cluster: spec.cluster,
     server: server.name,
@@ -89,9 +91,10 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
     task: taskFor(view, server),
     settings: {
       ...buildInstanceSettings(
-        withLoginRules(spec, state),
+        effective,
         server.name === state.primary ? undefined : server.spec.late,
       ),
+      ...endpointField(effective, view),
       ...buildPasswordSettings(state),
       ...buildLogicalSettings(spec, server),
       ...buildKeySettings(view),
@@ -216,9 +219,25 @@ function withLoginRules(spec: Spec, { logins = {} }: ClusterState): Spec {
   return { ...spec, postgres: { ...spec.postgres, hba } };
 }
 
-function listProxyNames({ spec, swarm, servers }: ClusterView): readonly string[] {
+/**
+ * Whether the servers must accept proxied clients. After a change to a pooled mode, they must until
+ * the last transparent endpoint has been replaced.
+ */
+const servesProxies = ({ spec, swarm }: ClusterView): boolean =>
+  spec.endpoint?.pooling === 'none' ||
+  (swarm?.services ?? []).some(
+    (service) => isEndpointService(service.name) && runsProxy(service.spec),
+  );
+
+const endpointField = (spec: Spec, view: ClusterView): Pick<InstanceSettings, 'endpoint'> =>
+  spec.endpoint === undefined
+    ? {}
+    : { endpoint: buildEndpointSettings(spec, spec.endpoint, servesProxies(view)) };
+
+function listProxyNames(view: ClusterView): readonly string[] {
+  const { spec, swarm, servers } = view;
   const { cluster, endpoint } = spec;
-  if (endpoint?.pooling !== 'none') return [];
+  if (endpoint === undefined || !servesProxies(view)) return [];
   const nodes =
     endpoint.nodes === undefined
       ? servers.flatMap(({ nodeId }) => swarm?.nodes.find(({ id }) => id === nodeId) ?? [])
@@ -269,7 +288,7 @@ function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined)
   const { retention } = backup;
   const { subnet } = network;
   const own = { version, parameters, hba, database, owner };
-  const { endpoint, roles, databases } = spec;
+  const { roles, databases } = spec;
   const settings = {
     ...own,
     subnet,
@@ -279,7 +298,6 @@ function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined)
     ...(roles === undefined ? {} : { roles }),
     ...(databases === undefined ? {} : { databases }),
     ...(spec.tls?.mode === 'required' ? { isTlsRequired: true as const } : {}),
-    ...(endpoint === undefined ? {} : { endpoint: buildEndpointSettings(spec, endpoint) }),
   };
   return late === undefined ? settings : { ...settings, late };
 }
@@ -453,6 +471,7 @@ function standbyTask(view: ClusterView, server: ServerView): AssignedTask {
       ...(recloneFor === null ? {} : { recloneFor }),
       ...endOfOldPrimary(state, name),
       ...(isRoleChanging(state) ? { isRoleChanging: true } : {}),
+      ...readableTimeline(state),
     };
   }
   return primary?.asPrimary == null
@@ -463,6 +482,15 @@ function standbyTask(view: ClusterView, server: ServerView): AssignedTask {
         from: primaryAsUpstream(view, spec),
       };
 }
+
+/** A forced promotion of a server that missed the restore can start a lower timeline. */
+const readableTimeline = ({
+  restoredTimeline,
+  timeline,
+}: ClusterState): { readonly readsFromTimeline?: number } =>
+  restoredTimeline === undefined
+    ? {}
+    : { readsFromTimeline: Math.min(restoredTimeline, timeline ?? restoredTimeline) };
 
 /**
  * Whether to tell the standbys that a switchover or failover is in progress. This is true from the

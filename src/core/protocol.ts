@@ -807,6 +807,11 @@ export type AssignedTask =
        * shorten write downtime.
        */
       readonly isRoleChanging?: true;
+      /**
+       * A standby on an earlier timeline may contain rows that an in-place restore discarded, so
+       * the endpoints must not use it. Absent if no restore has been accepted.
+       */
+      readonly readsFromTimeline?: number;
     }
   /**
    * Restore a backup into a separate directory, replay WAL up to the recovery target, and run

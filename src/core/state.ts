@@ -161,6 +161,8 @@ export interface ClusterState {
   readonly lastRestore: RestoreResult | null;
   /** The terms that ended because a user accepted an in-place restore, oldest first. */
   readonly restoredTerms?: readonly number[];
+  /** The timeline that the last accepted in-place restore started. */
+  readonly restoredTimeline?: number;
   /**
    * The terms that ended in a failover while synchronous replication protected all acknowledged
    * commits. Limited to `MAX_DATA_LOSS_RECORDS` entries.

@@ -75,10 +75,11 @@ export function createProxyReporter(
 
 function determineServedTraffic(
   { postgres, isClientAccessDisabled }: RouteReportInput,
-  { settings }: Assignment,
+  { settings, task }: Assignment,
 ): ServerRoutingReport['serves'] {
   if (isClientAccessDisabled) return 'nothing';
   if (postgres.state === 'primary') return 'writes';
-  const isCurrent = postgres.state === 'standby' && postgres.isWarm !== true;
-  return isCurrent && settings.late === undefined ? 'reads' : 'nothing';
+  if (postgres.state !== 'standby' || postgres.isWarm === true) return 'nothing';
+  const minTimeline = task.kind === 'standby' ? (task.readsFromTimeline ?? 0) : 0;
+  return settings.late === undefined && postgres.timeline >= minTimeline ? 'reads' : 'nothing';
 }

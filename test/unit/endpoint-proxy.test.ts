@@ -143,6 +143,16 @@ describe('deploying a transparent endpoint', () => {
     expect(situation.state?.term).to.equal(transparent.state?.term);
   });
 
+  it('serves proxied clients until the last HAProxy has been replaced', () => {
+    const seen = new Set<string>();
+    settle(withSpec(transparent, { endpoint: session }), (situation) => {
+      const { settings, names } = assignmentOf(situation);
+      const proxies = servicesWith(situation, 'PGSWARM_PROXY_CLIENTS').length;
+      seen.add([proxies, 'proxy' in settings.endpoint!, names?.includes('orders')].join());
+    });
+    expect([...seen]).to.deep.equal(['2,true,true', '1,true,true', '0,false,false']);
+  });
+
   it('asks for an upgrade of older servers', () => {
     const { because } = decide(withReport(transparent, 'pg2', { protocol: 13 }));
     expect(because).to.include('does not support pooling: none; run: pgswarm upgrade orders');

@@ -12,7 +12,7 @@ export type EndpointKind = 'rw' | 'ro';
 export interface EndpointSettings {
   /** With `pooling: none`, this applies to endpoints that have not been switched to HAProxy yet. */
   readonly pooling: 'session' | 'transaction';
-  /** The access rules for transparent endpoints. Absent unless `pooling` is `none` in the spec. */
+  /** The access rules for transparent endpoints. Absent if the cluster has none. */
   readonly proxy?: ProxyAccess;
   /** The maximum number of clients per endpoint. */
   readonly clientsMax: number;

@@ -11,16 +11,19 @@ const DEFAULT_MAX_CONNECTIONS = 100;
 /** Connection slots reserved for standbys, pgswarm and users who bypass the endpoint. */
 const RESERVED_CONNECTIONS = 15;
 
-export function buildEndpointSettings(spec: Spec, endpoint: EndpointSpec): EndpointSettings {
+export function buildEndpointSettings(
+  spec: Spec,
+  endpoint: EndpointSpec,
+  servesProxies = endpoint.pooling === 'none',
+): EndpointSettings {
   const { hba } = spec.postgres;
   const all = Number(userParameters(spec.postgres)['max_connections'] ?? DEFAULT_MAX_CONNECTIONS);
   const kept = Math.min(RESERVED_CONNECTIONS, Math.floor(all / 2));
   const share = Math.floor((all - kept) / maxEndpointCount(spec));
   const rules = clientHbaRules(hba);
   return {
-    ...(endpoint.pooling === 'none'
-      ? { pooling: 'session', proxy: proxyAccess(hba) }
-      : { pooling: endpoint.pooling }),
+    pooling: endpoint.pooling === 'none' ? 'session' : endpoint.pooling,
+    ...(servesProxies ? { proxy: proxyAccess(hba) } : {}),
     clientsMax: endpoint.clientsMax,
     connectionsMax: Math.max(share, 1),
     ...databaseCountOf(spec),
@@ -66,7 +69,7 @@ function divideConnectionLimits(
   };
 }
 
-/** Validation rejects lines that a proxy cannot enforce. If there is one anyway, admit no client. */
+/** The pooled modes allow lines that a proxy cannot enforce. A remaining proxy then admits no client. */
 function proxyAccess(hba: readonly string[]): ProxyAccess {
   const result = deriveProxyAccess(hba);
   return 'access' in result ? result.access : NO_PROXY_ACCESS;

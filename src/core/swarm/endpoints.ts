@@ -257,6 +257,12 @@ export function preserveEndpointServerList(
   };
 }
 
+const isProxySetting = (each: string): boolean => each.startsWith(PROXY_CLIENTS);
+
+/** Whether an existing endpoint service runs HAProxy. */
+export const runsProxy = (actual: unknown): boolean =>
+  environmentOf((actual as DesiredService['spec']).TaskTemplate.ContainerSpec).some(isProxySetting);
+
 /**
  * Keeps an endpoint on PgBouncer, unless it already runs HAProxy. Used while the servers are still
  * being prepared for proxied clients.
@@ -266,9 +272,7 @@ export function postponeProxy(
   actual: unknown,
   cluster: string,
 ): DesiredService {
-  const isProxySetting = (each: string): boolean => each.startsWith(PROXY_CLIENTS);
-  const present = environmentOf((actual as typeof desired.spec).TaskTemplate.ContainerSpec);
-  if (present.some(isProxySetting)) return desired;
+  if (runsProxy(actual)) return desired;
   const { TaskTemplate: template } = desired.spec;
   const Env = environmentOf(template.ContainerSpec).filter((each) => !isProxySetting(each));
   const Networks = template.Networks.filter(({ Target }) => Target !== proxyNetworkName(cluster));

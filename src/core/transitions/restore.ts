@@ -125,5 +125,11 @@ export function endRestore(
   at: string,
 ): ClusterState {
   const id = state.restore?.current?.id ?? '';
-  return { ...state, restore: null, lastRestore: { id, at, outcome, words } };
+  const { timeline } = state;
+  return {
+    ...state,
+    ...(outcome === 'accepted' && timeline !== null ? { restoredTimeline: timeline } : {}),
+    restore: null,
+    lastRestore: { id, at, outcome, words },
+  };
 }
