@@ -26,10 +26,13 @@ const WAIT_TIMEOUT_S = 120;
 
 /**
  * Makes a connection wait until a server is available. `set maxconn frontend` could do the same, but
- * it deadlocks some HAProxy releases, including Debian 12's (haproxy/haproxy#2726).
+ * it deadlocks some HAProxy releases, including Debian 12's (haproxy/haproxy#2726). The interval grows
+ * with the number of clients, to limit the CPU time that the polling takes from the promotion.
  */
 export const WAIT_SCRIPT = `core.register_action("wait", { "tcp-req" }, function(txn)
-  while txn.f:nbsrv("postgres") == 0 do core.msleep(20) end
+  while txn.f:nbsrv("postgres") == 0 do
+    core.msleep(math.min(2 + txn.f:fe_conn() // 4, 20))
+  end
 end)
 `;
 
