@@ -3,7 +3,7 @@
  * or HAProxy would keep routing clients to a former primary.
  */
 import { spawn } from 'node:child_process';
-import { type Socket } from 'node:net';
+import { Socket } from 'node:net';
 import { type Log } from '../adapters/log';
 import { errorMessage } from '../core/errors';
 
@@ -41,5 +41,6 @@ export function startHangWatchdog(log: Log, { intervalMs, maxMissed } = DEFAULT_
     });
   };
   child.on('error', onFailure).unref();
-  (child.stdin as Socket).on('error', onFailure).unref();
+  child.stdin.on('error', onFailure);
+  if (child.stdin instanceof Socket) child.stdin.unref();
 }

@@ -3,6 +3,7 @@
  * appropriate servers.
  */
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { deriveEndpointLogin } from '../adapters/keys';
 import { generateKeyAndCertificate, type TlsFiles } from '../adapters/tls/certificates';
 import { loadCustomCertificate } from '../adapters/tls/custom-certificate';
@@ -20,6 +21,8 @@ import { Router } from './router';
  * Node's timers cannot exceed about 24 days.
  */
 const RENEW_EVERY_MS = 20 * 24 * 60 * 60_000;
+/** The time allowed for sending the last status before the process exits. */
+const LAST_STATUS_MS = 200;
 
 /** Runs until SIGTERM, SIGINT or the exit of PgBouncer or HAProxy. Returns the process exit code. */
 export async function runEndpoint(variables: NodeJS.ProcessEnv): Promise<number> {
@@ -39,12 +42,15 @@ export async function runEndpoint(variables: NodeJS.ProcessEnv): Promise<number>
   const end = (signal: NodeJS.Signals): void => {
     log.info('Received a shutdown signal', { signal });
     shutdown.abort();
+    router.announceStop('it is restarting');
     void program.end();
   };
   process.on('SIGTERM', end).on('SIGINT', end);
-  await program.exited;
+  const exit = `${program.name} ${await program.exited}`;
+  log.log(shutdown.signal.aborted ? 'info' : 'error', exit);
+  router.announceStop(exit);
+  await sleep(LAST_STATUS_MS);
   router.close();
-  log.info(`${program.name} exited`);
   return shutdown.signal.aborted ? 0 : 1;
 }
 

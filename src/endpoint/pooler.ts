@@ -4,7 +4,6 @@
  */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { randomBytes, randomInt } from 'node:crypto';
-import { once } from 'node:events';
 import { chmod, mkdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -27,7 +26,7 @@ import { errorMessage, OperatingError } from '../core/errors';
 import { LookupFailures } from './lookup-failures';
 import { PoolLimits } from './pool-limits';
 import { openAdminConsole } from './console';
-import { forwardOutput, retryUntilListening, type EndpointProgram } from './program';
+import { forwardOutput, retryUntilListening, waitForExit, type EndpointProgram } from './program';
 import { RouteApplier } from './route-applier';
 
 export interface PoolerOptions {
@@ -65,7 +64,7 @@ export class Pooler implements EndpointProgram {
   readonly #machine: PoolerEnvironment;
   readonly #child: ChildProcess;
   readonly #lookups: LookupFailures;
-  readonly exited: Promise<void>;
+  readonly exited: Promise<string>;
   #console: Client;
   /** A separate connection for PAUSE, which blocks while any transaction is open. */
   #pauseConnection: Client;
@@ -105,7 +104,7 @@ export class Pooler implements EndpointProgram {
       const line = output.replaceAll(machine.lookupDatabase, 'password lookup');
       options.log.info('PgBouncer', { line });
     });
-    const exited = once(child, 'exit').then(() => undefined);
+    const exited = waitForExit(child);
     const address = { directory, port };
     const first = await retryUntilListening(async () => await openAdminConsole(address), exited);
     return new Pooler(options, machine, {
@@ -122,7 +121,7 @@ export class Pooler implements EndpointProgram {
     machine: PoolerEnvironment,
     started: {
       readonly child: ChildProcess;
-      readonly exited: Promise<void>;
+      readonly exited: Promise<string>;
       readonly lookups: LookupFailures;
       readonly first: Client;
       readonly second: Client;
@@ -133,7 +132,7 @@ export class Pooler implements EndpointProgram {
     this.peer = { id: machine.peerId, port: machine.port };
     this.#child = started.child;
     this.#lookups = started.lookups;
-    this.exited = started.exited.then(() => {
+    this.exited = started.exited.finally(() => {
       this.#hasExited = true;
     });
     this.#console = started.first;
@@ -324,8 +323,9 @@ export class Pooler implements EndpointProgram {
     );
     if (staleConnections.length === 0) return;
     const { rows: clients } = await this.#console.query<ClientRow>('SHOW CLIENTS');
-    for (const { link } of staleConnections) {
-      const client = clients.find(({ ptr }) => ptr === link);
+    for (const server of staleConnections) {
+      // A new client can reuse the address of one that has just disconnected.
+      const client = clients.find(({ ptr, link }) => ptr === server.link && link === server.ptr);
       if (client?.id === undefined) continue;
       await this.#console.query(`KILL_CLIENT ${client.id}`).catch((error: unknown) => {
         // The client may have disconnected in the meantime.
@@ -344,6 +344,7 @@ export class Pooler implements EndpointProgram {
 }
 
 interface ServerRow {
+  readonly ptr: string;
   readonly addr: string;
   /** The `ptr` of the client using this connection, or an empty string if it is unused. */
   readonly link: string;
@@ -351,6 +352,7 @@ interface ServerRow {
 
 interface ClientRow {
   readonly ptr: string;
+  readonly link: string;
   /** The connection ID, available in PgBouncer 1.24 and later. */
   readonly id?: string;
 }

@@ -1,5 +1,6 @@
 /** What PgBouncer and HAProxy have in common, from the endpoint's point of view. */
 import { type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type EndpointRoute } from '../core/endpoint/route';
@@ -11,7 +12,8 @@ import {
 
 export interface EndpointProgram {
   readonly name: string;
-  readonly exited: Promise<void>;
+  /** Resolves with a description such as `exited with status 1`. */
+  readonly exited: Promise<string>;
   /** Applies a route in the background. A later route supersedes an earlier one. */
   send(route: EndpointRoute): void;
   /** The route that is in effect, or null if that is unknown. */
@@ -36,7 +38,7 @@ const START_MAX_MS = 10_000;
 /** Retries `open` until the program is listening. Throws if it exits or does not start in time. */
 export async function retryUntilListening<T>(
   open: () => Promise<T>,
-  exited: Promise<void>,
+  exited: Promise<unknown>,
 ): Promise<T> {
   const giveUpAtMs = performance.now() + START_MAX_MS;
   const gone = new AbortController();
@@ -49,6 +51,13 @@ export async function retryUntilListening<T>(
       await sleep(START_POLL_MS);
     }
   }
+}
+
+export async function waitForExit(child: ChildProcess): Promise<string> {
+  await once(child, 'exit');
+  return child.signalCode === null
+    ? `exited with status ${String(child.exitCode)}`
+    : `was terminated by ${child.signalCode}`;
 }
 
 /** Passes on every line of output. Call this at once, so that startup errors are not lost. */

@@ -1,6 +1,5 @@
 /** Runs HAProxy for `pooling: none` and applies routes to it through its Runtime API. */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -26,7 +25,7 @@ import {
 import { intersectRanges, type ProxyAccess } from '../core/endpoint/proxy-access';
 import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
 import { errorMessage, OperatingError } from '../core/errors';
-import { forwardOutput, retryUntilListening, type EndpointProgram } from './program';
+import { forwardOutput, retryUntilListening, waitForExit, type EndpointProgram } from './program';
 import { RouteApplier } from './route-applier';
 import { type EndpointLoad } from '../core/endpoint/status';
 
@@ -51,7 +50,7 @@ const EXPECTED_OUTPUT =
 export class TransparentProxy implements EndpointProgram {
   readonly name = 'HAProxy';
   readonly measureEveryMs = 1000;
-  readonly exited: Promise<void>;
+  readonly exited: Promise<string>;
   readonly #environment: HaproxyEnvironment;
   readonly #child: ChildProcess;
   readonly #routes: RouteApplier;
@@ -93,7 +92,7 @@ export class TransparentProxy implements EndpointProgram {
       onApplied: options.onDrained,
       isRunning: () => this.#isRunning,
     });
-    this.exited = once(child, 'exit').then(() => undefined);
+    this.exited = waitForExit(child);
     forwardOutput(child, (line) => {
       if (!EXPECTED_OUTPUT.test(line)) options.log.info('HAProxy', { line });
     });

@@ -93,6 +93,11 @@ export class RouteWatcher {
     else if (this.#reportedDrained !== this.#options.isDrained()) this.#pendingRequest?.abort();
   }
 
+  /** Sends the endpoint's status at once, instead of with the next poll. */
+  sendStatus(): void {
+    this.#pendingRequest?.abort();
+  }
+
   close(): void {
     this.#ended.abort();
     this.#onDrained?.();

@@ -40,6 +40,7 @@ export class Router {
   /** The endpoint's address on the cluster network, once a server has responded. */
   #address: string | undefined;
   #route = '';
+  #stopProblem: string | null = null;
   /** The servers in the last open route. */
   #destinations: readonly string[] = [];
   /** Timers for the destinations that have only just stopped responding. */
@@ -57,6 +58,12 @@ export class Router {
   /** Notifies the servers that are waiting for this endpoint's transactions to finish. */
   notifyServers(): void {
     for (const watcher of this.#watchers.values()) watcher.restartPoll();
+  }
+
+  /** Tells the servers that clients are refused. They would otherwise keep the last good status. */
+  announceStop(problem: string): void {
+    this.#stopProblem ??= problem;
+    for (const watcher of this.#watchers.values()) watcher.sendStatus();
   }
 
   close(): void {
@@ -103,6 +110,7 @@ export class Router {
       kind,
       node: names[1] ?? '',
       ...this.#monitor.status(),
+      ...(this.#stopProblem === null ? {} : { problem: this.#stopProblem }),
       ...(peer === undefined || address === undefined ? {} : { peer: { ...peer, address } }),
     };
   }

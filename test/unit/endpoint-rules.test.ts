@@ -4,7 +4,8 @@
  */
 import { expect } from 'chai';
 import { decide, RULES } from '../../src/core/decide';
-import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterStatus, findUnmetRequiredCondition } from '../../src/core/status';
 import { type EndpointSpec } from '../../src/core/spec/spec';
 import { type DesiredServiceSpec } from '../../src/core/steps';
 import { running, settle, withReport, withSpec, withSwarm } from '../support/world';
@@ -220,5 +221,50 @@ describe('an endpoint that lists only an unavailable server', () => {
 
   it('is not updated once the server reports again', () => {
     expect(updates(outdated, 1)).to.deep.equal([]);
+  });
+});
+
+describe('a change to the endpoints', () => {
+  function stepsUntilSettled(situation: ClusterSnapshot): readonly string[] {
+    const steps: string[] = [];
+    settle(situation, (_, decision) => {
+      for (const step of decision.steps) {
+        if (step.kind === 'remove-service') steps.push(`remove ${step.name}`);
+        else if ('service' in step) steps.push(`${step.kind} ${step.service.name}`);
+      }
+    });
+    return steps.map((step) => step.replace(/(-service)? pgswarm-orders-/, ' '));
+  }
+  const onlyFirst = { ...endpoint, nodes: [with_.record.spec.servers[0]!.node] };
+
+  it('leaves the endpoints on the remaining nodes running when nodes is set', () => {
+    const steps = stepsUntilSettled(withSpec(with_, { endpoint: onlyFirst }));
+    expect(steps).to.have.members(['remove pg2_rw', 'remove pg2_ro']);
+  });
+
+  it('leaves them running when nodes is removed', () => {
+    const steps = stepsUntilSettled(withSpec(running({ endpoint: onlyFirst }), { endpoint }));
+    expect(steps).to.have.members(['create pg2_rw', 'create pg2_ro']);
+  });
+
+  it('restarts each endpoint once when pooling becomes none', () => {
+    const tls = { mode: 'offered', names: ['db.example.com'] } as const;
+    const before = running({ endpoint, tls });
+    const steps = stepsUntilSettled(
+      withSpec(before, { endpoint: { ...endpoint, pooling: 'none' } }),
+    );
+    expect(steps.filter((step) => step.endsWith('_rw'))).to.have.members([
+      'update pg1_rw',
+      'update pg2_rw',
+    ]);
+  });
+
+  it('is not reported as complete between two restarts', () => {
+    const situation = withSpec(with_, { endpoint: { ...endpoint, port: 7000 } });
+    const status = buildClusterStatus(
+      buildClusterView(situation, situation.state!),
+      decide(situation),
+    );
+    expect(findUnmetRequiredCondition(status)).to.include({ reason: 'EndpointUpdating' });
   });
 });

@@ -234,6 +234,7 @@ export const endpointRules: readonly Rule[] = [
         differences: paths,
       },
     ],
+    condition: { type: 'UpToDate', reason: 'EndpointUpdating' },
   }),
   rule<readonly StoppedEndpoint[]>({
     id: 'endpoint-waits',

@@ -11,8 +11,10 @@ import {
   POSTGRES_PORT,
   proxyNetworkName,
   secretName,
+  serviceName,
 } from '../names';
 import { type EndpointKind } from '../endpoint/route';
+import { type ObservedService } from '../observation';
 import { type EndpointSpec, type Spec } from '../spec/spec';
 import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '../steps';
 import { nodeAddresses } from './nodes';
@@ -56,6 +58,7 @@ const SYSCTLS = { 'net.ipv4.tcp_retries2': '5' };
 export function buildDesiredEndpoints(
   spec: Spec,
   around: DesiredSwarmObjectInputs,
+  existing: readonly ObservedService[] = [],
 ): DesiredEndpoints | null {
   const { cluster, endpoint, network } = spec;
   if (endpoint === undefined) return null;
@@ -71,7 +74,7 @@ export function buildDesiredEndpoints(
       cluster,
       purpose: 'endpoint',
     },
-    services: endpointPlacements(spec, around).flatMap((place) =>
+    services: keepServiceNames(endpointPlacements(spec, around), existing).flatMap((place) =>
       kindsOf(endpoint).map((kind) => serviceOf(spec, place, { ...kind, around })),
     ),
   };
@@ -109,6 +112,32 @@ function endpointPlacements(
     }
   }
   return [...places.values()];
+}
+
+/**
+ * Keeps the name of an endpoint that already runs on a node, for example after `endpoint.nodes` is
+ * set. A new name would replace the endpoints on all nodes at once.
+ */
+function keepServiceNames(
+  places: readonly EndpointPlacement[],
+  existing: readonly ObservedService[],
+): readonly EndpointPlacement[] {
+  return places.map((place) => {
+    const names = existing.flatMap(({ name, spec }) => {
+      // A manual edit can remove the placement.
+      const { Labels, TaskTemplate } = spec as Pick<DesiredService['spec'], 'Labels'> & {
+        TaskTemplate: { Placement?: { Constraints?: readonly string[] } };
+      };
+      if (Labels[ENDPOINT_LABEL] !== 'rw') return [];
+      const prefix = serviceName(Labels[CLUSTER_LABEL] ?? '', '');
+      const isHere = (TaskTemplate.Placement?.Constraints ?? []).includes(
+        nodeConstraint(place.nodeId),
+      );
+      return isHere ? [name.slice(prefix.length, name.lastIndexOf('_'))] : [];
+    });
+    const unclaimed = names.find((name) => places.every(({ server }) => server !== name));
+    return names.includes(place.server) ? place : { ...place, server: unclaimed ?? place.server };
+  });
 }
 
 interface Kind {
@@ -274,7 +303,13 @@ export function postponeProxy(
 ): DesiredService {
   if (runsProxy(actual)) return desired;
   const { TaskTemplate: template } = desired.spec;
-  const Env = environmentOf(template.ContainerSpec).filter((each) => !isProxySetting(each));
+  const names = environmentOf((actual as typeof desired.spec).TaskTemplate.ContainerSpec).find(
+    (each) => each.startsWith(NAMES),
+  );
+  // PgBouncer still needs the names for its certificate, and changing them would restart it.
+  const Env = environmentOf(template.ContainerSpec)
+    .filter((each) => !isProxySetting(each))
+    .map((each) => (each.startsWith(NAMES) ? (names ?? each) : each));
   const Networks = template.Networks.filter(({ Target }) => Target !== proxyNetworkName(cluster));
   const TaskTemplate = { ...template, Networks, ContainerSpec: { ...template.ContainerSpec, Env } };
   return { ...desired, spec: { ...desired.spec, TaskTemplate } };
