@@ -9,6 +9,7 @@ import type * as Backup from './commands/backup';
 import type * as Complete from './commands/complete';
 import type * as Completion from './completion';
 import type * as Connect from './commands/connect';
+import type * as Cutover from './commands/cutover';
 import type * as Delete from './commands/delete';
 import type * as Doctor from './commands/doctor';
 import type * as Drill from './commands/drill';
@@ -49,6 +50,7 @@ export const lazyCommands = {
   complete: (): typeof Complete => require('./commands/complete') as typeof Complete,
   completion: (): typeof Completion => require('./completion') as typeof Completion,
   connect: (): typeof Connect => require('./commands/connect') as typeof Connect,
+  cutover: (): typeof Cutover => require('./commands/cutover') as typeof Cutover,
   delete: (): typeof Delete => require('./commands/delete') as typeof Delete,
   doctor: (): typeof Doctor => require('./commands/doctor') as typeof Doctor,
   drill: (): typeof Drill => require('./commands/drill') as typeof Drill,

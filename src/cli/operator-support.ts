@@ -7,8 +7,9 @@ import { queryLeaderWithRetry } from './operator/leader';
 import { type CliPorts } from './ports';
 
 /** Lists the features in use that were added in 0.3.0, other than storage locations. */
-function listNewFeatures({ endpoint, tls, roles = [] }: Spec): readonly string[] {
+function listNewFeatures({ bootstrap, endpoint, tls, roles = [] }: Spec): readonly string[] {
   const isUsed = {
+    'bootstrap.import': bootstrap?.import !== undefined,
     'pooling: none': endpoint?.pooling === 'none',
     'endpoint.networks': endpoint?.networks !== undefined,
     'endpoint.drainTimeout': endpoint?.drainTimeoutMs !== undefined,
@@ -22,7 +23,7 @@ function listNewFeatures({ endpoint, tls, roles = [] }: Spec): readonly string[]
 export async function assertOperatorSupports(ports: CliPorts, spec: Spec): Promise<void> {
   const { servers, bootstrap } = spec;
   const hasLocations =
-    servers.some(({ storage }) => storage !== undefined) || bootstrap?.restore.path !== undefined;
+    servers.some(({ storage }) => storage !== undefined) || bootstrap?.restore?.path !== undefined;
   const features = listNewFeatures(spec);
   const isUsed = hasLocations || features.length > 0;
   if (!isUsed || (await ports.connect().operatorImage()) === null) return;

@@ -11,6 +11,7 @@ import { type BackupOptions } from './commands/backup';
 import { type DrillOptions } from './commands/drill';
 import { type LoadDumpOptions } from './commands/load';
 import { type RestoreOptions } from './commands/restore';
+import { type CutoverOptions } from './commands/cutover';
 
 export function createArchiveCommands(
   ports: CliPorts,
@@ -85,6 +86,20 @@ export function createRestoreCommands(
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .action(async (cluster: string, options: RestoreOptions) => {
         setExitCode(await lazyCommands.restore().restore(ports, cluster, options));
+      }),
+    createCommandWithHelp('cutover')
+      .argument('<CLUSTER>', 'name of the cluster')
+      .option('--cancel', 'stop following, and remove the slots and publications from the source')
+      .option(
+        '--timeout <SECONDS>',
+        'how long the source may be closed before the cutover is abandoned',
+        parseSecondsOption,
+        30,
+      )
+      .option('--yes', 'do not ask for confirmation')
+      .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
+      .action(async (cluster: string, options: CutoverOptions) => {
+        setExitCode(await lazyCommands.cutover().run(ports, cluster, options));
       }),
     createCommandWithHelp('load')
       .argument('<CLUSTER>', 'name of the cluster')

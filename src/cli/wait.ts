@@ -12,6 +12,7 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from './exit';
 import { type CliPorts } from './ports';
 import { formatRuleIdSuffix } from './verbose';
 import { createProgressPrinter } from './text/progress';
+import { formatImport } from './text/import-text';
 
 export interface ClusterWaitOptions {
   readonly cluster: string;
@@ -127,14 +128,17 @@ export async function waitUntilReady(
       cluster,
       seconds,
       goalDescription: `${cluster} to become ready`,
-      isReached: (known) => isStable(isReady(known.status, generation)),
+      isReached: (known) => isStable(isReady(withoutCutoverWait(known.status), generation)),
       refused: ({ status }) =>
         afterGracePeriod(
           findBlockingCondition(status),
           getServerState(status, status.declaredPrimary),
         ),
     });
-    return printReady(ports, status);
+    for (const line of formatImport(status)) ports.output.print(line);
+    if (!status.conditions.some(isAwaitingCutover)) return printReady(ports, status);
+    ports.output.print(`${cluster} follows its source. To switch, run: pgswarm cutover ${cluster}`);
+    return EXIT_SUCCESS;
   } catch (error) {
     throw addOperationInProgressHint(error, cluster);
   }
@@ -158,6 +162,17 @@ function printReady({ output }: CliPorts, { cluster, primary, servers }: Cluster
   output.print(`${cluster} is ${output.paint('good', 'ready')}: primary ${primary ?? ''}${others}`);
   return EXIT_SUCCESS;
 }
+
+const isAwaitingCutover = ({ reason }: Condition): boolean => reason === 'AwaitingCutover';
+
+/** A cluster that follows an import's source cannot get further without `pgswarm cutover`. */
+const withoutCutoverWait = (status: ClusterStatus): ClusterStatus => ({
+  ...status,
+  // The source may still hold the endpoint's alias.
+  conditions: status.conditions.some(isAwaitingCutover)
+    ? status.conditions.filter((each) => !isAwaitingCutover(each) && each.reason !== 'AliasInUse')
+    : status.conditions,
+});
 
 function isReady(status: ClusterStatus, generation: number): boolean {
   return (
@@ -231,6 +246,8 @@ export const findPrimaryMismatch = ({ conditions }: ClusterStatus): Condition | 
 const BLOCKING_REASONS: ReadonlySet<string> = new Set([
   'Fenced',
   'HbaRefused',
+  'ImportCancelled',
+  'ImportFailed',
   'KeptVolumesRefused',
   'NetworkDiffers',
   'ParameterRefused',

@@ -55,6 +55,9 @@ import { buildPasswordSettings } from './recovery/passwords';
 import { withRollbackProtection } from './rollback/assignment';
 import { extendHbaToSecondLogins } from './postgres/login-hba';
 import { secondLoginName } from './postgres/logins';
+import { closeForImport } from './import/settings';
+import { canImport } from './import/spec';
+import { buildImportOrder, isClosedForImport } from './import/task';
 
 /**
  * The report interval while the old primary is stopping. The switchover target already reports
@@ -77,7 +80,23 @@ function buildKeySettings({
 
 /** Builds the complete assignment for a server. */
 export function buildAssignment(view: ClusterView, server: ServerView): Assignment {
-  return withRollbackProtection(assignmentFromRecord(view, server), view, server);
+  const assignment = withImport(assignmentFromRecord(view, server), view, server);
+  return withRollbackProtection(assignment, view, server);
+}
+
+function withImport(
+  assignment: Assignment,
+  { state }: ClusterView,
+  server: ServerView,
+): Assignment {
+  if (state.import === undefined) return assignment;
+  const isPrimary = server.name === state.primary;
+  const order = isPrimary ? buildImportOrder(state.import, server.lastReport?.bootId) : null;
+  return {
+    ...assignment,
+    ...(isClosedForImport(state) ? { settings: closeForImport(assignment.settings) } : {}),
+    ...(order === null ? {} : { import: order }),
+  };
 }
 
 function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment {
@@ -384,11 +403,15 @@ const runsRestoredCopy = (state: ClusterState, server: string): boolean =>
  * Returns a server's task during bootstrap. One server initialises its volume while the others
  * wait.
  */
-function bootstrapTask({ state, spec }: ClusterView, { name, volume }: ServerView): AssignedTask {
+function bootstrapTask(
+  { state, spec }: ClusterView,
+  { name, volume, report }: ServerView,
+): AssignedTask {
   if (state.initialising !== name) return wait('the cluster has no primary yet');
   if (isRecoverySourceMissing(spec, state)) {
     return wait('the cluster file does not specify a backup to restore');
   }
+  if (!canImport(spec, report)) return wait('this version of pgswarm cannot import a server');
   return volume?.kind === 'empty'
     ? { kind: 'initialise', volumeId: volumeIdForTerm(state, name), ...spec.bootstrap }
     : wait('the server is initialized and is about to become the first primary');

@@ -44,12 +44,14 @@ import { switchoverRules } from './rules/switchover';
 import { synchronousReplicationRules } from './rules/synchronous';
 import { appendClusterEvent } from './transitions/roles';
 import { rollbackRules, RULES_ALLOWED_DURING_ROLLBACK } from './rules/rollback';
+import { importRules, importWaitRules } from './rules/import';
 
 /** All rules, in evaluation order. */
 export const RULES: readonly Rule[] = [
   ...deletionRules,
   ...rollbackRules,
   ...safetyRules,
+  ...importRules,
   ...restoreRules,
   ...sharedStorageRules,
   ...promotionRules,
@@ -66,6 +68,7 @@ export const RULES: readonly Rule[] = [
   ...disasterRecoveryRules,
   ...keyRotationRules,
   ...bootstrapRules,
+  ...importWaitRules,
   ...configurationRules,
   ...maintenanceRules,
   ...diskHealthRules,

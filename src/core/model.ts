@@ -439,13 +439,15 @@ function stoppedServer(
   return { volume, postgres: { state: 'stopped', control, standbySignal: false } };
 }
 
-const describeInitialization = (
-  { restore }: Extract<AssignedTask, { kind: 'initialise' }>,
+function describeInitialization(
+  { restore, import: source }: Extract<AssignedTask, { kind: 'initialise' }>,
   server: string,
-): string =>
-  restore === undefined
+): string {
+  if (source !== undefined) return `check the source, and copy it to ${server} with pg_dump`;
+  return restore === undefined
     ? `run initdb on ${server}`
     : `restore ${server} from ${describeBootstrapRestore(restore)}, on a new timeline`;
+}
 
 function startText(server: ServerView, role: 'primary' | 'standby'): string | null {
   const state = server.report?.postgres.state;

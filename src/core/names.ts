@@ -157,3 +157,6 @@ export const DUMP_LOADER_ROLE = 'pgswarm_rows';
  * a collision, because server names contain no underscores.
  */
 export const slotName = (server: string): string => `pgswarm_${server.replaceAll('-', '_')}`;
+
+/** The file under `/run/secrets` that holds the URI of an import's source. */
+export const IMPORT_SECRET_FILE = 'import';

@@ -33,6 +33,7 @@ import { type DiskHealth } from './servers/disk-health';
 import { type ReplicatedProgressMarkers, type VolumeLedger } from './rollback/ledger';
 import { type RecordTermHistory } from './rollback/lineage';
 import type { EndpointStatus } from './endpoint/status';
+import type { ImportOrder, ImportReport, ImportSpec } from './import/task';
 
 /**
  * The protocol version, incremented for every task or order that earlier instance managers do not
@@ -52,8 +53,9 @@ import type { EndpointStatus } from './endpoint/status';
  * - 13: `idle` and `take-over`
  * - 14: `settings.endpoint.proxy`
  * - 15: role attributes, network logins as `postgres`, and `drainMs`
+ * - 16: `import` and `settings.isClosed`
  */
-export const PROTOCOL_VERSION = 15;
+export const PROTOCOL_VERSION = 16;
 /** First protocol version that supports recloning a standby that still has data. */
 export const MIN_PROTOCOL_FOR_RECLONE = 3;
 /** First protocol version that supports off-site uploads. */
@@ -100,6 +102,8 @@ export const MIN_PROTOCOL_FOR_OFF_SITE_DRILLS = 12;
 export const MIN_PROTOCOL_FOR_PROXY = 14;
 /** First protocol version that supports role attributes and network logins as `postgres`. */
 export const MIN_PROTOCOL_FOR_ROLE_ATTRIBUTES = 15;
+/** First protocol version that supports imports. */
+export const MIN_PROTOCOL_FOR_IMPORT = 16;
 
 /** The heartbeat interval when nothing changes. */
 export const HEARTBEAT_INTERVAL_MS = 1000;
@@ -266,6 +270,8 @@ export interface Report {
   readonly backup: BackupTaskProgress | null;
   /** The progress of the most recent dump load, if any. Older versions omit this field. */
   readonly load?: DumpLoadProgress | null;
+  /** The progress of an import. Reported by the server that copies it, and then by the primary. */
+  readonly import?: ImportReport;
   /** The backups in the archive volume, oldest first. */
   readonly backups: readonly BackupSummary[];
   /** The state of the current or most recent restore drill or preview. */
@@ -700,6 +706,8 @@ export interface Assignment {
   readonly prospect: InPlaceRestoreRequest | null;
   /** A dump to load. It is loaded only once, even if several assignments include it. */
   readonly load?: DumpLoadInstruction | null;
+  /** What the primary should do with an import's source; absent once the import has ended. */
+  readonly import?: ImportOrder;
   /** The report interval, which is shorter while a role change is waiting for this instance. */
   readonly reportEveryMs: number;
   /** Set only for the server that uploads its archive to the configured off-site destination. */
@@ -710,13 +718,14 @@ export type AssignedTask =
   /** Do not start PostgreSQL, but leave a running primary or standby alone. */
   | { readonly kind: 'wait'; readonly because: string }
   /**
-   * Initialize an empty volume with `initdb` or from an archive, and write its volume tag. Do not
+   * Initialize an empty volume with `initdb`, from an archive or by an import, and write its volume tag. Do not
    * start PostgreSQL.
    */
   | {
       readonly kind: 'initialise';
       readonly volumeId: string;
       readonly restore?: BootstrapRestoreConfig;
+      readonly import?: ImportSpec;
     }
   /** Clone the upstream into an empty volume and write its volume tag. Do not start PostgreSQL. */
   | { readonly kind: 'clone'; readonly volumeId: string; readonly from: Upstream }
@@ -945,6 +954,8 @@ export interface InstanceSettings {
   readonly late?: DelayedStandbySpec;
   /** Only the superuser may connect, and only from inside the container. */
   readonly isIsolated?: true;
+  /** Only pgswarm's own roles may connect, because an import's source may still accept writes. */
+  readonly isClosed?: true;
   /**
    * The declared roles and databases, excluding the initial database and its owner; absent if there
    * are none.

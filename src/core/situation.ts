@@ -28,6 +28,7 @@ import { type NodeSelector, type ServerSpec, type Spec, type SpecRecord } from '
 import { type ClusterState } from './state';
 import { withActiveStorage } from './storage/active';
 import { resolveJoinedNetworks } from './swarm/joined-networks';
+import { findImportSource } from './import/task';
 
 /** All inputs of `decide`, including the time, IDs and key fingerprints. */
 export interface ClusterSnapshot {
@@ -159,6 +160,7 @@ function desiredFor(
     ...(spec.endpoint?.nodes === undefined
       ? {}
       : { endpointNodes: endpointNodes(spec.endpoint.nodes, situation.observation.swarm) }),
+    ...findImportSource(spec, state),
     ...findProxySubnet(spec, situation.observation.swarm),
     joinedNetworks: resolveJoinedNetworks(spec, situation.observation.swarm).networks,
     fingerprints,
@@ -169,7 +171,7 @@ function desiredFor(
   };
   return {
     ...buildDesiredSwarmObjects(spec, inputs),
-    endpoints: buildDesiredEndpoints(spec, inputs),
+    endpoints: buildDesiredEndpoints(spec, inputs, situation.observation.swarm?.services),
   };
 }
 

@@ -11,6 +11,7 @@ import { type ClusterIdentity } from './recovery/identity';
 import { type DetectedRollback } from './rollback/evidence';
 import { type TermHistory } from './rollback/lineage';
 import { type ServerStorage, type ServerWithStorage } from './storage/location';
+import { type ImportTask } from './import/task';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator restart and cannot
@@ -156,6 +157,8 @@ export interface ClusterState {
   /** The active restore drill schedule. */
   readonly drillSchedule: ScheduleState | null;
   readonly lastPreview: ScratchRestoreResult | null;
+  /** The import from which the cluster was created. */
+  readonly import?: ImportTask;
   /** The requested or running in-place restore. */
   readonly restore: RestoreTask | null;
   readonly lastRestore: RestoreResult | null;

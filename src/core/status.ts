@@ -51,6 +51,7 @@ import { findUnsynchronizedSlots, type UnsynchronizedSlot } from './replication/
 import { findDiskFault, type DiskHealth } from './servers/disk-health';
 import { listEndpointStatuses } from './endpoint/health';
 import { type EndpointStatus } from './endpoint/status';
+import { buildImportStatus, type ImportStatus } from './import/status';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
@@ -113,6 +114,8 @@ export interface ClusterStatus {
   readonly lastDrill: ScratchRestoreResult | null;
   /** The backups and their locations, oldest first. */
   readonly backups: readonly BackupStatus[];
+  /** The import from which the cluster is or was created; absent if there is none. */
+  readonly import?: ImportStatus;
   /** The status of the off-site copy, if one is configured. */
   readonly offSite?: OffSiteStatus;
   /**
@@ -270,6 +273,7 @@ export function buildClusterStatus(
     rehearsalUnderWay: findingMessage('rehearsal-waits', decision),
     lastDrill: state.lastDrill,
     backups: buildBackupStatuses(view),
+    ...buildImportStatus(view),
     ...buildOffSiteStatus(view),
     ...swarmLeadOf(view),
     ...subscriptionsOf(view),

@@ -12,6 +12,7 @@ import { type RestoreMonitor } from './restore/restore-monitor';
 import { type DiskSpaceMonitor } from './volume/disk-space-monitor';
 import { type WalConsistencyMonitor } from './postgres/wal-consistency-monitor';
 import { type WalSummarizerController } from './postgres/wal-summarizer';
+import { type Importer } from './import/importer';
 
 export interface ActionContext {
   readonly environment: InstanceEnvironment;
@@ -25,6 +26,7 @@ export interface ActionContext {
   readonly summaries: WalSummarizerController;
   readonly walConsistency: Pick<WalConsistencyMonitor, 'begin'>;
   readonly endpoints: Pick<EndpointCoordinator, 'waitForNarrowedAccess'>;
+  readonly importer: Pick<Importer, 'copy'>;
   readonly state: LocalState;
   readonly log: Log;
 }

@@ -34,6 +34,7 @@ export interface BackgroundComponents {
   readonly scratchRestores: ScratchRestoreRunner;
   readonly restoreMonitor: RestoreMonitor;
   readonly endpoints: EndpointCoordinator;
+  readonly importer: InstanceComponent;
   readonly certificate: ServerCertificate;
   readonly postgres: Pick<LocalPostgres, 'details'>;
   /** The shared storage monitor. Absent if the server uses node-local storage. */
@@ -75,6 +76,7 @@ export const createInstanceComponents = (
     { report: () => endpoints.report(), follow: () => endpoints.changed() },
     { report: () => ({ dataVolume: diskSpace.report() }) },
     components.diskHealth,
+    components.importer,
     {
       report: () => ({ archive: archive.report() }),
       follow: ({ assignment, archivePauseMs, postgres }) => {

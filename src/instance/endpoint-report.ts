@@ -9,7 +9,7 @@ export interface RouteReportInput {
   readonly postgres: PostgresReport;
   /**
    * Whether the server is isolated from clients. Anything written to it in this state may later be
-   * discarded.
+   * discarded. Also set while `pg_hba.conf` rejects all clients because of an import.
    */
   readonly isClientAccessDisabled: boolean;
   /** Address on the cluster network, or null if unknown. */
@@ -70,6 +70,22 @@ export function createProxyReporter(
     return rejectsMore(next, ranges)
       ? { address, ranges: intersectRanges([ranges, next]), isNarrowed: true }
       : { address, ranges };
+  };
+}
+
+/**
+ * Returns a function that tells whether an import keeps clients out. That remains so until
+ * PostgreSQL has loaded the rules that admit them, so that waiting clients are not rejected.
+ */
+export function createClosureTracker(): (
+  applied: InstanceSettings | null,
+  assigned: InstanceSettings | undefined,
+) => boolean {
+  let isClosed = false;
+  return (applied, assigned) => {
+    const isStillClosed = applied === null ? isClosed : applied.isClosed === true;
+    isClosed = assigned?.isClosed === true || isStillClosed;
+    return isClosed;
   };
 }
 

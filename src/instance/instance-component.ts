@@ -26,6 +26,7 @@ export type ComponentReportFields = Pick<
   | 'backup'
   | 'backups'
   | 'load'
+  | 'import'
   | 'rehearsal'
   | 'prospect'
   | 'restored'

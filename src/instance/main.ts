@@ -20,7 +20,7 @@ import { OffSiteUploader } from './remote/off-site-uploader';
 import { readClusterKeys, type ClusterKeys } from './cluster-keys';
 import { parseInstanceEnvironment, type InstanceEnvironment } from './environment';
 import { EndpointCoordinator } from './endpoint-coordinator';
-import { buildRouteReport, createProxyReporter } from './endpoint-report';
+import { buildRouteReport, createClosureTracker, createProxyReporter } from './endpoint-report';
 import { DatabaseInspector } from './postgres/database-inspector';
 import { startWatchdog } from './lease/watchdog';
 import { startHealthServer } from './health-server';
@@ -56,6 +56,7 @@ import { isDiskHung } from '../core/servers/disk-health';
 import { createWriteProbe } from '../adapters/write-probe';
 import { DiskHealthMonitor } from './volume/disk-health-monitor';
 import { openLedgerFile } from './rollback/ledger-file';
+import { Importer } from './import/importer';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
@@ -291,12 +292,17 @@ function assemble(
   const reportProxy = createProxyReporter(() =>
     proxySubnet === null ? null : ownAddress.getAddress(proxySubnet),
   );
+  const isClosedToClients = createClosureTracker();
   endpoints.setReportSource(() => {
     const { assignment, settingsApplied } = state.values;
+    const isClosed = isClosedToClients(
+      postgres.hasSeenReload ? settingsApplied : null,
+      assignment?.settings,
+    );
     return buildRouteReport({
       assignment,
       postgres: postgres.report,
-      isClientAccessDisabled: postgres.isClientAccessDisabled,
+      isClientAccessDisabled: postgres.isClientAccessDisabled || isClosed,
       address: assignment === null ? null : ownAddress.getAddress(assignment.settings.subnet),
       port: machine.port,
       // A pg_hba.conf that an older version wrote does not admit endpoints to that database.
@@ -338,6 +344,7 @@ function assemble(
     scratch: scratchRootDirectory(environment.archiveVolume),
   });
   const { cluster, secretsDirectory } = environment;
+  const importer = new Importer({ environment, machine, postgres, supervisor, log, onChange });
   const loadingDatabase = (): string | null => backups.loadingDatabase;
   for (const worker of [
     diskSpace,
@@ -375,6 +382,7 @@ function assemble(
       scratchRestores,
       restoreMonitor,
       endpoints,
+      importer,
       certificate,
       postgres,
     }),
@@ -407,6 +415,7 @@ function assemble(
           summaries,
           walConsistency,
           endpoints,
+          importer,
           state,
           log,
         },

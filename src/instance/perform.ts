@@ -2,7 +2,10 @@
  * Implements the actions. Each is idempotent, because an earlier attempt may have been interrupted.
  */
 import { clearSlotXmins } from '../adapters/postgres/feedback';
-import { initDataDirectory } from '../adapters/postgres/new-data-directory';
+import {
+  initDataDirectory,
+  type NewDataDirectoryOptions,
+} from '../adapters/postgres/new-data-directory';
 import { advanceSlots, dropStaleLogicalSlots, reconcileSlots } from '../adapters/postgres/slots';
 import { errorMessage } from '../core/errors';
 import { renderSettings } from '../core/postgres/settings';
@@ -61,9 +64,12 @@ type ActionHandler<Kind extends InstanceAction['kind']> = (
 ) => Promise<void>;
 
 const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandler<Kind> } = {
-  initialise: async (context, { volumeId, restore }, signal) => {
-    const write =
-      restore === undefined ? initDataDirectory : createRestoreInitializer(context, restore);
+  initialise: async (context, { volumeId, restore, import: source }, signal) => {
+    const write = async (options: NewDataDirectoryOptions): Promise<void> => {
+      if (restore !== undefined) await createRestoreInitializer(context, restore)(options);
+      else if (source === undefined) await initDataDirectory(options);
+      else await context.importer.copy(source, getAssignedSettings(context.state), options);
+    };
     await populateDataDirectory(
       context,
       signal,

@@ -32,6 +32,7 @@ const DOCUMENTS = readdirSync(FOLDER)
 // The files of the last release lack these fields.
 const VOLUME = { driver: 'plugin', options: { size: '10' } };
 DOCUMENTS.push(
+  pair({ bootstrap: { import: { secret: 'old', databases: ['shop'] } } }),
   pair({ servers: [{ ...server('pg1', 'n1'), storage: { data: VOLUME, archive: VOLUME } }] }),
   pair({
     roles: [{ name: 'web', attributes: ['createdb'] }],

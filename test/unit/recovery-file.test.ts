@@ -178,7 +178,7 @@ describe('the recovery file', function () {
       (each) => validateClusterFile(join(directory, each, 'orders.yaml'), []).spec,
     );
     expect(volumes).to.include({ primary: 'pg2' }).and.not.have.property('bootstrap');
-    expect(bucket?.bootstrap?.restore.remoteOf).to.equal('orders');
+    expect(bucket?.bootstrap?.restore?.remoteOf).to.equal('orders');
     expect(await pgswarm('validate -f DIR/bucket/orders.yaml')).to.match(/^0: /);
   });
 });

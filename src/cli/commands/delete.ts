@@ -44,6 +44,7 @@ export async function run(
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
   }
+  checkImport(ports, loaded);
   const removeVolumes = options.volumes === true;
   if (removeVolumes) await assertArchivesNotMounted(store, loaded);
   const access = ports.connect();
@@ -73,6 +74,19 @@ export async function run(
   return EXIT_SUCCESS;
 }
 
+/** A slot that remains on an import's source retains WAL until the source's disk is full. */
+function checkImport({ output }: CliPorts, { view: { state } }: LoadedCluster): void {
+  const phase = state.import?.phase;
+  if (phase === 'following') {
+    const text = `Cannot delete ${state.cluster} while it follows an import source. First run: pgswarm cutover ${state.cluster} --cancel`;
+    throw createCommandError('StillFollowing', text);
+  }
+  if (phase !== 'copied' && phase !== 'cancelling' && phase !== 'opened') return;
+  output.note(
+    'Warning: the import source may still have replication slots whose names start with pgswarm_import_. Drop them, or they will retain WAL.',
+  );
+}
+
 /**
  * Throws if another cluster was bootstrapped from one of this cluster's archive volumes. The other
  * cluster keeps the volume mounted for as long as its spec contains `bootstrap`.
@@ -83,7 +97,7 @@ async function assertArchivesNotMounted(
 ): Promise<void> {
   const archives = spec.servers.map(({ name }) => serverArchiveLocation(spec, name));
   for (const name of await listClusterNames(store)) {
-    const volume = (await readSpec(store, name)).value.spec.bootstrap?.restore.volume;
+    const volume = (await readSpec(store, name)).value.spec.bootstrap?.restore?.volume;
     if (name === spec.cluster || volume === undefined || !archives.includes(volume)) continue;
     const advice = `Remove \`bootstrap\` from the cluster file for ${name} and reapply the file, or delete ${spec.cluster} without --volumes`;
     const text = `Cannot remove volume ${volume}: cluster ${name} was restored from it and still mounts it. ${advice}.`;

@@ -18,6 +18,7 @@ import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { buildLocalDumpFileHint } from '../text/local-file-hints';
 import { addOperationInProgressHint, waitForCluster } from '../wait';
+import { assertImportComplete } from '../import-guard';
 
 export interface LoadDumpOptions {
   readonly database?: string;
@@ -54,6 +55,7 @@ export async function run(
     message: `${ports.user} requested that ${describeDumpLoad(request)} be loaded`,
     grant: (state) => {
       assertCanLoad(state);
+      assertImportComplete(state);
       return recordDumpLoadRequest(state, request);
     },
   });

@@ -18,6 +18,7 @@ import {
   startRestorePreview,
   type RestorePreviewCommandOptions,
 } from './preview';
+import { assertImportComplete } from '../import-guard';
 
 export interface RestoreOptions extends RestorePreviewCommandOptions {
   readonly accept?: boolean;
@@ -194,14 +195,9 @@ async function waitForGoal(
   }
 }
 
-function assertCanRestore({
-  cluster,
-  primary,
-  paused,
-  change,
-  restore,
-  request,
-}: ClusterState): void {
+function assertCanRestore(state: ClusterState): void {
+  const { cluster, primary, paused, change, restore, request } = state;
+  assertImportComplete(state);
   if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
     throw createCommandError(

@@ -127,6 +127,12 @@ export const COMMAND_DESCRIPTIONS = {
       'pgswarm backup orders --method snapshot',
     ],
   },
+  cutover: {
+    description:
+      "Completes an import with follow: true. Compares all rows, disallows connections to the source's imported databases, applies the last changes, copies the sequences, and opens the cluster to clients. After a failure, the source accepts connections again. If you press Ctrl-C, the cutover continues in the background.",
+    summary: 'switch from an imported server to the cluster',
+    examples: ['pgswarm cutover orders', 'pgswarm cutover orders --cancel'],
+  },
   load: {
     description:
       'Restores one database from a dump into the running primary. Overwriting an existing database requires --replace, which keeps the old database until the new one is complete. Roles are not restored. If you press Ctrl-C, the load continues in the background.',

@@ -214,9 +214,9 @@ const delayedStandbyFields = (at: string, late: DelayedStandbySpec): Field[] => 
 ];
 
 function bootstrapFields({ bootstrap }: Spec): Field[] {
-  return bootstrap === undefined
-    ? []
-    : [['spec.bootstrap.restore', describeBootstrapRestore(bootstrap.restore)]];
+  const { restore, import: source } = bootstrap ?? {};
+  if (restore !== undefined) return [['spec.bootstrap.restore', describeBootstrapRestore(restore)]];
+  return source === undefined ? [] : flattenFields('spec.bootstrap.import', source);
 }
 
 function synchronousFields({ synchronous }: Spec['replication']): Field[] {

@@ -25,6 +25,7 @@ import { formatDataLossHistory, summarizeDataLoss } from './data-loss-text';
 import { wrapText, formatTable, type TextStyler, type TextStyle } from './output';
 import { formatAge, formatByteCount } from './quantity-text';
 import { describeEndpoint, describeLoad } from '../../core/endpoint/status';
+import { formatImport } from './import-text';
 
 export interface StatusView {
   readonly status: ClusterStatus;
@@ -45,6 +46,7 @@ export function formatClusterStatus(
     serverTable(status, paint),
     ...(problems.length === 0 ? [] : ['', ...problems]),
     ...paragraph(remarks(status, now)),
+    ...paragraph(formatImport(status)),
     ...paragraph([
       ...(status.lastChange === null ? [] : [changeText(status.lastChange, now)]),
       ...formatDataLossHistory(status, now),

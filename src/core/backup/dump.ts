@@ -74,6 +74,9 @@ export interface PgRestoreOptions {
   readonly database: string;
   /** The file that lists the table-of-contents entries to restore (`--use-list`). */
   readonly list?: string;
+  readonly jobs?: number | undefined;
+  /** Whether to put all objects into the default tablespace. */
+  readonly omitsTablespaces?: boolean | undefined;
 }
 
 /** The number of parallel jobs, kept low to leave capacity for other work. */
@@ -81,14 +84,15 @@ export const DUMP_PARALLEL_JOBS = 2;
 
 export const buildPgRestoreArguments = (
   directory: string,
-  { section, create, database, list }: PgRestoreOptions,
+  { section, create, database, list, jobs, omitsTablespaces }: PgRestoreOptions,
 ): readonly string[] => [
   connectionArgument(database),
   `--section=${section}`,
   ...(create ? ['--create'] : []),
   ...(list === undefined ? [] : [`--use-list=${list}`]),
   '--exit-on-error',
-  `--jobs=${DUMP_PARALLEL_JOBS}`,
+  ...(omitsTablespaces === true ? ['--no-tablespaces'] : []),
+  `--jobs=${jobs ?? DUMP_PARALLEL_JOBS}`,
   directory,
 ];
 

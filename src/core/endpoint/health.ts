@@ -2,6 +2,7 @@
 import { type ClusterView } from '../situation';
 import { identifyEndpoint } from '../swarm/endpoints';
 import { describeEndpoint, describeLoad, ENDPOINT_GRACE_MS, type EndpointStatus } from './status';
+import { isClosedForImport } from '../import/task';
 
 interface Finding {
   readonly reason: string;
@@ -34,7 +35,7 @@ export function findRoutingProblem(view: ClusterView): Finding | null {
       const message = `${subject} is not in contact with ${view.primary.name}`;
       return { reason: 'EndpointUnreachable', message };
     }
-    if (status.problem !== undefined) {
+    if (status.problem !== undefined && !isClosedForImport(view.state)) {
       return {
         reason: 'NotRouting',
         message: `${subject} is not serving clients: ${status.problem}`,

@@ -337,3 +337,4 @@ export const quoteSqlIdentifier = quoted;
 const parameter = (name: string): string => name.split('.').map(quoted).join('.');
 export const quoteSqlLiteral = (value: string): string =>
   `${value.includes('\\') ? ' E' : ''}'${value.replaceAll('\\', '\\\\').replaceAll("'", "''")}'`;
+export const renderSettingAssignment = assignment;

@@ -37,6 +37,7 @@ export function renderHba(
       : [hbaLine('host', 'all', 'postgres', 'all', 'reject')]),
     ...superuserNetworks.map((net) => hbaLine('host', 'all', SUPERUSER_ROLE, net, 'scram-sha-256')),
     hbaLine('host', 'all', SUPERUSER_ROLE, 'all', 'reject'),
+    ...(settings.isClosed === true ? [hbaLine('host', 'all', 'all', 'all', 'reject')] : []),
     // This rule does not lock out the endpoints, which connect to PostgreSQL with TLS regardless of
     // how their own clients connect.
     ...(settings.isTlsRequired === true

@@ -54,7 +54,7 @@ export const withIdentity = (state: ClusterState, identity: ClusterIdentity): Cl
 });
 
 export const isRestoringFromOwnBackup = ({ cluster, bootstrap }: Spec): boolean =>
-  bootstrap?.restore.remoteOf === cluster;
+  bootstrap?.restore?.remoteOf === cluster;
 
 /**
  * Whether the cluster is being recovered but its spec names no source to recover from. The original
@@ -63,12 +63,12 @@ export const isRestoringFromOwnBackup = ({ cluster, bootstrap }: Spec): boolean 
  */
 export function isRecoverySourceMissing(spec: Spec, { predecessor }: ClusterState): boolean {
   if (predecessor?.recovery === undefined) return false;
-  if (spec.bootstrap === undefined) return true;
-  const { restore } = spec.bootstrap;
+  const restore = spec.bootstrap?.restore;
+  if (restore === undefined) return true;
   if (isRestoringFromOwnBackup(spec) && restore.target.point.kind === 'latest') return false;
   const { formerBootstrap } = predecessor.recovery;
   return (
-    formerBootstrap !== null &&
+    formerBootstrap?.restore !== undefined &&
     describeBootstrapRestore(formerBootstrap.restore) === describeBootstrapRestore(restore)
   );
 }

@@ -13,13 +13,14 @@ const restoresOwnData = (spec: Spec, { predecessor }: ClusterState): boolean =>
   isRestoringFromOwnBackup(spec) || predecessor?.recovery !== undefined;
 
 /**
- * Updates the state to keep the existing passwords if the cluster adopted existing volumes or
- * restored its own data. `first` is the cluster state just after the initial primary has been
+ * Updates the state to keep the existing passwords if the cluster adopted existing volumes,
+ * imported a server or restored its own data. `first` is the cluster state just after the initial primary has been
  * chosen.
  */
 export function withInheritedPasswords(first: ClusterState, spec: Spec): ClusterState {
   const { predecessor, ...state } = first;
-  if (state.lastChange?.kind !== 'adopted' && !restoresOwnData(spec, first)) return state;
+  const isExisting = state.lastChange?.kind === 'adopted' || state.import !== undefined;
+  if (!isExisting && !restoresOwnData(spec, first)) return state;
   const logins =
     predecessor?.systemIdentifier === state.systemIdentifier ? predecessor.logins : undefined;
   return { ...state, inheritedPasswords: 'pending', ...(logins === undefined ? {} : { logins }) };
@@ -50,7 +51,8 @@ function laterRotation(a: LoginRotation, b: LoginRotation): LoginRotation {
 export function isPasswordUnverified(view: ClusterView, role: string): boolean {
   const { spec, state, primary } = view;
   if (state.systemIdentifier === null) {
-    return state.initialising === null || restoresOwnData(spec, state);
+    const isImport = spec.bootstrap?.import !== undefined;
+    return state.initialising === null || isImport || restoresOwnData(spec, state);
   }
   if (state.inheritedPasswords === 'pending') return true;
   const isInherited = state.inheritedPasswords !== undefined;

@@ -6,7 +6,7 @@ import { highestReceivedLsn } from '../failover/candidates';
 import { initialLeaseContract } from '../failover/contract';
 import { MIN_PROTOCOL_FOR_RESTORE_ROLLBACK, type Report, type VolumeTag } from '../protocol';
 import { withInheritedPasswords } from '../recovery/passwords';
-import { describeBootstrapRestore, type BootstrapRestoreConfig } from '../restore/bootstrap';
+import { describeBootstrapRestore } from '../restore/bootstrap';
 import {
   findInitializingServer,
   type ServerView,
@@ -25,6 +25,9 @@ import {
   isWalEndReportPending,
 } from '../servers/data-position';
 import { inheritTermHistory } from '../rollback/adoption';
+import { canImport, describeImport } from '../import/spec';
+import { withImportTask } from '../import/task';
+import { type Spec } from '../spec/spec';
 
 const notReady = (reason: string): FailedCondition => ({ type: 'Ready', reason });
 
@@ -132,20 +135,45 @@ function stateWithFirstPrimary(
     contract: initialLeaseContract(view, server.name),
     at: view.situation.now,
   });
-  return withInheritedPasswords(first, view.spec);
+  const source = view.spec.bootstrap?.import;
+  const next = source === undefined ? first : withImportTask(first, source, view.situation.now);
+  return withInheritedPasswords(next, view.spec);
 }
 
 const findUnusableVolume = (view: ClusterView): ServerView | null =>
   view.servers.find(({ volume }) => volume?.kind === 'foreign' || volume?.kind === 'unusable') ??
   null;
 
-const restoreMessages = (
-  server: string,
-  order: BootstrapRestoreConfig,
-): { readonly summary: string; readonly message: string } => ({
-  summary: `restore ${server} from ${describeBootstrapRestore(order)}`,
-  message: `restoring ${server} from ${describeBootstrapRestore(order)}`,
-});
+function describeInitialization({ primary, bootstrap }: Spec): {
+  readonly summary: string;
+  readonly message: string;
+} {
+  if (bootstrap?.restore !== undefined) {
+    const what = `${primary} from ${describeBootstrapRestore(bootstrap.restore)}`;
+    return { summary: `restore ${what}`, message: `restoring ${what}` };
+  }
+  if (bootstrap?.import !== undefined) {
+    const what = `into ${primary}: ${describeImport(bootstrap.import)}`;
+    return { summary: `import ${what}`, message: `importing ${what}` };
+  }
+  return { summary: `initialize ${primary} with initdb`, message: `initializing ${primary}` };
+}
+
+/** Returns why an import is not making progress. The error of an earlier attempt is ignored. */
+function findImportFailure({ name, report }: ServerView, { spec }: ClusterView): string | null {
+  if (spec.bootstrap?.import === undefined || report === null || report.busy !== null) return null;
+  return canImport(spec, report)
+    ? (report.problem?.message ?? null)
+    : `${name} runs an earlier version of pgswarm that cannot import a server; use a newer image`;
+}
+
+function describeInitializing({ name, report }: ServerView, { spec }: ClusterView): string {
+  const problem = spec.bootstrap?.import === undefined ? report?.problem?.message : undefined;
+  return (
+    problem ??
+    `${name} is ${report?.busy ?? 'being initialized'}${report === null ? ` but is not responding; to initialize a different server, remove ${name} from spec.servers` : ''}`
+  );
+}
 
 /**
  * Builds the message that announces the first primary. For a restored cluster, it suggests taking a
@@ -155,7 +183,9 @@ function firstPrimaryText(
   { name }: ServerView,
   { spec: { bootstrap, cluster } }: ClusterView,
 ): string {
-  if (bootstrap === undefined) return `${name} was initialized as the cluster's first primary`;
+  if (bootstrap?.restore === undefined) {
+    return `${name} was initialized as the cluster's first primary`;
+  }
   const from = describeBootstrapRestore(bootstrap.restore);
   return `${name} was restored from ${from}, and is now the primary. To take the new cluster's first backup, run: pgswarm backup ${cluster}`;
 }
@@ -240,16 +270,24 @@ export const bootstrapRules: readonly Rule[] = [
     },
     because: () => 'all data volumes are empty and the cluster was never initialized',
     steps: (_, view) => {
-      const { primary, bootstrap } = view.spec;
-      const filling =
-        bootstrap === undefined
-          ? { summary: `initialize ${primary} with initdb`, message: `initializing ${primary}` }
-          : restoreMessages(primary, bootstrap.restore);
+      const { primary } = view.spec;
+      const filling = describeInitialization(view.spec);
       return buildStateUpdateSteps(beginInitialization(view.state, primary), {
         summary: filling.summary,
         message: `${filling.message}: all data volumes are empty`,
       });
     },
+  }),
+  rule<string>({
+    id: 'import-failed',
+    section: 'import',
+    about: 'The first primary could not import the source, and keeps retrying.',
+    when: (view) => {
+      const server = view.servers.find(({ name }) => name === view.state.initialising);
+      return server !== undefined && isNew(view) ? findImportFailure(server, view) : null;
+    },
+    because: (failure) => failure,
+    condition: notReady('ImportFailed'),
   }),
   rule<ServerView>({
     id: 'await-initialise',
@@ -257,9 +295,7 @@ export const bootstrapRules: readonly Rule[] = [
     about: 'The first primary is being initialized.',
     when: (view) =>
       view.servers.find(({ name }) => isNew(view) && name === view.state.initialising) ?? null,
-    because: ({ name, report }) =>
-      report?.problem?.message ??
-      `${name} is ${report?.busy ?? 'being initialized'}${report === null ? ` but is not responding; to initialize a different server, remove ${name} from spec.servers` : ''}`,
+    because: describeInitializing,
     condition: notReady('Initialising'),
   }),
   rule<string>({

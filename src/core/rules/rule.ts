@@ -20,6 +20,7 @@ export type RuleSection =
   | 'synchronous'
   | 'objects'
   | 'bootstrap'
+  | 'import'
   | 'servers'
   | 'storage'
   | 'endpoints'

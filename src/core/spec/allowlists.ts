@@ -22,7 +22,7 @@ export interface SpecAllowlists {
    * cluster file and the image can read these secrets.
    */
   readonly secrets: readonly string[];
-  /** Existing networks that endpoints may join. */
+  /** Existing networks that endpoints may join, or on which an import may reach its source. */
   readonly networks: readonly string[];
   /** The clusters whose files may give clients superuser access. */
   readonly superuser: readonly string[];
@@ -120,6 +120,7 @@ export function checkAccessAllowlists(
   cluster: string,
   { networks, superuser, secrets }: SpecAllowlists,
 ): ValidationFinding[] {
+  const source = spec.bootstrap?.import;
   const isTrusted = superuser.some((pattern) => matchesPattern(cluster, pattern));
   return [
     ...(spec.endpoint?.networks ?? []).flatMap((network, index) =>
@@ -128,6 +129,11 @@ export function checkAccessAllowlists(
         option: '--allow-networks',
       }),
     ),
+    ...checkSecret('spec.bootstrap.import.secret', source?.secret, secrets),
+    ...checkAllowlist('spec.bootstrap.import.network', source?.network, {
+      patterns: networks,
+      option: '--allow-networks',
+    }),
     ...checkSecret(
       'spec.postgres.networkSuperuser.passwordSecret',
       spec.postgres?.networkSuperuser?.passwordSecret,

@@ -47,6 +47,7 @@ import {
   subnetSize,
   type Subnet,
 } from './subnet';
+import { checkImportSpec } from '../import/spec';
 
 /** Validates a document whose fields already have the correct types. */
 export function checkSpec(
@@ -66,6 +67,7 @@ export function checkSpec(
     ...checkSubnet(spec, cluster, others, context),
     ...checkOffSiteSpec(spec),
     ...checkBootstrapSpec(spec, cluster),
+    ...checkImportSpec(spec),
     ...checkPostgres(spec),
     ...checkVersion(spec, own?.dataVersion),
     ...checkSharedStorage(spec, own),

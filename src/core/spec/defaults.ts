@@ -4,7 +4,14 @@
  */
 import { parseNodeSelector } from '../swarm/nodes';
 import { FIRST_CANDIDATE_SUBNET } from './free-subnet';
-import { DEFAULTS, type NodeChoice, type PostgresCluster, type RemoteArchive } from './generated';
+import {
+  DEFAULTS,
+  type ImportSource,
+  type NodeChoice,
+  type PostgresCluster,
+  type RemoteArchive,
+  type RestoreSource,
+} from './generated';
 import { ROTATING_LOG_DRIVER, LOG_ROTATION_OPTIONS } from '../swarm/user-settings';
 import { buildBootstrapRestoreConfig } from '../restore/bootstrap';
 import { parseDuration, parseSize, type ParsedQuantity } from './quantities';
@@ -70,9 +77,7 @@ export function applySpecDefaults(
         ...(server.upstream === undefined ? {} : { upstream: server.upstream }),
       }))
       .sort((a, b) => compare(a.name, b.name)),
-    ...(spec.bootstrap === undefined
-      ? {}
-      : { bootstrap: { restore: buildBootstrapRestoreConfig(spec.bootstrap.restore) } }),
+    ...(spec.bootstrap === undefined ? {} : { bootstrap: bootstrapOf(spec.bootstrap) }),
     replication: {
       synchronous:
         synchronous === undefined ? null : { ...DEFAULTS.replication.synchronous, ...synchronous },
@@ -372,3 +377,15 @@ function valueOf(parsed: ParsedQuantity): number {
   if (parsed.kind === 'problem') throw new Error(parsed.message);
   return parsed.value;
 }
+
+const bootstrapOf = (bootstrap: {
+  readonly restore?: RestoreSource;
+  readonly import?: ImportSource;
+}): NonNullable<Spec['bootstrap']> => ({
+  ...(bootstrap.restore === undefined
+    ? {}
+    : { restore: buildBootstrapRestoreConfig(bootstrap.restore) }),
+  ...(bootstrap.import === undefined
+    ? {}
+    : { import: { ...DEFAULTS.bootstrap.import, ...bootstrap.import } }),
+});

@@ -403,10 +403,11 @@ export interface PostgresCluster {
       secret?: string;
     };
     /**
-     * Source of the cluster's initial data. If omitted, the cluster starts with an empty database. This field applies only while the data volumes are empty and is ignored afterward.
+     * Source of the cluster's initial data. Specify either `restore` or `import`. If omitted, the cluster starts with an empty database. This field applies only while the data volumes are empty and is ignored afterward.
      */
     bootstrap?: {
-      restore: RestoreSource;
+      restore?: RestoreSource;
+      import?: ImportSource;
     };
     /**
      * Settings for replication from the primary to the standbys.
@@ -814,6 +815,40 @@ export interface RestoreSource {
   };
 }
 /**
+ * Copies the roles and databases of a running PostgreSQL server, version 10 or later.
+ */
+export interface ImportSource {
+  /**
+   * Docker secret that contains the source's URI, as in `postgresql://USER:PASSWORD@HOST:5432/DATABASE`.
+   */
+  secret: string;
+  /**
+   * Existing overlay network on which the servers reach the source.
+   */
+  network?: string;
+  /**
+   * Databases to import. Defaults to all databases, except the templates and an empty `postgres`.
+   *
+   * @minItems 1
+   * @maxItems 100
+   *
+   * Items: Name of a database on the source.
+   */
+  databases?: string[];
+  /**
+   * Operating system locale for all imported databases. Defaults to the locale that each one has on the source.
+   */
+  locale?: string;
+  /**
+   * Whether to keep the copy current by logical replication until `pgswarm cutover`.
+   */
+  follow?: boolean;
+  /**
+   * Number of tables to copy at the same time.
+   */
+  jobs?: number;
+}
+/**
  * Keeps an off-site copy of all WAL and backups, so that the data survives the loss of every node. One server encrypts and uploads the contents of its archive. Specify either `s3` or `volume` as the destination.
  */
 export interface RemoteArchive {
@@ -905,6 +940,7 @@ export const DEFAULTS = {
   servers: { port: 5432, replication: 'streaming', hotStandby: true, applyDelay: '0s' },
   endpoint: { port: 6432, pooling: 'session', drainTimeout: '1s', maxClients: 1000 },
   tls: { mode: 'offered' },
+  bootstrap: { import: { follow: false, jobs: 2 } },
   replication: { synchronous: { mode: 'any', durability: 'preferred' } },
   switchover: { maxLag: '16MB', timeout: '10s' },
   update: { primary: 'automatic', window: { timeZone: 'UTC', duration: '2h' } },

@@ -2,6 +2,7 @@ import { type Commit, type AppliedGitRevision } from '../git/source';
 import { type RemoteArchiveSpec } from '../remote/spec';
 import { type BootstrapRestoreConfig } from '../restore/bootstrap';
 import { type ServerStorage } from '../storage/location';
+import { type ImportSpec } from '../import/task';
 
 /**
  * The desired cluster configuration, with defaults applied, durations in milliseconds and sizes in
@@ -19,7 +20,7 @@ export interface Spec {
   /** The servers, sorted by name. There is always at least one. */
   readonly servers: readonly ServerSpec[];
   /** The source of the initial data. If absent, the cluster starts empty. */
-  readonly bootstrap?: { readonly restore: BootstrapRestoreConfig };
+  readonly bootstrap?: { readonly restore?: BootstrapRestoreConfig; readonly import?: ImportSpec };
   readonly switchover: {
     /** The maximum replication lag, in bytes, that a switchover target may have. */
     readonly lagBytesMax: number;

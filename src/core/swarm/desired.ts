@@ -7,6 +7,7 @@ import {
   CERTIFICATE_FILE,
   CLUSTER_LABEL,
   CONTROL_NETWORK,
+  IMPORT_SECRET_FILE,
   networkName,
   OPERATOR_SERVICE,
   rolePasswordFileName,
@@ -33,6 +34,7 @@ import { MANAGED_SETTINGS_LABEL } from './user-settings';
 import { type ObservedNode } from '../observation';
 import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '../steps';
 import { buildMountPointEnv, buildVolumeMount } from '../storage/mounts';
+import { type ImportSpec } from '../import/task';
 
 export { resolveNode } from './nodes';
 
@@ -122,6 +124,8 @@ export interface DesiredSwarmObjectInputs {
   readonly proxySubnet?: string;
   /** The entries of `endpoint.networks` that can be applied. */
   readonly joinedNetworks?: readonly EndpointNetworkSpec[];
+  /** The secret and network of an import's source, for as long as the servers need them. */
+  readonly importSource?: Pick<ImportSpec, 'secret' | 'network'>;
   readonly fingerprints: KeyFingerprints;
   /** The server that is initialized first, or null once the cluster has data. */
   readonly first: string | null;
@@ -186,6 +190,7 @@ function desiredService(
           { Target: networkName(cluster), Aliases: [server.name] },
           { Target: CONTROL_NETWORK },
           ...(inputs.proxySubnet === undefined ? [] : [{ Target: proxyNetworkName(cluster) }]),
+          ...importNetwork(inputs),
         ],
         ...resourcesOf(spec),
         ...loggingOf(spec),
@@ -307,6 +312,7 @@ function containerOf(
       ...rolePasswordMounts(spec),
       ...publisherPasswords(spec),
       ...remoteSecret(spec),
+      ...importSecret(inputs),
     ],
   };
 }
@@ -331,6 +337,14 @@ const publisherPasswords = ({ subscriptions = [] }: Spec): readonly unknown[] =>
 
 const remoteSecret = ({ archive: { remote } }: Spec): readonly unknown[] =>
   remote === undefined ? [] : [buildSecretMount(OFF_SITE_CREDENTIALS_FILE, remote.secret)];
+
+const importSecret = ({ importSource }: DesiredSwarmObjectInputs): readonly unknown[] =>
+  importSource === undefined ? [] : [buildSecretMount(IMPORT_SECRET_FILE, importSource.secret)];
+
+const importNetwork = ({
+  importSource,
+}: DesiredSwarmObjectInputs): readonly { Target: string }[] =>
+  importSource?.network === undefined ? [] : [{ Target: importSource.network }];
 
 const remoteVolume = ({ archive: { remote } }: Spec): readonly unknown[] =>
   remote?.volume === undefined
@@ -383,7 +397,7 @@ function bootstrapSourceMounts(
   { name }: ServerSpec,
   { first }: DesiredSwarmObjectInputs,
 ): unknown[] {
-  if (bootstrap === undefined || name !== first) return [];
+  if (bootstrap?.restore === undefined || name !== first) return [];
   const { volume, path, remoteOf } = bootstrap.restore;
   if (remoteOf !== undefined) return [];
   const source =

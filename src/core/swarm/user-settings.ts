@@ -22,11 +22,11 @@ export const isReservedServiceSetting = (item: string): boolean =>
 
 /**
  * Whether a service update removes this setting once it is no longer wanted. This includes unused
- * password secrets for roles and publishers, which are not reported as drift because they do not
+ * password secrets for roles, publishers and imports, which are not reported as drift because they do not
  * justify a restart.
  */
 const isRemovedOnUpdate = (item: string): boolean =>
-  isReservedServiceSetting(item) || /^secret (password|publisher)\./.test(item);
+  isReservedServiceSetting(item) || /^secret (password\.|publisher\.|import$)/.test(item);
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -23,12 +23,14 @@ import {
   parseTocEntry,
   buildPgRestoreArguments,
   partitionSuperuserTocEntries,
+  type PgRestoreOptions,
   type PgRestoreSection,
 } from '../../core/backup/dump';
 import { DUMP_LOADER_ROLE } from '../../core/names';
 import { INACCESSIBLE_RELATIONS_SQL, GRANT_OWNER_PRIVILEGES_SQL } from './row-privileges';
 
-export interface RestoreDatabaseOptions extends ProgramOptions {
+export interface RestoreDatabaseOptions
+  extends ProgramOptions, Pick<PgRestoreOptions, 'jobs' | 'omitsTablespaces'> {
   readonly address: LocalPostgresAddress;
   readonly database: string;
   /** Whether to create the database. False if it already exists, like `template1`. */
@@ -68,14 +70,14 @@ interface Part {
 async function restore(
   directory: string,
   { password, ...part }: Part,
-  { address, binDirectory, signal, isLowPriority }: RestoreDatabaseOptions,
+  { address, binDirectory, signal, isLowPriority, jobs, omitsTablespaces }: RestoreDatabaseOptions,
 ): Promise<void> {
   const user = password === undefined ? 'postgres' : DUMP_LOADER_ROLE;
   const connectionArguments = [`--host=${address.socketDirectory}`, `--port=${address.port}`];
   await runPostgresClient(
     'pg_restore',
     [
-      ...buildPgRestoreArguments(directory, part),
+      ...buildPgRestoreArguments(directory, { ...part, jobs, omitsTablespaces }),
       ...connectionArguments,
       `--username=${user}`,
       '--no-password',

@@ -3,12 +3,14 @@ import { type Lsn } from '../../core/postgres/lsn';
 import { type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
 import { type InPlaceRestoreRequest } from '../../core/restore/task';
 import { type SyncStandbySet, type AssignedTask, type Upstream } from '../../core/protocol';
+import { type ImportSpec } from '../../core/import/task';
 
 export type InstanceAction =
   | {
       readonly kind: 'initialise';
       readonly volumeId: string;
       readonly restore?: BootstrapRestoreConfig;
+      readonly import?: ImportSpec;
     }
   | { readonly kind: 'clone'; readonly volumeId: string; readonly from: Upstream }
   /** Copy the data from another server's directory on shared storage. */
@@ -146,12 +148,12 @@ export function isActionSuperseded(action: InstanceAction, task: AssignedTask): 
  * target.
  */
 const isSameInitialization = (
-  { volumeId, restore }: Extract<InstanceAction, { kind: 'initialise' }>,
+  { volumeId, restore, import: source }: Extract<InstanceAction, { kind: 'initialise' }>,
   task: AssignedTask,
 ): boolean =>
   task.kind === 'initialise' &&
   task.volumeId === volumeId &&
-  JSON.stringify(task.restore) === JSON.stringify(restore);
+  JSON.stringify([task.restore, task.import]) === JSON.stringify([restore, source]);
 
 const isWithdrawn = (requestId: string | undefined, task: AssignedTask): boolean =>
   requestId !== undefined && (task.kind !== 'standby' || task.recloneFor !== requestId);

@@ -35,6 +35,7 @@ import { planRestore, type RestorePlan } from './plan';
 import { createRestoreSourceError, SourceArchive } from './source-archive';
 import { ScratchServer, type RecoveryRequest, type RecoveryProgress } from './scratch-server';
 import { withWalReader } from './wal-records';
+import { IMPORT_MANIFEST_FILE } from '../import/manifest';
 
 interface NewClusterOptions extends NewDataDirectoryOptions {
   /** Where the other cluster's archive is mounted. */
@@ -57,6 +58,7 @@ const STALE_FILES: readonly string[] = [
   RECOVERY_CONFIG_FILE,
   RESTORE_CONFIG_FILE,
   BACKUP_MANIFEST_FILE,
+  IMPORT_MANIFEST_FILE,
   'backup_label.old',
   'tablespace_map.old',
 ];

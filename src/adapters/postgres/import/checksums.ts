@@ -1,0 +1,63 @@
+/** Compares the rows and definitions of an import's source and target. */
+import { OperatingError } from '../../../core/errors';
+import { type SourceTable } from '../../../core/import/source';
+import { type SqlSession } from './session';
+import { buildChecksumSql, EXTENSION_TABLES_SQL, FINGERPRINT_SQL } from './sql';
+
+export type ComparedTable = Pick<SourceTable, 'name' | 'columns'>;
+
+export interface TableChecksum {
+  readonly rows: number;
+  readonly checksum: string;
+}
+
+/** Checksums of a database's definitions, by kind of object. */
+export type Fingerprint = Readonly<Record<string, string>>;
+
+/**
+ * Makes a session print floating-point numbers as the source does. Before PostgreSQL 12, only the
+ * rounded format matches that of later versions.
+ */
+export async function matchFloatFormat(session: SqlSession, sourceVersion: number): Promise<void> {
+  await session.query(`set extra_float_digits = ${sourceVersion >= 120_000 ? 1 : 0}`);
+}
+
+export const computeTableChecksum = async (
+  session: SqlSession,
+  { name, columns }: ComparedTable,
+): Promise<TableChecksum> =>
+  await session.one(
+    `select count(*) as rows, ${buildChecksumSql(`row(${columns})::text`)} as checksum from only ${name}`,
+  );
+
+export function assertSameRows(
+  subject: string,
+  source: TableChecksum | undefined,
+  target: TableChecksum | undefined,
+): void {
+  if (source === undefined || target === undefined) throw new Error(`${subject} was not compared`);
+  if (source.rows === target.rows && source.checksum === target.checksum) return;
+  const difference =
+    source.rows === target.rows
+      ? 'its rows differ from those on the source'
+      : `it has ${target.rows} rows, but ${source.rows} on the source`;
+  const message = `could not verify the copy of ${subject}: ${difference}`;
+  throw new OperatingError('refused', 'ImportDiffers', message);
+}
+
+export const readFingerprint = async (session: SqlSession): Promise<Fingerprint> =>
+  await session.one(FINGERPRINT_SQL);
+
+/** Computes checksums of the extensions' own tables, whose changes are not replicated. */
+export async function readExtensionFingerprint(session: SqlSession): Promise<Fingerprint> {
+  const entries: (readonly [string, string])[] = [];
+  for (const table of await session.query<ComparedTable>(EXTENSION_TABLES_SQL)) {
+    const { checksum } = await computeTableChecksum(session, table);
+    entries.push([`the rows of ${table.name}`, checksum]);
+  }
+  return Object.fromEntries(entries);
+}
+
+/** Returns the kinds of objects in `current` that differ from `copied`. */
+export const listChanges = (copied: Fingerprint, current: Fingerprint): readonly string[] =>
+  Object.keys(current).filter((kind) => copied[kind] !== current[kind]);

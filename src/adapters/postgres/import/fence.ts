@@ -1,0 +1,112 @@
+/**
+ * Closes and reopens the source's databases. A read-only default would not stop a client that
+ * overrides it, and connection limits do not apply to superusers, so connections are disallowed.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { OperatingError } from '../../../core/errors';
+import { quoteSqlIdentifier } from '../../../core/postgres/declared';
+import { readSlot } from './replication';
+import { type SqlSession } from './session';
+
+export interface FollowedDatabase {
+  readonly database: string;
+  /** The name of the slot, the publication, the marker's schema and the subscription. */
+  readonly name: string;
+}
+
+const SESSION_POLL_MS = 3;
+
+/**
+ * Takes a lock for the rest of the session. It keeps a former primary from reopening the source
+ * during a cutover, and orders a reopening after the statements of an interrupted cutover.
+ */
+export async function lockFence(
+  control: SqlSession,
+  databases: readonly FollowedDatabase[],
+): Promise<void> {
+  await control.query('select pg_advisory_lock(hashtext($1))', [databases[0]?.name ?? '']);
+}
+
+/** Commits with the source's own durability, so that the change also survives its failover. */
+async function allowConnections(
+  control: SqlSession,
+  databases: readonly FollowedDatabase[],
+  isAllowed: boolean,
+): Promise<void> {
+  const statements = databases.map(
+    ({ database }) =>
+      `alter database ${quoteSqlIdentifier(database)} allow_connections ${isAllowed}`,
+  );
+  await control.query(['set local synchronous_commit to default', ...statements].join('; '));
+}
+
+/** A session that is still starting holds this lock, and is not in `pg_stat_activity` yet. */
+const STARTING_SQL = `
+select from pg_locks where locktype = 'object' and classid = 'pg_database'::regclass
+   and mode = 'RowExclusiveLock' and objid in (select oid from pg_database where datname = any ($1))`;
+
+/** Autovacuum workers have no user. */
+const TERMINATE_SQL = `
+select pg_terminate_backend(pid) from pg_stat_activity
+ where datname = any ($1) and usesysid is not null and pid <> all ($2::int[])
+   and pid not in (select active_pid from pg_replication_slots where slot_name = any ($3) and active)`;
+
+/** Disallows connections, and returns once only `ownPids` and the WAL senders are connected. */
+export async function closeSource(
+  control: SqlSession,
+  databases: readonly FollowedDatabase[],
+  ownPids: readonly number[],
+): Promise<void> {
+  const names = databases.map(({ database }) => database);
+  const slots = databases.map(({ name }) => name);
+  await assertNoPreparedTransactions(control, names);
+  await allowConnections(control, databases, false);
+  for (;;) {
+    const starting = await control.query(STARTING_SQL, [names]);
+    const running = await control.query(TERMINATE_SQL, [names, ownPids, slots]);
+    if (starting.length + running.length === 0) break;
+    await sleep(SESSION_POLL_MS);
+  }
+  await assertNoPreparedTransactions(control, names);
+}
+
+async function assertNoPreparedTransactions(
+  control: SqlSession,
+  databases: readonly string[],
+): Promise<void> {
+  const [prepared] = await control.query<{ gid: string; database: string }>(
+    'select gid, database::text from pg_prepared_xacts where database = any ($1) limit 1',
+    [databases],
+  );
+  if (prepared === undefined) return;
+  const message = `database ${prepared.database} on the source has the prepared transaction ${prepared.gid}; commit it or roll it back`;
+  throw new OperatingError('refused', 'CutoverRefused', message);
+}
+
+/**
+ * Allows connections again, and returns whether all databases now accept them. A successful cutover
+ * drops the slots, so nothing is reopened if a slot is missing.
+ */
+export async function reopenSource(
+  control: SqlSession,
+  databases: readonly FollowedDatabase[],
+): Promise<boolean> {
+  await lockFence(control, databases);
+  if (await isSourceOpen(control, databases)) return true;
+  for (const { name } of databases) {
+    if ((await readSlot(control, name)) === undefined) return false;
+  }
+  await allowConnections(control, databases, true);
+  return true;
+}
+
+export async function isSourceOpen(
+  control: SqlSession,
+  databases: readonly FollowedDatabase[],
+): Promise<boolean> {
+  const closed = await control.query(
+    'select from pg_database where datname = any ($1) and not datallowconn',
+    [databases.map(({ database }) => database)],
+  );
+  return closed.length === 0;
+}

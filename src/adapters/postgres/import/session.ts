@@ -1,0 +1,174 @@
+/**
+ * Sessions on the source and the target of an import. Unlike `LocalConnection`, a session never
+ * reconnects, because it may hold a snapshot or a lock.
+ */
+import { Socket } from 'node:net';
+import { Client, type ClientConfig } from 'pg';
+import { errorMessage, OperatingError } from '../../../core/errors';
+import { describeSourceAddress, type SourceAddress } from '../../../core/import/source-address';
+import { buildSessionOptions } from '../../../core/postgres/session';
+import { COLUMN_TYPE_PARSERS } from '../column-types';
+import { type LocalPostgresAddress } from '../local-connection';
+
+export interface SqlSession {
+  query<Row extends object>(text: string, values?: readonly unknown[]): Promise<readonly Row[]>;
+  /** Runs a query that returns exactly one row. */
+  one<Row extends object>(text: string, values?: readonly unknown[]): Promise<Row>;
+  close(): void;
+}
+
+const CONNECT_TIMEOUT_MS = 15_000;
+
+/** Makes both sides print values identically, and keeps the source's timeouts from interfering. */
+const SETTINGS = {
+  search_path: 'pg_catalog',
+  DateStyle: 'ISO',
+  IntervalStyle: 'postgres',
+  TimeZone: 'UTC',
+  bytea_output: 'hex',
+  lc_monetary: 'C',
+  standard_conforming_strings: 'on',
+  quote_all_identifiers: 'off',
+  row_security: 'off',
+  jit: 'off',
+  default_transaction_isolation: 'read committed',
+  default_transaction_read_only: 'off',
+  synchronous_commit: 'local',
+  lock_timeout: '60s',
+  statement_timeout: '0',
+  transaction_timeout: '0',
+  idle_in_transaction_session_timeout: '0',
+  idle_session_timeout: '0',
+  // Release the locks of a session whose node has failed.
+  tcp_keepalives_idle: '5',
+  tcp_keepalives_interval: '2',
+  tcp_keepalives_count: '5',
+};
+
+const APPLY_SETTINGS_SQL = `
+select pg_catalog.set_config(key, value, false) from pg_catalog.json_each_text($1)
+ where pg_catalog.current_setting(key, true) is not null`;
+
+/** Opens sessions that are all closed when `signal` is aborted. */
+export class SessionFactory {
+  readonly #signal: AbortSignal;
+  readonly #sockets = new Set<Socket>();
+  readonly #closeAll = (): void => {
+    for (const socket of this.#sockets) socket.destroy();
+  };
+
+  /** Runs `use`, and then closes every session that it has opened. */
+  static async use<T>(
+    signal: AbortSignal,
+    use: (sessions: SessionFactory) => Promise<T>,
+  ): Promise<T> {
+    const ended = new AbortController();
+    const sessions = new SessionFactory(AbortSignal.any([signal, ended.signal]));
+    signal.addEventListener('abort', sessions.#closeAll);
+    try {
+      return await use(sessions);
+    } catch (error) {
+      signal.throwIfAborted();
+      throw error;
+    } finally {
+      signal.removeEventListener('abort', sessions.#closeAll);
+      ended.abort();
+      sessions.#closeAll();
+    }
+  }
+
+  private constructor(signal: AbortSignal) {
+    this.#signal = signal;
+  }
+
+  async openSource(address: SourceAddress, database: string): Promise<SqlSession> {
+    return await configure(await this.connectToSource(address, database));
+  }
+
+  /** Connects without changing any setting. */
+  async connectToSource(
+    address: SourceAddress,
+    database: string,
+    { isReplication = false } = {},
+  ): Promise<SqlSession> {
+    const { host, port, user, password, sslMode } = address;
+    const config = {
+      ...{ host, port, user, database, password: () => password },
+      ...(isReplication ? { replication: 'database' } : {}),
+    };
+    try {
+      return await this.#connect({ ...config, ssl: tlsOptions(address) }).catch(
+        async (error: unknown) => {
+          if (!['allow', 'prefer'].includes(sslMode) || !mayNeedPlainText(error)) throw error;
+          return await this.#connect({ ...config, ssl: false });
+        },
+      );
+    } catch (error) {
+      const message = `could not connect to database ${database} on ${describeSourceAddress(address)}: ${errorMessage(error)}`;
+      throw new OperatingError('transient', 'ImportSourceUnreachable', message, error);
+    }
+  }
+
+  async openTarget(
+    { socketDirectory, port, majorVersion }: LocalPostgresAddress & { majorVersion: number },
+    database: string,
+  ): Promise<SqlSession> {
+    const options = buildSessionOptions('superuser', majorVersion);
+    const config = { host: socketDirectory, port, user: 'postgres', database, options };
+    return await configure(await this.#connect(config));
+  }
+
+  async #connect(config: ClientConfig): Promise<SqlSession> {
+    this.#signal.throwIfAborted();
+    const socket = new Socket();
+    this.#sockets.add(socket);
+    socket.once('close', () => this.#sockets.delete(socket));
+    const client = new Client({
+      ...config,
+      application_name: 'pgswarm import',
+      connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
+      keepAlive: true,
+      keepAliveInitialDelayMillis: 10_000,
+      stream: () => socket,
+      types: COLUMN_TYPE_PARSERS,
+    });
+    // The next query reports the error of an idle connection.
+    let failure: Error | null = null;
+    client.on('error', (error) => (failure ??= error));
+    await client.connect().catch((error: unknown) => {
+      socket.destroy();
+      throw error;
+    });
+    const query: SqlSession['query'] = async (text, values = []) => {
+      if (failure !== null) throw failure;
+      return (await client.query(text, [...values])).rows as never;
+    };
+    return {
+      query,
+      one: async <Row extends object>(text: string, values?: readonly unknown[]): Promise<Row> => {
+        const [row] = await query<Row>(text, values);
+        if (row === undefined) throw new Error(`a query returned no row: ${text}`);
+        return row;
+      },
+      close: () => void socket.destroy(),
+    };
+  }
+}
+
+async function configure(session: SqlSession): Promise<SqlSession> {
+  await session.query(APPLY_SETTINGS_SQL, [JSON.stringify(SETTINGS)]);
+  return session;
+}
+
+function tlsOptions({ sslMode, rootCertificate }: SourceAddress): NonNullable<ClientConfig['ssl']> {
+  if (sslMode === 'disable') return false;
+  if (rootCertificate === null) return { rejectUnauthorized: false };
+  return {
+    ca: rootCertificate,
+    ...(sslMode === 'verify-ca' ? { checkServerIdentity: () => undefined } : {}),
+  };
+}
+
+/** Whether the server has no TLS, or has no `pg_hba.conf` entry for TLS connections. */
+const mayNeedPlainText = (error: unknown): boolean =>
+  /does not support SSL|pg_hba\.conf/.test(errorMessage(error));

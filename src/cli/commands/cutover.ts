@@ -1,0 +1,121 @@
+/** `pgswarm cutover`: switches from the source of a followed import to the cluster, or cancels. */
+import { findCurrentImportReport } from '../../core/import/status';
+import { setImportPhase, type ImportTask } from '../../core/import/task';
+import { type ClusterState } from '../../core/state';
+import { loadCluster, type LoadedCluster } from '../cluster';
+import { requireConfirmation } from '../confirm';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { type CliPorts } from '../ports';
+import { submitRequest } from '../submit-request';
+import { addOperationInProgressHint, waitForCluster } from '../wait';
+
+export interface CutoverOptions {
+  readonly cancel?: boolean;
+  readonly timeout: number;
+  readonly yes?: boolean;
+  readonly wait: number;
+}
+
+const REOPEN_WAIT_SECONDS = 60;
+
+export async function run(
+  ports: CliPorts,
+  cluster: string,
+  options: CutoverOptions,
+): Promise<ExitCode> {
+  const isCancel = options.cancel === true;
+  requireFollowing((await loadCluster(ports, cluster)).view.state, isCancel);
+  if (options.yes !== true) {
+    const warning = isCancel
+      ? `Cluster ${cluster} will stop following its source, and can then only be deleted. The source keeps running.`
+      : `The source's sessions will be terminated, and its imported databases will no longer accept connections. Cluster ${cluster} will then accept clients.`;
+    await requireConfirmation(ports, { warning, expectedInput: cluster });
+  }
+  try {
+    await (isCancel ? cancel : cutOver)(ports, cluster, options);
+    return EXIT_SUCCESS;
+  } catch (error) {
+    throw addOperationInProgressHint(error, cluster);
+  }
+}
+
+function requireFollowing(state: ClusterState, isCancel: boolean): ImportTask {
+  const { cluster, paused, import: task } = state;
+  const phases = isCancel ? ['copied', 'following', 'cancelling'] : ['following'];
+  if (task === undefined || !phases.includes(task.phase)) {
+    const text = `Cluster ${cluster} is not following an import source. See: pgswarm status ${cluster}`;
+    throw createCommandError('NotFollowing', text);
+  }
+  if (paused !== null) {
+    const text = `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`;
+    throw createCommandError('Paused', text);
+  }
+  if (isCancel || task.cutover === undefined) return task;
+  const text = `A cutover of ${cluster} is already in progress. See: pgswarm why ${cluster}`;
+  throw createCommandError('CutoverUnderWay', text);
+}
+
+const waitFor = async (
+  ports: CliPorts,
+  goal: { readonly cluster: string; readonly seconds: number; readonly goalDescription: string },
+  isReached: (known: LoadedCluster) => boolean,
+): Promise<LoadedCluster> =>
+  await waitForCluster(ports, {
+    ...goal,
+    progressRule: 'import-waits',
+    isReached,
+    refused: () => null,
+  });
+
+async function cutOver(ports: CliPorts, cluster: string, options: CutoverOptions): Promise<void> {
+  const cutover = { id: ports.now().toISOString(), timeoutMs: options.timeout * 1000 };
+  await submitRequest(ports, cluster, {
+    verb: 'cutover',
+    message: `${ports.user} requested a cutover`,
+    grant: (state) => ({ ...state, import: { ...requireFollowing(state, false), cutover } }),
+  });
+  const { view } = await waitFor(
+    ports,
+    { cluster, seconds: options.wait, goalDescription: 'the cutover' },
+    ({ view: { state } }) => state.import?.cutover?.id !== cutover.id,
+  );
+  const result = view.state.import?.lastCutover;
+  if (result?.id === cutover.id && result.problem === null) {
+    ports.output.print(`Cluster ${cluster} now accepts clients, and the source does not.`);
+    ports.output.print(`To take the first backup, run: pgswarm backup ${cluster}`);
+    return;
+  }
+  ports.output.note(
+    `Could not switch to ${cluster}: ${result?.problem ?? 'the result is unknown'}`,
+  );
+  await waitFor(
+    ports,
+    { cluster, seconds: REOPEN_WAIT_SECONDS, goalDescription: 'the source to accept connections' },
+    (known) =>
+      findCurrentImportReport(known.view)?.isSourceOpen === true ||
+      known.view.state.import?.phase === 'cancelled',
+  );
+  throw createCommandError('CutoverFailed', 'The cutover failed. The source accepts connections.');
+}
+
+async function cancel(ports: CliPorts, cluster: string, options: CutoverOptions): Promise<void> {
+  await submitRequest(ports, cluster, {
+    verb: 'cutover',
+    message: `${ports.user} cancelled the import`,
+    grant: (state) => ({
+      ...state,
+      import: setImportPhase(
+        requireFollowing(state, true),
+        'cancelling',
+        ports.now().toISOString(),
+      ),
+    }),
+  });
+  await waitFor(
+    ports,
+    { cluster, seconds: options.wait, goalDescription: 'the import to be removed from the source' },
+    ({ view: { state } }) => state.import?.phase === 'cancelled',
+  );
+  ports.output.print("The import's slots and publications were removed from the source.");
+  ports.output.print(`To remove the copy, run: pgswarm delete ${cluster} --volumes`);
+}

@@ -1,0 +1,96 @@
+/** Describes what an import copies, and what it changes or leaves out. */
+import { MANAGED_PARAMETER_NAMES } from '../postgres/settings';
+import { listSome } from './obstacles';
+import { isImportedRole, isScramVerifier } from './role-statements';
+import { type ImportTarget, type InspectedSource, type SourceRole } from './source';
+import { type ImportSpec } from './task';
+
+const MEGABYTE = 1024 ** 2;
+const MAX_WAL_BYTES = 1024 * MEGABYTE;
+
+export const formatMegabytes = (bytes: number): string => `${Math.ceil(bytes / MEGABYTE)} MB`;
+
+/**
+ * Estimates the space needed on the data volume: the data, the WAL, and the compressed dump of one
+ * database at a time.
+ */
+export function estimateImportBytes({ databases }: InspectedSource): number {
+  const sizes = databases.map(({ bytes }) => bytes);
+  const total = sizes.reduce((sum, bytes) => sum + bytes, 0);
+  return total + Math.max(0, ...sizes) / 2 + Math.min(total, MAX_WAL_BYTES);
+}
+
+/** Parameters that depend on the source's host, or that belong to its replication setup. */
+const HOST_PARAMETER =
+  /^(ssl|log_|lc_|syslog|archive_|recovery_|primary_|unix_|hot_standby|wal_(level|keep)|max_(wal_senders|replication_slots|slot_wal|stack)|synchronous_standby|dynamic_shared|(rds|cloudsql|azure|pgswarm)\.)|_(file|directory)$/;
+
+const note = (names: readonly string[], describe: (list: string) => string): readonly string[] =>
+  names.length === 0 ? [] : [describe(listSome(names))];
+
+export function buildImportNotes(
+  source: InspectedSource,
+  target: ImportTarget,
+  { follow, locale }: Pick<ImportSpec, 'follow' | 'locale'>,
+): readonly string[] {
+  const { server, databases } = source;
+  const total = databases.reduce((sum, { bytes }) => sum + bytes, 0);
+  const names = listSome(databases.map(({ name }) => name));
+  return [
+    `The source runs PostgreSQL ${server.version}. The imported databases (${names}) have ${formatMegabytes(total)}, and the copy needs about ${formatMegabytes(estimateImportBytes(source))} on the primary's data volume.`,
+    ...(follow ? [] : ['Writes to the source after the start of the copy are not imported.']),
+    ...describeRoles(source, target),
+    ...(server.usesMusl && locale === undefined
+      ? ['The source uses musl (Alpine), so its libc locales become C to keep the sort order.']
+      : []),
+    ...note(
+      databases.flatMap(({ subscriptions }) => subscriptions),
+      (list) => `Subscriptions are not imported: ${list}.`,
+    ),
+    ...note(
+      databases.filter(({ usesTablespaces }) => usesTablespaces).map(({ name }) => name),
+      (list) => `Tablespaces are not imported, so all tables of ${list} are on the data volume.`,
+    ),
+    ...describeParameters(source, target),
+  ];
+}
+
+function describeRoles(
+  { server, roles }: InspectedSource,
+  { allowsSuperusers }: ImportTarget,
+): readonly string[] {
+  const named = (matches: (role: SourceRole) => boolean): readonly string[] =>
+    roles.filter((role) => isImportedRole(role.name) && matches(role)).map(({ name }) => name);
+  const lacksPassword = ({ name, canLogin, verifier }: SourceRole): boolean =>
+    canLogin &&
+    name !== server.user &&
+    (verifier === null ? !server.canReadPasswords : !isScramVerifier(verifier));
+  const cause = server.canReadPasswords
+    ? 'they use MD5, which pgswarm does not accept'
+    : `${server.user} cannot read them`;
+  return [
+    ...note(
+      named(lacksPassword),
+      (list) =>
+        `The passwords of ${list} are not imported, because ${cause}. Set them with roles[].passwordSecret or ALTER ROLE.`,
+    ),
+    ...note(
+      named(({ isSuperuser }) => isSuperuser && !allowsSuperusers),
+      (list) =>
+        `SUPERUSER is removed from ${list}, because postgres.networkSuperuser is not set. These roles keep their objects.`,
+    ),
+    ...(server.user === 'postgres' && !allowsSuperusers
+      ? ['Applications cannot log in as postgres unless you set postgres.networkSuperuser.']
+      : []),
+  ];
+}
+
+function describeParameters(source: InspectedSource, target: ImportTarget): readonly string[] {
+  const entries = source.parameters
+    .map(({ name, value }) => ({ name: name.toLowerCase(), value }))
+    .filter(({ name }) => !HOST_PARAMETER.test(name) && !MANAGED_PARAMETER_NAMES.includes(name))
+    .filter(({ name }) => !Object.hasOwn(target.parameters, name))
+    .map(({ name, value }) => `${name}: ${JSON.stringify(value)}`);
+  return entries.length === 0
+    ? []
+    : [`Consider adding the source's settings to postgres.parameters: { ${entries.join(', ')} }`];
+}

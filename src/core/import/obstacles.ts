@@ -1,0 +1,148 @@
+/** Finds the reasons why a source cannot be imported or followed, before anything is changed. */
+import {
+  type ImportTarget,
+  type InspectedDatabase,
+  type InspectedSource,
+  type SourceServer,
+  type SourceTable,
+} from './source';
+
+const MAX_LISTED = 5;
+
+export const listSome = (names: readonly string[]): string =>
+  names.slice(0, MAX_LISTED).join(', ') +
+  (names.length > MAX_LISTED ? ` and ${names.length - MAX_LISTED} more` : '');
+
+const when = (isSo: boolean, text: string): readonly string[] => (isSo ? [text] : []);
+
+function tablesWhere(
+  { name: database, tables }: InspectedDatabase,
+  matches: (table: SourceTable) => boolean,
+  describe: (names: string) => string,
+): readonly string[] {
+  const names = tables.filter(matches).map(({ name }) => name);
+  return when(names.length > 0, `in database ${database}, ${describe(listSome(names))}`);
+}
+
+/** Checks the version first, because the other queries need PostgreSQL 10. */
+export function findVersionObstacle(versionNumber: number, targetVersion: number): string | null {
+  const major = Math.floor(versionNumber / 10_000);
+  if (major < 10) return 'the source is older than PostgreSQL 10';
+  return major > targetVersion
+    ? `the source runs PostgreSQL ${major}, which is newer than postgres.version (${targetVersion})`
+    : null;
+}
+
+export const findCopyObstacles = ({ server, databases }: InspectedSource): readonly string[] => [
+  ...when(databases.length === 0, 'the source has no database to import'),
+  ...databases.flatMap((database) => [
+    ...tablesWhere(
+      database,
+      ({ isReadable }) => !isReadable,
+      (names) =>
+        `${server.user} cannot read all rows of ${names}; use a role that has SELECT and is not subject to row-level security`,
+    ),
+    ...tablesWhere(
+      database,
+      ({ hasOids }) => hasOids,
+      (names) => `the OIDs of ${names} would be lost; run ALTER TABLE … SET WITHOUT OIDS first`,
+    ),
+    ...when(
+      database.extensions.includes('timescaledb'),
+      `database ${database.name} uses TimescaleDB, which requires its own dump and restore procedure`,
+    ),
+  ]),
+];
+
+export function findMissingExtensions(
+  { databases }: InspectedSource,
+  available: readonly string[],
+): readonly string[] {
+  return databases.flatMap(({ name, extensions }) => {
+    const missing = extensions.filter((extension) => !available.includes(extension));
+    return when(
+      missing.length > 0,
+      `database ${name} uses extensions that the image lacks (${listSome(missing)}); add them with pgswarm image build --extensions, drop them, or leave the database out`,
+    );
+  });
+}
+
+/**
+ * Returns the database from which the imported ones are closed and reopened. PostgreSQL cannot
+ * disallow connections to the current database.
+ */
+export function chooseControlDatabase({ connectable, databases }: InspectedSource): string | null {
+  const others = connectable.filter((name) => databases.every((each) => each.name !== name));
+  return ['postgres', 'template1', ...others].find((name) => others.includes(name)) ?? null;
+}
+
+export function findFollowObstacles(
+  source: InspectedSource,
+  { parameters }: ImportTarget,
+): readonly string[] {
+  const { server, databases } = source;
+  const count = databases.length;
+  const limit = (name: string, fallback: number, spare: number): readonly string[] =>
+    when(
+      Number(parameters[name] ?? fallback) < count + spare,
+      `following ${count} databases requires ${name} of at least ${count + spare} in postgres.parameters`,
+    );
+  return [
+    ...when(server.isStandby, 'following requires the source to be a primary'),
+    ...when(
+      server.walLevel !== 'logical',
+      'following requires wal_level = logical on the source, which takes a restart',
+    ),
+    ...when(
+      server.freeSlots < count,
+      `following requires ${count} free replication slots on the source; raise max_replication_slots`,
+    ),
+    ...when(
+      chooseControlDatabase(source) === null,
+      `following requires that ${server.user} can connect to a database that is not imported, such as template1`,
+    ),
+    ...limit('max_logical_replication_workers', 4, 0),
+    ...limit('max_worker_processes', 8, 1),
+    ...databases.flatMap((database) => findReplicationObstacles(database, server)),
+  ];
+}
+
+/** Finds contents that logical replication does not carry, or whose updates it would break. */
+export const findReplicationObstacles = (
+  database: InspectedDatabase,
+  { user, versionNumber }: SourceServer,
+): readonly string[] => [
+  ...when(!database.isOwned, `following requires ${user} to own database ${database.name}`),
+  ...when(
+    database.largeObjects > 0,
+    `database ${database.name} has large objects, which cannot be followed`,
+  ),
+  ...tablesWhere(
+    database,
+    ({ isOwned }) => !isOwned,
+    (names) => `following requires ${user} to own ${names}`,
+  ),
+  ...tablesWhere(
+    database,
+    ({ isUnlogged }) => isUnlogged,
+    (names) => `unlogged tables cannot be followed (${names}); run ALTER TABLE … SET LOGGED`,
+  ),
+  ...tablesWhere(
+    database,
+    ({ hasReplicaIdentity, isUnlogged }) => !hasReplicaIdentity && !isUnlogged,
+    (names) =>
+      `following would make updates fail in tables without a primary key (${names}); add one, or run ALTER TABLE … REPLICA IDENTITY FULL`,
+  ),
+  ...tablesWhere(
+    database,
+    ({ hasGeneratedIdentity }) => hasGeneratedIdentity && versionNumber >= 180_000,
+    (names) =>
+      `following would make updates fail in tables whose replica identity has a generated column (${names})`,
+  ),
+  ...tablesWhere(
+    database,
+    ({ hasReplicaTrigger }) => hasReplicaTrigger,
+    (names) =>
+      `triggers with ENABLE ALWAYS or ENABLE REPLICA would fire a second time in the copy (${names})`,
+  ),
+];

@@ -1,0 +1,24 @@
+/** Validates and describes `spec.bootstrap.import`. */
+import { type SpecDraft } from '../spec/draft';
+import { createFieldError, type ValidationFinding } from '../spec/findings';
+import { type ImportSpec } from './task';
+import { MIN_PROTOCOL_FOR_IMPORT, type Report } from '../protocol';
+import { type Spec } from '../spec/spec';
+
+export function checkImportSpec({ bootstrap }: SpecDraft): ValidationFinding[] {
+  if (bootstrap === undefined || 'restore' in bootstrap !== 'import' in bootstrap) return [];
+  return [
+    createFieldError(
+      'spec.bootstrap',
+      'exactly one of `restore` and `import` is required',
+      'use `restore` for a pgswarm backup, or `import` for a running PostgreSQL server',
+    ),
+  ];
+}
+
+export const describeImport = ({ secret, databases, follow }: ImportSpec): string =>
+  `${databases?.join(', ') ?? 'all databases'} from the server in the secret ${secret}${follow ? ', following its changes' : ''}`;
+
+/** An older instance manager would ignore the import and create an empty database. */
+export const canImport = ({ bootstrap }: Spec, report: Report | null): boolean =>
+  bootstrap?.import === undefined || (report?.protocol ?? 1) >= MIN_PROTOCOL_FOR_IMPORT;

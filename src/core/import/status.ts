@@ -1,0 +1,57 @@
+/** Describes an import to users. */
+import { type ClusterView } from '../situation';
+import { buildImportOrder, type ImportPhase, type ImportReport } from './task';
+
+export interface ImportStatus {
+  readonly phase: 'copying' | ImportPhase;
+  /** What was found on the source, and what was changed or left out. */
+  readonly notes: readonly string[];
+  /** The source's WAL that has not been applied yet; absent if unknown. */
+  readonly lagBytes?: number;
+}
+
+/** Returns the primary's report, unless it is stale or answers an earlier order. */
+export function findCurrentImportReport({ state, primary }: ClusterView): ImportReport | null {
+  const report = primary?.asPrimary == null ? null : primary.report;
+  if (state.import === undefined || report?.import === undefined) return null;
+  const order = buildImportOrder(state.import, report.bootId);
+  return JSON.stringify(order) === JSON.stringify(report.import.order) ? report.import : null;
+}
+
+/** The status of a completed import is shown for as long as the spec declares the import. */
+export function buildImportStatus(view: ClusterView): { readonly import?: ImportStatus } {
+  const { state, spec, servers } = view;
+  const isDeclared = spec.bootstrap?.import !== undefined;
+  if (state.import === undefined) {
+    const copying = servers.find(({ name }) => name === state.initialising);
+    const notes = copying?.report?.import?.notes ?? [];
+    return isDeclared && copying !== undefined ? { import: { phase: 'copying', notes } } : {};
+  }
+  const { phase, notes } = state.import;
+  if (phase === 'done' && !isDeclared) return {};
+  const lagBytes = findCurrentImportReport(view)?.lagBytes;
+  return { import: { phase, notes, ...(lagBytes === undefined ? {} : { lagBytes }) } };
+}
+
+/** Explains why a cluster with an import does not accept clients. */
+export function describeClosedImport(view: ClusterView): {
+  readonly reason: string;
+  readonly message: string;
+} {
+  const { cluster, import: task } = view.state;
+  const report = findCurrentImportReport(view);
+  if (task?.phase === 'cancelled') {
+    const message = `the import was cancelled, so the data is outdated. Remove it with: pgswarm delete ${cluster} --volumes`;
+    return { reason: 'ImportCancelled', message };
+  }
+  if (report?.state === 'failed') return { reason: 'ImportFailed', message: report.message };
+  if (task?.phase === 'following' && report?.state === 'following' && task.cutover === undefined) {
+    const message = `the cluster follows the source and does not accept clients yet. To switch, run: pgswarm cutover ${cluster}`;
+    return { reason: 'AwaitingCutover', message };
+  }
+  const isWorking = report?.state === 'working' || report?.state === 'drained';
+  return {
+    reason: 'Importing',
+    message: isWorking ? report.message : 'waiting for the primary to report on the import',
+  };
+}

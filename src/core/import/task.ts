@@ -1,0 +1,131 @@
+/**
+ * The state of an import. The first primary copies the source while it is being initialized. The
+ * cluster then stays closed to clients until the import is `opened`.
+ *
+ * During a cutover, the primary disallows connections to the source and reports that it has applied
+ * all changes. The commit point is the operator's next write of the state record. Before that write,
+ * any failure reopens the source. After it, the source is never reopened.
+ */
+import { type ClusterState } from '../state';
+import { type Spec } from '../spec/spec';
+
+/** `spec.bootstrap.import`, with defaults applied. */
+export interface ImportSpec {
+  readonly secret: string;
+  readonly network?: string;
+  /** Absent to import all databases. */
+  readonly databases?: readonly string[];
+  /** Replaces the locale of every imported database. */
+  readonly locale?: string;
+  readonly follow: boolean;
+  readonly jobs: number;
+}
+
+export type ImportPhase =
+  /** The primary has not yet reported whether its data follows a source. */
+  | 'copied'
+  | 'following'
+  /** The cluster accepts clients, and the replication objects are being removed. */
+  | 'opened'
+  | 'done'
+  | 'cancelling'
+  | 'cancelled';
+
+export interface ImportTask extends Pick<ImportSpec, 'secret' | 'network'> {
+  readonly phase: ImportPhase;
+  /** When the phase began (ISO 8601). */
+  readonly since: string;
+  readonly notes: readonly string[];
+  readonly cutover?: CutoverTask;
+  readonly lastCutover?: CutoverResult;
+}
+
+export interface CutoverTask {
+  readonly id: string;
+  /** How long the source may be closed before the cutover is abandoned. */
+  readonly timeoutMs: number;
+  /** The instance manager that runs the cutover; absent until it starts. */
+  readonly begun?: { readonly server: string; readonly bootId: string; readonly term: number };
+}
+
+export interface CutoverResult {
+  readonly id: string;
+  /** Null if the cutover succeeded. */
+  readonly problem: string | null;
+}
+
+/** What the primary should do with the source. */
+export type ImportOrder =
+  | {
+      readonly kind: 'follow';
+      /** The ID of a failed cutover, which may have left the source closed. */
+      readonly reopensAfter?: string;
+    }
+  | ({ readonly kind: 'cutover' } & Pick<CutoverTask, 'id' | 'timeoutMs'>)
+  | { readonly kind: 'finish' }
+  | { readonly kind: 'cancel' };
+
+export interface ImportReport {
+  /** The results of checking the source. */
+  readonly notes: readonly string[];
+  /** The order to which the other fields apply; absent during the copy. */
+  readonly order?: ImportOrder;
+  readonly state: 'working' | 'following' | 'drained' | 'complete' | 'failed';
+  /** Progress, or the error message if the state is `failed`. */
+  readonly message: string;
+  /** The WAL on the source that has not been applied yet; absent if unknown. */
+  readonly lagBytes?: number;
+  /** Set once the source is known to accept connections. */
+  readonly isSourceOpen?: true;
+}
+
+/** Whether the cluster rejects clients because the source may still accept writes. */
+export const isClosedForImport = ({ import: task }: ClusterState): boolean =>
+  task !== undefined && task.phase !== 'opened' && task.phase !== 'done';
+
+/** Whether the servers need the source's secret and network. */
+const usesImportSource = ({ phase }: ImportTask): boolean =>
+  phase !== 'done' && phase !== 'cancelled';
+
+/** Once the cluster has data, the import continues even if it is removed from the spec. */
+export function findImportSource(
+  { bootstrap }: Spec,
+  { systemIdentifier, import: task }: ClusterState,
+): { readonly importSource?: Pick<ImportSpec, 'secret' | 'network'> } {
+  const active = task !== undefined && usesImportSource(task) ? task : undefined;
+  const importSource = systemIdentifier === null ? bootstrap?.import : active;
+  return importSource === undefined ? {} : { importSource };
+}
+
+export function buildImportOrder(task: ImportTask, bootId: string | undefined): ImportOrder | null {
+  const { phase, cutover, lastCutover } = task;
+  if (!usesImportSource(task)) return null;
+  if (phase === 'opened') return { kind: 'finish' };
+  if (phase === 'cancelling') return { kind: 'cancel' };
+  if (cutover?.begun !== undefined && cutover.begun.bootId === bootId) {
+    return { kind: 'cutover', id: cutover.id, timeoutMs: cutover.timeoutMs };
+  }
+  return { kind: 'follow', ...(lastCutover === undefined ? {} : { reopensAfter: lastCutover.id }) };
+}
+
+export function withImportTask(state: ClusterState, spec: ImportSpec, at: string): ClusterState {
+  const { secret, network } = spec;
+  const source = { secret, ...(network === undefined ? {} : { network }) };
+  return { ...state, import: { ...source, phase: 'copied', since: at, notes: [] } };
+}
+
+/** Ends any cutover. A cutover has succeeded only if the new phase is `opened`. */
+export function setImportPhase(
+  { cutover, ...task }: ImportTask,
+  phase: ImportPhase,
+  at: string,
+  problem = 'the import was cancelled',
+): ImportTask {
+  return {
+    ...task,
+    ...(phase === task.phase ? {} : { phase, since: at }),
+    ...(cutover === undefined
+      ? {}
+      : { lastCutover: { id: cutover.id, problem: phase === 'opened' ? null : problem } }),
+  };
+}

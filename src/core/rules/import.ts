@@ -1,0 +1,148 @@
+/** Rules that open a cluster after an import. The phases are described in `core/import/task.ts`. */
+import { describeClosedImport, findCurrentImportReport } from '../import/status';
+import {
+  isClosedForImport,
+  setImportPhase,
+  type CutoverTask,
+  type ImportPhase,
+  type ImportTask,
+} from '../import/task';
+import { type ClusterView } from '../situation';
+import { buildStateUpdateSteps, rule, type Rule, type StateUpdate } from './rule';
+
+/** The source may have been shut down right after the cutover, so the cleanup cannot wait forever. */
+const CLEANUP_TIMEOUT_MS = 60 * 60_000;
+const CLEANUP_NOTE =
+  'The source could not be cleaned up. If it still exists, drop its replication slots whose names start with pgswarm_import_.';
+
+interface Transition {
+  readonly next: ImportTask;
+  readonly message: string;
+}
+
+const record = ({ next, message }: Transition, { state }: ClusterView): readonly StateUpdate[] =>
+  buildStateUpdateSteps(
+    { ...state, import: next },
+    { summary: 'record the state of the import', message },
+  );
+
+const moveTo = (
+  view: ClusterView,
+  task: ImportTask,
+  phase: ImportPhase,
+  message: string,
+): Transition => ({
+  next: setImportPhase(task, phase, view.situation.now, message),
+  message,
+});
+
+function findCopyResult(view: ClusterView): Transition | null {
+  const task = view.state.import;
+  const report = findCurrentImportReport(view);
+  if (task?.phase !== 'copied' || report === null) return null;
+  const noted = { ...task, notes: report.notes };
+  if (report.state === 'complete') return moveTo(view, noted, 'done', 'the import is complete');
+  return report.lagBytes === undefined && report.isSourceOpen !== true
+    ? null
+    : moveTo(view, noted, 'following', 'the copy is complete, and now follows the source');
+}
+
+function findCutoverResult(view: ClusterView): Transition | null {
+  const task = view.state.import;
+  const begun = task?.cutover?.begun;
+  if (task === undefined || begun === undefined) return null;
+  const interruption = findInterruption(begun, view);
+  if (interruption !== null) {
+    return moveTo(view, task, 'following', `the cutover was interrupted: ${interruption}`);
+  }
+  const report = findCurrentImportReport(view);
+  if (report?.state === 'failed') {
+    return moveTo(view, task, 'following', `the cutover failed: ${report.message}`);
+  }
+  return report?.state === 'drained'
+    ? moveTo(view, task, 'opened', 'the source is closed, and the cluster now accepts clients')
+    : null;
+}
+
+/** A different primary may lack changes that the cutover has already verified. */
+function findInterruption(
+  { server, bootId, term }: NonNullable<CutoverTask['begun']>,
+  { state, primary }: ClusterView,
+): string | null {
+  if (state.term !== term || state.change !== null) return 'the primary is being changed';
+  const isSameBoot = (primary?.report?.bootId ?? bootId) === bootId;
+  return isSameBoot ? null : `the instance manager of ${server} restarted`;
+}
+
+function findCutoverStart({ state, primary }: ClusterView): Transition | null {
+  const { import: task, change, term } = state;
+  const report = primary?.asPrimary == null ? null : primary.report;
+  if (task?.cutover === undefined || task.cutover.begun !== undefined) return null;
+  if (report === null || change !== null) return null;
+  const { server, bootId } = report;
+  return {
+    next: { ...task, cutover: { ...task.cutover, begun: { server, bootId, term } } },
+    message: `${server} started the cutover`,
+  };
+}
+
+function findCleanupResult(view: ClusterView): Transition | null {
+  const task = view.state.import;
+  const isComplete = findCurrentImportReport(view)?.state === 'complete';
+  if (task?.phase === 'cancelling' && isComplete) {
+    return moveTo(view, task, 'cancelled', 'the import was cancelled and removed from the source');
+  }
+  if (task?.phase !== 'opened') return null;
+  if (isComplete) return moveTo(view, task, 'done', 'the import is complete');
+  return Date.parse(view.situation.now) - Date.parse(task.since) > CLEANUP_TIMEOUT_MS
+    ? moveTo(view, { ...task, notes: [...task.notes, CLEANUP_NOTE] }, 'done', CLEANUP_NOTE)
+    : null;
+}
+
+const transitionRule = (
+  id: string,
+  about: string,
+  when: (view: ClusterView) => Transition | null,
+): Rule =>
+  rule<Transition>({
+    id,
+    section: 'import',
+    about,
+    when,
+    because: ({ message }) => message,
+    steps: record,
+  });
+
+/** These rules precede those that can block, because the source is closed while a cutover waits. */
+export const importRules: readonly Rule[] = [
+  transitionRule(
+    'cutover-end',
+    'Opens the cluster once the source is closed and its last change is applied, or abandons a failed cutover so that the source is reopened.',
+    findCutoverResult,
+  ),
+  transitionRule('cutover-begin', 'Starts a requested cutover on the primary.', findCutoverStart),
+  transitionRule(
+    'import-copied',
+    'Opens the cluster after a plain import, or records that it follows the source.',
+    findCopyResult,
+  ),
+  transitionRule(
+    'import-end',
+    "Records that the import's slots and publications have been removed from the source.",
+    findCleanupResult,
+  ),
+];
+
+export const importWaitRules: readonly Rule[] = [
+  rule<ReturnType<typeof describeClosedImport>>({
+    id: 'import-waits',
+    section: 'import',
+    about: 'The cluster holds an import and does not accept clients yet.',
+    when: (view) =>
+      isClosedForImport(view.state) && view.primary?.asPrimary != null
+        ? describeClosedImport(view)
+        : null,
+    because: ({ message }) => message,
+    condition: ({ reason }) => ({ type: 'Ready', reason }),
+  }),
+];

@@ -1,0 +1,228 @@
+/**
+ * Fills a new data directory from a running PostgreSQL server. All checks run before the source is
+ * read or changed, and a failure leaves nothing behind on either side.
+ */
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { DatabaseError } from 'pg';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
+import { type Log } from '../../adapters/log';
+import { inspectSource, refuseImport } from '../../adapters/postgres/import/inspect';
+import {
+  dropPublication,
+  dropSlot,
+  replicationObjectName,
+} from '../../adapters/postgres/import/replication';
+import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
+import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
+import { buildScramVerifier } from '../../adapters/postgres/scram';
+import { errorMessage } from '../../core/errors';
+import {
+  buildCreateDatabaseStatement,
+  buildDatabasePropertyStatements,
+  buildSettingStatement,
+  listImportedSettings,
+} from '../../core/import/database-statements';
+import { buildImportNotes, estimateImportBytes } from '../../core/import/notes';
+import {
+  chooseControlDatabase,
+  findCopyObstacles,
+  findFollowObstacles,
+  findMissingExtensions,
+  listSome,
+} from '../../core/import/obstacles';
+import {
+  buildImportedPasswordStatements,
+  buildImportedRoleStatements,
+} from '../../core/import/role-statements';
+import { type ImportTarget, type InspectedSource } from '../../core/import/source';
+import { type ImportSpec } from '../../core/import/task';
+import { requireDiskSpace } from '../backup/disk-space';
+import { copyDatabase } from './copy-database';
+import { writeImportManifest, type CopiedDatabase, type FollowedSource } from './manifest';
+import { type SourceAccess } from './source-access';
+import { withStagingServer, type StagingAddress } from './staging-server';
+
+export interface CopySourceOptions extends NewDataDirectoryOptions {
+  readonly cluster: string;
+  readonly spec: ImportSpec;
+  readonly access: SourceAccess;
+  readonly target: ImportTarget;
+  readonly log: Log;
+  /** Called when the checks have passed and the copy begins. */
+  readonly onChecked: (notes: readonly string[]) => void;
+}
+
+const CLEANUP_TIMEOUT_MS = 20_000;
+const SLOT_RELEASE_TIMEOUT_MS = 5000;
+
+export async function copySource(options: CopySourceOptions): Promise<void> {
+  const { directory, spec, target, signal } = options;
+  const source = await checkSource(options);
+  try {
+    await withStagingServer(options, target.parameters, async (address) => {
+      const inTarget = async <T>(use: (admin: SqlSession) => Promise<T>): Promise<T> =>
+        await SessionFactory.use(
+          signal,
+          async (sessions) => await use(await sessions.openTarget(address, 'template1')),
+        );
+      await inTarget(async (admin) => await createGlobals(options, source, admin));
+      const notes = buildImportNotes(source, target, spec);
+      options.onChecked(notes);
+      const databases = await copyDatabases(options, source, address);
+      const skipped = await inTarget(async (admin) => await applyProperties(source, admin));
+      await writeImportManifest(directory, {
+        notes: [...notes, ...skipped],
+        ...(spec.follow ? { followed: describeFollowed(source, databases, spec) } : {}),
+      });
+    });
+  } catch (error) {
+    if (spec.follow) await cleanUpSource(options, source);
+    if (!signal.aborted) {
+      for (const name of await readdir(directory)) await removeLargeTree(join(directory, name));
+    }
+    throw error;
+  }
+}
+
+async function checkSource(options: CopySourceOptions): Promise<InspectedSource> {
+  const { cluster, spec, access, target, signal, directory } = options;
+  const source = await SessionFactory.use(
+    signal,
+    async (sessions) =>
+      await inspectSource(sessions, {
+        address: access.address,
+        targetVersion: target.majorVersion,
+        databases: spec.databases,
+        slotOf: (database) => replicationObjectName(cluster, database),
+      }),
+  );
+  const obstacles = [
+    ...findCopyObstacles(source),
+    ...(spec.follow ? findFollowObstacles(source, target) : []),
+  ];
+  if (obstacles.length > 0) refuseImport(obstacles);
+  await requireDiskSpace(directory, {
+    errorPrefix: 'could not import the source',
+    volumeLabel: 'the data volume',
+    bytes: estimateImportBytes(source),
+    hint: 'Enlarge the volume, or select fewer databases',
+  });
+  return source;
+}
+
+/** Creates the roles and the empty databases, which also shows whether the locales exist. */
+async function createGlobals(
+  { spec, target, access: { address } }: CopySourceOptions,
+  source: InspectedSource,
+  admin: SqlSession,
+): Promise<void> {
+  const { user: name, password } = address;
+  const login = password === '' ? null : { name, verifier: buildScramVerifier(password) };
+  for (const statement of [
+    ...buildImportedRoleStatements(source, target),
+    ...buildImportedPasswordStatements(source.roles, login),
+  ]) {
+    await admin.query(statement);
+  }
+  const available = await admin.query<{ name: string }>('select name from pg_available_extensions');
+  const obstacles = [
+    ...findMissingExtensions(
+      source,
+      available.map((each) => each.name),
+    ),
+  ];
+  const choice = { usesMusl: source.server.usesMusl, locale: spec.locale };
+  for (const database of source.databases) {
+    if (database.name === 'postgres') await admin.query('drop database postgres');
+    const refusal = await tryStatement(admin, buildCreateDatabaseStatement(database, choice));
+    if (refusal === null) continue;
+    obstacles.push(
+      `database ${database.name} cannot be created (${refusal}); add its locale to the image, or set bootstrap.import.locale`,
+    );
+  }
+  if (obstacles.length > 0) refuseImport(obstacles);
+}
+
+/** Returns PostgreSQL's error message if it rejects the statement. */
+async function tryStatement(session: SqlSession, statement: string): Promise<string | null> {
+  try {
+    await session.query(statement);
+    return null;
+  } catch (error) {
+    if (error instanceof DatabaseError && error.severity === 'ERROR') return error.message;
+    throw error;
+  }
+}
+
+async function copyDatabases(
+  options: CopySourceOptions,
+  source: InspectedSource,
+  target: StagingAddress,
+): Promise<readonly CopiedDatabase[]> {
+  const { cluster, spec, signal } = options;
+  if (spec.follow) await removeReplicationObjects(options, source, signal);
+  const context = { ...options, server: source.server, target, jobs: spec.jobs };
+  const copied: CopiedDatabase[] = [];
+  for (const database of source.databases) {
+    const name = replicationObjectName(cluster, database.name);
+    const fingerprint = await copyDatabase(context, database, spec.follow ? name : null);
+    copied.push({ database: database.name, name, fingerprint });
+  }
+  return copied;
+}
+
+/** Returns a note about the settings that the new server does not accept. */
+async function applyProperties(
+  source: InspectedSource,
+  admin: SqlSession,
+): Promise<readonly string[]> {
+  for (const statement of source.databases.flatMap(buildDatabasePropertyStatements)) {
+    await admin.query(statement);
+  }
+  const skipped: string[] = [];
+  for (const setting of listImportedSettings(source)) {
+    if ((await tryStatement(admin, buildSettingStatement(setting))) === null) continue;
+    skipped.push(`${setting.name} (${setting.role ?? setting.database ?? 'all roles'})`);
+  }
+  return skipped.length === 0
+    ? []
+    : [`PostgreSQL rejected these role or database settings: ${listSome(skipped)}.`];
+}
+
+const describeFollowed = (
+  source: InspectedSource,
+  databases: readonly CopiedDatabase[],
+  spec: ImportSpec,
+): FollowedSource => ({
+  controlDatabase: chooseControlDatabase(source) ?? '',
+  databases,
+  ...(spec.databases === undefined ? { knownDatabases: source.connectable } : {}),
+});
+
+async function removeReplicationObjects(
+  { cluster, access }: CopySourceOptions,
+  { databases }: InspectedSource,
+  signal: AbortSignal,
+): Promise<void> {
+  await SessionFactory.use(signal, async (sessions) => {
+    for (const { name: database } of databases) {
+      const name = replicationObjectName(cluster, database);
+      const session = await sessions.openSource(access.address, database);
+      await dropSlot(session, name, SLOT_RELEASE_TIMEOUT_MS);
+      await dropPublication(session, name);
+      session.close();
+    }
+  });
+}
+
+/** Also runs after an abort, because an unused slot would fill the source's disk with WAL. */
+async function cleanUpSource(options: CopySourceOptions, source: InspectedSource): Promise<void> {
+  try {
+    await removeReplicationObjects(options, source, AbortSignal.timeout(CLEANUP_TIMEOUT_MS));
+  } catch (error) {
+    options.log.error('Could not remove the slots and publications from the import source', {
+      error: errorMessage(error),
+    });
+  }
+}

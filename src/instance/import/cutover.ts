@@ -1,0 +1,169 @@
+/**
+ * Runs a cutover on the primary. The slow steps come first, while the source still serves clients.
+ * See `core/import/task.ts` for the commit point.
+ */
+import { awaitWithTimeout } from '../../adapters/timeout';
+import {
+  listChanges,
+  matchFloatFormat,
+  readExtensionFingerprint,
+  readFingerprint,
+  type ComparedTable,
+  type Fingerprint,
+} from '../../adapters/postgres/import/checksums';
+import { closeSource, lockFence } from '../../adapters/postgres/import/fence';
+import { readRoles, readServer } from '../../adapters/postgres/import/inspect';
+import { waitUntilApplied } from '../../adapters/postgres/import/replication';
+import { type SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
+import {
+  DATABASES_SQL,
+  MATERIALIZED_VIEWS_SQL,
+  SEQUENCES_SQL,
+  TABLES_SQL,
+} from '../../adapters/postgres/import/sql';
+import { OperatingError } from '../../core/errors';
+import { listSome } from '../../core/import/obstacles';
+import { buildImportedPasswordStatements } from '../../core/import/role-statements';
+import { type SourceDatabase } from '../../core/import/source';
+import { type SourceAddress } from '../../core/import/source-address';
+import { quoteSqlLiteral } from '../../core/postgres/declared';
+import { type CopiedDatabase, type FollowedSource } from './manifest';
+import { type StagingAddress } from './staging-server';
+import { catchUp, verifyFollowedTable } from './verify-following';
+
+export interface SourceContext {
+  readonly sessions: SessionFactory;
+  readonly address: SourceAddress;
+  readonly machine: StagingAddress;
+  readonly followed: FollowedSource;
+}
+
+/** A database with a session on each side. The one on the source outlasts the fence. */
+export interface ConnectedDatabase extends CopiedDatabase {
+  readonly source: SqlSession;
+  readonly target: SqlSession;
+}
+
+const SEQUENCES_PER_QUERY = 500;
+export const RESTART_HINT =
+  'Cancel the import, delete the cluster with its volumes, and import again';
+
+/** Verifies the copy, and copies whatever does not have to wait until the source is closed. */
+export async function prepareCutover(
+  context: SourceContext,
+  onProgress: (message: string) => void,
+): Promise<readonly ConnectedDatabase[]> {
+  const { sessions, address, machine, followed } = context;
+  const databases: ConnectedDatabase[] = [];
+  for (const copied of followed.databases) {
+    const source = await sessions.openSource(address, copied.database);
+    const target = await sessions.openTarget(machine, copied.database);
+    const database = { ...copied, source, target };
+    databases.push(database);
+    await verifyDatabase(context, database, onProgress);
+  }
+  for (const database of databases) {
+    const { source, target } = database;
+    onProgress(`refreshing the materialized views in database ${database.database}`);
+    for (const { name } of await target.query<{ name: string }>(MATERIALIZED_VIEWS_SQL)) {
+      await target.query(`refresh materialized view ${name}`);
+    }
+    assertUnchanged(database, await readFingerprint(source));
+    assertUnchanged(database, await readExtensionFingerprint(source));
+  }
+  const [first] = databases;
+  if (first !== undefined) await syncGlobals(first, followed);
+  onProgress('catching up with the source');
+  for (const database of databases) await catchUp(database);
+  return databases;
+}
+
+async function verifyDatabase(
+  { sessions, address }: SourceContext,
+  database: ConnectedDatabase,
+  onProgress: (message: string) => void,
+): Promise<void> {
+  const { source, target } = database;
+  const locker = await sessions.openSource(address, database.database);
+  const reader = await sessions.openSource(address, database.database);
+  const { versionNumber } = await readServer(source);
+  for (const session of [source, reader, target]) await matchFloatFormat(session, versionNumber);
+  assertUnchanged(database, await readFingerprint(source));
+  const tables = await source.query<ComparedTable>(TABLES_SQL);
+  for (const [index, table] of tables.entries()) {
+    onProgress(`verifying database ${database.database}: table ${index + 1} of ${tables.length}`);
+    await verifyFollowedTable({ ...database, locker, reader }, table);
+  }
+  locker.close();
+  reader.close();
+}
+
+function assertUnchanged({ database, fingerprint }: CopiedDatabase, current: Fingerprint): void {
+  const changes = listChanges(fingerprint, current);
+  if (changes.length === 0) return;
+  const message = `database ${database} has changes that logical replication does not carry (${changes.join('; ')})`;
+  throw new OperatingError('refused', 'ImportDiffers', message);
+}
+
+/** Copies the passwords again, and checks for databases that were created after the copy. */
+async function syncGlobals(
+  { source, target }: ConnectedDatabase,
+  { knownDatabases }: FollowedSource,
+): Promise<void> {
+  const added = (await source.query<SourceDatabase>(DATABASES_SQL))
+    .filter(({ name, canConnect }) => canConnect && knownDatabases?.includes(name) === false)
+    .map(({ name }) => name);
+  if (added.length > 0) {
+    const message = `the source has databases that were created after the copy (${listSome(added)})`;
+    throw new OperatingError('refused', 'ImportDiffers', message);
+  }
+  const roles = await readRoles(source, await readServer(source));
+  for (const statement of buildImportedPasswordStatements(roles, null)) {
+    await target.query(statement);
+  }
+}
+
+/**
+ * Closes the source and makes its final state durable on the target. `control` must stay open until
+ * the cutover has been committed or abandoned.
+ */
+export async function closeAndDrain(
+  control: SqlSession,
+  databases: readonly ConnectedDatabase[],
+  timeoutMs: number,
+): Promise<void> {
+  const pids: number[] = [];
+  for (const { source } of databases) {
+    pids.push((await source.one<{ pid: number }>('select pg_backend_pid() as pid')).pid);
+  }
+  await lockFence(control, databases);
+  const run = async (): Promise<void> => {
+    await closeSource(control, databases, pids);
+    await Promise.all(databases.map(drain));
+  };
+  await awaitWithTimeout(timeoutMs, run(), () => {
+    const message = `the remaining changes were not applied and committed within ${timeoutMs / 1000} s`;
+    return new OperatingError('transient', 'CutoverRefused', message);
+  });
+}
+
+async function drain(database: ConnectedDatabase): Promise<void> {
+  const { source, target, name } = database;
+  assertUnchanged(database, await readFingerprint(source));
+  await waitUntilApplied(database, Infinity);
+  const sequences = await source.query<{ name: string }>(SEQUENCES_SQL);
+  for (let from = 0; from < sequences.length; from += SEQUENCES_PER_QUERY) {
+    const reads = sequences
+      .slice(from, from + SEQUENCES_PER_QUERY)
+      .map(
+        (each) =>
+          `select ${quoteSqlLiteral(each.name)}::text as name, last_value::text as value, is_called from ${each.name}`,
+      );
+    await target.query(
+      'select setval(name::regclass, value::int8, is_called) from json_to_recordset($1) s (name text, value text, is_called bool)',
+      [JSON.stringify(await source.query(reads.join(' union all ')))],
+    );
+  }
+  // This commit flushes the earlier ones, and waits for the synchronous standbys if there are any.
+  await target.query(`set local synchronous_commit = on; update ${name}.marker set token = ''`);
+}

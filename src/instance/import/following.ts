@@ -1,0 +1,127 @@
+/** Monitors the subscriptions of a followed import, and removes them when the import ends. */
+import { isSourceOpen, lockFence, reopenSource } from '../../adapters/postgres/import/fence';
+import {
+  detachSubscription,
+  dropPublication,
+  dropSlot,
+  readSlot,
+  readSubscription,
+  type SlotState,
+} from '../../adapters/postgres/import/replication';
+import { type SqlSession } from '../../adapters/postgres/import/session';
+import { type ImportReport } from '../../core/import/task';
+import { RESTART_HINT, type SourceContext } from './cutover';
+
+export type ImportProgress = Omit<ImportReport, 'notes' | 'order'>;
+type TargetContext = Omit<SourceContext, 'address'>;
+
+const SLOT_RELEASE_TIMEOUT_MS = 10_000;
+
+export const openControlSession = async ({
+  sessions,
+  address,
+  followed,
+}: SourceContext): Promise<SqlSession> =>
+  await sessions.openSource(address, followed.controlDatabase);
+
+/** Whether a cutover has not completed yet. A cancelled import keeps its subscriptions. */
+export async function hasSubscriptions({
+  sessions,
+  machine,
+  followed,
+}: TargetContext): Promise<boolean> {
+  const target = await sessions.openTarget(machine, 'template1');
+  try {
+    for (const { name } of followed.databases) {
+      if ((await readSubscription(target, name)) !== undefined) return true;
+    }
+    return false;
+  } finally {
+    target.close();
+  }
+}
+
+/** Starts the subscriptions if necessary, and reports whether they are replicating. */
+export async function checkFollowing(
+  context: SourceContext,
+  options: { readonly reopens: boolean; readonly getRecentError: (name: string) => string | null },
+): Promise<ImportProgress> {
+  const { sessions, machine, followed } = context;
+  const control = await openControlSession(context);
+  const isOpen = await (options.reopens ? reopenSource : isSourceOpen)(control, followed.databases);
+  const open = isOpen ? { isSourceOpen: true as const } : {};
+  const slots: (SlotState | undefined)[] = [];
+  for (const { name } of followed.databases) slots.push(await readSlot(control, name));
+  control.close();
+  let problem: ImportProgress | null = null;
+  for (const [index, { database, name }] of followed.databases.entries()) {
+    const target = await sessions.openTarget(machine, database);
+    const subscription = await readSubscription(target, name);
+    const slot = slots[index];
+    if (slot === undefined || slot.isLost || subscription?.hasSlot !== true) {
+      const message = `the source no longer has the changes to database ${database}, because its slot ${name} was dropped or invalidated. ${RESTART_HINT}`;
+      return { state: 'failed', message, ...open };
+    }
+    if (!subscription.isEnabled) await target.query(`alter subscription ${name} enable`);
+    target.close();
+    problem ??= describeInactiveSlot(database, slot, options.getRecentError(name));
+  }
+  const lagBytes = Math.max(...slots.map((slot) => slot?.lagBytes ?? 0));
+  return { ...(problem ?? { state: 'following', message: '' }), lagBytes, ...open };
+}
+
+function describeInactiveSlot(
+  database: string,
+  { isActive }: SlotState,
+  error: string | null,
+): ImportProgress | null {
+  if (error !== null) {
+    return { state: 'failed', message: `could not replicate database ${database}: ${error}` };
+  }
+  return isActive
+    ? null
+    : { state: 'working', message: `starting to replicate database ${database}` };
+}
+
+async function detachSubscriptions({ sessions, machine, followed }: TargetContext): Promise<void> {
+  for (const { database, name } of followed.databases) {
+    const target = await sessions.openTarget(machine, database);
+    await detachSubscription(target, name);
+    target.close();
+  }
+}
+
+/** Removes the subscriptions and the markers after a cutover. It does not need the source. */
+export async function removeSubscriptions(context: TargetContext): Promise<void> {
+  const { sessions, machine, followed } = context;
+  const admin = await sessions.openTarget(machine, 'template1');
+  for (const { database, name } of followed.databases) {
+    if ((await readSubscription(admin, name)) === undefined) continue;
+    const target = await sessions.openTarget(machine, database);
+    await detachSubscription(target, name);
+    await target.query(`drop schema if exists ${name} cascade; drop subscription ${name}`);
+    target.close();
+  }
+  admin.close();
+}
+
+export async function dropSlots(control: SqlSession, { followed }: TargetContext): Promise<void> {
+  await lockFence(control, followed.databases);
+  for (const { name } of followed.databases) await dropSlot(control, name, SLOT_RELEASE_TIMEOUT_MS);
+}
+
+/**
+ * Reopens the source if a cutover left it closed, and removes the replication objects from it. The
+ * detached subscriptions remain, so that the outdated copy is never mistaken for a complete one.
+ */
+export async function cancelFollowing(context: SourceContext): Promise<void> {
+  const { sessions, address, followed } = context;
+  await detachSubscriptions(context);
+  const control = await openControlSession(context);
+  await reopenSource(control, followed.databases);
+  await dropSlots(control, context);
+  for (const { database, name } of followed.databases) {
+    const found = await control.query('select from pg_database where datname = $1', [database]);
+    if (found.length > 0) await dropPublication(await sessions.openSource(address, database), name);
+  }
+}

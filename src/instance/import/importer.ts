@@ -1,0 +1,265 @@
+/** Copies an import's source during initialization, and carries out import orders on the primary. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Log } from '../../adapters/log';
+import { dropPublication } from '../../adapters/postgres/import/replication';
+import { SessionFactory } from '../../adapters/postgres/import/session';
+import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { type ImportOrder, type ImportReport, type ImportSpec } from '../../core/import/task';
+import { userParameters, type ServerEnvironment } from '../../core/postgres/settings';
+import { type InstanceSettings } from '../../core/protocol';
+import { truncate } from '../../core/truncate';
+import { type InstanceEnvironment } from '../environment';
+import { type AssignmentUpdate, type InstanceComponent } from '../instance-component';
+import { type LocalPostgres } from '../postgres/local-postgres';
+import { dataDirectory } from '../volume/volume';
+import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
+import { type WorkerRunContext } from '../workers/worker';
+import { copySource } from './copy-source';
+import { closeAndDrain, prepareCutover, RESTART_HINT, type SourceContext } from './cutover';
+import {
+  cancelFollowing,
+  checkFollowing,
+  dropSlots,
+  hasSubscriptions,
+  openControlSession,
+  removeSubscriptions,
+  type ImportProgress,
+} from './following';
+import { readImportManifest } from './manifest';
+import { openSourceAccess, removeSourceCredentials } from './source-access';
+import { reopenSource } from '../../adapters/postgres/import/fence';
+
+export interface ImporterOptions {
+  readonly environment: InstanceEnvironment;
+  readonly machine: ServerEnvironment;
+  readonly postgres: Pick<LocalPostgres, 'report' | 'subscriptionErrors'>;
+  readonly supervisor: WorkerSupervisor;
+  readonly log: Log;
+  readonly onChange: () => void;
+}
+
+type CutoverOrder = Extract<ImportOrder, { kind: 'cutover' }>;
+
+const CHECK_INTERVAL_MS = 3000;
+const ORDER_POLL_MS = 20;
+/** A failed copy is not repeated at once, because it is a heavy load on a production server. */
+const MIN_COPY_RETRY_MS = 30_000;
+const COPY_RETRY_FACTOR = 4;
+const COMPLETE: ImportProgress = { state: 'complete', message: '' };
+const STARTING: ImportProgress = { state: 'working', message: 'connecting to the source' };
+/** A check of the source that is older than this no longer shows that the copy is current. */
+const MAX_CHECK_AGE_MS = 20_000;
+
+const isSameOrder = (one: ImportOrder | null | undefined, other: ImportOrder | null): boolean =>
+  JSON.stringify(one ?? null) === JSON.stringify(other);
+
+export class Importer implements InstanceComponent {
+  readonly #options: ImporterOptions;
+  readonly #worker: SupervisedWorker;
+  #order: ImportOrder | null = null;
+  #report: ImportReport | null = null;
+  #reportedAtMs = 0;
+  #notes: readonly string[] = [];
+  #failedCopy: { readonly key: string; readonly error: Error; readonly untilMs: number } | null =
+    null;
+  /** A cutover is attempted only once, because the operator may already know its result. */
+  #attemptedCutover: string | null = null;
+
+  constructor(options: ImporterOptions) {
+    this.#options = options;
+    this.#worker = options.supervisor.start({
+      name: 'import',
+      intervalMs: CHECK_INTERVAL_MS,
+      maxBackoffMs: CHECK_INTERVAL_MS,
+      isEnabled: () => this.#order !== null,
+      run: async (run) => await this.#run(run),
+    });
+  }
+
+  report(): { readonly import?: ImportReport } {
+    const report = this.#report;
+    if (report === null) return {};
+    const isStale = performance.now() - this.#reportedAtMs > MAX_CHECK_AGE_MS;
+    if (report.state !== 'following' || !isStale) return { import: report };
+    const { lagBytes: _, ...rest } = report;
+    return { import: { ...rest, state: 'failed', message: 'the source is not responding' } };
+  }
+
+  follow({ assignment, postgres }: AssignmentUpdate): void {
+    const isPrimary = assignment.task.kind === 'primary' && postgres.state === 'primary';
+    const order = isPrimary ? (assignment.import ?? null) : null;
+    // A slow status query must not interrupt a long verification.
+    if (
+      isSameOrder(this.#order, order) ||
+      (assignment.task.kind === 'primary' && postgres.state === 'unknown')
+    ) {
+      return;
+    }
+    this.#order = order;
+    this.#report = null;
+    this.#worker.wake();
+  }
+
+  /** Fills the staging directory of the first primary. */
+  async copy(
+    spec: ImportSpec,
+    settings: InstanceSettings,
+    options: NewDataDirectoryOptions,
+  ): Promise<void> {
+    const { environment, machine, log } = this.#options;
+    const target = {
+      majorVersion: machine.majorVersion,
+      allowsSuperusers: settings.roles?.some(({ name }) => name === 'postgres') === true,
+      parameters: userParameters(settings),
+    };
+    const key = JSON.stringify([spec, target]);
+    const failed = this.#failedCopy;
+    if (failed?.key === key && performance.now() < failed.untilMs) throw failed.error;
+    const copy = { startedAtMs: NaN };
+    const onChecked = (notes: readonly string[]): void => {
+      copy.startedAtMs = performance.now();
+      log.info('Checked the import source', { notes });
+      this.#notes = notes;
+      this.#publish(null, { state: 'working', message: 'copying' });
+    };
+    try {
+      const access = await openSourceAccess(environment);
+      await copySource({
+        ...options,
+        cluster: environment.cluster,
+        spec,
+        access,
+        target,
+        log,
+        onChecked,
+      });
+    } catch (error) {
+      if (options.signal.aborted || Number.isNaN(copy.startedAtMs)) throw error;
+      const nowMs = performance.now();
+      const waitMs = Math.max(MIN_COPY_RETRY_MS, (nowMs - copy.startedAtMs) * COPY_RETRY_FACTOR);
+      const message = `could not copy the source, and will retry after ${Math.ceil(waitMs / 60_000)} min: ${errorMessage(error)}`;
+      const explained = new OperatingError('transient', 'ImportCopyFailed', message, error);
+      this.#failedCopy = { key, error: explained, untilMs: nowMs + waitMs };
+      throw explained;
+    } finally {
+      await removeSourceCredentials(environment);
+    }
+  }
+
+  #publish(order: ImportOrder | null, progress: ImportProgress): void {
+    if (!isSameOrder(order, this.#order)) return;
+    const message = truncate(progress.message);
+    this.#report = {
+      notes: this.#notes,
+      ...(order === null ? {} : { order }),
+      ...progress,
+      message,
+    };
+    this.#reportedAtMs = performance.now();
+    this.#options.onChange();
+  }
+
+  async #run({ signal, progress }: WorkerRunContext): Promise<void> {
+    const order = this.#order;
+    if (order === null) return;
+    if (order.kind === 'cutover' && order.id === this.#attemptedCutover) {
+      const isReported = this.#report?.state === 'failed';
+      if (!isReported) {
+        this.#publish(order, { state: 'failed', message: 'PostgreSQL was restarted' });
+      }
+      return;
+    }
+    const superseded = new AbortController();
+    const timer = setInterval(() => {
+      const current = this.#order;
+      // Verifying a large table reports no progress. A committed cutover continues with the cleanup.
+      if (order.kind === 'cutover') progress();
+      const isCommitted = order.kind === 'cutover' && current?.kind === 'finish';
+      const isStopped = this.#options.postgres.report.state === 'stopped';
+      if (isStopped || (!isSameOrder(order, current) && !isCommitted)) superseded.abort();
+    }, ORDER_POLL_MS);
+    try {
+      await SessionFactory.use(
+        AbortSignal.any([signal, superseded.signal]),
+        async (sessions) => await this.#carryOut(order, sessions, superseded.signal),
+      );
+    } catch (error) {
+      const isFinal = error instanceof OperatingError && error.code === 'ImportDiffers';
+      const message = `${errorMessage(error)}${isFinal ? `. ${RESTART_HINT}` : ''}`;
+      this.#publish(order, { state: 'failed', message });
+      if (!superseded.signal.aborted) throw error;
+    } finally {
+      clearInterval(timer);
+    }
+  }
+
+  async #carryOut(
+    order: ImportOrder,
+    sessions: SessionFactory,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { environment, machine, postgres } = this.#options;
+    if (order.kind === 'cutover') this.#attemptedCutover = order.id;
+    const { notes, followed } = await readImportManifest(dataDirectory(environment.dataVolume));
+    this.#notes = notes;
+    const local = followed === undefined ? null : { sessions, machine, followed };
+    if (local === null || (order.kind === 'follow' && !(await hasSubscriptions(local)))) {
+      this.#publish(order, COMPLETE);
+      return;
+    }
+    if (this.#report === null) this.#publish(order, STARTING);
+    if (order.kind === 'finish') await removeSubscriptions(local);
+    const context = { ...local, address: (await openSourceAccess(environment)).address };
+    if (order.kind === 'cutover') await this.#cutOver(order, context, signal);
+    else if (order.kind === 'follow') {
+      const getRecentError = (name: string): string | null =>
+        postgres.subscriptionErrors.getRecentError(name, performance.now());
+      const reopens = order.reopensAfter !== undefined;
+      this.#publish(order, await checkFollowing(context, { reopens, getRecentError }));
+    } else {
+      if (order.kind === 'cancel') await cancelFollowing(context);
+      else await dropSlots(await openControlSession(context), context);
+      await removeSourceCredentials(environment);
+      this.#publish(order, COMPLETE);
+    }
+  }
+
+  /**
+   * Once `drained` has been reported, the source may be reopened only under a `follow` order, which
+   * shows that the operator did not commit the cutover.
+   */
+  async #cutOver(order: CutoverOrder, context: SourceContext, signal: AbortSignal): Promise<void> {
+    const { log } = this.#options;
+    const onProgress = (message: string): void =>
+      this.#publish(order, { state: 'working', message });
+    const databases = await prepareCutover(context, onProgress);
+    const control = await openControlSession(context);
+    onProgress('closing the source and applying its last changes');
+    try {
+      await closeAndDrain(control, databases, order.timeoutMs);
+    } catch (error) {
+      for (const session of [control, ...databases.map(({ source }) => source)]) session.close();
+      // Do not keep the applications waiting for the operator, which may be unavailable.
+      if (!signal.aborted) await this.#tryToReopen(context);
+      throw error;
+    }
+    this.#publish(order, { state: 'drained', message: 'opening the cluster' });
+    log.info('Closed the import source and applied all of its changes');
+    while (this.#order?.kind !== 'finish') await sleep(ORDER_POLL_MS, undefined, { signal });
+    await removeSubscriptions(context);
+    await dropSlots(control, context);
+    // Only the sessions that were opened before the fence can still reach the publications.
+    for (const { source, name } of databases) await dropPublication(source, name);
+  }
+
+  async #tryToReopen(context: SourceContext): Promise<void> {
+    try {
+      await reopenSource(await openControlSession(context), context.followed.databases);
+    } catch (error) {
+      this.#options.log.warn('Could not reopen the import source; retrying', {
+        error: errorMessage(error),
+      });
+    }
+  }
+}

@@ -1,0 +1,41 @@
+/**
+ * Describes a completed copy. The file is in the data directory, so that every standby that is
+ * cloned from the first primary can continue the import.
+ */
+import { join } from 'node:path';
+import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
+import { type Fingerprint } from '../../adapters/postgres/import/checksums';
+import { type FollowedDatabase } from '../../adapters/postgres/import/fence';
+
+export const IMPORT_MANIFEST_FILE = 'pgswarm-import.json';
+
+export interface CopiedDatabase extends FollowedDatabase {
+  /** The definitions and the extensions' rows, as of the copied snapshot. */
+  readonly fingerprint: Fingerprint;
+}
+
+export interface FollowedSource {
+  readonly controlDatabase: string;
+  readonly databases: readonly CopiedDatabase[];
+  /** The databases that the source had. Absent if the spec selected the databases. */
+  readonly knownDatabases?: readonly string[];
+}
+
+export interface ImportManifest {
+  readonly notes: readonly string[];
+  /** Absent after a plain import. */
+  readonly followed?: FollowedSource;
+}
+
+export async function writeImportManifest(
+  directory: string,
+  manifest: ImportManifest,
+): Promise<void> {
+  await writeFileDurably(join(directory, IMPORT_MANIFEST_FILE), JSON.stringify(manifest));
+}
+
+/** Data that was not imported has no file, and is treated like a plain import. */
+export async function readImportManifest(directory: string): Promise<ImportManifest> {
+  const text = await readTextFileIfExists(join(directory, IMPORT_MANIFEST_FILE));
+  return text === null ? { notes: [] } : (JSON.parse(text) as ImportManifest);
+}

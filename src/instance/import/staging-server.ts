@@ -1,0 +1,92 @@
+/**
+ * The private PostgreSQL server into which an import is restored. It writes little WAL and does not
+ * sync, because its data directory is discarded after any failure.
+ */
+import { mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { writeFileDurably } from '../../adapters/postgres/durable-files';
+import { readControlFields } from '../../adapters/postgres/control-data';
+import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
+import {
+  initDataDirectory,
+  type NewDataDirectoryOptions,
+} from '../../adapters/postgres/new-data-directory';
+import { Postmaster } from '../../adapters/postgres/postmaster';
+import { runProgram } from '../../adapters/postgres/programs';
+import { OperatingError } from '../../core/errors';
+import { withoutSchedulers } from '../../core/import/settings';
+import {
+  HBA_FILE,
+  LOG_LINE_PREFIX,
+  MAIN_CONFIG_FILE,
+  renderParameterLines,
+} from '../../core/postgres/settings';
+import { renderScratchServerHba } from '../../core/restore/scratch-settings';
+
+export type StagingAddress = LocalPostgresAddress & { readonly majorVersion: number };
+
+const PORT = 5432;
+const LOG_LINES_KEPT = 3;
+
+/** Runs `use` on a new server. On success, the data directory is shut down cleanly and synced. */
+export async function withStagingServer(
+  options: NewDataDirectoryOptions,
+  parameters: Readonly<Record<string, string>>,
+  use: (address: StagingAddress) => Promise<void>,
+): Promise<void> {
+  const { directory, binDirectory, machine, signal } = options;
+  const socketDirectory = join(machine.socketDirectory, 'import');
+  await initDataDirectory({ ...options, onProgress: () => undefined });
+  await writeFileDurably(join(directory, MAIN_CONFIG_FILE), render(socketDirectory, parameters));
+  await writeFileDurably(join(directory, HBA_FILE), renderScratchServerHba([]));
+  await rm(socketDirectory, { recursive: true, force: true });
+  await mkdir(socketDirectory, { mode: 0o700 });
+  let output: readonly string[] = [];
+  const postmaster = new Postmaster({
+    directory,
+    binDirectory,
+    onLog: ({ message }) => (output = [...output, message].slice(-LOG_LINES_KEPT)),
+  });
+  const kill = (): void => void postmaster.kill();
+  const fail = (attempted: string): never => {
+    signal.throwIfAborted();
+    const message = `could not ${attempted} PostgreSQL for the import: ${output.join('; ')}`;
+    throw new OperatingError('transient', 'ImportCopyFailed', message);
+  };
+  signal.addEventListener('abort', kill, { once: true });
+  try {
+    if ((await postmaster.ready(false)) === null) fail('start');
+    await use({ socketDirectory, port: PORT, majorVersion: machine.majorVersion });
+    postmaster.signal('SIGINT');
+    await postmaster.exited;
+    const { clusterState } = await readControlFields(directory, binDirectory);
+    if (clusterState !== 'shut down') fail('shut down');
+  } finally {
+    signal.removeEventListener('abort', kill);
+    await postmaster.kill();
+    await rm(socketDirectory, { recursive: true, force: true });
+  }
+  options.onProgress('syncing the imported data to disk');
+  await runProgram('initdb', ['--sync-only', '-D', directory], { binDirectory, signal });
+}
+
+const render = (socketDirectory: string, parameters: Readonly<Record<string, string>>): string =>
+  `${renderParameterLines({
+    jit: 'off',
+    ...withoutSchedulers(parameters),
+    archive_mode: 'off',
+    autovacuum: 'off',
+    fsync: 'off',
+    full_page_writes: 'off',
+    lc_messages: 'C',
+    listen_addresses: '',
+    log_line_prefix: LOG_LINE_PREFIX,
+    max_logical_replication_workers: '0',
+    max_wal_senders: '0',
+    max_wal_size: '1GB',
+    port: String(PORT),
+    // After a crash, PostgreSQL would silently empty the unlogged tables.
+    restart_after_crash: 'off',
+    unix_socket_directories: socketDirectory,
+    wal_level: 'minimal',
+  }).join('\n')}\n`;

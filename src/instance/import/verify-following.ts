@@ -1,0 +1,89 @@
+/**
+ * Compares a followed database with its source while applications keep writing. Writes to one table
+ * at a time are paused just long enough to take snapshots with the same contents on both sides.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DatabaseError } from 'pg';
+import {
+  assertSameRows,
+  computeTableChecksum,
+  type ComparedTable,
+} from '../../adapters/postgres/import/checksums';
+import { waitUntilApplied } from '../../adapters/postgres/import/replication';
+import { type SqlSession } from '../../adapters/postgres/import/session';
+import { OperatingError } from '../../core/errors';
+
+export interface ComparisonSessions {
+  readonly database: string;
+  readonly name: string;
+  readonly source: SqlSession;
+  readonly target: SqlSession;
+  /** Further sessions on the source, which hold the table's lock and its snapshot. */
+  readonly locker: SqlSession;
+  readonly reader: SqlSession;
+}
+
+const LOCK_NOT_AVAILABLE = '55P03';
+const MAX_ATTEMPTS = 30;
+const RETRY_MS = 1000;
+const LOCK_TIMEOUT_MS = 200;
+/** PostgreSQL cancels an autovacuum only for a lock request that has waited for a second. */
+const LONG_LOCK_TIMEOUT_MS = 1500;
+const LONG_LOCK_EVERY = 5;
+const LOCKED_CATCH_UP_MS = 500;
+const CATCH_UP_TIMEOUT_MS = 10 * 60_000;
+
+export async function catchUp(
+  sessions: Pick<ComparisonSessions, 'database' | 'name' | 'source' | 'target'>,
+): Promise<void> {
+  if (await waitUntilApplied(sessions, CATCH_UP_TIMEOUT_MS)) return;
+  const message = `database ${sessions.database} did not catch up with the source within ${CATCH_UP_TIMEOUT_MS / 60_000} minutes`;
+  throw new OperatingError('transient', 'CutoverRefused', message);
+}
+
+export async function verifyFollowedTable(
+  sessions: ComparisonSessions,
+  table: ComparedTable,
+): Promise<void> {
+  const { database, reader, target } = sessions;
+  for (let attempt = 1; ; attempt += 1) {
+    await catchUp(sessions);
+    const timeoutMs = attempt % LONG_LOCK_EVERY === 0 ? LONG_LOCK_TIMEOUT_MS : LOCK_TIMEOUT_MS;
+    if (await takeMatchingSnapshots(sessions, table, timeoutMs)) break;
+    if (attempt === MAX_ATTEMPTS) {
+      const message = `could not compare ${table.name} in ${database}, because a long transaction is writing to it or replication is too slow`;
+      throw new OperatingError('transient', 'CutoverRefused', message);
+    }
+    await sleep(RETRY_MS);
+  }
+  const [expected, actual] = await Promise.all([
+    computeTableChecksum(reader, table),
+    computeTableChecksum(target, table),
+  ]);
+  await Promise.all([reader.query('commit'), target.query('commit')]);
+  assertSameRows(`${table.name} in ${database}`, expected, actual);
+}
+
+async function takeMatchingSnapshots(
+  sessions: ComparisonSessions,
+  { name }: ComparedTable,
+  lockTimeoutMs: number,
+): Promise<boolean> {
+  const { locker, reader, target } = sessions;
+  try {
+    // The source releases the lock by itself if this process hangs.
+    await locker.query(`begin; set local lock_timeout = ${lockTimeoutMs};
+      set local idle_in_transaction_session_timeout = '5s'; lock table only ${name} in share mode`);
+  } catch (error) {
+    if (!(error instanceof DatabaseError) || error.code !== LOCK_NOT_AVAILABLE) throw error;
+    await locker.query('rollback');
+    return false;
+  }
+  const isApplied = await waitUntilApplied(sessions, LOCKED_CATCH_UP_MS);
+  if (isApplied) {
+    const begin = `begin isolation level repeatable read, read only; select from only ${name} limit 0`;
+    await Promise.all([reader.query(begin), target.query(begin)]);
+  }
+  await locker.query('commit');
+  return isApplied;
+}

@@ -1,0 +1,232 @@
+/** Follows a source that is being written to, and cuts over to the copy. */
+import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { type ImportReport } from '../../src/core/import/task';
+import { quoteSqlLiteral } from '../../src/core/postgres/declared';
+import { eventually } from '../support/eventually';
+import { ImportSource, SOURCE_PASSWORD } from './support/import-source';
+import { ImportingServer } from './support/importing-server';
+import { findBinDirectory, runAs } from './support/instance-process';
+
+const DATABASES = ['postgres', 'shop'];
+const SCHEMA = `
+set role shop;
+create table orders (id bigserial primary key, price float8);
+create table total (orders int not null);
+alter table total replica identity full;
+insert into total values (0);
+create sequence unused;
+select setval('unused', 77, false);
+create materialized view counted as select count(*) from orders`;
+const WRITE = `begin read write; insert into orders (price) values (random());
+  update total set orders = orders + 1; commit`;
+const CONTENTS = `select count(*), sum(id), sum(price::numeric(20, 9)), (select orders from total),
+  (select last_value from orders_id_seq), (select (last_value, is_called) from unused) from orders`;
+const OWN_OBJECTS = `select (select count(*) from pg_replication_slots) + (select count(*) from pg_publication)
+  + (select count(*) from pg_namespace where nspname ~ '^pgswarm_import')`;
+
+describe('a followed import', function () {
+  this.timeout(240_000);
+  const binDirectory = findBinDirectory();
+  let root: string;
+  let source: ImportSource;
+  let server: ImportingServer;
+  let attempts = 0;
+
+  const isSourceOpen = async (): Promise<string> =>
+    await source.sql(
+      "select string_agg(datallowconn::text, ' ') from pg_database where datname in ('postgres', 'shop')",
+      'template1',
+    );
+
+  const cutOver = async (timeoutMs = 30_000): Promise<ImportReport> =>
+    await server.order({ kind: 'cutover', id: `c${(attempts += 1)}`, timeoutMs }, [
+      'drained',
+      'failed',
+    ]);
+
+  const resume = async (): Promise<ImportReport> =>
+    await server.order({ kind: 'follow', reopensAfter: `c${attempts}` }, ['following']);
+
+  async function copyAndFollow(user = 'shop'): Promise<void> {
+    expect(await server.copy(source.uri(user), { follow: true })).to.equal('copied');
+    await server.order({ kind: 'follow' }, ['following']);
+  }
+
+  /** Writes until a statement fails. Returns the number of acknowledged transactions, and the error. */
+  async function writeUntilClosed(database: string): Promise<readonly [number, string]> {
+    const client = await source.connect(database);
+    for (let count = 0; ; count += 1) {
+      const error = await client.query(`${WRITE}; select pg_sleep(0.01)`).then(() => null, String);
+      if (error !== null) return [count, error];
+    }
+  }
+
+  beforeEach(async function () {
+    if (binDirectory === null || runAs() === null) this.skip();
+    root = mkdtempSync(join(tmpdir(), 'pgswarm-follow-'));
+    chmodSync(root, 0o755);
+    source = await ImportSource.start(join(root, 'source'), binDirectory);
+    await source.sql(`create role shop login replication password ${quoteSqlLiteral(SOURCE_PASSWORD)} in role pg_signal_backend;
+      alter database postgres owner to shop`);
+    await source.sql('create database shop owner shop');
+    for (const database of DATABASES) await source.sql(SCHEMA, database);
+    server = await ImportingServer.start(root, binDirectory);
+  });
+
+  afterEach(async () => {
+    if (binDirectory === null || runAs() === null) return;
+    await server.remove();
+    await source.stop();
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  it('has every acknowledged row after a cutover, and leaves the source closed and clean', async () => {
+    const writers = Promise.all([...DATABASES, 'shop'].map(writeUntilClosed));
+    await copyAndFollow('admin');
+    await source.sql(
+      'create temporary table scratch (n serial primary key); analyze; reindex table orders',
+      'shop',
+    );
+    await source.sql('vacuum', 'shop');
+    await source.sql(
+      "set password_encryption = 'scram-sha-256'; alter role shop password 'changed'",
+    );
+    expect(await cutOver()).to.include({ state: 'drained' });
+    const [first, ...others] = await writers;
+    for (const [, error] of [first!, ...others]) expect(error).to.match(/terminat|not queryable/);
+    expect(await source.sql('select', 'shop').catch(String)).to.include('not currently accepting');
+    await server.order({ kind: 'finish' }, ['complete']);
+    expect(await isSourceOpen()).to.equal('false false');
+    await eventually(async () =>
+      expect(await server.login('shop', 'changed')).to.equal('admitted'),
+    );
+    expect(await server.sql(`${OWN_OBJECTS} + (select count(*) from pg_subscription)`)).to.equal(
+      '0',
+    );
+
+    // An outdated order must not reopen the source.
+    await server.order({ kind: 'follow', reopensAfter: 'outdated' }, ['complete']);
+    expect(await isSourceOpen()).to.equal('false false');
+
+    for (const database of DATABASES) {
+      await source.sql(`alter database ${database} allow_connections true`, 'template1');
+      expect(await server.sql(CONTENTS, database)).to.equal(await source.sql(CONTENTS, database));
+      expect(await source.sql(OWN_OBJECTS, database)).to.equal('0');
+    }
+    expect(Number(await server.sql('select count(*) from orders', 'postgres')))
+      .to.be.at.least(first![0])
+      .and.above(0);
+    expect(Number(await server.sql('select * from counted'))).to.be.above(
+      Number(await source.sql('select * from counted', 'shop')),
+    );
+  });
+
+  it('reopens the source after a crash or a timeout, and can then try again', async () => {
+    await copyAndFollow();
+    expect(await cutOver()).to.include({ state: 'drained' });
+    await server.instance.die();
+    expect(await isSourceOpen()).to.equal('false false');
+    server.leader.forget(server.name);
+    await server.instance.start();
+    expect(await resume()).to.include({ isSourceOpen: true });
+    await source.sql(WRITE, 'shop');
+
+    // The synchronous standby does not exist, so the last commit cannot be acknowledged.
+    const sync = { number: 1, names: ['absent'] };
+    await server.order({ kind: 'follow' }, ['following'], sync);
+    await eventually(async () =>
+      expect(await server.sql('show synchronous_standby_names')).to.include('absent'),
+    );
+    const timedOut = await server.order(
+      { kind: 'cutover', id: 'slow', timeoutMs: 1000 },
+      ['drained', 'failed'],
+      sync,
+    );
+    expect(timedOut.message).to.include('not applied and committed within 1 s');
+    expect(await isSourceOpen()).to.equal('true true');
+    await resume();
+
+    await source.sql("begin; select txid_current(); prepare transaction 'pending'", 'shop');
+    expect((await cutOver()).message).to.include('has the prepared transaction pending');
+    await source.sql("rollback prepared 'pending'", 'shop');
+    await resume();
+    await source.sql(WRITE, 'shop');
+    expect(await cutOver()).to.include({ state: 'drained' });
+    expect(await server.sql('select count(*), (select orders from total) from orders')).to.equal(
+      '2|2',
+    );
+  });
+
+  it('refuses a cutover after changes that were not replicated, and can be cancelled', async () => {
+    await source.sql(WRITE, 'shop');
+    await copyAndFollow();
+    await server.sql('update orders set price = 5');
+    expect((await cutOver()).message).to.include('public.orders in shop: its rows differ');
+    for (const [change, undo, kind] of [
+      ['create table later (n int)', 'drop table later', 'tables, views or indexes'],
+      ['select lo_create(7)', 'select lo_unlink(7)', 'large objects'],
+      [
+        "create function f() returns int language sql as 'select 1'",
+        'drop function f()',
+        'functions',
+      ],
+      ['create role newcomer', 'drop role newcomer', 'roles or their settings'],
+      ['alter table orders add column note text', 'select', 'columns'],
+    ] as const) {
+      await source.sql(change, 'shop');
+      expect((await cutOver()).message, change)
+        .to.include('does not carry')
+        .and.include(kind);
+      await source.sql(undo, 'shop');
+    }
+    expect(await isSourceOpen()).to.equal('true true');
+    await source.sql(WRITE, 'shop');
+    await eventually(async () => {
+      const { message } = await server.order({ kind: 'follow' }, ['failed']);
+      expect(message).to.match(/could not replicate database shop: .*missing replicated column/);
+    });
+
+    await server.order({ kind: 'cancel' }, ['complete']);
+    for (const database of DATABASES) expect(await source.sql(OWN_OBJECTS, database)).to.equal('0');
+    const { message } = await server.order({ kind: 'follow' }, ['failed', 'complete']);
+    expect(message).to.include('was dropped or invalidated');
+  });
+
+  it('removes its slots when it is stopped during the copy, and recovers from a kill', async () => {
+    const blocker = await source.connect('shop');
+    const blockCopy = async (): Promise<void> => {
+      // Slot creation waits for this transaction.
+      await blocker.query('begin; select txid_current()');
+      await server.beginCopy(source.uri('shop'), { follow: true });
+      await eventually(async () =>
+        expect(await source.sql('select count(*) from pg_replication_slots')).to.equal('1'),
+      );
+      await blocker.query('commit; begin; lock table total');
+      await eventually(async () => {
+        const waiting =
+          "select count(*) from pg_locks where not granted and locktype in ('relation', 'transactionid')";
+        expect(await source.sql(waiting)).not.to.equal('0');
+      });
+    };
+    await blockCopy();
+    server.instance.signal('SIGTERM');
+    await blocker.query('commit');
+    await server.instance.ended();
+    for (const database of DATABASES) expect(await source.sql(OWN_OBJECTS, database)).to.equal('0');
+
+    server.leader.forget(server.name);
+    await server.instance.start();
+    await blockCopy();
+    await server.instance.die();
+    await blocker.query(`commit; ${WRITE}`);
+    await blocker.end();
+    server.leader.forget(server.name);
+    await server.instance.start();
+    await copyAndFollow();
+    expect(await cutOver()).to.include({ state: 'drained' });
+    expect(await server.sql('select count(*) from orders')).to.equal('1');
+  });
+});

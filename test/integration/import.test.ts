@@ -1,0 +1,175 @@
+/** Imports a running PostgreSQL server without following it. */
+import { chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { quoteSqlLiteral } from '../../src/core/postgres/declared';
+import { eventually } from '../support/eventually';
+import { freePort } from '../support/free-port';
+import { ImportSource, SOURCE_PASSWORD } from './support/import-source';
+import { ImportingServer } from './support/importing-server';
+import { findBinDirectory, runAs } from './support/instance-process';
+
+const ODD = `o'dd "db"=x`;
+const ROLES = `
+set password_encryption = 'md5';
+create role shop login superuser password ${quoteSqlLiteral(SOURCE_PASSWORD)};
+create role legacy login password 'legacy';
+create role managed login password ${quoteSqlLiteral(SOURCE_PASSWORD)};
+set password_encryption = 'scram-sha-256';
+create role readers;
+create role "Report User" login password 'reports' connection limit 7 valid until '2999-01-01' in role readers;
+alter role "Report User" set search_path = "$user", "Sales";
+alter role "Report User" set statement_timeout = '7s'`;
+const SHOP = `
+set role shop;
+create schema "Sales";
+create table "Sales".orders (id serial primary key, price float8, at timestamptz, note text, data bytea);
+insert into "Sales".orders (price, at, note, data)
+  select n / 3.0, '2026-01-01'::timestamptz + n * interval '1 h', 'ü' || n || E'\\n\\t\\\\', int4send(n)
+    from generate_series(1, 5000) n;
+create table parent (a int);
+create table child (b text) inherits (parent);
+alter table parent add column c int default 3;
+insert into child (a, b) values (1, 'x'), (1, 'x');
+create table parts (n int) partition by range (n);
+create table low partition of parts for values from (0) to (10);
+insert into parts select generate_series(0, 9);
+create unlogged table cache as select 1 as n;
+create table nothing ();
+create materialized view totals as select count(*) from "Sales".orders;
+select lo_from_bytea(4242, 'large');
+grant usage on schema "Sales" to readers;
+grant select on "Sales".orders to readers;
+revoke all on database shop from public;
+grant connect on database shop to readers, legacy;
+comment on database shop is 'The shop';
+alter database shop set timezone = 'Asia/Tokyo';
+alter database shop set default_transaction_read_only = on`;
+const CONTENTS = [
+  `select count(*), sum(id), sum(price::numeric(20, 6)), extract(epoch from max(at))::int8,
+          md5(string_agg(note || encode(data, 'hex'), '' order by id)) from "Sales".orders`,
+  'select a, b, c from child',
+  'select sum(n) from parts',
+  'select * from cache',
+  'select * from totals',
+  "select encode(lo_get(4242), 'escape')",
+  'select last_value from "Sales".orders_id_seq',
+  `select has_table_privilege('Report User', '"Sales".orders', 'select'), has_table_privilege('legacy', 'child', 'select'),
+          has_database_privilege('managed', 'shop', 'connect'), has_schema_privilege('legacy', 'public', 'create')`,
+  "select rolconnlimit, extract(epoch from rolvaliduntil)::int8, rolconfig from pg_roles where rolname = 'Report User'",
+  "select pg_get_userbyid(datdba), shobj_description(oid, 'pg_database'), current_setting('timezone'), current_setting('default_transaction_read_only') from pg_database where datname = 'shop'",
+];
+
+describe('an import', function () {
+  this.timeout(180_000);
+  const binDirectory = findBinDirectory();
+  let root: string;
+  let source: ImportSource;
+  let server: ImportingServer;
+
+  before(async function () {
+    if (binDirectory === null || runAs() === null) this.skip();
+    root = mkdtempSync(join(tmpdir(), 'pgswarm-import-'));
+    chmodSync(root, 0o755);
+    source = await ImportSource.start(join(root, 'source'), binDirectory);
+    await source.sql(ROLES);
+    await source.sql('create database shop owner shop');
+    await source.sql(SHOP, 'shop');
+    await source.sql(
+      `create database "o'dd ""db""=x" owner managed template template0 encoding 'LATIN1'`,
+    );
+    await source.sql('set role managed; create table t as select chr(228) as letter', ODD);
+  });
+
+  beforeEach(async () => (server = await ImportingServer.start(root, binDirectory!)));
+  afterEach(async () => await server.remove());
+
+  after(async () => {
+    if (binDirectory === null || runAs() === null) return;
+    await source.stop();
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  it('copies roles, databases, privileges and settings without writing to the source', async () => {
+    const nextXid = 'select txid_snapshot_xmax(txid_current_snapshot())';
+    await source.sql('alter system set autovacuum = off');
+    await source.sql('select pg_reload_conf()');
+    const before = await source.sql(nextXid);
+    expect(await server.copy(source.uri('shop'))).to.equal('copied');
+    expect(await source.sql(nextXid)).to.equal(before);
+
+    const { notes } = await server.order({ kind: 'follow' }, ['complete']);
+    for (const query of CONTENTS) {
+      expect(await server.sql(query), query).to.equal(await source.sql(query, 'shop'));
+    }
+    const databases = `select string_agg(datname || ' ' || pg_encoding_to_char(encoding), ', ' order by datname::text collate "C") from pg_database where not datistemplate`;
+    expect(await server.sql(databases)).to.equal(`${ODD} LATIN1, postgres UTF8, shop UTF8`);
+    expect(await server.sql("select count(*) from pg_stats where tablename = 'orders'")).to.equal(
+      '5',
+    );
+    expect(
+      await server.sql('select string_agg(rolname, null) from pg_roles where rolsuper'),
+    ).to.equal('postgres');
+    expect(notes.join('\n'))
+      .to.match(/imported databases \(o'dd "db"=x, shop\) have \d+ MB/)
+      .and.include('after the start of the copy are not imported')
+      .and.include('passwords of legacy, managed are not imported, because they use MD5')
+      .and.include('SUPERUSER is removed from admin, shop')
+      .and.include('work_mem: "7MB"');
+
+    expect(await server.login('shop', SOURCE_PASSWORD)).to.include('pg_hba.conf rejects');
+    await server.order({ kind: 'finish' }, ['complete']);
+    await eventually(async () =>
+      expect(await server.login('shop', SOURCE_PASSWORD)).to.equal('admitted'),
+    );
+    expect(await server.login('Report User', 'reports')).to.equal('admitted');
+    expect(await server.login('legacy', 'legacy')).to.include('password authentication failed');
+    expect(server.instance.log).not.to.include('p@ss').and.not.include('p%40ss');
+  });
+
+  it('explains what is wrong, leaves the volume empty, and then works without a superuser', async () => {
+    const selected = { databases: [ODD] };
+    const unreachable = source.uri('shop').replace(`:${source.port}`, `:${await freePort()}`);
+    expect(await server.copy(unreachable)).to.match(
+      /could not connect to database postgres.*ECONNREFUSED/,
+    );
+    expect(await server.copy(source.uri('shop', 'wrong'))).to.include(
+      'password authentication failed',
+    );
+    expect(await server.copy('mysql://shop:secret@db/shop')).to.include('invalid import secret');
+    expect(await server.copy(source.uri('managed'))).to.include(
+      'database shop does not accept connections from this role',
+    );
+    expect(await server.copy(source.uri('shop'), { databases: ['typo'] })).to.include(
+      'database typo does not exist',
+    );
+    expect(await server.copy(source.uri('shop'), { locale: 'xx_XX' })).to.match(
+      /database shop cannot be created \(invalid .*"xx_XX"/,
+    );
+    expect(await server.copy(source.uri('shop'), { follow: true }))
+      .to.include('database shop has large objects')
+      .and.include('unlogged tables cannot be followed (public.cache)')
+      .and.match(/without a primary key \([^)]*public\.child/);
+    await source.sql('create table private (n int)', ODD);
+    expect(await server.copy(source.uri('managed'), selected)).to.include(
+      'managed cannot read all rows of public.private',
+    );
+    await source.sql("drop table private; update pg_extension set extname = 'gone'", ODD);
+    expect(await server.copy(source.uri('managed'), selected)).to.include(
+      'extensions that the image lacks (gone)',
+    );
+    await source.sql("update pg_extension set extname = 'plpgsql'", ODD);
+    expect(readdirSync(server.instance.volume, { recursive: true }).join()).not.to.include(
+      'PG_VERSION',
+    );
+    expect(await source.sql('select count(*) from pg_replication_slots')).to.equal('0');
+
+    expect(await server.copy(source.uri('managed'), selected)).to.equal('copied');
+    const { notes } = await server.order({ kind: 'follow' }, ['complete']);
+    expect(notes.join('\n')).to.include('are not imported, because managed cannot read them');
+    expect(
+      await server.sql('select ascii(letter) from t', `'${ODD.replace("'", "\\'")}'`),
+    ).to.equal('228');
+  });
+});

@@ -1,0 +1,106 @@
+/** An instance manager that imports a source, with the test in the place of the operator. */
+import { randomBytes } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Client } from 'pg';
+import { closeForImport } from '../../../src/core/import/settings';
+import {
+  type ImportOrder,
+  type ImportReport,
+  type ImportSpec,
+} from '../../../src/core/import/task';
+import { type AssignedTask, type InstanceSettings } from '../../../src/core/protocol';
+import { FakeLeader } from './fake-leader';
+import { InstanceProcess } from './instance-process';
+
+const SETTINGS: InstanceSettings = {
+  parameters: { shared_buffers: '32MB', wal_retrieve_retry_interval: '200ms' },
+  hba: ['host all all 127.0.0.1/32 scram-sha-256'],
+  subnet: '10.0.200.0/24',
+  database: 'shop',
+  owner: 'shop',
+  archive: { compression: 'gzip', timeoutMs: 300_000 },
+  retention: { keep: null, maxAgeMs: null },
+  inheritedPasswords: 'recorded',
+};
+const PRIMARY: Extract<AssignedTask, { kind: 'primary' }> = {
+  ...{ kind: 'primary', slots: [], checkpointFor: null },
+  ...{ contract: null, sync: null, restartFor: null },
+};
+
+export class ImportingServer {
+  readonly name: string;
+  readonly instance: InstanceProcess;
+  readonly leader: FakeLeader;
+  #attempts = 0;
+
+  static async start(root: string, binDirectory: string): Promise<ImportingServer> {
+    const leader = new FakeLeader('new-shop', randomBytes(32), SETTINGS);
+    const server = `pg${randomBytes(2).toString('hex')}`;
+    const options = { root, cluster: 'new-shop', server, key: leader.key, binDirectory };
+    const instance = new InstanceProcess({ ...options, leaderPort: await leader.listen() });
+    await instance.start();
+    return new ImportingServer(server, instance, leader);
+  }
+
+  private constructor(name: string, instance: InstanceProcess, leader: FakeLeader) {
+    this.name = name;
+    this.instance = instance;
+    this.leader = leader;
+  }
+
+  async beginCopy(uri: string, changes: Partial<ImportSpec> = {}): Promise<void> {
+    this.leader.assign(this.name, { kind: 'wait', because: 'test' });
+    await this.leader.until(this.name, ({ obeys, problem }) => obeys?.task === 'wait' && !problem);
+    writeFileSync(join(this.instance.home, 'secrets/import'), `${uri}\n`);
+    this.#attempts += 1;
+    const spec = { secret: `source-${this.#attempts}`, follow: false, jobs: 2, ...changes };
+    this.leader.assign(this.name, { kind: 'initialise', volumeId: 'v1', import: spec });
+  }
+
+  /** Returns the error message, or `copied`. */
+  async copy(uri: string, changes: Partial<ImportSpec> = {}): Promise<string> {
+    await this.beginCopy(uri, changes);
+    const { report } = await this.leader.until(
+      this.name,
+      ({ volume, problem }) => volume.kind === 'tagged' || problem !== null,
+      100_000,
+    );
+    return report.problem?.message ?? 'copied';
+  }
+
+  /** Gives an order, and waits for a report in one of the states. */
+  async order(
+    order: ImportOrder,
+    states: readonly ImportReport['state'][],
+    sync: typeof PRIMARY.sync = null,
+  ): Promise<ImportReport> {
+    const settings = order.kind === 'finish' ? SETTINGS : closeForImport(SETTINGS);
+    this.leader.assign(this.name, { ...PRIMARY, sync }, { settings, import: order });
+    const { report } = await this.leader.until(
+      this.name,
+      ({ import: each }) =>
+        JSON.stringify(each?.order) === JSON.stringify(order) && states.includes(each!.state),
+    );
+    return report.import!;
+  }
+
+  async sql(text: string, database = 'shop'): Promise<string> {
+    return await this.instance.sql(text, { database });
+  }
+
+  /** Returns `admitted`, or the error message. */
+  async login(user: string, password: string): Promise<string> {
+    const address = { host: '127.0.0.1', port: this.instance.port, database: 'shop' };
+    const client = new Client({ ...address, user, password });
+    return await client.connect().then(async () => {
+      await client.end();
+      return 'admitted';
+    }, String);
+  }
+
+  async remove(): Promise<void> {
+    await this.instance.die();
+    this.leader.close();
+  }
+}

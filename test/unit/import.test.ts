@@ -1,0 +1,277 @@
+import { expect } from 'chai';
+import { buildAssignment } from '../../src/core/assignment';
+import { decide } from '../../src/core/decide';
+import { buildCreateDatabaseStatement } from '../../src/core/import/database-statements';
+import { findVersionObstacle } from '../../src/core/import/obstacles';
+import { buildImportedRoleStatements } from '../../src/core/import/role-statements';
+import { type SourceDatabase, type SourceRole } from '../../src/core/import/source';
+import { parseSourceAddress } from '../../src/core/import/source-address';
+import { setImportPhase, type ImportReport, type ImportTask } from '../../src/core/import/task';
+import { type Assignment } from '../../src/core/protocol';
+import { isRecoverySourceMissing } from '../../src/core/recovery/identity';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterStatus } from '../../src/core/status';
+import { createClosureTracker } from '../../src/instance/endpoint-report';
+import {
+  afterRecord,
+  empty,
+  round,
+  running,
+  withReport,
+  withSpec,
+  withState,
+} from '../support/world';
+
+const bootstrap = { import: { secret: 'old', follow: true, jobs: 2 } };
+const copied = running({ bootstrap });
+
+function assignmentOf(situation: ClusterSnapshot, server = 'pg1'): Assignment {
+  const view = buildClusterView(situation, situation.state!);
+  return buildAssignment(
+    view,
+    view.servers.find(({ name }) => name === server)!,
+  );
+}
+
+/** Makes the primary answer its current order. */
+const answer = (situation: ClusterSnapshot, report: Partial<ImportReport>): ClusterSnapshot =>
+  withReport(situation, 'pg1', {
+    import: {
+      notes: ['a note'],
+      state: 'working',
+      message: 'busy',
+      order: assignmentOf(situation).import!,
+      ...report,
+    },
+  });
+
+const withTask = (situation: ClusterSnapshot, changes: Partial<ImportTask>): ClusterSnapshot =>
+  withState(situation, { import: { ...situation.state!.import!, ...changes } });
+
+function readiness(situation: ClusterSnapshot): string {
+  const { conditions } = buildClusterStatus(
+    buildClusterView(situation, situation.state!),
+    decide(situation),
+  );
+  const { status, reason } = conditions.find(({ type }) => type === 'Ready')!;
+  return status === 'True' ? 'ready' : reason;
+}
+
+const describeAccess = (situation: ClusterSnapshot): string =>
+  ['pg1', 'pg2']
+    .map((name) => (assignmentOf(situation, name).settings.isClosed ? 'closed' : 'open'))
+    .join(' ');
+
+describe("an import's rules", () => {
+  const following = afterRecord(answer(copied, { state: 'following', lagBytes: 0 }));
+  const cuttingOver = afterRecord(withTask(following, { cutover: { id: 'c1', timeoutMs: 9 } }));
+  const drained = answer(cuttingOver, { state: 'drained' });
+
+  it('keep the cluster closed until the primary reports that nothing is followed', () => {
+    expect([describeAccess(copied), readiness(copied)]).to.deep.equal([
+      'closed closed',
+      'Importing',
+    ]);
+    const done = afterRecord(answer(copied, { state: 'complete' }));
+    expect(done.state?.import).to.deep.include({ phase: 'done', notes: ['a note'] });
+    expect([describeAccess(done), readiness(done)]).to.deep.equal(['open open', 'ready']);
+    expect(assignmentOf(done)).not.to.have.property('import');
+    expect(done.state?.inheritedPasswords).not.to.equal(undefined);
+  });
+
+  it('keep the secret mounted if the import is removed from the file', () => {
+    const { bootstrap: _, ...spec } = following.record.spec;
+    const edited = { ...following, record: { ...following.record, spec } };
+    const { desired } = buildClusterView(edited, edited.state!);
+    expect(
+      desired?.services.filter((each) => JSON.stringify(each).includes('"SecretName":"old"')),
+    ).to.have.length(2);
+    expect(describeAccess(edited)).to.equal('closed closed');
+  });
+
+  it('report a cluster that follows, or fails to', () => {
+    expect(readiness(answer(following, { state: 'following' }))).to.equal('AwaitingCutover');
+    expect(readiness(answer(following, { state: 'failed' }))).to.equal('ImportFailed');
+  });
+
+  it('open the cluster only after the source has been drained', () => {
+    expect(assignmentOf(cuttingOver).import).to.deep.equal({
+      kind: 'cutover',
+      id: 'c1',
+      timeoutMs: 9,
+    });
+    expect(decide(answer(cuttingOver, {})).steps).to.deep.equal([]);
+    expect(describeAccess(drained)).to.equal('closed closed');
+    const opened = afterRecord(drained);
+    expect(opened.state?.import?.lastCutover).to.deep.equal({ id: 'c1', problem: null });
+    expect([describeAccess(opened), assignmentOf(opened).import]).to.deep.equal([
+      'open open',
+      { kind: 'finish' },
+    ]);
+    expect(afterRecord(answer(opened, { state: 'complete' })).state?.import?.phase).to.equal(
+      'done',
+    );
+  });
+
+  it('ignore the result of an earlier cutover', () => {
+    const order = { kind: 'cutover', id: 'c0', timeoutMs: 9 } as const;
+    expect(decide(answer(cuttingOver, { state: 'drained', order })).steps).to.deep.equal([]);
+  });
+
+  const abandoned: Readonly<Record<string, ClusterSnapshot>> = {
+    fails: answer(cuttingOver, { state: 'failed' }),
+    'loses its instance manager': withReport(drained, 'pg1', { bootId: 'another' }),
+    'outlasts its term': withState(drained, { term: drained.state!.term + 1 }),
+  };
+  for (const [name, situation] of Object.entries(abandoned)) {
+    it(`reopen the source if the cutover ${name}`, () => {
+      const after = afterRecord(situation);
+      expect(after.state?.import?.lastCutover?.problem).to.match(
+        /^the cutover (failed|was interrupted)/,
+      );
+      expect(assignmentOf(after).import).to.deep.equal({ kind: 'follow', reopensAfter: 'c1' });
+      expect(describeAccess(after)).to.equal('closed closed');
+    });
+  }
+
+  it('never open a cancelled import, even if it had been drained', () => {
+    const cancelling = withState(drained, {
+      import: setImportPhase(drained.state!.import!, 'cancelling', drained.now),
+    });
+    expect(decide(cancelling).steps).to.deep.equal([]);
+    const cancelled = afterRecord(answer(cancelling, { state: 'complete' }));
+    expect([describeAccess(cancelled), readiness(cancelled)]).to.deep.equal([
+      'closed closed',
+      'ImportCancelled',
+    ]);
+  });
+
+  it('give up cleaning a source that has been shut down', () => {
+    const opened = answer(afterRecord(drained), { state: 'failed' });
+    expect(readiness(opened)).to.equal('ready');
+    const { notes, phase } = afterRecord(withTask(opened, { since: '2020-01-01T00:00:00Z' })).state!
+      .import!;
+    expect([phase, notes.at(-1)]).to.match(/^done,The source could not be cleaned up/);
+  });
+
+  it('do not let an older server create an empty database instead', () => {
+    let situation = empty({ bootstrap });
+    while (decide(situation).rule !== 'initialise') situation = round(situation).situation;
+    situation = afterRecord(situation);
+    expect(assignmentOf(situation).task).to.deep.include(bootstrap);
+    const older = withReport(situation, 'pg1', { protocol: 15 });
+    expect([assignmentOf(older).task.kind, readiness(older)]).to.deep.equal([
+      'wait',
+      'ImportFailed',
+    ]);
+  });
+
+  it('do not repeat an import when the cluster is recovered', () => {
+    const predecessor = {
+      uid: 'u',
+      systemIdentifier: '1',
+      recovery: { formerBootstrap: bootstrap },
+    };
+    const { spec } = withSpec(copied, { bootstrap }).record;
+    expect(isRecoverySourceMissing(spec, { ...copied.state!, predecessor })).to.equal(true);
+  });
+
+  it('hold clients at the endpoint until PostgreSQL has loaded the open rules', () => {
+    const isClosed = createClosureTracker();
+    const closed = assignmentOf(copied).settings;
+    const open = assignmentOf(running()).settings;
+    const steps = [
+      isClosed(null, closed),
+      isClosed(closed, open),
+      isClosed(null, open),
+      isClosed(open, open),
+      isClosed(null, open),
+    ];
+    expect(steps).to.deep.equal([true, true, true, false, false]);
+  });
+});
+
+describe("an import's source", () => {
+  it('is read from a URI, with or without a certificate', () => {
+    expect(parseSourceAddress('postgres://a%40b:p%23%2F@shop_db?schema=public\r\n')).to.deep.equal({
+      ...{ host: 'shop_db', port: 5432, user: 'a@b', password: 'p#/', database: 'postgres' },
+      ...{ sslMode: 'prefer', rootCertificate: null },
+    });
+    expect(
+      parseSourceAddress('postgresql://u@[::1]:6000/my%20db?sslmode=verify-ca\n-----BEGIN X'),
+    ).to.include({
+      ...{ host: '::1', port: 6000, database: 'my db', rootCertificate: '-----BEGIN X\n' },
+    });
+  });
+
+  for (const secret of [
+    '',
+    'hunter2',
+    'postgres://u:hunter2#x@db/app',
+    'postgres://u:hunter2%@db/app',
+    'postgres://u:hunter2@one,two/app',
+    'postgres://u:hunter2@db/app?sslmode=verify-full',
+    'postgres://u:hunter2@db/app?sslmode=require\n-----BEGIN X',
+    'postgres://u@db/app?password=hunter2',
+  ]) {
+    it(`is refused without revealing the password: ${JSON.stringify(secret)}`, () => {
+      expect(() => parseSourceAddress(secret)).to.throw(/^invalid import secret: (?!.*hunter2)/);
+    });
+  }
+
+  it('must be between version 10 and the version of the cluster', () => {
+    const isAccepted = [90_624, 100_023, 170_006, 180_000].map(
+      (each) => findVersionObstacle(each, 17) === null,
+    );
+    expect(isAccepted).to.deep.equal([false, true, true, false]);
+  });
+
+  it('keeps the sort order of an Alpine database', () => {
+    const database = {
+      name: 'a',
+      owner: 'o',
+      encoding: 'UTF8',
+      provider: 'c',
+      collate: 'en_US.utf8',
+      ctype: 'en_US.utf8',
+    } as SourceDatabase;
+    const create = (usesMusl: boolean): string =>
+      buildCreateDatabaseStatement(database, { usesMusl, locale: undefined });
+    expect(create(true)).to.include("lc_collate 'C' lc_ctype 'C.UTF-8'");
+    expect(create(false)).to.include("lc_collate 'en_US.utf8' lc_ctype 'en_US.utf8'");
+  });
+
+  it('gives no role a way to become a superuser, unless the file allows it', () => {
+    const role = {
+      name: 'a',
+      isSuperuser: true,
+      createsRoles: true,
+      connectionLimit: -1,
+      validUntil: null,
+      comment: null,
+    } as SourceRole;
+    const memberships = [
+      'postgres',
+      'pg_execute_server_program',
+      'pg_monitor',
+      'pgswarm_endpoint',
+    ].map((name) => ({
+      ...{ role: name, member: 'a', isAdmin: false, inherits: null, canSet: null },
+    }));
+    const privileges = (allowsSuperusers: boolean): unknown =>
+      buildImportedRoleStatements(
+        { roles: [role], memberships },
+        { allowsSuperusers, majorVersion: 15, parameters: {} },
+      )
+        .join(' ')
+        .match(/\b(superuser|createrole|postgres|pg\w+)\b/g);
+    expect(privileges(false)).to.deep.equal(['pg_monitor']);
+    expect(privileges(true)).to.deep.equal([
+      'superuser',
+      'createrole',
+      'postgres',
+      'pg_execute_server_program',
+      'pg_monitor',
+    ]);
+  });
+});
