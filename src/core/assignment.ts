@@ -4,6 +4,7 @@
  * cascading standby's upstream is chosen based on the server reports (`replication/cascade.ts`).
  */
 import { nodeAddresses } from './swarm/nodes';
+import { isTransparentEndpoint } from './endpoint/status';
 import { runsProxy } from './swarm/endpoints';
 import { buildEndpointSettings } from './endpoint/settings';
 import { assignedLeaseContract } from './failover/contract';
@@ -240,13 +241,15 @@ function withLoginRules(spec: Spec, { logins = {} }: ClusterState): Spec {
 
 /**
  * Whether the servers must accept proxied clients. After a change to a pooled mode, they must until
- * the last transparent endpoint has been replaced.
+ * the last transparent endpoint has been replaced. The reports cover a container that outlives its
+ * service's update, and a new operator leader that has not observed the Swarm yet.
  */
-const servesProxies = ({ spec, swarm }: ClusterView): boolean =>
+const servesProxies = ({ spec, swarm, servers }: ClusterView): boolean =>
   spec.endpoint?.pooling === 'none' ||
   (swarm?.services ?? []).some(
-    (service) => isEndpointService(service.name) && runsProxy(service.spec),
-  );
+    ({ name, spec: each }) => isEndpointService(name) && runsProxy(each),
+  ) ||
+  servers.some(({ report }) => report?.endpoints?.some(isTransparentEndpoint) === true);
 
 const endpointField = (spec: Spec, view: ClusterView): Pick<InstanceSettings, 'endpoint'> =>
   spec.endpoint === undefined

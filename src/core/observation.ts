@@ -113,6 +113,17 @@ export interface ObservedSwarm {
   readonly tasks: readonly ObservedTask[];
   /** The DNS names of all services in the Swarm. Observed only if the endpoints join networks. */
   readonly networkNames?: readonly ObservedNetworkNames[];
+  /** These services are not in `services`. If absent, as in a plan, every image is assumed present. */
+  readonly imageChecks?: readonly ObservedImageCheck[];
+}
+
+/** A service that shows whether a node can start an image. */
+export interface ObservedImageCheck extends Pick<ObservedService, 'id' | 'name'> {
+  readonly nodeId: string;
+  readonly image: string;
+  readonly isRunning: boolean;
+  /** The error of the last attempt that failed, or null if none has. */
+  readonly error: string | null;
 }
 
 /** The names under which a service can be reached on one network. */

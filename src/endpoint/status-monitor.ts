@@ -59,8 +59,9 @@ export class StatusMonitor {
       return { servers, problem: `${name} is not responding` };
     }
     const load = this.#load === null ? {} : { load: this.#load };
-    if (servers.length > 0 && loginProblem !== null)
+    if (servers.length > 0 && loginProblem !== null) {
       return { servers, problem: loginProblem, ...load };
+    }
     if (route?.kind === 'open' || nowMs - this.#openAtMs <= ENDPOINT_GRACE_MS) {
       return { servers, ...load };
     }

@@ -212,6 +212,13 @@ describe('a pooling endpoint', () => {
     await eventually(async () => expect(await pooler.send()).not.to.have.property('problem'));
   });
 
+  it('admits exactly maxClients, so that the status shows when the limit is reached', async () => {
+    const pooler = await start({ clientsMax: 3 });
+    for (let count = 0; count < 3; count += 1) await connect(pooler, 'one');
+    expect(await connect(pooler, 'one').catch(String)).to.include('max_client_conn');
+    await untilLoad(pooler, { clients: 3 });
+  });
+
   it('queues clients that arrive before the first route', async () => {
     const pooler = await start(null);
     const connecting = [1, 2, 3].map(async () => await connect(pooler, 'one'));

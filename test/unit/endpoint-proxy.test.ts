@@ -153,6 +153,16 @@ describe('deploying a transparent endpoint', () => {
     expect([...seen]).to.deep.equal(['2,true,true', '1,true,true', '0,false,false']);
   });
 
+  it('serves proxied clients while a replaced HAProxy is still in contact', () => {
+    const hasRules = (more: { readonly waitedMs?: number }): boolean => {
+      const load = { clients: 0, waiting: 0, connections: 0, ...more };
+      const endpoints = [{ kind: 'ro', node: 'n2', servers: ['pg2'], load }] as const;
+      const situation = withReport(running({ endpoint: session }), 'pg2', { endpoints });
+      return 'proxy' in assignmentOf(situation).settings.endpoint!;
+    };
+    expect([hasRules({}), hasRules({ waitedMs: 0 })]).to.deep.equal([true, false]);
+  });
+
   it('asks for an upgrade of older servers', () => {
     const { because } = decide(withReport(transparent, 'pg2', { protocol: 13 }));
     expect(because).to.include('does not support pooling: none; run: pgswarm upgrade orders');

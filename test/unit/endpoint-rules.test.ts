@@ -8,7 +8,7 @@ import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation
 import { buildClusterStatus, findUnmetRequiredCondition } from '../../src/core/status';
 import { type EndpointSpec } from '../../src/core/spec/spec';
 import { type DesiredServiceSpec } from '../../src/core/steps';
-import { running, settle, withReport, withSpec, withSwarm } from '../support/world';
+import { round, running, settle, withReport, withSpec, withSwarm } from '../support/world';
 
 const endpoint: EndpointSpec = {
   port: 6432,
@@ -35,6 +35,20 @@ const edited = (name: string, change: (spec: string) => string): ClusterSnapshot
     ),
   });
 
+/** The servers are prepared for `pooling: none`, and pg2 is shutting down. */
+const postponed = withReport(
+  withSwarm(running({ endpoint: { ...endpoint, pooling: 'none' } }), {
+    services: running({
+      endpoint: { ...endpoint, pooling: 'none' },
+    }).observation.swarm!.services.map(
+      (service) =>
+        services.find(({ name }) => name === service.name && name.includes('_')) ?? service,
+    ),
+  }),
+  'pg2',
+  { isLeaving: true },
+);
+
 const CASES: readonly {
   readonly name: string;
   readonly situation: ClusterSnapshot;
@@ -42,6 +56,12 @@ const CASES: readonly {
   readonly because?: RegExp;
 }[] = [
   { name: 'one endpoint exists per node and port', situation: with_, rule: 'steady' },
+  {
+    name: 'the change to HAProxy waits for a server that is being replaced',
+    situation: postponed,
+    rule: 'endpoint-update-waits',
+    because: /needs an update: env PGSWARM_PROXY_CLIENTS missing/,
+  },
   {
     name: 'a server runs an earlier version',
     situation: withReport(with_, 'pg2', { protocol: 3 }),
@@ -245,6 +265,18 @@ describe('a change to the endpoints', () => {
   it('leaves them running when nodes is removed', () => {
     const steps = stepsUntilSettled(withSpec(running({ endpoint: onlyFirst }), { endpoint }));
     expect(steps).to.have.members(['create pg2_rw', 'create pg2_ro']);
+  });
+
+  it('removes the last endpoint only after its replacement routes clients', () => {
+    const nodes = [with_.record.spec.servers[1]!.node];
+    const moved = withSpec(running({ endpoint: onlyFirst }), { endpoint: { ...endpoint, nodes } });
+    const verbs = stepsUntilSettled(moved).map((step) => step.split(' ')[0]);
+    expect(verbs).to.deep.equal(['create', 'create', 'remove', 'remove']);
+    const { situation } = round(moved);
+    const withRoute = (servers: readonly string[]): string =>
+      decide(withReport(situation, 'pg1', { endpoints: [{ kind: 'rw', node: 'n2', servers }] }))
+        .rule;
+    expect([withRoute([]), withRoute(['pg1'])]).to.deep.equal(['steady', 'service-remove']);
   });
 
   it('restarts each endpoint once when pooling becomes none', () => {

@@ -142,7 +142,7 @@ describe('the configuration of PgBouncer', () => {
     const text = renderPgBouncerConfig([to('10.0.0.5')], machine);
     expect(text).to.include('* = host=10.0.0.5 port=5432\n');
     expect(text).to.include('pool_mode = transaction\n');
-    expect(text).to.include('max_client_conn = 1000\n');
+    expect(text).to.include('max_client_conn = 1002\n');
     expect(text).to.include('default_pool_size = 28\n');
   });
 

@@ -69,6 +69,8 @@ const passwordQuery = (settings: EndpointSettings | undefined): string =>
 /** A closed port, used as a placeholder until a server is known. */
 const PLACEHOLDER_DESTINATION = 'host=127.0.0.1 port=1';
 
+/** PgBouncer counts the endpoint's own admin connections as clients. */
+const CONSOLE_CONNECTIONS = 2;
 const PREPARED_MAX = 200;
 /** The client limit until a server has reported the configured one. */
 const INITIAL_MAX_CLIENTS = 1000;
@@ -106,7 +108,7 @@ export function renderPgBouncerConfig(
     auth_dbname: lookupDatabase,
     peer_id: peerId,
     pool_mode: settings?.pooling ?? 'session',
-    max_client_conn: settings?.clientsMax ?? INITIAL_MAX_CLIENTS,
+    max_client_conn: (settings?.clientsMax ?? INITIAL_MAX_CLIENTS) + CONSOLE_CONNECTIONS,
     default_pool_size: settings?.connectionsMax ?? 1,
     max_db_connections: defaultLimit(limits),
     server_idle_timeout: IDLE_TIMEOUT_S,

@@ -61,6 +61,9 @@ export function describeNeighbors(
   };
 }
 
+export const isTransparentEndpoint = ({ load }: EndpointStatus): boolean =>
+  load !== undefined && load.waitedMs === undefined;
+
 export const describeEndpoint = ({ kind, node }: Pick<EndpointStatus, 'kind' | 'node'>): string =>
   `the ${kind === 'ro' ? 'read-only ' : ''}endpoint on ${node}`;
 

@@ -1,5 +1,6 @@
 /** Rules that manage endpoints, which give clients a stable address for the current primary. */
 import { hasStaleServerList } from '../endpoint/discovery';
+import { listEndpointStatuses } from '../endpoint/health';
 import { type ObservedService, type ObservedTask } from '../observation';
 import { MIN_PROTOCOL_FOR_ENDPOINTS, MIN_PROTOCOL_FOR_PROXY } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
@@ -15,6 +16,7 @@ import {
 import { findServiceDrifts, isContainerBeingReplaced } from '../swarm/drift';
 import { findProxySubnet } from '../swarm/proxy-network';
 import { rule, type FailedCondition, type Rule } from './rule';
+import { isAwaitingImage } from '../swarm/image-checks';
 
 const notReady = (reason: string): FailedCondition => ({ type: 'EndpointReady', reason });
 
@@ -85,7 +87,8 @@ function nextUpdate(view: ClusterView): Drift | null {
   );
   if (unusable !== undefined) return unusable;
   const services = endpointsOf(view)?.services ?? [];
-  return services.some((each) => isStarting(view, each)) ? null : drift(view);
+  if (services.some((each) => isStarting(view, each))) return null;
+  return drifts(view).find(({ desired }) => !isAwaitingImage(view, desired.name)) ?? null;
 }
 
 /**
@@ -107,10 +110,9 @@ const isAwaitingProxySupport = (view: ClusterView): boolean =>
     findServiceDrifts(view).length > 0 ||
     view.servers.some((server) => isContainerBeingReplaced(server, view)));
 
-function drifts(view: ClusterView): readonly Drift[] {
+function drifts(view: ClusterView, mustWait = isAwaitingProxySupport(view)): readonly Drift[] {
   const services = endpointsOf(view)?.services ?? [];
   const ids = Object.fromEntries(view.swarm?.networks.map(({ name, id }) => [name, id]) ?? []);
-  const mustWait = isAwaitingProxySupport(view);
   return services.flatMap((final) => {
     const observed = findService(view, final);
     if (observed === undefined) return [];
@@ -135,6 +137,21 @@ const taskOf = ({ swarm }: ClusterView, { name }: DesiredService): ObservedTask 
     .at(-1);
 
 const isRunning = (task: ObservedTask | undefined): boolean => task?.state === 'running';
+
+/**
+ * Whether an endpoint that is no longer wanted must keep running, because none of the wanted ones
+ * serves clients yet. It is not kept if a wanted endpoint needs its node's port.
+ */
+export function isAwaitingReplacement(service: string, view: ClusterView): boolean {
+  const wanted = endpointsOf(view)?.services ?? [];
+  const task = view.swarm?.tasks.find((each) => each.service === service && isRunning(each));
+  if (task === undefined || wanted.length === 0) return false;
+  if (wanted.some((each) => isPinnedToNode(each, task.nodeId ?? ''))) return false;
+  const isRouting = listEndpointStatuses(view)?.some(
+    ({ kind, servers, problem }) => kind === 'rw' && servers.length > 0 && problem === undefined,
+  );
+  return !(isRouting ?? wanted.some((each) => isRunning(taskOf(view, each))));
+}
 
 interface StoppedEndpoint {
   readonly service: DesiredService;
@@ -234,7 +251,6 @@ export const endpointRules: readonly Rule[] = [
         differences: paths,
       },
     ],
-    condition: { type: 'UpToDate', reason: 'EndpointUpdating' },
   }),
   rule<readonly StoppedEndpoint[]>({
     id: 'endpoint-waits',
@@ -249,5 +265,13 @@ export const endpointRules: readonly Rule[] = [
         )
         .join('; '),
     condition: notReady('EndpointDown'),
+  }),
+  rule<Drift>({
+    id: 'endpoint-update-waits',
+    section: 'endpoints',
+    about: 'An endpoint differs from the spec, and has not been updated yet.',
+    when: (view) => drifts(view, false)[0] ?? null,
+    because: ({ desired, paths }) => `${desired.name} needs an update: ${paths.join(', ')}`,
+    condition: { type: 'UpToDate', reason: 'EndpointUpdating' },
   }),
 ];

@@ -13,7 +13,7 @@ import { isLocalImage } from '../swarm/image-name';
 import { isEndpointService, networkName, serviceName } from '../names';
 import { hasReportGracePeriodElapsed, type ServerView, type ClusterView } from '../situation';
 import { cidrsOverlap } from '../spec/subnet';
-import { hasEndpointWithOldKey, findEndpointNodeProblem } from './endpoints';
+import { hasEndpointWithOldKey, findEndpointNodeProblem, isAwaitingReplacement } from './endpoints';
 import { listSyncSetMembers } from '../replication/sync';
 import { isIdleOnSharedStorage } from '../shared-storage/shared-storage';
 import { nextServerToRestart } from '../restarts/order';
@@ -26,6 +26,7 @@ import {
   wasServiceRecentlyUpdated,
   isContainerBeingReplaced,
 } from '../swarm/drift';
+import { isAwaitingImage } from '../swarm/image-checks';
 
 const notReady = (reason: string): FailedCondition => ({ type: 'ObjectsReady', reason });
 
@@ -46,9 +47,12 @@ const isRestartRequested = ({ name }: ServerView, { state }: ClusterView): boole
 
 /** The next service that may be updated now. Servers are updated one at a time. */
 function nextUpdate(view: ClusterView): ServiceDrift | null {
-  const requested = findServiceDrifts(view).find(({ server }) => isRestartRequested(server, view));
+  const drifts = findServiceDrifts(view).filter(
+    ({ desired }) => !isAwaitingImage(view, desired.name),
+  );
+  const requested = drifts.find(({ server }) => isRestartRequested(server, view));
   if (requested !== undefined) return requested;
-  const [drift] = findServiceDrifts(view);
+  const [drift] = drifts;
   if (drift === undefined) return null;
   // Wait for the servers to report. A new operator leader would otherwise consider all of them
   // down.
@@ -353,7 +357,8 @@ export const swarmObjectRules: readonly Rule[] = [
       const names = new Set(services.map(({ name }) => name));
       // A typo in a node name must not cause the removal of an endpoint that clients are using.
       const mustKeep = (name: string): boolean =>
-        isEndpointService(name) && findEndpointNodeProblem(view) !== null;
+        isEndpointService(name) &&
+        (findEndpointNodeProblem(view) !== null || isAwaitingReplacement(name, view));
       return (
         view.swarm?.services.find(
           ({ name }) => !names.has(name) && !isReliedOn(name, view) && !mustKeep(name),

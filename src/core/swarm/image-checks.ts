@@ -1,0 +1,105 @@
+/**
+ * Verifies that the nodes have a new image before any running container is stopped for it. A manager
+ * cannot list another node's images, so an idle container is started there. While it runs, it also
+ * keeps `docker image prune` from removing the image.
+ */
+import { CLUSTER_LABEL, serviceName } from '../names';
+import { type ObservedImageCheck } from '../observation';
+import { type ClusterSnapshot, type ClusterView } from '../situation';
+import { type DesiredService } from '../steps';
+import { isPinnedToNode } from './endpoints';
+import { isSameImage, readServiceImage } from './image';
+
+/** Marks the service of an image check. Its value is the node's ID. */
+export const IMAGE_CHECK_LABEL = 'dev.pgswarm.image-check';
+
+export interface NeededImage {
+  readonly nodeId: string;
+  readonly hostname: string;
+  readonly image: string;
+  /** The running services that will be restarted with the image. */
+  readonly services: readonly string[];
+}
+
+const NODE_ID_PREFIX_LENGTH = 12;
+const SECOND_NS = 1_000_000_000;
+
+/** A service that is not running needs no check, because its update stops nothing. */
+export function listNeededImages({ swarm, desired, servers }: ClusterView): readonly NeededImage[] {
+  if (swarm?.imageChecks === undefined || desired === null) return [];
+  const isRunning = (name: string): boolean =>
+    servers.some(({ service, report }) => service?.name === name && report !== null) ||
+    swarm.tasks.some(({ service, state }) => service === name && state === 'running');
+  const changing = [...desired.services, ...(desired.endpoints?.services ?? [])].filter(
+    (service) => {
+      const current = readServiceImage(swarm.services.find(({ name }) => name === service.name));
+      return current !== null && !isSameImage(current, imageOf(service)) && isRunning(service.name);
+    },
+  );
+  return swarm.nodes
+    .filter(({ state, availability }) => state === 'ready' && availability === 'active')
+    .flatMap(({ id: nodeId, hostname }) => {
+      const here = changing.filter((service) => isPinnedToNode(service, nodeId));
+      const services = here.map(({ name }) => name);
+      return here[0] === undefined ? [] : [{ nodeId, hostname, image: imageOf(here[0]), services }];
+    });
+}
+
+const imageOf = ({ spec }: DesiredService): string =>
+  String(spec.TaskTemplate.ContainerSpec['Image']);
+
+export const isCheckFor = (check: ObservedImageCheck, { nodeId, image }: NeededImage): boolean =>
+  check.nodeId === nodeId && isSameImage(check.image, image);
+
+export const findImageCheck = (
+  { swarm }: ClusterView,
+  needed: NeededImage,
+): ObservedImageCheck | undefined => swarm?.imageChecks?.find((check) => isCheckFor(check, needed));
+
+/** Whether the service must keep its image, because some node is not known to have the new one. */
+export function isAwaitingImage(view: ClusterView, service: string): boolean {
+  const needed = listNeededImages(view);
+  return (
+    needed.some(({ services }) => services.includes(service)) &&
+    needed.some((each) => findImageCheck(view, each)?.isRunning !== true)
+  );
+}
+
+export function buildImageCheckService(
+  cluster: string,
+  { nodeId, hostname, image }: NeededImage,
+): DesiredService {
+  const name = `${serviceName(cluster, nodeId.slice(0, NODE_ID_PREFIX_LENGTH))}_image`;
+  return {
+    name,
+    server: hostname,
+    spec: {
+      Name: name,
+      Labels: { [CLUSTER_LABEL]: cluster, [IMAGE_CHECK_LABEL]: nodeId },
+      TaskTemplate: {
+        ContainerSpec: {
+          Image: image,
+          Command: ['sleep', 'infinity'],
+          User: '65534:65534',
+          CapabilityDrop: ['ALL'],
+          Healthcheck: { Test: ['NONE'] },
+          StopGracePeriod: SECOND_NS,
+        },
+        Placement: { Constraints: [`node.id==${nodeId}`] },
+        RestartPolicy: { Condition: 'any', Delay: 5 * SECOND_NS, MaxAttempts: 0 },
+        Networks: [],
+      },
+      Mode: { Replicated: { Replicas: 1 } },
+      UpdateConfig: {},
+      EndpointSpec: { Mode: 'dnsrr' },
+    },
+  };
+}
+
+/** A simulation cannot know which images the nodes have. */
+export function withoutImageChecks(situation: ClusterSnapshot): ClusterSnapshot {
+  const { observation } = situation;
+  if (observation.swarm === null) return situation;
+  const { imageChecks: _, ...swarm } = observation.swarm;
+  return { ...situation, observation: { ...observation, swarm } };
+}
