@@ -103,9 +103,13 @@ export function createRestoreCommands(
       }),
     createCommandWithHelp('load')
       .argument('<CLUSTER>', 'name of the cluster')
-      .argument('<BACKUP>', 'ID of the dump; see pgswarm backups')
+      .argument('<BACKUP>', 'ID of a dump backup, a file or directory, or - for standard input')
       .option('--database <NAME>', 'database to load; default: spec.postgres.database')
       .option('--replace', 'replace an existing database')
+      .option(
+        '--no-owner',
+        "for a file: give all objects to the database's owner, and omit privileges",
+      )
       .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .action(async (cluster: string, backup: string, options: LoadDumpOptions) => {

@@ -87,11 +87,8 @@ describe('the hints of load and psql', () => {
     );
   });
 
-  it('show how to restore a local file', async () => {
-    expect(await errorOf('load orders ./app.dump')).to.include(
-      'pg_restore --no-owner --no-acl -f - ./app.dump | pgswarm psql orders -- -d app',
-    );
-    expect(await errorOf('load orders app.sql')).to.include('ON_ERROR_STOP=1 < app.sql');
+  it('name a local file that does not exist', async () => {
+    expect(await errorOf('load orders ./app.dump')).to.include('File ./app.dump does not exist');
   });
 
   it('show how to run a local script with the same options', async () => {

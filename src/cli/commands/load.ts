@@ -1,4 +1,5 @@
-/** `pgswarm load`: loads one database from a dump into the running primary. */
+/** `pgswarm load`: loads a dump backup or a local file into the running primary. */
+import { existsSync } from 'node:fs';
 import {
   describeDumpLoad,
   describeLogicalReplicationLoadBlocker,
@@ -16,13 +17,15 @@ import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
-import { buildLocalDumpFileHint } from '../text/local-file-hints';
+import { loadLocalFile } from './load-file';
 import { addOperationInProgressHint, waitForCluster } from '../wait';
 import { assertImportComplete } from '../import-guard';
 
 export interface LoadDumpOptions {
   readonly database?: string;
   readonly replace?: boolean;
+  /** False with `--no-owner`. */
+  readonly owner?: boolean;
   readonly yes?: boolean;
   readonly wait: number;
 }
@@ -35,8 +38,16 @@ export async function run(
 ): Promise<ExitCode> {
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   const database = options.database ?? spec.postgres.database;
-  const { status } = await loadCluster(ports, cluster);
-  const dump = requireDump(status, backup, database);
+  const { status, view } = await loadCluster(ports, cluster);
+  if (status.backups.every(({ id }) => id !== backup) && (backup === '-' || existsSync(backup))) {
+    assertCanLoad(view.state);
+    assertImportComplete(view.state);
+    return await loadLocalFile(ports, spec, backup, options);
+  }
+  if (options.owner === false) {
+    throw createCommandError('MethodUnsuitable', '--no-owner applies only to files.');
+  }
+  const dump = requireDump(status, backup);
   assertNoSubscriptions(spec, database);
   const replace = options.replace ?? false;
   const unloggedLoss = describeUnloggedDataLoss(dump, { database, replace });
@@ -65,17 +76,13 @@ export async function run(
   return EXIT_SUCCESS;
 }
 
-function requireDump(
-  { cluster, backups, primary }: ClusterStatus,
-  id: string,
-  database: string,
-): BackupStatus {
-  const see = isBackupId(id)
-    ? `See: pgswarm backups ${cluster}`
-    : buildLocalDumpFileHint(cluster, id, database);
+function requireDump({ cluster, backups, primary }: ClusterStatus, id: string): BackupStatus {
   const found = backups.find((each) => each.id === id);
   if (found === undefined) {
-    throw createCommandError('BackupUnknown', `Backup ${id} does not exist. ${see}`);
+    const text = isBackupId(id)
+      ? `Backup ${id} does not exist. See: pgswarm backups ${cluster}`
+      : `File ${id} does not exist.`;
+    throw createCommandError('BackupUnknown', text);
   }
   if (found.method !== 'dump') {
     const sentence = `Cannot load ${id}: it is a ${found.method} backup of the whole server, not a dump. Use pgswarm restore, or take a dump with: pgswarm backup ${cluster} --method dump`;

@@ -34,7 +34,7 @@ const WRITE_PASSWORD_SCRIPT =
  * psql runs as nobody:nogroup so that its shell commands cannot access the Docker socket or the
  * root key. Any other user might belong to the socket's group, whose ID depends on the host.
  */
-const PSQL_UID_GID = '65534:65534';
+export const PSQL_UID_GID = '65534:65534';
 /** A nonexistent path, used as the password file when the password is unknown. */
 const NONEXISTENT_PASSWORD_FILE = '/dev/shm/pgpass.none';
 /** Runs psql and removes the password file regardless of how psql exits. */
@@ -150,7 +150,7 @@ export function buildPreviewLibpqEnvironment(
   ];
 }
 
-async function writePasswordFile(
+export async function writePasswordFile(
   { connect }: CliPorts,
   { owner, password }: Credentials,
 ): Promise<string> {

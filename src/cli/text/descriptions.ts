@@ -135,11 +135,12 @@ export const COMMAND_DESCRIPTIONS = {
   },
   load: {
     description:
-      'Restores one database from a dump into the running primary. Overwriting an existing database requires --replace, which keeps the old database until the new one is complete. Roles are not restored. If you press Ctrl-C, the load continues in the background.',
+      'Restores one database from a dump into the running primary. Overwriting an existing database requires --replace, which keeps the old database until the new one is complete. From a backup, roles are not restored, and the load continues in the background if you press Ctrl-C. A file can be plain or gzipped SQL, or any output of pg_dump or pg_dumpall.',
     summary: 'restore a database from a dump',
     examples: [
       'pgswarm load orders 20261121T050000Z --database app',
       'pgswarm load orders 20261121T050000Z --replace --yes',
+      'pgswarm load shop shop.sql.gz --no-owner',
     ],
   },
   backups: {

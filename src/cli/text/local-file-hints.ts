@@ -13,16 +13,6 @@ const FILE_OPTION = /^(?:(-[01aAbeEHnqsStwWxXz]*f)|--file(?:=|$))(.*)$/s;
 const shellQuote = (word: string): string =>
   /^[\w./:=@,+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 
-export function buildLocalDumpFileHint(cluster: string, file: string, database: string): string {
-  const psql = `pgswarm psql ${cluster} -- -d ${shellQuote(database)} -v ON_ERROR_STOP=1`;
-  const command = (): string => {
-    if (file.endsWith('.sql')) return `${psql} < ${shellQuote(file)}`;
-    if (file.endsWith('.sql.gz')) return `gzip -dc ${shellQuote(file)} | ${psql}`;
-    return `pg_restore --no-owner --no-acl -f - ${shellQuote(file)} | ${psql}`;
-  };
-  return `pgswarm load takes a backup ID, not a file. To restore a local file into an existing database, run:\n  ${command()}`;
-}
-
 /**
  * Returns a hint that shows how to pass the files to psql on standard input, or null if the
  * arguments do not name a file.

@@ -17,8 +17,11 @@ export class ImportSource {
   readonly port: number;
   readonly #postgres: ChildProcess;
 
-  static async start(directory: string, binDirectory: string): Promise<ImportSource> {
-    const bin = process.env['PGSWARM_TEST_SOURCE_BIN'] ?? binDirectory;
+  static async start(
+    directory: string,
+    binDirectory: string,
+    bin = process.env['PGSWARM_TEST_SOURCE_BIN'] ?? binDirectory,
+  ): Promise<ImportSource> {
     const options = { ...runAs(), cwd: '/', stdio: 'ignore' } as const;
     const port = await freePort();
     mkdirSync(directory, { mode: 0o700 });

@@ -24,7 +24,7 @@ const SETTINGS = {
   search_path: 'pg_catalog',
   DateStyle: 'ISO',
   IntervalStyle: 'postgres',
-  TimeZone: 'UTC',
+  TimeZone: 'GMT',
   bytea_output: 'hex',
   lc_monetary: 'C',
   standard_conforming_strings: 'on',

@@ -1,0 +1,69 @@
+/** `pgswarm load` with a local file, a directory or standard input. */
+import { errorMessage } from '../../core/errors';
+import { type Spec } from '../../core/spec/spec';
+import { requireConfirmation } from '../confirm';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { createInputError, openDumpPath, openDumpStream } from '../load-file/input';
+import { loadFile } from '../load-file/load-file';
+import { createOperatorClient } from '../load-file/operator-client';
+import { type CliPorts } from '../ports';
+import { formatByteCount } from '../text/quantity-text';
+import { type LoadDumpOptions } from './load';
+
+const PROGRESS_INTERVAL_MS = 10_000;
+
+export async function loadLocalFile(
+  ports: CliPorts,
+  spec: Spec,
+  path: string,
+  options: LoadDumpOptions,
+): Promise<ExitCode> {
+  const { cluster, postgres, roles = [] } = spec;
+  const { database = postgres.database, replace = false, owner: keepsOwners = true } = options;
+  const source = path === '-' ? 'standard input' : path;
+  if (replace && options.yes !== true) {
+    const warning = `Database ${database} of cluster ${cluster}, or the databases that ${source} creates, will be replaced. Their sessions will be terminated, and their current contents will be lost.`;
+    await requireConfirmation(ports, { warning, expectedInput: database });
+  }
+  try {
+    const input = await (path === '-' ? openDumpStream(process.stdin) : openDumpPath(path));
+    const loaded = await loadFile(
+      { ...input, bytes: withProgress(ports, input.bytes) },
+      {
+        runner: createOperatorClient(ports, spec),
+        id: ports.now().getTime().toString(36),
+        ...{ database, replace, keepsOwners, owner: postgres.owner, note: ports.output.note },
+        isDatabaseChosen: options.database !== undefined,
+        allowsSuperusers: roles.some(({ name }) => name === 'postgres'),
+      },
+    );
+    ports.output.print(
+      loaded.length === 0
+        ? `Loaded ${source}. It has no tables or functions, so no database was changed.`
+        : `Loaded ${source} into ${loaded.length === 1 ? 'database' : 'databases'} ${loaded.join(', ')}.`,
+    );
+    return EXIT_SUCCESS;
+  } catch (error) {
+    const message = errorMessage(error);
+    const hint = /role ".*" does not exist/.test(message)
+      ? '\nCreate the role first, or use --no-owner.'
+      : '';
+    throw createCommandError('LoadFailed', `Could not load ${source}: ${message}${hint}`);
+  }
+}
+
+async function* withProgress(
+  { clock, output, signal }: CliPorts,
+  bytes: AsyncIterable<Buffer>,
+): AsyncIterable<Buffer> {
+  let [total, shownAtMs] = [0, clock.monotonicMs()];
+  for await (const chunk of bytes) {
+    if (signal.aborted) throw createInputError('interrupted');
+    total += chunk.length;
+    if (clock.monotonicMs() - shownAtMs >= PROGRESS_INTERVAL_MS) {
+      shownAtMs = clock.monotonicMs();
+      output.note(`${formatByteCount(total)} loaded`);
+    }
+    yield chunk;
+  }
+}

@@ -1,0 +1,63 @@
+/** Runs psql and pg_restore against the primary as a superuser. */
+import { Readable } from 'node:stream';
+import { createCommandError } from '../exit';
+
+export interface ClientCommand {
+  /** A shell script. libpq's environment variables select the primary and the database. */
+  readonly script: string;
+  readonly database: string;
+  readonly input: Readable;
+}
+
+export interface ClientResult {
+  readonly code: number;
+  readonly stdout: string;
+  /** The end of the error output. */
+  readonly stderr: string;
+}
+
+export type ClientRunner = (command: ClientCommand) => Promise<ClientResult>;
+
+export const PSQL = 'psql -X -q -At -v ON_ERROR_STOP=1 -f -';
+
+/** Returns the standard output. If reading `input` fails, that error takes precedence. */
+export async function runClient(
+  runner: ClientRunner,
+  { script, database }: Omit<ClientCommand, 'input'>,
+  source: AsyncIterable<Buffer> | Iterable<Buffer>,
+): Promise<string> {
+  const failures: unknown[] = [];
+  // End the input after a failure, because the program would otherwise wait for more.
+  async function* guarded(): AsyncIterable<Buffer> {
+    try {
+      yield* source;
+    } catch (error) {
+      failures.push(error);
+    }
+  }
+  const input = Readable.from(guarded(), { objectMode: false });
+  const { code, stdout, stderr } = await runner({ script, database, input }).finally(() =>
+    input.destroy(),
+  );
+  if (failures.length > 0) throw failures[0];
+  if (code === 0) return stdout;
+  throw createCommandError('LoadFailed', stderr.trim() || `the program exited with status ${code}`);
+}
+
+export const runSql = async (
+  runner: ClientRunner,
+  database: string,
+  sql: string,
+): Promise<string> =>
+  await runClient(runner, { script: `PGCLIENTENCODING=UTF8 ${PSQL}`, database }, [
+    Buffer.from(`set search_path = pg_catalog; set client_min_messages = warning;\n${sql};\n`),
+  ]);
+
+export const queryRows = async <Row>(
+  runner: ClientRunner,
+  database: string,
+  sql: string,
+): Promise<readonly Row[]> =>
+  JSON.parse(
+    await runSql(runner, database, `select coalesce(json_agg(q), '[]') from (${sql}) q`),
+  ) as Row[];

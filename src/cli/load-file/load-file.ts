@@ -1,0 +1,112 @@
+/** Loads a dump file into the primary. A failure at any point leaves the existing databases intact. */
+import { errorMessage } from '../../core/errors';
+import { runClient, type ClientRunner } from './client';
+import { createInputError, type DumpInput } from './input';
+import { ScriptLoader } from './script';
+import { Staging, type StagingOptions } from './staging';
+
+export interface LoadFileOptions extends StagingOptions {
+  /** Receives the contents for which the file names no database. */
+  readonly database: string;
+  /** Whether the user chose `database`, which then also renames a file's only database. */
+  readonly isDatabaseChosen: boolean;
+  readonly keepsOwners: boolean;
+  readonly allowsSuperusers: boolean;
+  readonly note: (text: string) => void;
+}
+
+/** A manager needs free space for Swarm's Raft log. */
+const MANAGER_RESERVE_BYTES = 1024 ** 3;
+
+/** pg_restore can accept a truncated compressed data file, and load only a part of the table. */
+const TEST_COMPRESSED_FILES = Object.entries({ gz: 'gzip', lz4: 'lz4', zst: 'zstd' })
+  .map(
+    ([suffix, program]) =>
+      `find "$d" -name '*.${suffix}' -print0 | xargs -0 -r -n 1 ${program} -tq`,
+  )
+  .join(' && ');
+
+/** Returns the names of the loaded databases. */
+export async function loadFile(
+  input: DumpInput,
+  options: LoadFileOptions,
+): Promise<readonly string[]> {
+  const { database, note } = options;
+  const staging = await Staging.begin(options);
+  if (staging.leftovers.length > 0) {
+    note(
+      `Unless another load is running, you can drop these databases: ${staging.leftovers.join(', ')}`,
+    );
+  }
+  // A script may name its own databases, so its targets are known only at the end.
+  if (input.format !== 'sql' || options.isDatabaseChosen) await staging.checkTarget(database);
+  try {
+    const initial = await staging.create(database);
+    const targets =
+      input.format === 'sql'
+        ? await loadScript(input.bytes, { staging, initial }, options)
+        : await loadArchive(input, initial, options);
+    if (targets.has(initial)) await staging.copyProperties(initial, database);
+    await staging.commit(targets);
+    return [...targets.values()];
+  } finally {
+    await staging.cleanUp().catch((error: unknown) => {
+      note(
+        `Could not drop the temporary databases, whose names start with pgswarm_load_: ${errorMessage(error)}`,
+      );
+    });
+  }
+}
+
+async function loadScript(
+  bytes: AsyncIterable<Buffer>,
+  { staging, initial }: { readonly staging: Staging; readonly initial: string },
+  options: LoadFileOptions,
+): Promise<ReadonlyMap<string, string>> {
+  const { database, isDatabaseChosen, note } = options;
+  const result = await new ScriptLoader({ ...options, staging, initial }).run(bytes);
+  for (const text of result.notes) note(text);
+  const template = result.databases.get('template1');
+  if (template !== undefined && !(await staging.isEmpty(template))) {
+    note('The contents of template1 were not loaded.');
+  }
+  const named = [...result.databases].filter(([name]) => name !== 'template1');
+  const targets = new Map(named.map(([name, staged]) => [staged, name]));
+  if (!(await staging.isEmpty(initial))) {
+    if (result.databases.has(database)) {
+      throw createInputError(
+        `it has database ${database} as well as contents outside it; choose a database for those with --database`,
+      );
+    }
+    return targets.set(initial, database);
+  }
+  const [only] = targets.keys();
+  return only !== undefined && targets.size === 1 && isDatabaseChosen
+    ? new Map([[only, database]])
+    : targets;
+}
+
+async function loadArchive(
+  input: DumpInput,
+  staged: string,
+  { runner, database, keepsOwners }: LoadFileOptions,
+): Promise<ReadonlyMap<string, string>> {
+  const restore = `pg_restore --dbname=${staged} --exit-on-error --no-tablespaces --no-subscriptions${keepsOwners ? '' : ' --no-owner --no-acl'}`;
+  if (input.format === 'directory') await requireTemporarySpace(runner, input.size);
+  // Read the rest of the input after pg_restore has finished, so that its errors are noticed.
+  const script =
+    input.format === 'directory'
+      ? `d=$(mktemp -d) && trap 'rm -rf "$d"' EXIT && tar -xf - -C "$d" && ${TEST_COMPRESSED_FILES} && ${restore} --jobs=2 "$d"`
+      : `${restore} --format=${input.format} && cat > /dev/null`;
+  await runClient(runner, { script, database: staged }, input.bytes);
+  return new Map([[staged, database]]);
+}
+
+async function requireTemporarySpace(runner: ClientRunner, bytes: number): Promise<void> {
+  const script = 'df -k --output=avail "${TMPDIR:-/tmp}" | tail -n 1';
+  const free = Number(await runClient(runner, { script, database: 'template1' }, [])) * 1024;
+  if (free >= bytes + MANAGER_RESERVE_BYTES) return;
+  throw createInputError(
+    'the manager has too little disk space for a copy of the directory; pipe the output of pg_restore -f - into pgswarm load, with - as the file name',
+  );
+}

@@ -1,0 +1,193 @@
+/**
+ * Runs a plain SQL dump. Every database that it names is redirected to a temporary one, and roles
+ * that already exist are left unchanged.
+ */
+import { SqlScanner, type ScriptPart } from '../../core/dump-file/sql-scanner';
+import {
+  adaptRoleStatement,
+  classifyStatement,
+  parseConnectCommand,
+  type DumpStatement,
+} from '../../core/dump-file/statements';
+import { quoteSqlIdentifier } from '../../core/postgres/declared';
+import { PSQL, runClient, type ClientRunner } from './client';
+import { createInputError } from './input';
+import { RESERVED_DATABASES, type Staging } from './staging';
+
+export interface ScriptOptions {
+  readonly runner: ClientRunner;
+  readonly staging: Staging;
+  /** The temporary database in which the script starts. It also receives the contents of `postgres`. */
+  readonly initial: string;
+  readonly owner: string;
+  readonly keepsOwners: boolean;
+  readonly allowsSuperusers: boolean;
+}
+
+export interface ScriptResult {
+  /** The temporary databases, by the name that they have in the script. */
+  readonly databases: ReadonlyMap<string, string>;
+  readonly notes: readonly string[];
+}
+
+const DUMP_BOUNDARY = /^-- PostgreSQL database (?:cluster )?dump( complete)?$/;
+const HARMLESS_COMMAND = /^\\(set|unset|echo|encoding|timing)\b/;
+const decode = (bytes: string): string => Buffer.from(bytes, 'latin1').toString();
+
+export class ScriptLoader {
+  readonly #options: ScriptOptions;
+  readonly #databases = new Map<string, string>();
+  readonly #notes = new Set<string>();
+  /** The number of dumps that have begun and not yet ended. */
+  #openDumps = 0;
+  #hasStatement = false;
+  #hasReachedEnd = false;
+
+  constructor(options: ScriptOptions) {
+    this.#options = options;
+  }
+
+  /** Starts a new psql for each `\connect`, because the login of the first one may have expired. */
+  async run(bytes: AsyncIterable<Buffer>): Promise<ScriptResult> {
+    const pieces = this.#translate(bytes);
+    const next = { database: this.#options.initial as string | null };
+    async function* untilConnect(): AsyncIterable<Buffer> {
+      for (let piece = await pieces.next(); piece.done !== true; piece = await pieces.next()) {
+        if (typeof piece.value === 'string') {
+          next.database = piece.value;
+          return;
+        }
+        yield piece.value;
+      }
+    }
+    while (next.database !== null) {
+      const { database } = next;
+      next.database = null;
+      await runClient(
+        this.#options.runner,
+        { script: `${PSQL} -o /dev/null`, database },
+        untilConnect(),
+      );
+    }
+    if (!this.#hasReachedEnd) throw createInputError('psql exited before the end of the input');
+    return { databases: this.#databases, notes: [...this.#notes] };
+  }
+
+  /** Yields the text for psql, or the name of the database in which to continue. */
+  async *#translate(bytes: AsyncIterable<Buffer>): AsyncGenerator<Buffer | string> {
+    const scanner = new SqlScanner();
+    for await (const chunk of bytes) {
+      yield* this.#translateParts(scanner.scan(chunk.toString('latin1')));
+    }
+    yield* this.#translateParts(scanner.scan('', true));
+    if (scanner.isIncomplete) {
+      throw createInputError('it is truncated, or its last statement has no semicolon');
+    }
+    if (this.#openDumps > 0) {
+      throw createInputError('it is truncated: the comment that ends the dump is missing');
+    }
+    if (!this.#hasStatement) throw createInputError('it contains no SQL statement');
+    this.#hasReachedEnd = true;
+  }
+
+  async *#translateParts(parts: readonly ScriptPart[]): AsyncGenerator<Buffer | string> {
+    let text = '';
+    for (const part of parts) {
+      const database = part.kind === 'command' ? parseConnectCommand(part.text) : null;
+      if (database === null) {
+        text += this.#translatePart(part);
+        continue;
+      }
+      yield Buffer.from(text, 'latin1');
+      text = '';
+      yield await this.#findDatabase(decode(database));
+    }
+    yield Buffer.from(text, 'latin1');
+  }
+
+  async #findDatabase(name: string): Promise<string> {
+    const { initial, staging } = this.#options;
+    if (name === 'postgres') return initial;
+    const database = this.#databases.get(name) ?? (await staging.create(name));
+    this.#databases.set(name, database);
+    return database;
+  }
+
+  #translatePart({ kind, text }: ScriptPart): string {
+    if (kind === 'raw') return text;
+    if (kind === 'statement') {
+      this.#hasStatement = true;
+      return this.#translateStatement(text);
+    }
+    if (kind === 'comment') {
+      const boundary = DUMP_BOUNDARY.exec(text);
+      if (boundary !== null) this.#openDumps += boundary[1] === undefined ? 1 : -1;
+      return '';
+    }
+    if (/^\\(un)?restrict\b/.test(text)) return '';
+    if (HARMLESS_COMMAND.test(text)) return text;
+    throw createInputError(
+      `it uses the psql command ${decode(text.split(' ', 1).join())}, which is not supported`,
+    );
+  }
+
+  #translateStatement(text: string): string {
+    const statement = classifyStatement(text);
+    switch (statement.kind) {
+      case 'other':
+        return text;
+      case 'omitted':
+        if (statement.because !== null) this.#notes.add(`${statement.because} were not loaded.`);
+        return '';
+      case 'ownership':
+        return this.#options.keepsOwners ? text : '';
+      case 'database':
+        return this.#translateDatabaseStatement(statement);
+      case 'role':
+        return this.#translateRoleStatement(text, decode(statement.name), statement.isCreation);
+    }
+  }
+
+  #translateDatabaseStatement({
+    around: [before, after],
+    isCreation,
+    isOwnership,
+    ...statement
+  }: Extract<DumpStatement, { kind: 'database' }>): string {
+    const { staging, initial, owner, keepsOwners } = this.#options;
+    const name = decode(statement.name);
+    if (RESERVED_DATABASES.includes(name) || (isOwnership && !keepsOwners)) return '';
+    if (!isCreation) return `${before}${this.#databases.get(name) ?? initial}${after}`;
+    const database = staging.reserve();
+    this.#databases.set(name, database);
+    const role = Buffer.from(quoteSqlIdentifier(owner)).toString('latin1');
+    const setOwner = /\sowner[\s=]/i.test(after)
+      ? ''
+      : ` alter database ${database} owner to ${role};`;
+    return `${before}${database}${after.replace(/ TABLESPACE = ("([^"]|"")+"|\w+)/, '')}${setOwner}`;
+  }
+
+  #translateRoleStatement(text: string, name: string, isCreation: boolean): string {
+    const { staging, allowsSuperusers } = this.#options;
+    if (staging.hadRole(name) || name.startsWith('pgswarm_')) {
+      if (!/^(postgres$|pgswarm_)/.test(name)) {
+        this.#notes.add(`Role ${name} already exists and was not changed.`);
+      }
+      // Privileges in the file can refer to pgswarm's roles.
+      if (staging.hadRole(name) || !isCreation) return '';
+    }
+    if (isCreation) staging.addRole(name);
+    if (/ PASSWORD 'md5[\da-f]{32}'/.test(text)) {
+      this.#notes.add(
+        `Role ${name} has an MD5 password, and cannot log in until you set it again.`,
+      );
+    }
+    const adapted = adaptRoleStatement(text, allowsSuperusers) ?? '';
+    if (adapted === '' || (adapted !== text && adapted.startsWith('ALTER'))) {
+      this.#notes.add(
+        `Role ${name} is not a superuser, because postgres.networkSuperuser is not set.`,
+      );
+    }
+    return adapted;
+  }
+}

@@ -1,0 +1,182 @@
+/**
+ * The temporary databases into which a file is loaded. They take the place of the existing ones only
+ * after the whole file has been loaded.
+ */
+import { DATABASES_SQL, SETTINGS_SQL } from '../../adapters/postgres/import/sql';
+import { describeLogicalReplicationLoadBlocker } from '../../core/backup/load';
+import {
+  ASSIGN_OWNER_SQL,
+  buildDropDatabaseSql,
+  buildSwapSql,
+  STAGING_DATABASE_PREFIX,
+  USER_OBJECTS_SQL,
+  type DatabaseSwap,
+} from '../../core/dump-file/sql';
+import {
+  buildCreateDatabaseStatement,
+  buildDatabasePropertyStatements,
+  buildSettingStatement,
+} from '../../core/import/database-statements';
+import { type SourceDatabase, type SourceSetting } from '../../core/import/source';
+import { quoteSqlIdentifier, quoteSqlLiteral } from '../../core/postgres/declared';
+import { queryRows, runSql, type ClientRunner } from './client';
+import { createInputError } from './input';
+
+export interface StagingOptions {
+  readonly runner: ClientRunner;
+  /** Distinguishes this load's databases from those of others. */
+  readonly id: string;
+  /** The owner of a new database, unless the file names one. */
+  readonly owner: string;
+  readonly replace: boolean;
+}
+
+interface ServerFacts {
+  readonly startedAt: string;
+  readonly roles: readonly string[];
+  readonly databases: readonly SourceDatabase[];
+  readonly settings: readonly SourceSetting[];
+}
+
+const ADMIN_DATABASE = 'template1';
+export const RESERVED_DATABASES: readonly string[] = ['postgres', 'template0', 'template1'];
+
+const FACTS_SQL = `
+select extract(epoch from pg_postmaster_start_time())::text as "startedAt",
+       (select json_agg(rolname) from pg_roles) as roles,
+       (select json_agg(d) from (${DATABASES_SQL}) d) as databases,
+       (select coalesce(json_agg(s), '[]') from (${SETTINGS_SQL}) s) as settings`;
+
+async function readFacts(runner: ClientRunner): Promise<ServerFacts> {
+  const [facts] = await queryRows<ServerFacts>(runner, ADMIN_DATABASE, FACTS_SQL);
+  if (facts === undefined) throw new Error('the server returned no row');
+  return facts;
+}
+
+export class Staging {
+  readonly #options: StagingOptions;
+  readonly #facts: ServerFacts;
+  readonly #names: string[] = [];
+  readonly #createdRoles: string[] = [];
+
+  static async begin(options: StagingOptions): Promise<Staging> {
+    return new Staging(options, await readFacts(options.runner));
+  }
+
+  private constructor(options: StagingOptions, facts: ServerFacts) {
+    this.#options = options;
+    this.#facts = facts;
+  }
+
+  /** The temporary databases of other loads, which may have been killed. */
+  get leftovers(): readonly string[] {
+    return this.#facts.databases
+      .map(({ name }) => name)
+      .filter((name) => name.startsWith(STAGING_DATABASE_PREFIX));
+  }
+
+  hadRole(name: string): boolean {
+    return this.#facts.roles.includes(name);
+  }
+
+  addRole(name: string): void {
+    this.#createdRoles.push(name);
+  }
+
+  /** Returns the name for a temporary database that the caller creates. */
+  reserve(): string {
+    const name = `${STAGING_DATABASE_PREFIX}${this.#options.id}_${this.#names.length}`;
+    this.#names.push(name);
+    return name;
+  }
+
+  /** Creates a temporary database, with the owner and locale of `model` if that database exists. */
+  async create(model: string): Promise<string> {
+    const name = this.reserve();
+    const existing = this.#facts.databases.find((each) => each.name === model);
+    const statement =
+      existing === undefined
+        ? `create database ${name} owner ${quoteSqlIdentifier(this.#options.owner)} template template0`
+        : buildCreateDatabaseStatement(
+            { ...existing, name },
+            { usesMusl: false, locale: undefined },
+          );
+    await this.#run(statement);
+    return name;
+  }
+
+  /** Gives a temporary database the privileges and settings of the database that it replaces. */
+  async copyProperties(name: string, model: string): Promise<void> {
+    const existing = this.#facts.databases.find((each) => each.name === model);
+    if (existing === undefined) return;
+    const settings = this.#facts.settings.filter(({ database }) => database === model);
+    await this.#run(
+      [
+        ...buildDatabasePropertyStatements({ ...existing, name }),
+        ...settings.map((setting) => buildSettingStatement({ ...setting, database: name })),
+      ].join(';\n'),
+    );
+  }
+
+  async isEmpty(database: string): Promise<boolean> {
+    const [row] = await queryRows<{ count: number }>(
+      this.#options.runner,
+      database,
+      USER_OBJECTS_SQL,
+    );
+    return row?.count === 0;
+  }
+
+  /** Throws unless the database is absent or empty, or may be replaced. Returns whether it exists. */
+  async checkTarget(name: string): Promise<boolean> {
+    if (RESERVED_DATABASES.includes(name)) {
+      throw createInputError(
+        `database ${name} is reserved; choose a different one with --database`,
+      );
+    }
+    const [found] = await queryRows<{ subscriptions: string[]; slots: string[] }>(
+      this.#options.runner,
+      ADMIN_DATABASE,
+      `select array(select subname from pg_subscription where subdbid = d.oid) as subscriptions,
+              array(select slot_name from pg_replication_slots where datoid = d.oid) as slots
+         from pg_database d where datname = ${quoteSqlLiteral(name)}`,
+    );
+    if (found === undefined) return false;
+    const blocker = describeLogicalReplicationLoadBlocker(name, found.subscriptions, found.slots);
+    if (blocker !== null) throw createInputError(blocker);
+    if (this.#options.replace || (await this.isEmpty(name))) return true;
+    throw createInputError(`database ${name} is not empty; use --replace to overwrite it`);
+  }
+
+  /** Puts the temporary databases in place. `targets` maps them to their final names. */
+  async commit(targets: ReadonlyMap<string, string>): Promise<void> {
+    for (const staging of targets.keys()) {
+      await runSql(this.#options.runner, staging, `${ASSIGN_OWNER_SQL}; analyze`);
+    }
+    const swaps: DatabaseSwap[] = [];
+    for (const [staging, name] of targets) {
+      swaps.push({
+        staging,
+        name,
+        replaced: (await this.checkTarget(name)) ? this.reserve() : null,
+      });
+    }
+    await this.#run(buildSwapSql(swaps, this.#facts.startedAt));
+    this.#createdRoles.length = 0;
+  }
+
+  /**
+   * Drops the temporary databases, which after a commit are the replaced ones. After a failure, it
+   * also drops the new roles.
+   */
+  async cleanUp(): Promise<void> {
+    const roles = this.#createdRoles.map(
+      (name) => `drop role if exists ${quoteSqlIdentifier(name)};`,
+    );
+    await this.#run([...this.#names.map(buildDropDatabaseSql), ...roles].join('\n'));
+  }
+
+  async #run(sql: string): Promise<void> {
+    await runSql(this.#options.runner, ADMIN_DATABASE, sql);
+  }
+}

@@ -1,0 +1,89 @@
+/**
+ * Classifies the statements of a dump that affect more than the database they run in. The patterns
+ * match what pg_dump and pg_dumpall write.
+ */
+
+export type DumpStatement =
+  | { readonly kind: 'other' }
+  /** `because` is null if the omission is not worth mentioning. */
+  | { readonly kind: 'omitted'; readonly because: string | null }
+  /** Sets an owner or a privilege. */
+  | { readonly kind: 'ownership' }
+  | {
+      readonly kind: 'database';
+      readonly name: string;
+      readonly isCreation: boolean;
+      readonly isOwnership: boolean;
+      /** The text before and after the name. */
+      readonly around: readonly [string, string];
+    }
+  | { readonly kind: 'role'; readonly name: string; readonly isCreation: boolean };
+
+const NAME = String.raw`("(?:[^"]|"")+"|[\w$\x80-\xff]+)`;
+const pattern = (source: string): RegExp =>
+  new RegExp(`^${source.replaceAll(' ', String.raw`\s+`).replaceAll('NAME', () => NAME)}`, 'i');
+
+const OMITTED: readonly (readonly [RegExp, string | null])[] = [
+  [pattern(String.raw`drop (database|role|user(?! mapping)|tablespace)\s`), null],
+  [pattern(String.raw`update pg_catalog\.pg_database\s`), null],
+  [pattern(String.raw`set (transaction_timeout|default_tablespace)\s`), null],
+  [
+    pattern(String.raw`(create|alter|comment on|(grant|revoke) [\w,\s]+? on) tablespace\s`),
+    'Tablespaces',
+  ],
+  [pattern(String.raw`(create|alter|drop|comment on) subscription\s`), 'Subscriptions'],
+];
+const DATABASE = pattern(
+  String.raw`((?:create|alter|comment on|(?:grant|revoke) [\w,\s]+? on|alter role NAME in|security label for NAME on) database )NAME`,
+);
+const ROLE = pattern(String.raw`(create|alter|comment on) (?:role|user(?! mapping)) NAME`);
+const MEMBERSHIP = pattern('grant NAME to NAME');
+const OWNERSHIP = pattern(
+  String.raw`((grant|revoke|alter default privileges|(re)?set session authorization)\b|alter [^]* owner to NAME;$)`,
+);
+
+export const unquoteIdentifier = (name: string): string =>
+  name.startsWith('"')
+    ? name.slice(1, -1).replaceAll('""', '"')
+    : name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
+
+export function classifyStatement(text: string): DumpStatement {
+  if (/^(insert|copy)\s/i.test(text)) return { kind: 'other' };
+  const omitted = OMITTED.find(([each]) => each.test(text));
+  if (omitted !== undefined) return { kind: 'omitted', because: omitted[1] };
+  const database = DATABASE.exec(text);
+  if (database !== null) {
+    return {
+      kind: 'database',
+      name: unquoteIdentifier(database[4] ?? ''),
+      isCreation: /^create/i.test(text),
+      isOwnership: OWNERSHIP.test(text),
+      around: [database[1] ?? '', text.slice(database[0].length)],
+    };
+  }
+  const role = (ROLE.exec(text) ?? MEMBERSHIP.exec(text))?.[2];
+  if (role !== undefined) {
+    return { kind: 'role', name: unquoteIdentifier(role), isCreation: /^create/i.test(text) };
+  }
+  return { kind: OWNERSHIP.test(text) ? 'ownership' : 'other' };
+}
+
+/** Returns the database that a `\connect` command names, or null for any other command. */
+export function parseConnectCommand(command: string): string | null {
+  const [, argument] = /^\\c(?:onnect)?\s+(?:-reuse-previous=on\s+)?(.+)$/.exec(command) ?? [];
+  if (argument === undefined) return null;
+  const text = argument.startsWith('"') ? unquoteIdentifier(argument) : argument.replace(/;$/, '');
+  const [, quoted] = /^dbname='((?:[^'\\]|\\.)*)'$/.exec(text) ?? [];
+  return quoted?.replaceAll(/\\(.)/g, '$1') ?? text.replace(/^dbname=/, '');
+}
+
+/** Adapts a statement about a new role to a cluster in which the original grantor may be missing. */
+export function adaptRoleStatement(text: string, allowsSuperusers: boolean): string | null {
+  if (/^grant\s/i.test(text)) {
+    const isPrivileged = /^grant\s+(postgres|pg_\w+_server_\w+)\s/i.test(text);
+    return isPrivileged && !allowsSuperusers ? null : text.replace(/ GRANTED BY .*;$/, ';');
+  }
+  return allowsSuperusers
+    ? text
+    : text.replace(/^(ALTER ROLE .* WITH) SUPERUSER /, '$1 NOSUPERUSER ');
+}

@@ -1,0 +1,231 @@
+/** Loads the output of pg_dump and pg_dumpall in every format, complete and truncated. */
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { gzipSync } from 'node:zlib';
+import { expect } from 'chai';
+import { type ClientRunner } from '../../src/cli/load-file/client';
+import { openDumpPath, openDumpStream } from '../../src/cli/load-file/input';
+import { loadFile, type LoadFileOptions } from '../../src/cli/load-file/load-file';
+import { ImportSource } from './support/import-source';
+import { findBinDirectory, runAs } from './support/instance-process';
+
+const ODD = `Öd'd "db"`;
+const SHOP = `
+set role shop;
+create table orders (id serial primary key, note text);
+insert into orders (note) select 'ü' || n || E'\\n\\\\connect other\\n\\\\.\\nDROP DATABASE x;' from generate_series(1, 3000) n;
+create function trap() returns text language sql as $$ select '
+\\connect other
+DROP DATABASE shop;
+-- PostgreSQL database dump
+'::text $$;
+create type mood as enum ('good');
+create domain positive as int check (value > 0);
+create type pair as (a int, b int);
+create view recent as select * from orders;
+select lo_from_bytea(4242, 'large');
+grant select on orders to reader`;
+const CONTENTS = `select count(*), md5(string_agg(note, '' order by id)), md5(replace(trap(), chr(13), '')),
+  encode(lo_get(4242), 'escape'), (select last_value from orders_id_seq) from orders`;
+const OWNERS = `select string_agg(distinct refobjid::regrole::text, ' ') from pg_shdepend
+  where deptype = 'o' and dbid = (select oid from pg_database where datname = current_database())`;
+
+describe('loading a file', function () {
+  this.timeout(240_000);
+  const binDirectory = findBinDirectory();
+  let root: string;
+  let source: ImportSource;
+  let target: ImportSource;
+  let expected: string;
+  let notes: string[];
+
+  const environment = ({ port }: ImportSource): NodeJS.ProcessEnv => ({
+    PATH: `${binDirectory}:${process.env['PATH']}`,
+    ...{ PGHOST: '127.0.0.1', PGPORT: String(port), PGUSER: 'admin' },
+  });
+  const dump = (command: string): Buffer =>
+    execFileSync('sh', ['-c', command], { env: environment(source), cwd: root });
+  const runner: ClientRunner = async ({ script, database, input }) => {
+    const env = {
+      ...environment(target),
+      PGUSER: 'loader',
+      PGPASSWORD: 'loader',
+      PGDATABASE: database,
+    };
+    const child = spawn('sh', ['-c', script], { env });
+    // The program exits at its first error, and the exit code reports that.
+    input.pipe(child.stdin.on('error', () => undefined));
+    const [stdout, stderr] = await Promise.all([
+      text(child.stdout),
+      text(child.stderr),
+      once(child, 'exit'),
+    ]);
+    return { code: child.exitCode ?? 1, stdout, stderr };
+  };
+
+  /** Returns the loaded databases, or the error message. */
+  async function load(
+    file: Buffer | string,
+    changes: Partial<LoadFileOptions> = {},
+  ): Promise<string> {
+    notes = [];
+    const options = {
+      ...{ runner, id: 'test', owner: 'app', database: 'app', isDatabaseChosen: false },
+      ...{ replace: true, keepsOwners: true, allowsSuperusers: false },
+      note: (note: string) => void notes.push(note),
+    };
+    try {
+      const input = await (typeof file === 'string'
+        ? openDumpPath(join(root, file))
+        : openDumpStream(Readable.from([file])));
+      return (await loadFile(input, { ...options, ...changes })).join();
+    } catch (error) {
+      return String(error);
+    }
+  }
+
+  const globals = async (): Promise<string> =>
+    await target.sql(
+      "select datname from pg_database union all select rolname from pg_roles where rolname !~ '^pg_' order by 1",
+    );
+
+  before(async function () {
+    if (binDirectory === null || runAs() === null) this.skip();
+    root = mkdtempSync(join(tmpdir(), 'pgswarm-load-'));
+    chmodSync(root, 0o755);
+    source = await ImportSource.start(join(root, 'source'), binDirectory);
+    target = await ImportSource.start(join(root, 'target'), binDirectory, binDirectory);
+    await source.sql(
+      "create role shop login superuser password 'x'; create role reader; grant reader to shop; create role app",
+    );
+    await source.sql('create database shop owner shop');
+    await source.sql(`create database "Öd'd ""db"""`);
+    await source.sql(
+      "alter database shop set work_mem = '9MB'; create table legacy as select 7 as n",
+    );
+    await source.sql(SHOP, 'shop');
+    await source.sql('create table odd as select 8 as n', ODD);
+    expected = await source.sql(CONTENTS, 'shop');
+    await target.sql("create role app login; create role loader login superuser password 'loader'");
+    await target.sql('create database app owner app');
+    await target.sql("alter database app set work_mem = '5MB'");
+  });
+
+  after(async () => {
+    if (binDirectory === null || runAs() === null) return;
+    await Promise.all([source.stop(), target.stop()]);
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  it('fills an empty database, and replaces a used one only on request', async () => {
+    const sql = dump('pg_dump shop');
+    expect(await load(sql)).to.include('role "shop" does not exist');
+    expect(await load(sql, { replace: false, keepsOwners: false })).to.equal('app');
+    expect(await target.sql(CONTENTS, 'app')).to.equal(expected);
+    expect(await target.sql(OWNERS, 'app')).to.equal('app');
+    expect(await target.sql('show work_mem', 'app')).to.equal('5MB');
+    expect(await load(sql, { replace: false, keepsOwners: false })).to.include('use --replace');
+  });
+
+  it('reads every format', async () => {
+    const sql = dump('pg_dump shop');
+    dump('pg_dump -Fd -f directory shop');
+    const windows = Buffer.from(`\ufeff${sql.toString().replaceAll('\n', '\r\n')}`, 'utf16le');
+    const files = {
+      ...{
+        gzip: gzipSync(sql),
+        windows,
+        inserts: dump('pg_dump --inserts --clean --if-exists shop'),
+      },
+      ...{
+        custom: dump('pg_dump -Fc shop'),
+        tar: gzipSync(dump('pg_dump -Ft shop')),
+        directory: 'directory',
+      },
+      create: dump('pg_dump --create --clean shop'),
+    };
+    for (const [name, file] of Object.entries(files)) {
+      const session = await target.connect('app');
+      await session.query('truncate orders');
+      expect(await load(file, { keepsOwners: false, isDatabaseChosen: true }), name).to.equal(
+        'app',
+      );
+      expect(await target.sql(OWNERS, 'app'), name).to.equal('app');
+      expect(await target.sql(CONTENTS, 'app'), name).to.equal(expected);
+    }
+  });
+
+  it('changes nothing if a file is truncated', async () => {
+    await target.sql('create table precious as select 1 as n', 'app');
+    const before = await globals();
+    const [sql, all] = [dump('pg_dump shop'), dump('pg_dumpall --clean')];
+    const cut = (file: Buffer, share: number): Buffer =>
+      file.subarray(0, Math.floor(file.length * share));
+    const upTo = (file: Buffer, marker: string): Buffer =>
+      file.subarray(0, file.lastIndexOf(marker));
+    for (const [directory, level] of [
+      ['plain', 0],
+      ['zipped', 5],
+    ] as const) {
+      dump(`pg_dump -Fd -Z${level} -f ${directory} shop`);
+      const [file] = readdirSync(join(root, directory))
+        .map((name) => join(root, directory, name))
+        .filter((path) => /\/\d+\.dat/.test(path))
+        .toSorted((a, b) => readFileSync(b).length - readFileSync(a).length);
+      truncateSync(file!, level === 0 ? readFileSync(file!).indexOf('\n') + 1 : 2000);
+    }
+    const files = {
+      empty: Buffer.alloc(0),
+      'after a row': upTo(sql, '2999\t'),
+      'after a statement': upTo(sql, 'ALTER TABLE ONLY'),
+      'between two databases': upTo(all, '-- Database "shop"'),
+      gzip: cut(gzipSync(sql), 0.999),
+      custom: cut(dump('pg_dump -Fc shop'), 0.8),
+      tar: cut(dump('pg_dump -Ft shop'), 0.5),
+      ...{ plain: 'plain', zipped: 'zipped' },
+    };
+    for (const [name, file] of Object.entries(files)) {
+      expect(await load(file, { keepsOwners: false }), name).to.match(
+        /truncated|no SQL statement|COPY failed|unexpected end of file|could not (read|close|uncompress|find)/,
+      );
+      expect(await globals(), name).to.equal(before);
+    }
+    expect(await target.sql('table precious', 'app')).to.equal('1');
+  });
+
+  it('loads all databases and the new roles from pg_dumpall', async () => {
+    expect((await load(dump('pg_dumpall --clean'))).split(',')).to.have.members([
+      ODD,
+      'shop',
+      'app',
+    ]);
+    expect(await target.sql(CONTENTS, 'shop')).to.equal(expected);
+    expect(
+      await target.sql(
+        OWNERS.replace(
+          'select',
+          "select current_setting('work_mem'), pg_has_role('shop', 'reader', 'member'),",
+        ),
+        'shop',
+      ),
+    ).to.equal('9MB|t|shop');
+    expect([
+      await target.sql('table odd', ODD),
+      await target.sql('table legacy', 'app'),
+    ]).to.deep.equal(['8', '7']);
+    expect(
+      await target.sql(
+        "select rolcanlogin, rolsuper from pg_roles where rolname in ('app', 'shop')",
+      ),
+    ).to.equal('t|f\nt|f');
+    expect(notes.join('\n'))
+      .to.include('Role app already exists')
+      .and.include('Role shop is not a superuser');
+    expect(await globals()).not.to.include('pgswarm_load_');
+  });
+});
