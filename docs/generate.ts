@@ -38,6 +38,7 @@ const SECTIONS: Readonly<Record<RuleSection, string>> = {
     'These rules maintain the lease settings and record the results of a change of primary.',
   synchronous: 'These rules select the synchronous standbys and maintain the durability guarantee.',
   objects: "These rules reconcile the cluster's Swarm networks, secrets and services.",
+  images: 'These rules check that the nodes have a new image before it is rolled out.',
   import: 'These rules open a cluster after an import, and run its cutover.',
   bootstrap: 'These rules start the first primary, from empty or existing volumes.',
   configuration: 'These rules roll out settings and images to running servers.',

@@ -45,6 +45,7 @@ import { synchronousReplicationRules } from './rules/synchronous';
 import { appendClusterEvent } from './transitions/roles';
 import { rollbackRules, RULES_ALLOWED_DURING_ROLLBACK } from './rules/rollback';
 import { importRules, importWaitRules } from './rules/import';
+import { imageCheckRules } from './rules/image-checks';
 
 /** All rules, in evaluation order. */
 export const RULES: readonly Rule[] = [
@@ -63,6 +64,7 @@ export const RULES: readonly Rule[] = [
   ...synchronousReplicationRules,
   ...dataLossRules,
   ...imageRules,
+  ...imageCheckRules,
   ...storageRules,
   ...swarmObjectRules,
   ...disasterRecoveryRules,

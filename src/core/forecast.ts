@@ -3,6 +3,7 @@
  * until nothing changes. A plan therefore contains only decisions that the operator itself would
  * make.
  */
+import { withoutImageChecks } from './swarm/image-checks';
 import { decide, type Decision } from './decide';
 import { simulateInstances, simulateStep } from './model';
 import { buildSwitchoverWarnings } from './replication/subscribers';
@@ -39,7 +40,7 @@ const RESTART_GAP = "about 10 s (Swarm replaces the primary's container)";
 
 export function planReconciliation(situation: ClusterSnapshot): ReconciliationPlan {
   const lines: ReconciliationPlanStep[] = [];
-  let now = situation;
+  let now = withoutImageChecks(situation);
   for (let round = 0; round < ROUNDS_MAX; round += 1) {
     const decision = decide(now);
     for (const step of decision.steps) {

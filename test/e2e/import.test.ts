@@ -1,4 +1,6 @@
 /** Imports a PostgreSQL service that is being written to, with the commands of the manual. */
+import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { productImage } from '../lab/images';
@@ -7,27 +9,18 @@ import { PlainClient } from '../support/plain-client';
 import { describeInTurn } from '../support/turns';
 import { queryOnce } from './clients-writing';
 import { Deployment } from './deployment';
+import { SHOP, startShopDatabase, stopShopDatabase } from './shop-database';
 
 const CLUSTER = 'shop';
-const NETWORK = 'shop_default';
-const OLD_SERVICE = 'shop_db';
+const { network: NETWORK, service: OLD_SERVICE, sourcePort: SOURCE_PORT } = SHOP;
 const FILE = join(__dirname, '../../examples/import.yaml');
-const SOURCE_PORT = 5463;
-/** Sets up a server as the official image does, with the application's user as the superuser. */
-const SOURCE_SCRIPT = `set -e; export PGDATA=/tmp/data PGHOST=/tmp PATH=$(echo /usr/lib/postgresql/*/bin):$PATH
-initdb -U shop --pwfile=<(echo old-password) --auth-host=md5 --locale=en_US.utf8
-echo 'host all all all md5' >> $PGDATA/pg_hba.conf
-echo 'create database shop' | postgres --single postgres
-exec postgres -k /tmp -h '*' -c wal_level=logical`;
 
 describeInTurn(3, 'an import on a real Swarm', function () {
   this.timeout(600_000);
   let deployment: Deployment;
-  let host: string;
+  let uri: (port: number, database?: string) => string;
   let oldClient: PlainClient | undefined;
 
-  const uri = (port: number, database = 'shop'): string =>
-    `postgresql://shop:old-password@${host}:${port}/${database}`;
   const client = (name: string, port: number): PlainClient => {
     const created = new PlainClient({
       uri: uri(port),
@@ -49,23 +42,7 @@ describeInTurn(3, 'an import on a real Swarm', function () {
   before(async function () {
     this.timeout(900_000);
     deployment = await Deployment.open();
-    host = (await deployment.docker(['node', 'inspect', 'n1', '--format={{.Status.Addr}}'])).trim();
-    await deployment.secret('shop-source', 'postgresql://shop:old-password@db/shop\n');
-    await deployment.docker(['network', 'create', '--driver=overlay', '--attachable', NETWORK]);
-    await deployment.docker([
-      ...['service', 'create', '--detach', '--no-resolve-image', `--name=${OLD_SERVICE}`],
-      ...[
-        `--network=name=${NETWORK},alias=db`,
-        '--constraint=node.hostname==n1',
-        '--user=postgres',
-      ],
-      `--publish=mode=host,published=${SOURCE_PORT},target=5432`,
-      ...['--endpoint-mode=dnsrr', '--entrypoint=bash', productImage, '-c', SOURCE_SCRIPT],
-    ]);
-    await eventually(
-      async () =>
-        await queryOnce(uri(SOURCE_PORT), 'create table orders (n serial, client text, id int)'),
-    );
+    uri = await startShopDatabase(deployment);
     oldClient = client('old', SOURCE_PORT);
   });
 
@@ -75,11 +52,7 @@ describeInTurn(3, 'an import on a real Swarm', function () {
 
   after(async () => {
     await oldClient?.stop();
-    await deployment.pgswarm('cutover', CLUSTER, '--cancel', '--yes', '--wait=30');
-    await deployment.clear();
-    const services = await deployment.docker(['service', 'ls', '--format={{.Name}}']);
-    if (services.includes(OLD_SERVICE)) await deployment.docker(['service', 'rm', OLD_SERVICE]);
-    await eventually(async () => await deployment.docker(['network', 'rm', NETWORK]));
+    await stopShopDatabase(deployment);
   });
 
   it('explains an obstacle, and starts once it has been removed', async () => {
@@ -132,7 +105,8 @@ describeInTurn(3, 'an import on a real Swarm', function () {
 
   it('serves the application under its old host name, user and password', async () => {
     await deployment.docker(['service', 'rm', OLD_SERVICE]);
-    await deployment.ready(CLUSTER, 'pg2');
+    await deployment.mustPgswarm('promote', CLUSTER, 'pg1');
+    await deployment.ready(CLUSTER, 'pg1');
     const output = await eventually(
       async () =>
         await deployment.docker([
@@ -147,5 +121,57 @@ describeInTurn(3, 'an import on a real Swarm', function () {
     expect(output.trim()).to.equal('2');
     await deployment.mustPgswarm('backup', CLUSTER);
     await deployment.mustPgswarm('drill', CLUSTER);
+  });
+
+  it('stops nothing for an image that the nodes lack', async () => {
+    const containers = async (): Promise<unknown> =>
+      await deployment.docker([
+        'service',
+        'ps',
+        '--quiet',
+        'pgswarm-shop-pg1',
+        'pgswarm-shop-pg2',
+        'pgswarm-shop-pg2_rw',
+      ]);
+    const before = await containers();
+    const text = `${readFileSync(FILE, 'utf8')}  image: pgswarm:absent\n`;
+    await deployment.mustPgswarm('apply', '-f', deployment.file('absent.yaml', text));
+    await untilReason('ImageUnavailable');
+    await deployment.mustPgswarm('apply', '-f', FILE, '--wait=120');
+    expect(await containers()).to.equal(before);
+    expect(await deployment.docker(['service', 'ls'])).not.to.include('_image');
+  });
+
+  it('loads files in place of a database', async () => {
+    const file = deployment.file('shop.sql.gz', '');
+    const dumpTo = async (path: string, options: string): Promise<void> => {
+      const script = `cd /tmp; pg_dump ${options} postgresql://shop:old-password@db/shop`;
+      const encoded = await deployment.docker([
+        ...['run', '--rm', `--network=${NETWORK}`, '--entrypoint=sh', productImage, '-c'],
+        options.includes('-Fd') ? `${script} && tar -c -C d . | base64` : `${script} | base64`,
+      ]);
+      writeFileSync(path, Buffer.from(encoded, 'base64'));
+    };
+    const contents = async (database: string): Promise<unknown> =>
+      await queryOnce(
+        uri(6462, database),
+        "select md5(string_agg(o::text, '' order by n)) from orders o",
+      );
+    const expected = await contents('shop');
+    await dumpTo(file, '-Z5');
+    await queryOnce(uri(6462), 'delete from orders');
+    expect((await deployment.pgswarm('load', CLUSTER, file, '--no-owner')).stderr).to.include(
+      'use --replace',
+    );
+    await deployment.mustPgswarm('load', CLUSTER, file, '--replace', '--yes');
+    expect(await contents('shop')).to.deep.equal(expected);
+
+    await dumpTo(file, '-Fc');
+    await deployment.mustPgswarm('load', CLUSTER, file, '--database=custom', '--no-owner');
+    expect(await contents('custom')).to.deep.equal(expected);
+    await dumpTo(file, '-Fd -f d');
+    execFileSync('sh', ['-c', 'mkdir "$0.d" && tar -xf "$0" -C "$0.d"', file]);
+    await deployment.mustPgswarm('load', CLUSTER, `${file}.d`, '--database=directory');
+    expect(await contents('directory')).to.deep.equal(expected);
   });
 });

@@ -1,6 +1,7 @@
 /** Reads the Swarm state relevant to one cluster or to all clusters. */
 import { CLUSTER_LABEL } from '../../core/names';
 import {
+  type ObservedImageCheck,
   type ObservedNetwork,
   type ObservedNetworkNames,
   type ObservedNode,
@@ -13,6 +14,8 @@ import { isTerminalTaskState } from '../../core/swarm/tasks';
 import { type Docker } from './docker';
 import { type SwarmSnapshotLookup } from './batched-observer';
 import { JOINS_NETWORKS_LABEL } from '../../core/swarm/joined-networks';
+import { readServiceImage } from '../../core/swarm/image';
+import { IMAGE_CHECK_LABEL } from '../../core/swarm/image-checks';
 
 export async function observeSwarm(
   docker: Docker,
@@ -123,12 +126,13 @@ async function listNetworkNames(docker: Docker): Promise<readonly ObservedNetwor
 }
 
 function buildSnapshot({
-  services,
+  services: all,
   secrets,
   tasks,
   networkNames,
   ...rest
 }: SwarmResponses): ObservedSwarm {
+  const services = all.filter(({ Spec: spec }) => spec.Labels?.[IMAGE_CHECK_LABEL] === undefined);
   const serviceNames = new Map(services.map(({ ID: id, Spec: { Name: name } }) => [id, name]));
   return {
     ...rest,
@@ -136,6 +140,22 @@ function buildSnapshot({
     services: services.map(parseService).toSorted(byName),
     secrets: secrets.map(parseSecret).toSorted(byName),
     tasks: [...serviceNames].flatMap(([id, name]) => listServiceTasks(tasks, id, name)),
+    imageChecks: all.flatMap((service) => parseImageCheck(service, tasks) ?? []),
+  };
+}
+
+function parseImageCheck(
+  response: ServiceResponse,
+  all: readonly TaskResponse[],
+): ObservedImageCheck | null {
+  const nodeId = response.Spec.Labels?.[IMAGE_CHECK_LABEL];
+  if (nodeId === undefined) return null;
+  const service = parseService(response);
+  const tasks = listServiceTasks(all, service.id, service.name);
+  return {
+    ...{ id: service.id, name: service.name, nodeId, image: readServiceImage(service) ?? '' },
+    isRunning: tasks.at(-1)?.state === 'running',
+    error: tasks.findLast(({ error }) => error !== null)?.error ?? null,
   };
 }
 

@@ -18,10 +18,10 @@ const deleting: FailedCondition = { type: 'Ready', reason: 'Deleting' };
 
 const isDeleted = (view: ClusterView): boolean => view.situation.record.deletion !== null;
 
-function nextService(view: ClusterView): ObservedService | null {
+function nextService(view: ClusterView): Pick<ObservedService, 'id' | 'name'> | null {
   const { swarm, primary } = view;
   if (!isDeleted(view) || swarm === null) return null;
-  return primary?.service ?? swarm.services[0] ?? null;
+  return swarm.imageChecks?.[0] ?? primary?.service ?? swarm.services[0] ?? null;
 }
 
 const isUp = ({ state }: ObservedTask): boolean =>
@@ -68,7 +68,7 @@ const candidateImages = ({ spec, state, situation }: ClusterView): readonly stri
 
 /** The only rules that are evaluated while a cluster is being deleted. */
 export const deletionRules: readonly Rule[] = [
-  rule<ObservedService>({
+  rule<Pick<ObservedService, 'id' | 'name'>>({
     id: 'delete-service',
     section: 'deletion',
     about: 'Removes the services of a deleted cluster, starting with the primary.',

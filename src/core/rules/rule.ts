@@ -18,6 +18,7 @@ export type RuleSection =
   | 'switchover'
   | 'contract'
   | 'synchronous'
+  | 'images'
   | 'objects'
   | 'bootstrap'
   | 'import'

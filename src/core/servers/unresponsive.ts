@@ -32,12 +32,15 @@ export const isImageMissing = ({ taskError }: ServerView): boolean =>
  * Suggests how to fix a missing image. The hint also covers authentication, because Docker reports
  * an image as missing if the registry requires a login.
  */
-function missingImageHint({ service, nodeName }: ServerView): string {
-  const image = stripImageDigest(readServiceImage(service ?? undefined) ?? '');
+export function describeMissingImageFix(reference: string, nodeName: string | null): string {
+  const image = stripImageDigest(reference);
   const load = `pgswarm image load ${image}`;
   if (isLocalImage(image)) return `to copy the image to ${nodeName ?? 'the node'}, run: ${load}`;
   return `if the image is in a private registry, run \`${dockerLoginCommand(image)}\` and then \`pgswarm install\`. If you do not use a registry, run \`${load}\``;
 }
+
+const missingImageHint = ({ service, nodeName }: ServerView): string =>
+  describeMissingImageFix(readServiceImage(service ?? undefined) ?? '', nodeName);
 
 /** Hints for common Docker errors. */
 const ADVICE: readonly (readonly [RegExp, (server: ServerView) => string])[] = [

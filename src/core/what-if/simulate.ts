@@ -6,6 +6,7 @@
 import { buildAssignment } from '../assignment';
 import { decide, type Decision } from '../decide';
 import { simulateStep } from '../model';
+import { withoutImageChecks } from '../swarm/image-checks';
 import { type ClusterObservation } from '../observation';
 import {
   REPORT_MAX_AGE_MS,
@@ -53,7 +54,7 @@ export function simulateFailure(
   let now = withLoss(situation, lost);
   const endMs = now.nowMs + ttlMs + delayMs + SIMULATION_MARGIN_MS;
   for (;;) {
-    const decision = decide(now);
+    const decision = decide(withoutImageChecks(now));
     if (decision.steps.length > 0) {
       const does = decision.steps.map(describeStep);
       decisions.push({ rule: decision.rule, because: decision.because, does });

@@ -1,0 +1,69 @@
+/** Rules that check for a new image on the nodes. See `core/swarm/image-checks.ts`. */
+import { type ObservedImageCheck } from '../observation';
+import { describeMissingImageFix } from '../servers/unresponsive';
+import {
+  buildImageCheckService,
+  findImageCheck,
+  isCheckFor,
+  listNeededImages,
+  type NeededImage,
+} from '../swarm/image-checks';
+import { rule, type Rule } from './rule';
+
+const nonEmpty = <T>(list: readonly T[]): readonly T[] | null => (list.length === 0 ? null : list);
+
+interface PendingCheck extends NeededImage {
+  readonly error: string | null;
+}
+
+export const imageCheckRules: readonly Rule[] = [
+  rule<readonly ObservedImageCheck[]>({
+    id: 'image-check-end',
+    section: 'images',
+    about:
+      'Removes an image check once its node has been updated, or the image is no longer wanted.',
+    when: (view) => {
+      const checks = view.desired === null ? [] : (view.swarm?.imageChecks ?? []);
+      return nonEmpty(
+        checks.filter((check) => !listNeededImages(view).some((each) => isCheckFor(check, each))),
+      );
+    },
+    because: () => 'an image check is no longer needed',
+    steps: (checks) => checks.map(({ id, name }) => ({ kind: 'remove-service', id, name })),
+  }),
+  rule<readonly NeededImage[]>({
+    id: 'image-check-begin',
+    section: 'images',
+    about:
+      'Starts an idle container with a new image on each node, before any server is stopped for it.',
+    when: (view) =>
+      nonEmpty(listNeededImages(view).filter((each) => findImageCheck(view, each) === undefined)),
+    because: (needed) =>
+      `checking for the new image on ${needed.map(({ hostname }) => hostname).join(', ')}`,
+    steps: (needed, { spec }) =>
+      needed.map((each) => ({
+        kind: 'create-service',
+        service: buildImageCheckService(spec.cluster, each),
+      })),
+  }),
+  rule<PendingCheck>({
+    id: 'image-check-waits',
+    section: 'images',
+    about: 'A node does not have the new image yet, so all servers and endpoints keep the old one.',
+    when: (view) => {
+      const pending = listNeededImages(view).flatMap((needed) => {
+        const check = findImageCheck(view, needed);
+        return check === undefined || check.isRunning ? [] : [{ ...needed, error: check.error }];
+      });
+      return pending.find(({ error }) => error !== null) ?? pending[0] ?? null;
+    },
+    because: ({ hostname, image, error }) =>
+      error === null
+        ? `waiting for ${hostname} to start the image ${image}`
+        : `the update is postponed because ${hostname} could not start the image ${image}: ${error}; ${describeMissingImageFix(image, hostname)}`,
+    condition: ({ error }) => ({
+      type: 'UpToDate',
+      reason: error === null ? 'UpdatePending' : 'ImageUnavailable',
+    }),
+  }),
+];
