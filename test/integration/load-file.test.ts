@@ -36,7 +36,7 @@ const OWNERS = `select string_agg(distinct refobjid::regrole::text, ' ') from pg
   where deptype = 'o' and dbid = (select oid from pg_database where datname = current_database())`;
 
 describe('loading a file', function () {
-  this.timeout(240_000);
+  this.timeout(120_000);
   const binDirectory = findBinDirectory();
   let root: string;
   let source: ImportSource;
@@ -191,7 +191,7 @@ describe('loading a file', function () {
     };
     for (const [name, file] of Object.entries(files)) {
       expect(await load(file, { keepsOwners: false }), name).to.match(
-        /truncated|no SQL statement|COPY failed|unexpected end of file|could not (read|close|uncompress|find)/,
+        /truncated|no SQL statement|Unexpected EOF|unexpected end of file|could not (read|close|uncompress|find)/,
       );
       expect(await globals(), name).to.equal(before);
     }

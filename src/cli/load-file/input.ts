@@ -9,7 +9,8 @@ import { errorMessage } from '../../core/errors';
 import { createCommandError } from '../exit';
 
 export type DumpInput =
-  | { readonly format: 'sql' | 'custom' | 'tar'; readonly bytes: AsyncIterable<Buffer> }
+  | { readonly format: 'sql'; readonly bytes: AsyncIterable<Buffer> }
+  | { readonly format: 'custom' | 'tar'; readonly bytes: AsyncIterable<Buffer> }
   /** `bytes` is a tar archive of the directory, whose files have `size` bytes in all. */
   | { readonly format: 'directory'; readonly bytes: AsyncIterable<Buffer>; readonly size: number };
 

@@ -87,17 +87,22 @@ async function loadScript(
 }
 
 async function loadArchive(
-  input: DumpInput,
+  input: Exclude<DumpInput, { format: 'sql' }>,
   staged: string,
   { runner, database, keepsOwners }: LoadFileOptions,
 ): Promise<ReadonlyMap<string, string>> {
   const restore = `pg_restore --dbname=${staged} --exit-on-error --no-tablespaces --no-subscriptions${keepsOwners ? '' : ' --no-owner --no-acl'}`;
-  if (input.format === 'directory') await requireTemporarySpace(runner, input.size);
-  // Read the rest of the input after pg_restore has finished, so that its errors are noticed.
-  const script =
-    input.format === 'directory'
-      ? `d=$(mktemp -d) && trap 'rm -rf "$d"' EXIT && tar -xf - -C "$d" && ${TEST_COMPRESSED_FILES} && ${restore} --jobs=2 "$d"`
-      : `${restore} --format=${input.format} && cat > /dev/null`;
+  if (input.format !== 'custom') {
+    await requireTemporarySpace(runner, 'size' in input ? input.size : 0);
+  }
+  const temporary = `d=$(mktemp -d) && trap 'rm -rf "$d"' EXIT`;
+  const script = {
+    // Read the rest of the input after pg_restore has finished, so that its errors are noticed.
+    custom: `${restore} --format=custom && cat > /dev/null`,
+    // Test the archive first, because pg_restore can hang on a truncated one.
+    tar: `${temporary} && cat > "$d/dump" && tar -tf "$d/dump" > /dev/null && ${restore} "$d/dump"`,
+    directory: `${temporary} && tar -xf - -C "$d" && ${TEST_COMPRESSED_FILES} && ${restore} --jobs=2 "$d"`,
+  }[input.format];
   await runClient(runner, { script, database: staged }, input.bytes);
   return new Map([[staged, database]]);
 }
@@ -107,6 +112,6 @@ async function requireTemporarySpace(runner: ClientRunner, bytes: number): Promi
   const free = Number(await runClient(runner, { script, database: 'template1' }, [])) * 1024;
   if (free >= bytes + MANAGER_RESERVE_BYTES) return;
   throw createInputError(
-    'the manager has too little disk space for a copy of the directory; pipe the output of pg_restore -f - into pgswarm load, with - as the file name',
+    'the manager has too little disk space for a copy of the dump; pipe the output of pg_restore -f - into pgswarm load, with - as the file name',
   );
 }
