@@ -71,7 +71,7 @@ async function takeMatchingSnapshots(
 ): Promise<boolean> {
   const { locker, reader, target } = sessions;
   try {
-    // The source releases the lock by itself if this process hangs.
+    // The source releases the lock automatically if this process hangs.
     await locker.query(`begin; set local lock_timeout = ${lockTimeoutMs};
       set local idle_in_transaction_session_timeout = '5s'; lock table only ${name} in share mode`);
   } catch (error) {
