@@ -3,7 +3,6 @@
  * appropriate servers.
  */
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { deriveEndpointLogin } from '../adapters/keys';
 import { generateKeyAndCertificate, type TlsFiles } from '../adapters/tls/certificates';
 import { loadCustomCertificate } from '../adapters/tls/custom-certificate';
@@ -15,43 +14,45 @@ import { startHangWatchdog } from './hang-watchdog';
 import { Pooler } from './pooler';
 import { TransparentProxy } from './proxy';
 import { Router } from './router';
+import { superviseProgram, type RunningProgram } from './supervisor';
 
 /**
  * The certificate renewal interval. It is much shorter than the one-year validity period because
  * Node's timers cannot exceed about 24 days.
  */
 const RENEW_EVERY_MS = 20 * 24 * 60 * 60_000;
-/** The time allowed for sending the last status before the process exits. */
-const LAST_STATUS_MS = 200;
 
-/** Runs until SIGTERM, SIGINT or the exit of PgBouncer or HAProxy. Returns the process exit code. */
+/** Runs until SIGTERM or SIGINT, or until the program keeps crashing. Returns the exit code. */
 export async function runEndpoint(variables: NodeJS.ProcessEnv): Promise<number> {
   const environment = parseEndpointEnvironment(variables);
-  const { cluster, kind, directory, port, proxyClients } = environment;
+  const { cluster, kind } = environment;
   const log = createLog({ component: 'endpoint', cluster, kind, node: environment.names[1] ?? '' });
   const key = await readEndpointKey(environment);
+  const shutdown = new AbortController();
+  const end = (signal: NodeJS.Signals): void => {
+    log.info('Received a shutdown signal', { signal });
+    shutdown.abort();
+  };
+  process.on('SIGTERM', end).on('SIGINT', end);
+  startHangWatchdog(log);
+  const start = async (): Promise<RunningProgram> => await startProgram(environment, key, log);
+  return await superviseProgram({ start, shutdown: shutdown.signal, log });
+}
+
+async function startProgram(
+  environment: EndpointEnvironment,
+  key: Buffer,
+  log: Log,
+): Promise<RunningProgram> {
+  const { directory, port, proxyClients } = environment;
   const onDrained = (): void => router.notifyServers();
   const program =
     proxyClients === null
       ? await startPooler(environment, { key, log, onDrained })
       : await TransparentProxy.begin({ directory, port, maxClients: proxyClients, log, onDrained });
   const router = new Router(environment, { key, program, log });
-  startHangWatchdog(log);
   log.info('Endpoint started', { port });
-  const shutdown = new AbortController();
-  const end = (signal: NodeJS.Signals): void => {
-    log.info('Received a shutdown signal', { signal });
-    shutdown.abort();
-    router.announceStop('it is restarting');
-    void program.end();
-  };
-  process.on('SIGTERM', end).on('SIGINT', end);
-  const exit = `${program.name} ${await program.exited}`;
-  log.log(shutdown.signal.aborted ? 'info' : 'error', exit);
-  router.announceStop(exit);
-  await sleep(LAST_STATUS_MS);
-  router.close();
-  return shutdown.signal.aborted ? 0 : 1;
+  return { program, router };
 }
 
 /** Starts PgBouncer, and renews its certificate for as long as it runs. */

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Client } from 'pg';
+import { eventually } from '../support/eventually';
 import { type PlainClient } from '../support/plain-client';
 import { describeInTurn } from '../support/turns';
 import { Deployment } from './deployment';
@@ -127,6 +128,20 @@ describeInTurn(2, 'the endpoint of a pair', function () {
       await Promise.all(clients.map(async (each) => await each.end()));
       await declare('pg1');
     }
+  });
+
+  it('restarts a crashed PgBouncer without replacing the container', async () => {
+    const logs = async (): Promise<number> =>
+      (await deployment.logs(ENDPOINT)).split('Routing client connections').length;
+    const [before, routes] = [await deployment.containers(ENDPOINT), await logs()];
+    const crash =
+      'for p in /proc/[0-9]*; do ! grep -qsx pgbouncer $p/comm || kill -SEGV ${p#/proc/}; done';
+    await deployment.inside(ENDPOINT, ['sh', '-c', crash]);
+    await eventually(async () => expect(await logs()).to.be.above(routes));
+    expect(await deployment.logs(ENDPOINT)).to.contain('PgBouncer was terminated by SIGSEGV');
+    await deployment.ready(CLUSTER, 'pg1');
+    expect(await queryOnce(uri, 'select 1 as one')).to.deep.equal([{ one: 1 }]);
+    expect(await deployment.containers(ENDPOINT)).to.deep.equal(before);
   });
 
   it('routes to the new primary after a failover, with at most two errors per client', async () => {
