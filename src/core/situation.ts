@@ -241,7 +241,7 @@ function serviceFields(
   return {
     service: swarm?.services.find(({ name }) => name === service) ?? null,
     task: newest(tasks),
-    taskError: taskErrorOf(tasks),
+    taskError: findTaskError(tasks),
   };
 }
 
@@ -250,7 +250,7 @@ function newest(tasks: readonly ObservedTask[]): ObservedTask | null {
 }
 
 /** Returns the most recent task error, or null if the newest task is running. */
-function taskErrorOf(tasks: readonly ObservedTask[]): string | null {
+export function findTaskError(tasks: readonly ObservedTask[]): string | null {
   const latest = newest(tasks);
   if (latest === null || latest.state === 'running') return null;
   return latest.error ?? newest(tasks.filter(({ error }) => error !== null))?.error ?? null;

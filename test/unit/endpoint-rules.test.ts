@@ -109,6 +109,21 @@ const CASES: readonly {
     because: /^pgswarm-orders-pg1_rw is not running: port is already allocated$/,
   },
   {
+    name: 'an endpoint keeps failing to start',
+    situation: withSwarm(with_, {
+      tasks: tasks.flatMap((task) =>
+        task.service === 'pgswarm-orders-pg1_rw'
+          ? [
+              { ...task, state: 'failed', error: 'port is already allocated' },
+              { ...task, id: 'next', state: 'starting', createdAt: '2099-01-01T00:00:00Z' },
+            ]
+          : task,
+      ),
+    }),
+    rule: 'endpoint-waits',
+    because: /^pgswarm-orders-pg1_rw is not running: port is already allocated$/,
+  },
+  {
     name: 'a node that does not exist',
     situation: withSpec(with_, { endpoint: { ...endpoint, nodes: [{ hostname: 'edge9' }] } }),
     rule: 'endpoint-node-unresolved',
@@ -260,6 +275,13 @@ describe('a change to the endpoints', () => {
   it('leaves the endpoints on the remaining nodes running when nodes is set', () => {
     const steps = stepsUntilSettled(withSpec(with_, { endpoint: onlyFirst }));
     expect(steps).to.have.members(['remove pg2_rw', 'remove pg2_ro']);
+  });
+
+  it('keeps the read-only endpoint on an unlisted node until a listed one serves its port', () => {
+    const endpoints = [{ kind: 'rw', node: 'n1', servers: ['pg1'] }] as const;
+    const moved = withReport(withSpec(with_, { endpoint: onlyFirst }), 'pg1', { endpoints });
+    const removed = decide(moved).steps.map((step) => ('name' in step ? step.name : step.kind));
+    expect(removed).to.deep.equal(['pgswarm-orders-pg2_rw']);
   });
 
   it('leaves them running when nodes is removed', () => {

@@ -1,9 +1,10 @@
 /** Rules that manage endpoints, which give clients a stable address for the current primary. */
 import { hasStaleServerList } from '../endpoint/discovery';
 import { listEndpointStatuses } from '../endpoint/health';
+import { type EndpointKind } from '../endpoint/route';
 import { type ObservedService, type ObservedTask } from '../observation';
 import { MIN_PROTOCOL_FOR_ENDPOINTS, MIN_PROTOCOL_FOR_PROXY } from '../protocol';
-import { type ServerView, type ClusterView } from '../situation';
+import { findTaskError, type ServerView, type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
 import { diffServiceSpec } from '../swarm/diff';
 import { resolveNode } from '../swarm/nodes';
@@ -138,30 +139,38 @@ const taskOf = ({ swarm }: ClusterView, { name }: DesiredService): ObservedTask 
 
 const isRunning = (task: ObservedTask | undefined): boolean => task?.state === 'running';
 
+const kindOf = (service: string): EndpointKind => (service.endsWith('_ro') ? 'ro' : 'rw');
+
 /**
- * Whether an endpoint that is no longer wanted must keep running, because none of the wanted ones
- * serves clients yet. It is not kept if a wanted endpoint needs its node's port.
+ * Whether an endpoint that is no longer wanted must keep running, because no wanted endpoint of its
+ * kind serves clients yet. It is not kept if a wanted endpoint needs its node's port.
  */
 export function isAwaitingReplacement(service: string, view: ClusterView): boolean {
-  const wanted = endpointsOf(view)?.services ?? [];
+  const wanted = (endpointsOf(view)?.services ?? []).filter(
+    ({ name }) => kindOf(name) === kindOf(service),
+  );
   const task = view.swarm?.tasks.find((each) => each.service === service && isRunning(each));
   if (task === undefined || wanted.length === 0) return false;
   if (wanted.some((each) => isPinnedToNode(each, task.nodeId ?? ''))) return false;
   const isRouting = listEndpointStatuses(view)?.some(
-    ({ kind, servers, problem }) => kind === 'rw' && servers.length > 0 && problem === undefined,
+    ({ kind, servers, problem }) =>
+      kind === kindOf(service) && servers.length > 0 && problem === undefined,
   );
   return !(isRouting ?? wanted.some((each) => isRunning(taskOf(view, each))));
 }
 
 interface StoppedEndpoint {
   readonly service: DesiredService;
-  readonly task: ObservedTask | undefined;
+  readonly error: string | null;
 }
 
 function findStoppedEndpoints(view: ClusterView): readonly StoppedEndpoint[] | null {
   const found = (endpointsOf(view)?.services ?? [])
-    .map((service) => ({ service, task: taskOf(view, service) }))
-    .filter(({ task }) => !isRunning(task));
+    .filter((service) => !isRunning(taskOf(view, service)))
+    .map((service) => {
+      const tasks = view.swarm?.tasks.filter((task) => task.service === service.name) ?? [];
+      return { service, error: findTaskError(tasks) };
+    });
   return view.swarm === null || found.length === 0 ? null : found;
 }
 
@@ -260,8 +269,8 @@ export const endpointRules: readonly Rule[] = [
     because: (found) =>
       found
         .map(
-          ({ service, task }) =>
-            `${service.name} is not running: ${task?.error ?? 'the container is starting'}`,
+          ({ service, error }) =>
+            `${service.name} is not running: ${error ?? 'the container is starting'}`,
         )
         .join('; '),
     condition: notReady('EndpointDown'),
