@@ -31,8 +31,13 @@ describe("an endpoint's connection budget", () => {
     expect(simulate(42, [[100]]).at(-1)).to.deep.equal([42]);
   });
 
+  it('is not filled by one database if there are others', () => {
+    expect(simulate(42, [[100, 0, 0]]).at(-1)).to.deep.equal([37, 0, 0]);
+    expect(simulate(42, [[100, 1]]).at(-1)).to.deep.equal([37, 1]);
+  });
+
   it('keeps one connection for each unused database', () => {
-    expect(simulate(42, [[100, 0, 0]]).at(-1)).to.deep.equal([40, 0, 0]);
+    expect(simulate(42, [[100, 100, 0, 0]]).at(-1)).to.deep.equal([20, 20, 0, 0]);
   });
 
   it('meets small demands in full, and splits the rest evenly', () => {
@@ -68,7 +73,8 @@ describe("an endpoint's connection budget", () => {
           expect(Math.max(...steps.map(total))).to.be.at.most(budget);
           const last = phases.at(-1)!;
           const unused = last.filter((demand) => demand === 0).length;
-          expect(total(steps.at(-1)!)).to.equal(Math.min(total(last), budget - unused));
+          const servable = last.map((each) => Math.min(each, budget - Math.floor(budget / 8)));
+          expect(total(steps.at(-1)!)).to.equal(Math.min(total(servable), budget - unused));
         },
       ),
       { seed: 32, numRuns: 500 },

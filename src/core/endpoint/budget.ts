@@ -23,8 +23,8 @@ export interface BudgetInputs {
 
 /** The limit of a database without an entry. PgBouncer treats 0 as unlimited. */
 export const MIN_DATABASE_LIMIT = 1;
-/** The largest part of the budget that is kept for the first connections to unused databases. */
-const MAX_HEADROOM_SHARE = 1 / 8;
+/** The part of the budget that one database must leave to the others. */
+const HEADROOM_SHARE = 1 / 8;
 const UNUSED: DatabaseUsage = { open: 0, demand: 0 };
 
 /**
@@ -33,15 +33,18 @@ const UNUSED: DatabaseUsage = { open: 0, demand: 0 };
  * fresh measurement in between, and the sum never exceeds the budget during the move.
  */
 export function rebalance(current: DatabaseLimits, inputs: BudgetInputs): DatabaseLimits {
-  const { budget, databaseCount, caps, usage } = inputs;
+  const { budget, databaseCount, usage } = inputs;
   const limitOf = (name: string): number => current.get(name) ?? MIN_DATABASE_LIMIT;
   const usageOf = (name: string): DatabaseUsage => usage.get(name) ?? UNUSED;
   const isActive = (name: string): boolean => usageOf(name).open + usageOf(name).demand > 0;
   const names = [...new Set([...current.keys(), ...usage.keys()])];
   const active = names.filter(isActive);
   const unused = Math.max(databaseCount, names.length) - Math.max(active.length, 1);
-  const available = budget - Math.min(Math.max(unused, 0), Math.floor(budget * MAX_HEADROOM_SHARE));
-  const shares = divide(available, active, inputs);
+  const headroom = Math.floor(budget * HEADROOM_SHARE);
+  const available = budget - Math.min(Math.max(unused, 0), headroom);
+  const most = Math.max(databaseCount, names.length) > 1 ? budget - headroom : Infinity;
+  const caps = new Map(names.map((name) => [name, Math.min(inputs.caps.get(name) ?? most, most)]));
+  const shares = divide(available, active, { ...inputs, caps });
   const targetOf = (name: string): number => shares.get(name) ?? MIN_DATABASE_LIMIT;
   const holders = names.filter((name) => isActive(name) || limitOf(name) > MIN_DATABASE_LIMIT);
   const isStarved = (name: string): boolean =>
