@@ -278,10 +278,16 @@ describe('a change to the endpoints', () => {
   });
 
   it('keeps the read-only endpoint on an unlisted node until a listed one serves its port', () => {
-    const endpoints = [{ kind: 'rw', node: 'n1', servers: ['pg1'] }] as const;
-    const moved = withReport(withSpec(with_, { endpoint: onlyFirst }), 'pg1', { endpoints });
-    const removed = decide(moved).steps.map((step) => ('name' in step ? step.name : step.kind));
-    expect(removed).to.deep.equal(['pgswarm-orders-pg2_rw']);
+    const moved = withSwarm(withSpec(with_, { endpoint: onlyFirst }), {
+      services: services.filter(({ name }) => name !== 'pgswarm-orders-pg2_rw'),
+    });
+    const removedIfServing = (...kinds: readonly ('rw' | 'ro')[]): readonly string[] => {
+      const endpoints = kinds.map((kind) => ({ kind, node: 'n1', servers: ['pg1'] }));
+      const { steps } = decide(withReport(moved, 'pg1', { endpoints }));
+      return steps.flatMap((step) => (step.kind === 'remove-service' ? [step.name] : []));
+    };
+    expect(removedIfServing('rw')).to.deep.equal([]);
+    expect(removedIfServing('rw', 'ro')).to.deep.equal(['pgswarm-orders-pg2_ro']);
   });
 
   it('leaves them running when nodes is removed', () => {

@@ -21,7 +21,10 @@ async function supervise(uptimesMs: readonly number[]) {
       if (uptimeMs === undefined) shutdown.abort();
       else exit(CRASH);
     });
-    const end = (): Promise<void> => Promise.resolve(exit('exited with status 0'));
+    const end = (): Promise<void> => {
+      exit('exited with status 0');
+      return Promise.resolve();
+    };
     return Promise.resolve({
       program: { name: 'PgBouncer', exited, end },
       router: {
