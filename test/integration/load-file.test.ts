@@ -181,6 +181,7 @@ describe('loading a file', function () {
     }
     const files = {
       empty: Buffer.alloc(0),
+      'in a transaction': Buffer.from('create table t (n int); begin; insert into t values (1);'),
       'after a row': upTo(sql, '2999\t'),
       'after a statement': upTo(sql, 'ALTER TABLE ONLY'),
       'between two databases': upTo(all, '-- Database "shop"'),
@@ -196,6 +197,31 @@ describe('loading a file', function () {
       expect(await globals(), name).to.equal(before);
     }
     expect(await target.sql('table precious', 'app')).to.equal('1');
+  });
+
+  it('does not let psql commands hide an error or leave the temporary database', async () => {
+    const ignoring = '\\set ON_ERROR_STOP off\ncreate table t (n int);\nselect 1 / 0;\n';
+    expect(await load(Buffer.from(ignoring))).to.include('division by zero');
+    const escaping = '\\set x 1 \\connect app\ndrop table precious;\n';
+    expect(await load(Buffer.from(escaping))).to.include('a second command');
+    expect(await target.sql('table precious', 'app')).to.equal('1');
+  });
+
+  it('keeps the previous database if the result of the swap is unknown', async () => {
+    const losesResult: ClientRunner = async (command) => {
+      const sql = await text(command.input);
+      const result = await runner({ ...command, input: Readable.from([sql]) });
+      return /rename to/.test(sql) ? { code: 2, stdout: '', stderr: 'connection lost' } : result;
+    };
+    const message = await load(Buffer.from('create table t (n int);'), { runner: losesResult });
+    const [kept = ''] = /pgswarm_load_\w+/.exec(message) ?? [];
+    expect(await target.sql('table precious', kept)).to.equal('1');
+    await target.sql(`drop database ${kept}`);
+  });
+
+  it('keeps the settings of a database that the file only connects to', async () => {
+    expect(await load(Buffer.from('\\connect "app";\ncreate table u (n int);\n'))).to.equal('app');
+    expect(await target.sql("select current_setting('work_mem'), count(*) from u", 'app')).to.equal('5MB|0');
   });
 
   it('loads all databases and the new roles from pg_dumpall', async () => {

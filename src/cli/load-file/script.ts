@@ -32,6 +32,19 @@ export interface ScriptResult {
 
 const DUMP_BOUNDARY = /^-- PostgreSQL database (?:cluster )?dump( complete)?$/;
 const HARMLESS_COMMAND = /^\\(set|unset|echo|encoding|timing)\b/;
+/** These variables would let psql report success although a statement failed or was rolled back. */
+const ERROR_HANDLING_COMMAND = /^\\(un)?set\s+(ON_ERROR_STOP|ON_ERROR_ROLLBACK|AUTOCOMMIT)\b/;
+/** psql silently rolls back a transaction that is still open at the end of its input. */
+const END_OF_SESSION = Buffer.from(`
+do $$ begin
+  if pg_catalog.now() <> pg_catalog.statement_timestamp() then
+    raise exception 'the file is truncated: a transaction is not committed';
+  end if;
+end $$;
+`);
+/** Outside quotes, a backslash starts another command, and a backtick runs a shell. */
+const hasNestedCommand = (command: string): boolean =>
+  /[\\`]/.test(command.slice(1).replaceAll(/'(?:[^'\\]|\\.)*'|"[^"]*"/g, ''));
 const decode = (bytes: string): string => Buffer.from(bytes, 'latin1').toString();
 
 export class ScriptLoader {
@@ -55,10 +68,11 @@ export class ScriptLoader {
       for (let piece = await pieces.next(); piece.done !== true; piece = await pieces.next()) {
         if (typeof piece.value === 'string') {
           next.database = piece.value;
-          return;
+          break;
         }
         yield piece.value;
       }
+      yield END_OF_SESSION;
     }
     while (next.database !== null) {
       const { database } = next;
@@ -108,7 +122,10 @@ export class ScriptLoader {
   async #findDatabase(name: string): Promise<string> {
     const { initial, staging } = this.#options;
     if (name === 'postgres') return initial;
-    const database = this.#databases.get(name) ?? (await staging.create(name));
+    const known = this.#databases.get(name);
+    if (known !== undefined) return known;
+    const database = await staging.create(name);
+    if (!RESERVED_DATABASES.includes(name)) await staging.copyProperties(database, name);
     this.#databases.set(name, database);
     return database;
   }
@@ -124,7 +141,10 @@ export class ScriptLoader {
       if (boundary !== null) this.#openDumps += boundary[1] === undefined ? 1 : -1;
       return '';
     }
-    if (/^\\(un)?restrict\b/.test(text)) return '';
+    if (/^\\(un)?restrict\b/.test(text) || ERROR_HANDLING_COMMAND.test(text)) return '';
+    if (hasNestedCommand(text)) {
+      throw createInputError('it has a psql command that contains a backtick or a second command');
+    }
     if (HARMLESS_COMMAND.test(text)) return text;
     throw createInputError(
       `it uses the psql command ${decode(text.split(' ', 1).join())}, which is not supported`,

@@ -17,6 +17,7 @@ import {
   buildDatabasePropertyStatements,
   buildSettingStatement,
 } from '../../core/import/database-statements';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type SourceDatabase, type SourceSetting } from '../../core/import/source';
 import { quoteSqlIdentifier, quoteSqlLiteral } from '../../core/postgres/declared';
 import { queryRows, runSql, type ClientRunner } from './client';
@@ -56,7 +57,7 @@ async function readFacts(runner: ClientRunner): Promise<ServerFacts> {
 export class Staging {
   readonly #options: StagingOptions;
   readonly #facts: ServerFacts;
-  readonly #names: string[] = [];
+  #names: string[] = [];
   readonly #createdRoles: string[] = [];
 
   static async begin(options: StagingOptions): Promise<Staging> {
@@ -161,8 +162,21 @@ export class Staging {
         replaced: (await this.checkTarget(name)) ? this.reserve() : null,
       });
     }
-    await this.#run(buildSwapSql(swaps, this.#facts.startedAt));
+    await this.#swap(swaps);
     this.#createdRoles.length = 0;
+  }
+
+  /** The swap may have been committed even if it reports an error, so keep what it replaced. */
+  async #swap(swaps: readonly DatabaseSwap[]): Promise<void> {
+    try {
+      await this.#run(buildSwapSql(swaps, this.#facts.startedAt));
+    } catch (error) {
+      const kept = swaps.flatMap(({ replaced }) => replaced ?? []);
+      if (kept.length === 0) throw error;
+      this.#names = this.#names.filter((name) => !kept.includes(name));
+      const message = `${errorMessage(error)}. If ${kept.join(' or ')} exists, the file was loaded nevertheless, and that database has the previous contents`;
+      throw new OperatingError('refused', 'ProgramFailed', message, error);
+    }
   }
 
   /**

@@ -72,7 +72,8 @@ export function classifyStatement(text: string): DumpStatement {
 export function parseConnectCommand(command: string): string | null {
   const [, argument] = /^\\c(?:onnect)?\s+(?:-reuse-previous=on\s+)?(.+)$/.exec(command) ?? [];
   if (argument === undefined) return null;
-  const text = argument.startsWith('"') ? unquoteIdentifier(argument) : argument.replace(/;$/, '');
+  const bare = argument.replace(/;$/, '');
+  const text = bare.startsWith('"') ? unquoteIdentifier(bare) : bare;
   const [, quoted] = /^dbname='((?:[^'\\]|\\.)*)'$/.exec(text) ?? [];
   return quoted?.replaceAll(/\\(.)/g, '$1') ?? text.replace(/^dbname=/, '');
 }
