@@ -195,6 +195,19 @@ describe('a followed import', function () {
     expect(message).to.include('was dropped or invalidated');
   });
 
+  it('reopens a closed source on cancellation, even if its slots have been lost', async () => {
+    await copyAndFollow();
+    expect(await cutOver()).to.include({ state: 'drained' });
+    await server.instance.die();
+    await eventually(async () => {
+      await source.sql('select pg_drop_replication_slot(slot_name) from pg_replication_slots');
+    });
+    server.leader.forget(server.name);
+    await server.instance.start();
+    await server.order({ kind: 'cancel' }, ['complete']);
+    expect(await isSourceOpen()).to.equal('true true');
+  });
+
   it('removes its slots when it is stopped during the copy, and recovers from a kill', async () => {
     const blocker = await source.connect('shop');
     const blockCopy = async (): Promise<void> => {

@@ -121,6 +121,7 @@ describe("an import's rules", () => {
   const abandoned: Readonly<Record<string, ClusterSnapshot>> = {
     fails: answer(cuttingOver, { state: 'failed' }),
     'loses its instance manager': withReport(drained, 'pg1', { bootId: 'another' }),
+    'has its primary fenced': withState(drained, { fenced: ['pg1'] }),
     'outlasts its term': withState(drained, { term: drained.state!.term + 1 }),
   };
   for (const [name, situation] of Object.entries(abandoned)) {

@@ -117,6 +117,10 @@ export const findReplicationObstacles = (
     database.largeObjects > 0,
     `database ${database.name} has large objects, which cannot be followed`,
   ),
+  ...when(
+    database.publishesAllTables,
+    `database ${database.name} has a publication FOR ALL TABLES, whose subscribers would fail on the table that following adds`,
+  ),
   ...tablesWhere(
     database,
     ({ isOwned }) => !isOwned,

@@ -91,6 +91,7 @@ export interface SourceContents {
   readonly isEmpty: boolean;
   readonly extensions: readonly string[];
   readonly largeObjects: number;
+  readonly publishesAllTables: boolean;
   readonly subscriptions: readonly string[];
   readonly usesTablespaces: boolean;
 }

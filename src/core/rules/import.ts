@@ -70,6 +70,7 @@ function findInterruption(
   { state, primary }: ClusterView,
 ): string | null {
   if (state.term !== term || state.change !== null) return 'the primary is being changed';
+  if (state.fenced.includes(server)) return `${server} was fenced`;
   const isSameBoot = (primary?.report?.bootId ?? bootId) === bootId;
   return isSameBoot ? null : `the instance manager of ${server} restarted`;
 }

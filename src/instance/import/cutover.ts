@@ -2,6 +2,7 @@
  * Runs a cutover on the primary. The slow steps come first, while the source still serves clients.
  * See `core/import/task.ts` for the commit point.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { awaitWithTimeout } from '../../adapters/timeout';
 import {
   listChanges,
@@ -45,6 +46,10 @@ export interface ConnectedDatabase extends CopiedDatabase {
 }
 
 const SEQUENCES_PER_QUERY = 500;
+const STANDBY_POLL_MS = 2;
+const LAGGING_STANDBYS_SQL = `
+select from pg_stat_replication join pg_replication_slots on active_pid = pid
+ where slot_type = 'physical' and state in ('catchup', 'streaming') and flush_lsn < $1::pg_lsn`;
 export const RESTART_HINT =
   'Cancel the import, delete the cluster with its volumes, and import again';
 
@@ -140,6 +145,7 @@ export async function closeAndDrain(
   const run = async (): Promise<void> => {
     await closeSource(control, databases, pids);
     await Promise.all(databases.map(drain));
+    if (databases[0] !== undefined) await waitForStandbys(databases[0].target);
   };
   await awaitWithTimeout(timeoutMs, run(), () => {
     const message = `the remaining changes were not applied and committed within ${timeoutMs / 1000} s`;
@@ -147,9 +153,16 @@ export async function closeAndDrain(
   });
 }
 
+/** The source will not send its last changes again, so even asynchronous standbys must have them. */
+async function waitForStandbys(target: SqlSession): Promise<void> {
+  const { lsn } = await target.one<{ lsn: string }>('select pg_current_wal_flush_lsn()::text as lsn');
+  while ((await target.query(LAGGING_STANDBYS_SQL, [lsn])).length > 0) await sleep(STANDBY_POLL_MS);
+}
+
 async function drain(database: ConnectedDatabase): Promise<void> {
   const { source, target, name } = database;
   assertUnchanged(database, await readFingerprint(source));
+  assertUnchanged(database, await readExtensionFingerprint(source));
   await waitUntilApplied(database, Infinity);
   const sequences = await source.query<{ name: string }>(SEQUENCES_SQL);
   for (let from = 0; from < sequences.length; from += SEQUENCES_PER_QUERY) {

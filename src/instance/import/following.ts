@@ -59,7 +59,7 @@ export async function checkFollowing(
     const subscription = await readSubscription(target, name);
     const slot = slots[index];
     if (slot === undefined || slot.isLost || subscription?.hasSlot !== true) {
-      const message = `the source no longer has the changes to database ${database}, because its slot ${name} was dropped or invalidated. ${RESTART_HINT}`;
+      const message = `the source no longer has the changes to database ${database}, because its slot ${name} was dropped or invalidated. ${isOpen ? '' : 'The source stays closed until the import is cancelled. '}${RESTART_HINT}`;
       return { state: 'failed', message, ...open };
     }
     if (!subscription.isEnabled) await target.query(`alter subscription ${name} enable`);
@@ -118,7 +118,7 @@ export async function cancelFollowing(context: SourceContext): Promise<void> {
   const { sessions, address, followed } = context;
   await detachSubscriptions(context);
   const control = await openControlSession(context);
-  await reopenSource(control, followed.databases);
+  await reopenSource(control, followed.databases, true);
   await dropSlots(control, context);
   for (const { database, name } of followed.databases) {
     const found = await control.query('select from pg_database where datname = $1', [database]);

@@ -85,15 +85,16 @@ async function assertNoPreparedTransactions(
 
 /**
  * Allows connections again, and returns whether all databases now accept them. A successful cutover
- * drops the slots, so nothing is reopened if a slot is missing.
+ * drops the slots, so nothing is reopened if a slot is missing, unless the import is cancelled.
  */
 export async function reopenSource(
   control: SqlSession,
   databases: readonly FollowedDatabase[],
+  isCancelled = false,
 ): Promise<boolean> {
   await lockFence(control, databases);
   if (await isSourceOpen(control, databases)) return true;
-  for (const { name } of databases) {
+  for (const { name } of isCancelled ? [] : databases) {
     if ((await readSlot(control, name)) === undefined) return false;
   }
   await allowConnections(control, databases, true);

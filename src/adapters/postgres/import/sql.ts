@@ -77,6 +77,7 @@ select pg_database_size(current_database()) as bytes,
          and not exists (select from pg_largeobject_metadata) as "isEmpty",
        (select coalesce(json_agg(extname order by extname), '[]') from pg_extension) as extensions,
        (select count(*) from pg_largeobject_metadata) as "largeObjects",
+       exists (select from pg_publication where puballtables) as "publishesAllTables",
        (select coalesce(json_agg(subname), '[]') from pg_subscription
          where subdbid = (select oid from pg_database where datname = current_database())) as subscriptions,
        exists (select from pg_class where reltablespace <> 0 and relnamespace in ${USER_SCHEMAS})
