@@ -39,6 +39,8 @@ import { LedgerKeeper } from './rollback/ledger-keeper';
 const ESCALATION_MS = 5000;
 const IMMEDIATE_MS = 3000;
 const FAST_MIN_MS = 1000;
+/** How long a stopped primary delays its exit so that a new operator leader can learn its LSN. */
+const ROLE_CHANGE_WAIT_MS = 5000;
 /**
  * A report interval below this threshold means that a role change is waiting for this server.
  * PostgreSQL is then polled more frequently.
@@ -97,6 +99,7 @@ export class Instance {
    */
   #isAccepting = false;
   #isReconcileDue = false;
+  #onAssignment: () => void = () => undefined;
 
   constructor(options: InstanceOptions) {
     this.#options = options;
@@ -147,12 +150,39 @@ export class Instance {
     this.#lifecycle.start();
     const beating = this.#heartbeats.run();
     await waitFor(this.#lifecycle, ({ status }) => status === 'done', { timeout: Infinity });
+    await this.#awaitRoleChange();
     this.#heartbeats.stop();
     await beating;
     // Send a final best-effort report with the stopped state and the end of WAL.
     await this.#heartbeats.sendHeartbeat();
     this.#lease.close();
     this.#options.control.close();
+  }
+
+  /**
+   * Keeps reporting while a role change depends on this server's shutdown. Draining a node can stop
+   * the operator leader together with the primary. Without the report, the next leader would wait
+   * for the lease to expire and then fail over.
+   */
+  async #awaitRoleChange(): Promise<void> {
+    const { task, rollCall, term } = this.#state.values.assignment ?? {};
+    if (task?.kind !== 'stop' || rollCall === null) return;
+    let timer: NodeJS.Timeout | undefined;
+    await new Promise<void>((resolve) => {
+      timer = setTimeout(resolve, Math.min(ROLE_CHANGE_WAIT_MS, Math.max(this.#graceLeftMs, 0)));
+      this.#onAssignment = () => {
+        const latest = this.#state.values.assignment;
+        if (latest?.term !== term || latest?.rollCall !== rollCall) resolve();
+      };
+      this.#heartbeats.sendNow();
+    });
+    clearTimeout(timer);
+  }
+
+  /** The rest of the grace period, excluding the time reserved for escalating a shutdown. */
+  get #graceLeftMs(): number {
+    const elapsedMs = performance.now() - (this.#terminatedAtMs ?? performance.now());
+    return this.#options.stopGraceMs - elapsedMs - ESCALATION_MS;
   }
 
   async #inspect(): Promise<void> {
@@ -258,6 +288,7 @@ export class Instance {
     } finally {
       this.#isAccepting = false;
     }
+    this.#onAssignment();
     if (before !== null && isSameWork(before, assignment)) {
       if (this.#isReconcileDue) this.#reconcile();
       return reportEveryMs;
@@ -469,11 +500,9 @@ export class Instance {
   }
 
   async #shutDown(): Promise<void> {
-    const { stopGraceMs } = this.#options;
     this.#preemptBackgroundWork('the instance manager is shutting down');
     if (this.#handover === null) await this.#checkpointBeforeShutdown();
-    const elapsedMs = performance.now() - (this.#terminatedAtMs ?? performance.now());
-    const totalMs = Math.max(stopGraceMs - elapsedMs - ESCALATION_MS, FAST_MIN_MS);
+    const totalMs = Math.max(this.#graceLeftMs, FAST_MIN_MS);
     await this.#runtime.postgres.stop({
       fast: { ...DEFAULT_SHUTDOWN_TIMEOUTS.fast, totalMs },
       immediateMs: IMMEDIATE_MS,

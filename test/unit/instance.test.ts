@@ -1,10 +1,16 @@
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { type ControlResponse } from '../../src/adapters/control/client';
-import { type Assignment, type PostgresReport, type AssignedTask } from '../../src/core/protocol';
+import {
+  type Assignment,
+  type PostgresReport,
+  type AssignedTask,
+  type Report,
+} from '../../src/core/protocol';
 import { Instance } from '../../src/instance/instance';
 import { type PostgresPort } from '../../src/instance/ports';
 import { settingsWith } from '../integration/support/assignments';
+import { stoppedReport } from '../support/world';
 
 const IDENTITY = { cluster: 'orders', server: 'pg2', bootId: 'b' };
 const SYSTEM = '7000000000000000001';
@@ -81,5 +87,51 @@ describe('an instance', () => {
     expect(leaving).to.have.property('kind', 'leave-upstream');
     expect(leaving?.signal.aborted).to.equal(false);
     expect(others.map(({ kind }) => kind)).to.not.include('leave-upstream');
+  });
+
+  it('reports its shutdown to a new operator leader before it exits in a switchover', async () => {
+    const stopping = { ...LAST_CALL, task: { kind: 'stop', because: 'a switchover' } } as const;
+    const answer = (assignment: Assignment): ControlResponse => ({
+      ...{ assignment, leaseMs: null, positions: {}, archivePauseMs: null, digest: 'x' },
+    });
+    const stopped = stoppedReport('shut down');
+    const received: Report[] = [];
+    let [isStopped, refusalsLeft] = [false, 3];
+    const postgres = {
+      ...{ report: stopped, externalReport: stopped, details: null, hasSeenReload: true },
+      ...{ queryProblem: null, streamProblem: null, mayWrite: false, hasRun: true },
+      inspect: async () => await Promise.resolve(),
+      stop: async () => await Promise.resolve((isStopped = true)),
+    } as unknown as PostgresPort;
+    const instance: Instance = new Instance({
+      ...{ identity: IDENTITY, taskId: null, stopGraceMs: 60_000 },
+      volume: { kind: 'tagged', tag: { systemIdentifier: SYSTEM, volumeId: 'v2' } as never },
+      log: createLogger({ silent: true }),
+      ownAddress: () => null,
+      peers: { prepare: () => undefined, requestPromises: () => new Promise(() => undefined) },
+      control: {
+        sendHeartbeat: async (report) => {
+          await new Promise(setImmediate);
+          if (!isStopped) {
+            setImmediate(() => instance.terminate());
+            return answer(stopping);
+          }
+          if ((refusalsLeft -= 1) >= 0) throw new Error('there is no operator leader');
+          received.push(report);
+          return answer({ ...stopping, leaderEpoch: 2, term: 2, rollCall: null });
+        },
+        watch: () => Promise.reject(new Error('there is no operator leader')),
+        close: () => undefined,
+      },
+      assemble: () => ({
+        postgres,
+        watchdog: { setDeadline() {}, release() {}, isAlive: true, close() {} },
+        others: [],
+        perform: async () => await Promise.resolve(),
+      }),
+    });
+    await instance.run();
+    expect(received[0]?.postgres).to.deep.equal(stopped);
+    expect(received[0]?.obeys).to.include({ task: 'stop', rollCall: '1.1' });
   });
 });
