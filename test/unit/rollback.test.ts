@@ -21,8 +21,9 @@ import {
   getRecordTermHistory,
   type RecordTermHistory,
 } from '../../src/core/rollback/lineage';
+import { findServerWithNewestData } from '../../src/core/rollback/evidence';
 import { listDataLossRisks, resolveRollback } from '../../src/core/rollback/resolution';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
 import { createInitialClusterState, type ClusterState } from '../../src/core/state';
 import { beginStorageMove, commitStorageMove } from '../../src/core/transitions/storage';
 import { TimelineHistoryCache } from '../../src/instance/archive/histories';
@@ -120,6 +121,28 @@ describe('a rolled-back record', () => {
     const [finding] = decide(held()).findings;
     expect(finding?.condition).to.deep.equal({ type: 'Ready', reason: 'StaleRecord' });
     expect(finding?.because).to.contain('The newest data is on pg2');
+  });
+
+  it('names a promoted server that crashed before it stored its term', () => {
+    const servers = [
+      ...running().record.spec.servers,
+      { name: 'pg3', node: { hostname: 'n3' }, port: 5432 },
+    ];
+    const trio = running({ servers });
+    const old = { lineage: getRecordTermHistory(trio.state!), written: [] };
+    const next = { lineage: getRecordTermHistory({ ...trio.state!, term: 2 }), written: [] };
+    const both = stopped(stopped(trio, 'pg1', old), 'pg3', old);
+    const all = withReport(stopped(both, 'pg2', next), 'pg2', {
+      postgres: { ...stoppedReport('shut down in recovery'), standbySignal: true } as never,
+    });
+    const view = (timeline: number): ClusterView => {
+      const crashed = stoppedReport('in production') as { control: object };
+      const postgres = { ...crashed, control: { ...crashed.control, timeline } } as never;
+      const situation = withReport(all, 'pg3', { postgres });
+      return buildClusterView(situation, situation.state!);
+    };
+    expect(findServerWithNewestData(view(2))?.name).to.equal('pg3');
+    expect(findServerWithNewestData(view(1))?.name).to.equal('pg2');
   });
 
   it('stops a running server of an earlier release in a term that it accepts', () => {
@@ -325,6 +348,23 @@ describe("an instance manager's ledger", () => {
     expect(keeper.report().ledger?.lineage).to.deep.equal(lineage('ab'));
     keeper.accept(response, stoppedReport('shut down'), true);
     expect(keeper.report().ledger?.lineage).to.deep.equal(assignment.lineage);
+  });
+
+  it('stores a new term that arrives during a write, without another heartbeat', async () => {
+    const written: VolumeLedger[] = [];
+    const keeper = new LedgerKeeper({
+      storage: { initial: null, write: (ledger) => Promise.resolve(void written.push(ledger)) },
+      bootId: 'a',
+      log: createLogger({ silent: true }),
+      onChange: () => undefined,
+    });
+    const response = responseFor('pg2');
+    for (const ids of ['a', 'ab']) {
+      const assignment = { ...response.assignment, lineage: lineage(ids) };
+      keeper.accept({ ...response, assignment }, stoppedReport('shut down'), true);
+    }
+    await new Promise(setImmediate);
+    expect(written.map((each) => each.lineage)).to.deep.equal([lineage('a'), lineage('ab')]);
   });
 
   it("waits for the standbys' marks only before the primary's first start", () => {

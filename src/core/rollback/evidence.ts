@@ -74,6 +74,19 @@ export const hasClusterData = (server: ServerView, { state }: ClusterView): bool
   getServerVolumeTag(server)?.systemIdentifier === state.systemIdentifier;
 
 /**
+ * Whether a server was promoted to a timeline that the state record lacks. Its ledger may not show
+ * the promotion, because the ledger is written in the background and a crash can prevent the write.
+ */
+function hasUnrecordedPromotion(server: ServerView, { state, primary }: ClusterView): boolean {
+  const position = getDataPosition(server);
+  return (
+    server !== primary &&
+    position?.wasPrimary === true &&
+    position.timeline > (state.timeline ?? Infinity)
+  );
+}
+
+/**
  * Returns the reachable server with the most data from before the rollback, or null if there is
  * none. Servers that continued from the rolled-back state are ignored, because their terms,
  * timelines and LSNs may have overtaken the others.
@@ -82,7 +95,7 @@ export function findServerWithNewestData(view: ClusterView): ServerView | null {
   const isWitness = (server: ServerView): boolean =>
     view.state.rollback?.reason === 'PrimaryRolledBack'
       ? server !== view.primary
-      : getRecordFreshness(server, view) === 'stale';
+      : getRecordFreshness(server, view) === 'stale' || hasUnrecordedPromotion(server, view);
   const [first, ...rest] = view.servers.flatMap((server) => {
     const position = getDataPosition(server);
     const isEligible = position !== null && hasClusterData(server, view) && isWitness(server);

@@ -148,7 +148,7 @@ export class LedgerKeeper {
    * deleting the volume's data.
    */
   async forget(): Promise<void> {
-    await this.#writing;
+    while (this.#writing !== null) await this.#writing;
     this.#ledger = null;
     this.#stored = null;
   }
@@ -185,8 +185,8 @@ export class LedgerKeeper {
   }
 
   /**
-   * Writes the ledger in the background. A skipped or failed write is retried after a later
-   * heartbeat response.
+   * Writes the ledger in the background, one write at a time. A failed write is retried after a
+   * later heartbeat response.
    */
   #store(ledger: VolumeLedger): void {
     const { storage, log } = this.#ports;
@@ -202,7 +202,10 @@ export class LedgerKeeper {
           error: errorMessage(error),
         });
       })
-      .finally(() => (this.#writing = null));
+      .finally(() => {
+        this.#writing = null;
+        if (this.#ledger !== null && this.#ledger !== ledger) this.#store(this.#ledger);
+      });
   }
 
   #block(actions: ActionKinds): void {
