@@ -111,11 +111,12 @@ cat .build/logs/simulation
 took 'the rest of the simulation'
 
 # Concurrent Swarms compete for CPU time, which can make a cluster unavailable. Retry each failed
-# file once with no other lab running. If the retry passes, the run succeeds and the summary lists
-# the file as flaky.
+# file once with no other lab running. The lab is recreated first, because a failed test may have
+# damaged it. If the retry passes, the run succeeds and the summary lists the file as flaky.
 if [ -e .build/logs/failed ]; then
   mkdir -p .build/unsteady
-  for lab in "${labs[@]:1}"; do npm run --silent lab -- down --name "$lab"; done
+  for lab in "${labs[@]}"; do npm run --silent lab -- down --name "$lab"; done
+  npm run --silent lab -- up --name "${labs[0]}" --image existing >> .build/logs/labs 2>&1
   while read -r file <&3; do
     name=$(basename "$file" .test.ts)
     [ ! -d ".build/e2e/$name" ] || cp -r ".build/e2e/$name" ".build/unsteady/$name.logs"

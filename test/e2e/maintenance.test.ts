@@ -150,14 +150,15 @@ describeInTurn(3, 'maintenance of three servers', function () {
 
   it('moves the primary off a drained node and does not fail back automatically', async () => {
     await deployment.docker(['node', 'update', '--availability', 'drain', 'n1']);
-    const { primary, lastChange, conditions } = await deployment.until(
-      CLUSTER,
-      'another primary',
-      ({ primary: now, phase }) => now !== 'pg1' && phase === 'Degraded',
-    );
+    const { primary, lastChange, conditions } = await deployment
+      .until(
+        CLUSTER,
+        'another primary',
+        ({ primary: now, phase }) => now !== 'pg1' && phase === 'Degraded',
+      )
+      .finally(() => deployment.docker(['node', 'update', '--availability', 'active', 'n1']));
     expect(lastChange).to.include({ kind: 'switchover', from: 'pg1', lostBytes: 0 });
     expect(conditions.map(({ reason }) => reason)).to.include('PrimaryDiverged');
-    await deployment.docker(['node', 'update', '--availability', 'active', 'n1']);
     await deployment.until(CLUSTER, 'pg1 streaming again', ({ servers }) =>
       servers.some(({ name, state }) => name === 'pg1' && state === 'streaming'),
     );
