@@ -147,13 +147,16 @@ describe('an import', function () {
     expect(await server.copy(source.uri('shop'), { locale: 'xx_XX' })).to.match(
       /database shop cannot be created \(invalid .*"xx_XX"/,
     );
-    await source.sql('create publication everything for all tables', 'shop');
+    await source.sql(
+      'begin read write; create publication everything for all tables; commit',
+      'shop',
+    );
     expect(await server.copy(source.uri('shop'), { follow: true }))
       .to.include('database shop has large objects')
       .and.include('has a publication FOR ALL TABLES')
       .and.include('unlogged tables cannot be followed (public.cache)')
       .and.match(/without a primary key \([^)]*public\.child/);
-    await source.sql('drop publication everything', 'shop');
+    await source.sql('begin read write; drop publication everything; commit', 'shop');
     await source.sql('create table private (n int)', ODD);
     expect(await server.copy(source.uri('managed'), selected)).to.include(
       'managed cannot read all rows of public.private',

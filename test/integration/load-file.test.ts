@@ -220,8 +220,11 @@ describe('loading a file', function () {
   });
 
   it('keeps the settings of a database that the file only connects to', async () => {
+    await target.sql("alter database app set work_mem = '5MB'");
     expect(await load(Buffer.from('\\connect "app";\ncreate table u (n int);\n'))).to.equal('app');
-    expect(await target.sql("select current_setting('work_mem'), count(*) from u", 'app')).to.equal('5MB|0');
+    expect(await target.sql("select current_setting('work_mem'), count(*) from u", 'app')).to.equal(
+      '5MB|0',
+    );
   });
 
   it('loads all databases and the new roles from pg_dumpall', async () => {

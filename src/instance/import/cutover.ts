@@ -155,7 +155,9 @@ export async function closeAndDrain(
 
 /** The source will not send its last changes again, so even asynchronous standbys must have them. */
 async function waitForStandbys(target: SqlSession): Promise<void> {
-  const { lsn } = await target.one<{ lsn: string }>('select pg_current_wal_flush_lsn()::text as lsn');
+  const { lsn } = await target.one<{ lsn: string }>(
+    'select pg_current_wal_flush_lsn()::text as lsn',
+  );
   while ((await target.query(LAGGING_STANDBYS_SQL, [lsn])).length > 0) await sleep(STANDBY_POLL_MS);
 }
 
