@@ -200,7 +200,10 @@ describe('a followed import', function () {
     expect(await cutOver()).to.include({ state: 'drained' });
     await server.instance.die();
     await eventually(async () => {
-      await source.sql('select pg_drop_replication_slot(slot_name) from pg_replication_slots');
+      await source.sql(
+        'select pg_drop_replication_slot(slot_name) from pg_replication_slots',
+        'template1',
+      );
     });
     server.leader.forget(server.name);
     await server.instance.start();
