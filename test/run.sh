@@ -63,9 +63,10 @@ suite() { # NAME SPEC...
 }
 export -f suite
 
-suite page 'test/page/*.test.ts' || status=1
+# Two web UI tests have time limits, which they can miss while an image is being built.
 wait $building || { cat .build/logs/labs && exit 1; }
-took 'web UI tests and startup of the first lab'
+suite page 'test/page/*.test.ts' || status=1
+took 'startup of the first lab and web UI tests'
 
 # The simulation is CPU-bound, so run it at the lowest priority. A nice value applies only within a
 # session, so the priority of the autogroup must be lowered too (see sched(7)).
