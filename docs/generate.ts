@@ -40,6 +40,7 @@ const SECTIONS: Readonly<Record<RuleSection, string>> = {
   objects: "These rules reconcile the cluster's Swarm networks, secrets and services.",
   images: 'These rules check that the nodes have a new image before it is rolled out.',
   import: 'These rules open a cluster after an import, and run its cutover.',
+  upgrade: 'These rules rehearse, perform and undo a PostgreSQL major upgrade.',
   bootstrap: 'These rules start the first primary, from empty or existing volumes.',
   configuration: 'These rules roll out settings and images to running servers.',
   maintenance: 'These rules carry out maintenance requests for individual servers.',

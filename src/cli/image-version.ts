@@ -1,11 +1,11 @@
 /** Checks an image's PostgreSQL major version, which must match the data directory. */
-import { postgresVersionFromEnv } from '../core/building/base';
+import { listPostgresVersionsFromEnv } from '../core/building/base';
 import { type Spec } from '../core/spec/spec';
 import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
 
 /**
- * Throws if the image's PostgreSQL major version differs from the cluster's. The check is skipped
+ * Throws if the image lacks the major version of the spec or that of the data. The check is skipped
  * if this Docker daemon does not have the image. In that case, the first server to run the image
  * reports any mismatch, which stops the rollout.
  */
@@ -13,10 +13,15 @@ export async function assertImagePostgresVersion(
   { connect, signal }: CliPorts,
   image: string,
   { cluster, postgres: { version } }: Spec,
+  dataVersion: number = version,
 ): Promise<void> {
   const imageInfo = await connect().images(signal).find(image);
-  const imageVersion = imageInfo === null ? null : postgresVersionFromEnv(imageInfo.environment);
-  if (imageVersion === null || imageVersion === version) return;
-  const text = `Cannot use ${image} for ${cluster}: the image contains PostgreSQL ${imageVersion}, but spec.postgres.version is ${version}. Build a matching image with: pgswarm image build --postgres ${version}`;
+  const found = listPostgresVersionsFromEnv(imageInfo?.environment ?? []);
+  if (found.length === 0 || [version, dataVersion].every((each) => found.includes(each))) return;
+  const [need, option] =
+    dataVersion === version
+      ? [`spec.postgres.version is ${version}`, '']
+      : [`the upgrade needs ${dataVersion} and ${version}`, ` --upgrade-from ${dataVersion}`];
+  const text = `Cannot use ${image} for ${cluster}: the image contains PostgreSQL ${found.join(' and ')}, but ${need}. Build a matching image with: pgswarm image build --postgres ${version}${option}`;
   throw createCommandError('VersionMismatch', text);
 }

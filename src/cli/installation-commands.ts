@@ -16,6 +16,7 @@ import { type RootKeyOptions } from './commands/root-key';
 import { type UpgradeOptions } from './commands/install';
 import { type RecoveryFileOptions } from './commands/recovery-file';
 import { type RecoveryInstallOptions } from './recovery-file/install';
+import { type MajorUpgradeOptions } from './commands/major-upgrade';
 
 type ExitCodeHandler = (code: ExitCode) => void;
 
@@ -29,6 +30,11 @@ const createImageCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Comm
     .option(
       '--postgres <VERSION>',
       'build: major version of PostgreSQL; default 17',
+      parseCountOption,
+    )
+    .option(
+      '--upgrade-from <VERSION>',
+      'build: earlier major version to include, for a major upgrade',
       parseCountOption,
     )
     .option('--from <IMAGE>', 'build: base image that provides PostgreSQL and extensions')
@@ -84,7 +90,21 @@ export const createInstallationCommands = (
           : lazyCommands.upgradeServers().run(ports, cluster, options);
       setExitCode(await done);
     }),
+  createMajorUpgradeCommand(ports, setExitCode),
 ];
+
+const createMajorUpgradeCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Command =>
+  createCommandWithHelp('major-upgrade')
+    .argument('<CLUSTER>', 'name of the cluster')
+    .addOption(new Option('--rehearse', 'only repeat the rehearsal').conflicts(['accept', 'undo']))
+    .addOption(new Option('--accept', "delete the old version's data").conflicts('undo'))
+    .option('--undo', 'return to the old version, and discard all writes since the upgrade')
+    .option('--primary-is-dead', 'with --undo: confirm that an unreachable primary is down')
+    .option('--yes', 'do not ask for confirmation')
+    .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
+    .action(async (cluster: string, options: MajorUpgradeOptions) => {
+      setExitCode(await lazyCommands.majorUpgrade().run(ports, cluster, options));
+    });
 
 const createInstallCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Command =>
   addKeyAccessOptions(

@@ -20,6 +20,7 @@ import type * as Init from './commands/init';
 import type * as Install from './commands/install';
 import type * as Load from './commands/load';
 import type * as Logs from './commands/logs';
+import type * as MajorUpgrade from './commands/major-upgrade';
 import type * as Page from './commands/page';
 import type * as Password from './commands/password';
 import type * as Pause from './commands/pause';
@@ -50,6 +51,8 @@ export const lazyCommands = {
   complete: (): typeof Complete => require('./commands/complete') as typeof Complete,
   completion: (): typeof Completion => require('./completion') as typeof Completion,
   connect: (): typeof Connect => require('./commands/connect') as typeof Connect,
+  majorUpgrade: (): typeof MajorUpgrade =>
+    require('./commands/major-upgrade') as typeof MajorUpgrade,
   cutover: (): typeof Cutover => require('./commands/cutover') as typeof Cutover,
   delete: (): typeof Delete => require('./commands/delete') as typeof Delete,
   doctor: (): typeof Doctor => require('./commands/doctor') as typeof Doctor,

@@ -6,7 +6,7 @@ import { listSpecChangeImpacts, type SpecChangeImpact } from '../core/spec/chang
 import { hasErrors } from '../core/spec/findings';
 import { NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/names';
 import { type Spec, type SpecRecord } from '../core/spec/spec';
-import { listExistingClusters } from '../operator/accept-spec';
+import { listExistingClusters, withDataVersion } from '../operator/accept-spec';
 import { validateClusterFile, printFindings } from './documents';
 import { wrapText, type TextStyler } from './text/output';
 import { type CliPorts } from './ports';
@@ -48,7 +48,8 @@ export async function buildSpecProposal(
   const { nodes } = swarm;
   if (present === null) return { ...compare(null, buildSpecRecord(spec, document, ports)), nodes };
   const record = present.value;
-  const proposal = { ...compare(record, buildSpecRecord(spec, document, ports)), nodes };
+  const proposed = await withDataVersion(store, buildSpecRecord(spec, document, ports), record);
+  const proposal = { ...compare(record, proposed), nodes };
   const consequences = [...staleFileWarnings(file, record), ...proposal.consequences];
   return proposal.outcome === 'changed' ? { ...proposal, consequences } : proposal;
 }

@@ -13,6 +13,7 @@ import { type CliPorts } from './ports';
 import { formatRuleIdSuffix } from './verbose';
 import { createProgressPrinter } from './text/progress';
 import { formatImport } from './text/import-text';
+import { formatMajorUpgrade } from './text/major-upgrade-text';
 
 export interface ClusterWaitOptions {
   readonly cluster: string;
@@ -135,7 +136,9 @@ export async function waitUntilReady(
           getServerState(status, status.declaredPrimary),
         ),
     });
-    for (const line of formatImport(status)) ports.output.print(line);
+    for (const line of [...formatImport(status), ...formatMajorUpgrade(status)]) {
+      ports.output.print(line);
+    }
     if (!status.conditions.some(isAwaitingCutover)) return printReady(ports, status);
     ports.output.print(`${cluster} follows its source. To switch, run: pgswarm cutover ${cluster}`);
     return EXIT_SUCCESS;
@@ -249,6 +252,7 @@ const BLOCKING_REASONS: ReadonlySet<string> = new Set([
   'ImportCancelled',
   'ImportFailed',
   'KeptVolumesRefused',
+  'MajorUpgradeBlocked',
   'NetworkDiffers',
   'ParameterRefused',
   'Paused',

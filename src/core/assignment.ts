@@ -59,6 +59,7 @@ import { secondLoginName } from './postgres/logins';
 import { closeForImport } from './import/settings';
 import { canImport } from './import/spec';
 import { buildImportOrder, isClosedForImport } from './import/task';
+import { withMajorUpgrade } from './major-upgrade/assignment';
 
 /**
  * The report interval while the old primary is stopping. The switchover target already reports
@@ -82,7 +83,8 @@ function buildKeySettings({
 /** Builds the complete assignment for a server. */
 export function buildAssignment(view: ClusterView, server: ServerView): Assignment {
   const assignment = withImport(assignmentFromRecord(view, server), view, server);
-  return withRollbackProtection(assignment, view, server);
+  const upstream = (): Upstream => primaryAsUpstream(view, server.spec);
+  return withRollbackProtection(withMajorUpgrade(assignment, view, server, upstream), view, server);
 }
 
 function withImport(

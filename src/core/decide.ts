@@ -46,12 +46,15 @@ import { appendClusterEvent } from './transitions/roles';
 import { rollbackRules, RULES_ALLOWED_DURING_ROLLBACK } from './rules/rollback';
 import { importRules, importWaitRules } from './rules/import';
 import { imageCheckRules } from './rules/image-checks';
+import { majorUpgradeRules } from './rules/major-upgrade';
+import { pendingMajorUpgradeRules } from './rules/major-upgrade-pending';
 
 /** All rules, in evaluation order. */
 export const RULES: readonly Rule[] = [
   ...deletionRules,
   ...rollbackRules,
   ...safetyRules,
+  ...majorUpgradeRules,
   ...importRules,
   ...restoreRules,
   ...sharedStorageRules,
@@ -87,6 +90,7 @@ export const RULES: readonly Rule[] = [
   ...drillScheduleRules,
   ...dumpLoadRules,
   ...switchoverRequestRules,
+  ...pendingMajorUpgradeRules,
 ];
 
 export interface Decision {

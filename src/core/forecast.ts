@@ -10,6 +10,7 @@ import { buildSwitchoverWarnings } from './replication/subscribers';
 import { buildClusterView, type ClusterSnapshot } from './situation';
 import { type LastRoleChange } from './state';
 import { describeStep } from './steps';
+import { describeUpgradeImpact } from './major-upgrade/status';
 
 export interface ReconciliationPlan {
   readonly lines: readonly ReconciliationPlanStep[];
@@ -17,7 +18,7 @@ export interface ReconciliationPlan {
   readonly end: Decision;
   /** The expected write downtime; null if writes are not interrupted. */
   readonly writeGap: string | null;
-  /** Warnings about objects that will not survive the switchover, such as unlogged tables. */
+  /** Warnings about side effects, such as unlogged tables that will not survive a switchover. */
   readonly leftBehind: readonly string[];
 }
 
@@ -60,12 +61,23 @@ export function planReconciliation(situation: ClusterSnapshot): ReconciliationPl
       const lost = includesSwitchover(lines)
         ? describeMissingObjects(situation, now.state?.primary)
         : [];
-      return { lines, end: decision, writeGap, leftBehind: lost };
+      return withUpgradeImpact({ lines, end: decision, writeGap, leftBehind: lost }, now);
     }
   }
   throw new Error(
     `could not compute a plan: the simulation did not reach a stable state (last step: ${lines.at(-1)?.text ?? 'none'})`,
   );
+}
+
+/** The model does not run pg_upgrade, so the plan describes a pending upgrade separately. */
+function withUpgradeImpact(plan: ReconciliationPlan, after: ClusterSnapshot): ReconciliationPlan {
+  if (after.state?.majorUpgrade?.phase !== 'pending') return plan;
+  const { downtime, warnings } = describeUpgradeImpact(buildClusterView(after, after.state));
+  return {
+    ...plan,
+    writeGap: plan.writeGap === null ? downtime : `${plan.writeGap}; later, ${downtime}`,
+    leftBehind: [...plan.leftBehind, ...warnings],
+  };
 }
 
 const includesSwitchover = (lines: readonly ReconciliationPlanStep[]): boolean =>

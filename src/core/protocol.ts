@@ -34,6 +34,11 @@ import { type ReplicatedProgressMarkers, type VolumeLedger } from './rollback/le
 import { type RecordTermHistory } from './rollback/lineage';
 import type { EndpointStatus } from './endpoint/status';
 import type { ImportOrder, ImportReport, ImportSpec } from './import/task';
+import type {
+  MajorUpgradeOrder,
+  MajorUpgradeReport,
+  UpgradeFollowUp,
+} from './major-upgrade/protocol';
 
 /**
  * The protocol version, incremented for every task or order that earlier instance managers do not
@@ -54,8 +59,9 @@ import type { ImportOrder, ImportReport, ImportSpec } from './import/task';
  * - 14: `settings.endpoint.proxy`
  * - 15: role attributes, network logins as `postgres`, and `drainMs`
  * - 16: `import` and `settings.isClosed`
+ * - 17: `upgrade` and `upgradeFollowUp`
  */
-export const PROTOCOL_VERSION = 16;
+export const PROTOCOL_VERSION = 17;
 /** First protocol version that supports recloning a standby that still has data. */
 export const MIN_PROTOCOL_FOR_RECLONE = 3;
 /** First protocol version that supports off-site uploads. */
@@ -272,6 +278,8 @@ export interface Report {
   readonly load?: DumpLoadProgress | null;
   /** The progress of an import. Reported by the server that copies it, and then by the primary. */
   readonly import?: ImportReport;
+  /** The major versions and the progress of an upgrade. Older versions omit this field. */
+  readonly majorUpgrade?: MajorUpgradeReport;
   /** The backups in the archive volume, oldest first. */
   readonly backups: readonly BackupSummary[];
   /** The state of the current or most recent restore drill or preview. */
@@ -708,6 +716,8 @@ export interface Assignment {
   readonly load?: DumpLoadInstruction | null;
   /** What the primary should do with an import's source; absent once the import has ended. */
   readonly import?: ImportOrder;
+  /** Background work that follows a major upgrade; absent if there is none. */
+  readonly upgradeFollowUp?: UpgradeFollowUp;
   /** The report interval, which is shorter while a role change is waiting for this instance. */
   readonly reportEveryMs: number;
   /** Set only for the server that uploads its archive to the configured off-site destination. */
@@ -775,6 +785,8 @@ export type AssignedTask =
        * must start a new timeline with an ID greater than this value.
        */
       readonly forkAbove?: number;
+      /** A step of a major upgrade to run while PostgreSQL serves clients. */
+      readonly upgrade?: MajorUpgradeOrder;
     }
   /** Run as a standby of the upstream. */
   | {
@@ -848,6 +860,8 @@ export type AssignedTask =
       readonly isHeld?: true;
       /** How long to wait for the endpoints' open transactions. If absent, the default applies. */
       readonly drainMs?: number;
+      /** A step of a major upgrade to run once PostgreSQL has stopped. */
+      readonly upgrade?: MajorUpgradeOrder;
     };
 
 /** The conditions under which a primary may accept writes. */
@@ -936,7 +950,7 @@ export interface Upstream extends ServerLocation {
 
 /** The part of the spec from which an instance renders its configuration. */
 export interface InstanceSettings {
-  /** The PostgreSQL major version in the spec. Older operators omit this field. */
+  /** The PostgreSQL major version of the cluster's data. Older operators omit this field. */
   readonly version?: number;
   readonly parameters: Readonly<Record<string, string>>;
   readonly hba: readonly string[];

@@ -29,6 +29,8 @@ import { type ClusterState } from './state';
 import { withActiveStorage } from './storage/active';
 import { resolveJoinedNetworks } from './swarm/joined-networks';
 import { findImportSource } from './import/task';
+import { hasSupersededData, withoutSupersededEvidence } from './major-upgrade/superseded-data';
+import { getDataVersion, withPostgresVersion } from './major-upgrade/task';
 
 /** All inputs of `decide`, including the time, IDs and key fingerprints. */
 export interface ClusterSnapshot {
@@ -54,8 +56,8 @@ export interface ClusterSnapshot {
 export interface ClusterView {
   readonly situation: ClusterSnapshot;
   /**
-   * The spec, with its storage locations replaced by the ones currently in use. For the declared
-   * locations, see `situation.record`.
+   * The spec, with its storage locations and major version replaced by the ones currently in use.
+   * For the declared values, see `situation.record`.
    */
   readonly spec: Spec;
   readonly generation: number;
@@ -114,7 +116,8 @@ export function buildClusterView(situation: ClusterSnapshot, state: ClusterState
   const observed = observation.swarm;
   const swarm =
     observed !== null && nowMs - observed.seenAtMs <= SWARM_STATE_MAX_AGE_MS ? observed : null;
-  const spec = withActiveStorage(record.spec, state);
+  const version = getDataVersion(record, state);
+  const spec = withPostgresVersion(withActiveStorage(record.spec, state), version);
   const servers = spec.servers.map((server) => serverView(situation, server, swarm));
   let desired: DesiredSwarmState | null | undefined;
   return {
@@ -199,19 +202,23 @@ function serverView(
 }
 
 function reportFields(
-  { observation, nowMs }: ClusterSnapshot,
+  { observation, nowMs, state }: ClusterSnapshot,
   server: string,
 ): Pick<ServerView, 'report' | 'lastReport' | 'lastSeenMs' | 'volume' | 'asPrimary' | 'asStandby'> {
   const observed = observation.reports[server];
   const isFresh = observed !== undefined && nowMs - observed.seenAtMs <= REPORT_MAX_AGE_MS;
-  const report = isFresh ? observed.report : null;
+  const lastReport =
+    observed === undefined ? null : withoutSupersededEvidence(observed.report, state);
+  const report = isFresh ? lastReport : null;
   const forgottenAtMs = observation.volumesForgottenAtMs?.[server] ?? -Infinity;
   // A server that is running on a restored copy counts as neither primary nor standby, because the
   // copy is isolated. The server regains its role once the restore has been accepted or undone.
-  const postgres = report?.restored == null ? report?.postgres : undefined;
+  // The same applies to a server with the data of a different major version.
+  const hasRole = report?.restored == null && !hasSupersededData(report, state);
+  const postgres = hasRole ? report?.postgres : undefined;
   return {
     report,
-    lastReport: observed?.report ?? null,
+    lastReport,
     lastSeenMs: observed?.seenAtMs ?? null,
     volume:
       observed !== undefined && observed.seenAtMs > forgottenAtMs ? (report?.volume ?? null) : null,

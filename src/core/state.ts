@@ -12,6 +12,7 @@ import { type DetectedRollback } from './rollback/evidence';
 import { type TermHistory } from './rollback/lineage';
 import { type ServerStorage, type ServerWithStorage } from './storage/location';
 import { type ImportTask } from './import/task';
+import { type MajorUpgradeTask, type RetiredSystem } from './major-upgrade/task';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator restart and cannot
@@ -159,6 +160,12 @@ export interface ClusterState {
   readonly lastPreview: ScratchRestoreResult | null;
   /** The import from which the cluster was created. */
   readonly import?: ImportTask;
+  /** The major version of the data; absent until a major upgrade has been declared. */
+  readonly postgresVersion?: number;
+  /** The major upgrade that the spec declares, until a user accepts it. */
+  readonly majorUpgrade?: MajorUpgradeTask;
+  /** The database systems that major upgrades have replaced, oldest first. */
+  readonly retiredSystems?: readonly RetiredSystem[];
   /** The requested or running in-place restore. */
   readonly restore: RestoreTask | null;
   readonly lastRestore: RestoreResult | null;

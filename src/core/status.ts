@@ -52,6 +52,7 @@ import { findDiskFault, type DiskHealth } from './servers/disk-health';
 import { listEndpointStatuses } from './endpoint/health';
 import { type EndpointStatus } from './endpoint/status';
 import { buildImportStatus, type ImportStatus } from './import/status';
+import { buildMajorUpgradeStatus, type MajorUpgradeStatus } from './major-upgrade/status';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
@@ -116,6 +117,8 @@ export interface ClusterStatus {
   readonly backups: readonly BackupStatus[];
   /** The import from which the cluster is or was created; absent if there is none. */
   readonly import?: ImportStatus;
+  /** The declared major upgrade; absent if there is none, or once it has been accepted. */
+  readonly majorUpgrade?: MajorUpgradeStatus;
   /** The status of the off-site copy, if one is configured. */
   readonly offSite?: OffSiteStatus;
   /**
@@ -274,6 +277,7 @@ export function buildClusterStatus(
     lastDrill: state.lastDrill,
     backups: buildBackupStatuses(view),
     ...buildImportStatus(view),
+    ...buildMajorUpgradeStatus(view),
     ...buildOffSiteStatus(view),
     ...swarmLeadOf(view),
     ...subscriptionsOf(view),
@@ -356,6 +360,8 @@ export const isClusterRunningAsDeclared = (status: ClusterStatus): boolean =>
 export const findUnmetRequiredCondition = ({ conditions }: ClusterStatus): Condition | undefined =>
   conditions
     .filter(({ type }) => REQUIRED_CONDITION_TYPES.includes(type))
+    // The operator cannot get further without a user or the update window.
+    .filter(({ reason }) => reason !== 'MajorUpgradeUnconfirmed')
     .find(({ status, reason }) => status === 'False' || reason === AWAITING_EVIDENCE_REASON);
 
 function endpointsOf({ spec: { endpoint, servers }, swarm }: ClusterView): readonly string[] {

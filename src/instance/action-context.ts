@@ -13,11 +13,13 @@ import { type DiskSpaceMonitor } from './volume/disk-space-monitor';
 import { type WalConsistencyMonitor } from './postgres/wal-consistency-monitor';
 import { type WalSummarizerController } from './postgres/wal-summarizer';
 import { type Importer } from './import/importer';
+import { type InstalledPrograms } from './major-upgrade/installed-programs';
 
 export interface ActionContext {
   readonly environment: InstanceEnvironment;
   readonly secrets: ClusterKeys;
   readonly machine: ServerEnvironment;
+  readonly programs: InstalledPrograms;
   readonly postgres: LocalPostgres;
   readonly diskSpace: DiskSpaceMonitor;
   readonly archive: Archive;

@@ -35,6 +35,7 @@ export interface BackgroundComponents {
   readonly restoreMonitor: RestoreMonitor;
   readonly endpoints: EndpointCoordinator;
   readonly importer: InstanceComponent;
+  readonly upgrades: InstanceComponent;
   readonly certificate: ServerCertificate;
   readonly postgres: Pick<LocalPostgres, 'details'>;
   /** The shared storage monitor. Absent if the server uses node-local storage. */
@@ -77,6 +78,7 @@ export const createInstanceComponents = (
     { report: () => ({ dataVolume: diskSpace.report() }) },
     components.diskHealth,
     components.importer,
+    components.upgrades,
     {
       report: () => ({ archive: archive.report() }),
       follow: ({ assignment, archivePauseMs, postgres }) => {

@@ -38,6 +38,8 @@ export interface InstanceEnvironment {
   readonly memoryDirectory: string;
   /** The directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH. */
   readonly binDirectory: string;
+  /** The directory that has a `VERSION/bin` subdirectory for each installed major version. */
+  readonly programsDirectory: string;
   readonly postgresPort: number;
   /** The port on which a restore preview listens. */
   readonly previewPort: number;
@@ -105,6 +107,7 @@ export function parseInstanceEnvironment(variables: NodeJS.ProcessEnv): Instance
       runDirectory === RUN_DIRECTORY ? '/dev/shm/pgswarm' : runDirectory,
     ),
     binDirectory: variables['PGSWARM_PG_BIN'] ?? '',
+    programsDirectory: text('PGSWARM_PG_ROOT', '/usr/lib/postgresql'),
     postgresPort: number('PGSWARM_PG_PORT', POSTGRES_PORT),
     previewPort: number('PGSWARM_PREVIEW_PORT', RESTORE_PREVIEW_PORT),
     httpPort: number('PGSWARM_HTTP_PORT', INSTANCE_PORT),

@@ -27,6 +27,7 @@ export type ComponentReportFields = Pick<
   | 'backups'
   | 'load'
   | 'import'
+  | 'majorUpgrade'
   | 'rehearsal'
   | 'prospect'
   | 'restored'

@@ -438,7 +438,9 @@ export class Instance {
         if (isActionSuperseded(action, task)) return true;
         // A long checkpoint must not delay a more urgent action, such as replacing a failed
         // synchronous standby. The checkpoint is requested again afterwards.
-        const isCheckpoint = action.kind === 'checkpoint' || action.kind === 'restart';
+        const isPreparing = action.kind === 'major-upgrade' && action.order.step === 'prepare';
+        const isCheckpoint =
+          action.kind === 'checkpoint' || action.kind === 'restart' || isPreparing;
         return isCheckpoint && chooseNextAction(this.#facts(), []).action?.kind !== action.kind;
       },
       perform: async (action, signal) => await this.#perform(action, signal),

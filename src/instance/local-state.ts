@@ -24,6 +24,7 @@ import { type LocalServerState, type LeasePermissions } from './next-action/fact
 import { type InstanceComponent, type ComponentReportFields } from './instance-component';
 import { type RejoinState } from './rejoin/rejoin-method';
 import { EMPTY_VOLUME_MARKERS, type VolumeMarkers } from './volume/volume';
+import { type UpgradeAttemptReport } from '../core/major-upgrade/protocol';
 
 export interface InstanceIdentity {
   readonly cluster: string;
@@ -111,6 +112,8 @@ interface LocalStateValues {
   readonly synchronizedSlots: readonly string[] | null;
   /** ID of a restore that reached the end of WAL before its recovery target. */
   readonly unreachedRestoreId: string | null;
+  /** The major upgrade that this process has prepared, or has failed to perform. */
+  readonly upgradeAttempt: UpgradeAttemptReport | null;
   readonly isLeaving: boolean;
   /** The end of the stopped server's WAL; null unless it was measured for the current task. */
   readonly walEndLsn: Lsn | null;
@@ -221,6 +224,7 @@ export class LocalState {
       syncApplied: null,
       synchronizedSlots: null,
       unreachedRestoreId: null,
+      upgradeAttempt: null,
       isLeaving: false,
       walEndLsn: null,
       divergence: options.persisted?.divergence ?? null,
@@ -320,6 +324,7 @@ export class LocalState {
       isUnreadable: observation.isUnreadable ?? false,
       unreachedRestoreId: this.#values.unreachedRestoreId,
       walEndLsn: this.#values.walEndLsn,
+      upgradeAttempt: this.#values.upgradeAttempt,
       ...permissions,
       syncApplied: this.#values.syncApplied,
       restartedFor: this.#values.restartedFor,

@@ -57,19 +57,29 @@ import { createWriteProbe } from '../adapters/write-probe';
 import { DiskHealthMonitor } from './volume/disk-health-monitor';
 import { openLedgerFile } from './rollback/ledger-file';
 import { Importer } from './import/importer';
+import { UpgradeFollowUpRunner } from './major-upgrade/follow-up';
+import { InstalledPrograms } from './major-upgrade/installed-programs';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
-  const environment = parseInstanceEnvironment(variables);
-  const { cluster, server } = environment;
+  const configured = parseInstanceEnvironment(variables);
+  const { cluster, server } = configured;
   const log = createLog({ component: 'instance', cluster, server });
   const supervisor = new WorkerSupervisor(log);
   await chooseSpawnMethod();
+  const programs = await InstalledPrograms.find(configured);
+  const environment = { ...configured, binDirectory: programs.binDirectory };
   await preloadS3Client(environment.secretsDirectory, log);
   const keys = await readClusterKeys(environment.secretsDirectory);
   const certificate = new ServerCertificate(environment, keys, log);
-  const machine = await prepareServerEnvironment(environment, keys, await certificate.prepare());
+  const machine: ServerEnvironment = {
+    ...(await prepareServerEnvironment(environment, keys, await certificate.prepare())),
+    get majorVersion() {
+      return programs.version;
+    },
+  };
   const { volume, persisted } = await inspectDataVolume(environment, log);
+  if (volume.kind === 'tagged') await programs.selectFor(dataDirectory(environment.dataVolume));
   log.info('Instance manager started', { volume: volume.kind, postgres: machine.majorVersion });
   const metrics = new InstanceMetrics(environment);
   const { operators, operatorPort } = environment;
@@ -78,7 +88,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   const superusers = new SuperuserAccess({ address: machine, secrets: keys, log });
   const endpoints = new EndpointCoordinator(keys.controls.map(deriveEndpointKey), log);
   const base = {
-    ...{ environment, keys, machine, certificate },
+    ...{ environment, keys, machine, programs, certificate },
     ...{ metrics, ownAddress, endpoints, superusers, supervisor, log },
   };
   const dependencies = { ...base, ...(await openArchives(base, peers)) };
@@ -123,6 +133,7 @@ interface BaseDependencies {
   readonly environment: InstanceEnvironment;
   readonly keys: ClusterKeys;
   readonly machine: ServerEnvironment;
+  readonly programs: InstalledPrograms;
   readonly metrics: InstanceMetrics;
   readonly certificate: ServerCertificate;
   readonly ownAddress: LocalAddressResolver;
@@ -143,7 +154,7 @@ type Dependencies = BaseDependencies & Archives;
 
 /** Creates the components that use the archive volume. */
 async function openArchives(
-  { environment, machine, metrics, supervisor, log }: BaseDependencies,
+  { environment, machine, programs, metrics, supervisor, log }: BaseDependencies,
   peers: PeerClient,
 ): Promise<Archives> {
   const { archiveVolume, dataVolume, binDirectory, runDirectory } = environment;
@@ -185,6 +196,7 @@ async function openArchives(
     archive,
     backups,
     remote: offSite,
+    programs,
     log,
   });
   return { archive, backups, remote, scratchRestores };
@@ -251,7 +263,7 @@ function assemble(
     metrics,
     log,
   } = dependencies;
-  const { certificate, endpoints, ownAddress, supervisor } = dependencies;
+  const { certificate, endpoints, ownAddress, programs, supervisor } = dependencies;
   const directory = dataDirectory(environment.dataVolume);
   const { binDirectory, startTimeoutMs } = environment;
   const diskHealth: DiskHealthMonitor = new DiskHealthMonitor({
@@ -310,7 +322,6 @@ function assemble(
       proxy: reportProxy(postgres.hasSeenReload ? settingsApplied : null, assignment?.settings),
     });
   });
-  const { majorVersion } = machine;
   const diskSpace = new DiskSpaceMonitor({
     volume: environment.dataVolume,
     postgres,
@@ -318,7 +329,12 @@ function assemble(
     log,
     onChange,
   });
-  const summaries = new WalSummarizerController({ directory, majorVersion, postgres, log });
+  const summaries = new WalSummarizerController({
+    ...{ directory, postgres, log },
+    get majorVersion() {
+      return machine.majorVersion;
+    },
+  });
   const walConsistency = new WalConsistencyMonitor({ environment, secrets, postgres, state, log });
   const restored = (): string | null => state.values.markers.restored;
   // After a restore, do not copy the current WAL segment until the restored data is accepted,
@@ -383,6 +399,7 @@ function assemble(
       restoreMonitor,
       endpoints,
       importer,
+      upgrades: new UpgradeFollowUpRunner({ ...dependencies, postgres, state }, supervisor),
       certificate,
       postgres,
     }),
@@ -416,6 +433,7 @@ function assemble(
           walConsistency,
           endpoints,
           importer,
+          programs,
           state,
           log,
         },

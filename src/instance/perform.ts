@@ -7,7 +7,7 @@ import {
   type NewDataDirectoryOptions,
 } from '../adapters/postgres/new-data-directory';
 import { advanceSlots, dropStaleLogicalSlots, reconcileSlots } from '../adapters/postgres/slots';
-import { errorMessage } from '../core/errors';
+import { errorMessage, OperatingError } from '../core/errors';
 import { renderSettings } from '../core/postgres/settings';
 import { renderSynchronousStandbyNames } from '../core/replication/sync';
 import { checkpointBeforeShutdown, runRequestedCheckpoint } from './postgres/checkpoint';
@@ -56,6 +56,8 @@ import {
 } from './rollback/timeline-fork';
 import { quarantineDiscardedArchive } from './rollback/discarded-archive';
 import { measureWalEnd } from './rollback/measure-wal';
+import { cancelUpgrade, performUpgradeStep } from './major-upgrade/actions';
+import { markUpgradedDataUsed } from './major-upgrade/volume';
 
 type ActionHandler<Kind extends InstanceAction['kind']> = (
   context: ActionContext,
@@ -65,6 +67,7 @@ type ActionHandler<Kind extends InstanceAction['kind']> = (
 
 const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandler<Kind> } = {
   initialise: async (context, { volumeId, restore, import: source }, signal) => {
+    await selectAssignedVersion(context);
     const write = async (options: NewDataDirectoryOptions): Promise<void> => {
       if (restore !== undefined) await createRestoreInitializer(context, restore)(options);
       else if (source === undefined) await initDataDirectory(options);
@@ -77,13 +80,17 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
       createDataDirectoryInstaller(context, volumeId),
     );
   },
-  clone: async (context, { volumeId, from }, signal) =>
-    await cloneFromUpstream(
-      context,
-      { from, commit: createDataDirectoryInstaller(context, volumeId) },
-      signal,
-    ),
-  'take-over': takeOverSharedData,
+  clone: async (context, { volumeId, from }, signal) => {
+    await selectAssignedVersion(context);
+    const commit = createDataDirectoryInstaller(context, volumeId);
+    await cloneFromUpstream(context, { from, commit }, signal);
+  },
+  'take-over': async (context, action, signal) => {
+    await selectAssignedVersion(context);
+    await takeOverSharedData(context, action, signal);
+  },
+  'major-upgrade': performUpgradeStep,
+  'cancel-upgrade': cancelUpgrade,
   'discard-data': discardOutdatedData,
   compare: runUpstreamComparison,
   rewind: rewindToUpstream,
@@ -98,6 +105,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   },
   settle: completeRejoin,
   'start-primary': async (context, _, signal) => {
+    await recordFirstStartAfterUpgrade(context);
     if (context.state.values.markers.restored !== null) {
       await openArchive(context);
       await prepareRestoredPrimary(context);
@@ -106,6 +114,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   },
   'start-standby': async (context, action, signal) => {
     const { environment, machine, state } = context;
+    await recordFirstStartAfterUpgrade(context);
     if (isTimelineForkRequested(state.values.assignment)) {
       await writeUpstreamConfig(dataDirectory(environment.dataVolume), null, machine);
     }
@@ -238,6 +247,24 @@ export async function performAction(
     action,
     signal,
   );
+}
+
+/** Selects the programs with which an empty volume is populated. */
+async function selectAssignedVersion({ programs, state }: ActionContext): Promise<void> {
+  const { version } = getAssignedSettings(state);
+  if (version !== undefined) await programs.select(version);
+}
+
+/** Throws if the operator abandoned the upgrade just as pg_upgrade finished. */
+async function recordFirstStartAfterUpgrade(context: ActionContext): Promise<void> {
+  const { environment, programs, state } = context;
+  if (state.values.markers.keptData?.hasRun !== false) return;
+  if (getAssignedSettings(state).version !== programs.version) {
+    const message = `could not start PostgreSQL ${programs.version}: the major upgrade was abandoned`;
+    throw new OperatingError('stale', 'UpgradeFailed', message);
+  }
+  await markUpgradedDataUsed(environment.dataVolume);
+  state.set({ markers: await readVolumeMarkers(environment.dataVolume) });
 }
 
 /**

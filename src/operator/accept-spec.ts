@@ -12,6 +12,7 @@ import { type Spec, type SpecRecord, type SpecSource } from '../core/spec/spec';
 import { type ClusterState } from '../core/state';
 import { type Store, type StoredRecord } from '../core/ports';
 import { withActiveStorage } from '../core/storage/active';
+import { getDataVersion } from '../core/major-upgrade/task';
 
 export interface SpecSubmission {
   readonly spec: Spec;
@@ -84,8 +85,22 @@ async function trySubmit(store: Store, submission: SpecSubmission): Promise<Acce
     await updateSourceHistory(store, present, submission);
     return { outcome: 'unchanged', generation };
   }
-  await store.update(present, buildRecord(submission, generation + 1, present.value));
+  const record = buildRecord(submission, generation + 1, present.value);
+  await store.update(present, await withDataVersion(store, record, present.value));
   return { outcome: 'changed', generation: generation + 1 };
+}
+
+/** Preserves the major version of the cluster's data when the spec declares a different one. */
+export async function withDataVersion(
+  store: Store,
+  record: SpecRecord,
+  before: SpecRecord,
+): Promise<SpecRecord> {
+  const isSame = record.spec.postgres.version === before.spec.postgres.version;
+  if (isSame && before.dataVersion === undefined) return record;
+  const state = (await store.read<ClusterState>(stateRecordName(record.spec.cluster)))?.value;
+  if (state?.systemIdentifier == null) return record;
+  return { ...record, dataVersion: getDataVersion(before, state) };
 }
 
 /** Throws if another operator has applied a commit since this submission was prepared. */
@@ -116,7 +131,7 @@ export async function listExistingClusters(store: Store): Promise<readonly Exist
     const { spec } = value as SpecRecord;
     const state = valueOf(stateRecordName(spec.cluster)) as ClusterState | null | undefined;
     const hasData = (state?.systemIdentifier ?? null) !== null;
-    const data = hasData ? { dataVersion: spec.postgres.version } : {};
+    const data = hasData ? { dataVersion: getDataVersion(value as SpecRecord, state ?? null) } : {};
     const active =
       state?.storage === undefined ? {} : { activeServers: withActiveStorage(spec, state).servers };
     return [{ ...spec, subnet: spec.network.subnet, ...data, ...active }];

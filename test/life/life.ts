@@ -28,6 +28,10 @@ export interface Wanted {
   readonly isSubscribed?: boolean;
   /** The open file limit. Changing it replaces every container. */
   readonly openFiles?: number;
+  /** The major version; 17 by default. */
+  readonly version?: number;
+  /** Further fields of the spec. */
+  readonly more?: Readonly<Record<string, unknown>>;
 }
 
 export class Life {
@@ -133,12 +137,14 @@ export const document = ({
   keys,
   isSubscribed,
   openFiles,
+  version = 17,
+  more,
 }: Wanted): unknown => ({
   apiVersion: 'pgswarm.dev/v1',
   kind: 'PostgresCluster',
   metadata: { name: CLUSTER },
   spec: {
-    postgres: { version: 17, parameters },
+    postgres: { version, parameters },
     failover: { ttl: '8s' },
     network: { subnet: '10.0.200.0/24' },
     primary,
@@ -146,5 +152,6 @@ export const document = ({
     ...archiveSpec(keys),
     ...(isSubscribed === true ? { subscriptions: [DECLARED] } : {}),
     ...(openFiles === undefined ? {} : { ulimits: { nofile: openFiles } }),
+    ...more,
   },
 });

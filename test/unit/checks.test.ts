@@ -263,13 +263,28 @@ const NETWORK: readonly Row[] = [
     findings: ['spec.network.subnet: invalid IPv4 subnet "10.0.200.0"'],
   },
   {
-    name: 'a major version change with existing data',
+    name: 'a major upgrade without an image',
     document: document({ postgres: { version: 18 } }),
     others: [{ cluster: 'orders', subnet: '10.0.200.0/24', dataVersion: 17 }],
     findings: [
-      "spec.postgres.version: the major version cannot be changed: this cluster's data was initialized by PostgreSQL 17",
+      'spec.postgres.version: an upgrade requires an image with PostgreSQL 17 and 18 in spec.image',
     ],
-    hint: 'keep version 17, or migrate to version 18 by loading a dump into a new cluster',
+    hint: 'to build one, run: pgswarm image build --postgres 18 --upgrade-from 17',
+  },
+  {
+    name: 'a major upgrade with an image',
+    document: document({ postgres: { version: 18 }, image: 'pgswarm:both' }),
+    others: [{ cluster: 'orders', subnet: '10.0.200.0/24', dataVersion: 17 }],
+    findings: [],
+  },
+  {
+    name: 'a lower major version than that of the data',
+    document: document({ postgres: { version: 17 } }),
+    others: [{ cluster: 'orders', subnet: '10.0.200.0/24', dataVersion: 18 }],
+    findings: [
+      "spec.postgres.version: the major version cannot be lowered: this cluster's data belongs to PostgreSQL 18",
+    ],
+    hint: 'keep version 18; if the upgrade has not been accepted yet, run pgswarm major-upgrade --undo first',
   },
   {
     name: 'a major version change before initialization',

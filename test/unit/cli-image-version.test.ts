@@ -12,6 +12,7 @@ import { spec } from '../support/world';
 const IMAGES = {
   'pgswarm:new-pg17': ['PG_MAJOR=17'],
   'pgswarm:new-pg18': ['PATH=/usr/lib/postgresql/18/bin:/bin'],
+  'pgswarm:new-pg18-from17': ['PG_MAJOR=18', 'PG_PREVIOUS_MAJOR=17'],
 };
 
 describe('PostgreSQL version check for images', () => {
@@ -34,12 +35,27 @@ describe('PostgreSQL version check for images', () => {
     expect(image).not.to.equal('pgswarm:new-pg18');
   });
 
-  for (const image of ['pgswarm:new-pg17', 'registry.example.com/unknown-here:1']) {
+  for (const image of [
+    'pgswarm:new-pg17',
+    'pgswarm:new-pg18-from17',
+    'registry.example.com/unknown-here:1',
+  ]) {
     it(`accepts ${image}`, async () => {
       const after = await pgswarm(`upgrade orders --image ${image} --wait 1`);
       expect(after.image).to.equal(image);
     });
   }
+
+  it('requires both versions for a major upgrade', async () => {
+    const apply = async (image: string): Promise<string> => {
+      const file = join(folder, 'upgrade.yaml');
+      const pair = readFileSync('examples/pair.yaml', 'utf8').replace('version: 17', 'version: 18');
+      writeFileSync(file, pair.replace('\nspec:\n', `\nspec:\n  image: ${image}\n`));
+      return (await pgswarm(`apply -f ${file}`)).said;
+    };
+    expect(await apply('pgswarm:new-pg18')).to.match(/^1: .*needs 17 and 18.*--upgrade-from 17/s);
+    expect(await apply('pgswarm:new-pg18-from17')).to.match(/^0: /);
+  });
 
   it('rejects a mismatch in apply', async () => {
     const file = join(folder, 'pair.yaml');

@@ -172,6 +172,15 @@ describe('pgswarm image', () => {
       expect(docker.context['Dockerfile']).to.match(/\$\{EXTENSION_PACKAGES}[^]*USER postgres/);
     });
 
+    it('installs an earlier version and its extensions for an upgrade', async () => {
+      await build({ postgres: 18, upgradeFrom: 17, extensions: ['pgvector'] });
+      expect(docker.images).to.have.property(`pgswarm:${version()}-pg18-from17-pgvector`);
+      expect(lastBuild().replaceAll('+', ' ')).to.include(
+        '"PG_PREVIOUS_MAJOR":"17","PREVIOUS_PACKAGES":"postgresql-17 postgresql-17-pgvector"',
+      );
+      expect(docker.context['Dockerfile']).to.match(/\$\{PREVIOUS_PACKAGES}[^]*USER postgres/);
+    });
+
     it('explains that an extension has no package', async () => {
       docker.says = [
         { stream: 'E: Unable to locate package postgresql-17-vectr\n' },
@@ -199,6 +208,7 @@ describe('pgswarm image', () => {
     for (const [options, says] of [
       ['--from postgres:16 --postgres 17', 'contains PostgreSQL 16, not 17'],
       ['--from debian:13', 'Could not detect the PostgreSQL version'],
+      ['--from postgres:16 --upgrade-from 17', '--upgrade-from must be lower'],
       ['--from nowhere/postgres', 'pull access denied'],
       ['--postgres 12', 'PostgreSQL 12 is not supported'],
       ['--extensions cron;id', 'Invalid extension name "cron;id"'],

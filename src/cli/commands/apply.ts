@@ -152,7 +152,7 @@ async function apply(
   const { spec, document, source, appliedAt } = proposal.record;
   const { outcome } = proposal;
   if (outcome !== 'unchanged' && spec.image !== null) {
-    await assertImagePostgresVersion(ports, spec.image, spec);
+    await assertImagePostgresVersion(ports, spec.image, spec, proposal.record.dataVersion);
   }
   if (outcome !== 'unchanged') await assertOperatorSupports(ports, spec);
   const offer = { spec, document, source, digest: null, now: appliedAt, ...expected };

@@ -29,6 +29,7 @@ import { type CliPorts } from '../ports';
 
 export interface ImageBuildOptions {
   readonly postgres?: number;
+  readonly upgradeFrom?: number;
   readonly from?: string;
   readonly extensions?: readonly string[];
   readonly tag?: string;
@@ -54,7 +55,8 @@ export async function runImageBuild(
   const { output, connect, signal } = ports;
   const images = connect().images(signal);
   const extensions = requireValidExtensions(options.extensions ?? []);
-  const recipe = { ...(await recipeFor(ports, images, options)), extensions };
+  const base = await recipeFor(ports, images, options);
+  const recipe = { ...base, extensions, ...requireEarlierVersion(options, base.postgres) };
   const program = installed();
   const tag = options.tag ?? defaultTag(recipe);
   output.note(`Building ${tag} on the Docker daemon at ${images.address}.`);
@@ -79,8 +81,19 @@ export async function runImageBuild(
 
 function defaultTag(recipe: ImageBuildConfig): string {
   const base = recipe.kind === 'image' ? [baseImageSuffix(recipe.from, recipe.postgres)] : [];
-  const suffix = [...base, ...(recipe.extensions ?? [])].join('-');
+  const upgrade = recipe.upgradeFrom === undefined ? [] : [`from${recipe.upgradeFrom}`];
+  const suffix = [...upgrade, ...base, ...(recipe.extensions ?? [])].join('-');
   return formatLocalImageName(version(), recipe.postgres, suffix.slice(0, MAX_TAG_SUFFIX_LENGTH));
+}
+
+function requireEarlierVersion(
+  { upgradeFrom }: ImageBuildOptions,
+  postgres: number,
+): Pick<ImageBuildConfig, 'upgradeFrom'> {
+  if (upgradeFrom === undefined) return {};
+  if (requireSupportedVersion(upgradeFrom) < postgres) return { upgradeFrom };
+  const text = `--upgrade-from must be lower than the image's PostgreSQL version, which is ${postgres}. Specify the new version with --postgres.`;
+  throw createCommandError('VersionUnsupported', text);
 }
 
 function requireValidExtensions(given: readonly string[]): readonly string[] {

@@ -19,6 +19,7 @@ import {
   type RestorePreviewCommandOptions,
 } from './preview';
 import { assertImportComplete } from '../import-guard';
+import { isMajorUpgradeActive } from '../../core/major-upgrade/task';
 
 export interface RestoreOptions extends RestorePreviewCommandOptions {
   readonly accept?: boolean;
@@ -198,6 +199,10 @@ async function waitForGoal(
 function assertCanRestore(state: ClusterState): void {
   const { cluster, primary, paused, change, restore, request } = state;
   assertImportComplete(state);
+  if (isMajorUpgradeActive(state)) {
+    const text = `Cannot restore ${cluster} in place during a major upgrade. Accept or undo the upgrade first.`;
+    throw createCommandError('MajorUpgradeUnderWay', text);
+  }
   if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
     throw createCommandError(

@@ -297,6 +297,16 @@ export const COMMAND_DESCRIPTIONS = {
       'pgswarm upgrade orders',
     ],
   },
+  'major-upgrade': {
+    description:
+      "Upgrades PostgreSQL to the major version in the cluster file, once the rehearsal has passed. Clients wait while pg_upgrade runs. The old version's data is kept until you use --accept, and --undo returns to it. If you press Ctrl-C, the operation continues in the background.",
+    summary: 'upgrade PostgreSQL to a new major version',
+    examples: [
+      'pgswarm major-upgrade orders',
+      'pgswarm major-upgrade orders --accept',
+      'pgswarm major-upgrade orders --undo',
+    ],
+  },
   completion: {
     description:
       'Prints a script that completes commands, options and names in your shell. To try it: source <(pgswarm completion bash).',

@@ -26,6 +26,7 @@ import { wrapText, formatTable, type TextStyler, type TextStyle } from './output
 import { formatAge, formatByteCount } from './quantity-text';
 import { describeEndpoint, describeLoad } from '../../core/endpoint/status';
 import { formatImport } from './import-text';
+import { formatMajorUpgrade } from './major-upgrade-text';
 
 export interface StatusView {
   readonly status: ClusterStatus;
@@ -47,6 +48,7 @@ export function formatClusterStatus(
     ...(problems.length === 0 ? [] : ['', ...problems]),
     ...paragraph(remarks(status, now)),
     ...paragraph(formatImport(status)),
+    ...paragraph(formatMajorUpgrade(status)),
     ...paragraph([
       ...(status.lastChange === null ? [] : [changeText(status.lastChange, now)]),
       ...formatDataLossHistory(status, now),

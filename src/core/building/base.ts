@@ -12,6 +12,14 @@ export function postgresVersionFromEnv(environment: readonly string[]): number |
   return found === null ? null : Number(found[1]);
 }
 
+/** Lists an image's major versions in ascending order. An image built for an upgrade has two. */
+export function listPostgresVersionsFromEnv(environment: readonly string[]): readonly number[] {
+  const previous = /^PG_PREVIOUS_MAJOR=(\d+)$/m.exec(environment.join('\n'))?.[1];
+  const current = postgresVersionFromEnv(environment);
+  if (current === null) return [];
+  return previous === undefined ? [current] : [Number(previous), current];
+}
+
 /**
  * Returns the image name suffix that identifies the base image, such as `postgis-3.5` for
  * `postgis/postgis:17-3.5`. The suffix omits the PostgreSQL version, which appears elsewhere in the

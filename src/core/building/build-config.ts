@@ -11,6 +11,8 @@ export type ImageBuildConfig = {
   readonly postgres: number;
   /** The extensions to install from the distribution's packages. */
   readonly extensions?: readonly string[];
+  /** An earlier major version to install as well, with the same extensions. */
+  readonly upgradeFrom?: number;
 } & ({ readonly kind: 'packages' } | { readonly kind: 'image'; readonly from: string });
 
 /** The base image of a build from packages. It is also the default in packages.Dockerfile. */
@@ -23,9 +25,11 @@ export const DEFAULT_BASE_IMAGE = 'debian:trixie-slim';
 export const listDockerfileFragments = ({
   kind,
   extensions = [],
-}: Pick<ImageBuildConfig, 'kind' | 'extensions'>): readonly string[] => [
+  upgradeFrom,
+}: Pick<ImageBuildConfig, 'kind' | 'extensions' | 'upgradeFrom'>): readonly string[] => [
   `${kind}.Dockerfile`,
   ...(extensions.length === 0 ? [] : ['extensions.Dockerfile']),
+  ...(upgradeFrom === undefined ? [] : ['upgrade.Dockerfile']),
   'program.Dockerfile',
 ];
 
@@ -38,5 +42,15 @@ export function getDockerBuildArguments(
     PG_MAJOR: String(recipe.postgres),
     ...(recipe.kind === 'image' ? { BASE: recipe.from } : {}),
     ...(packages.length === 0 ? {} : { EXTENSION_PACKAGES: packages.join(' ') }),
+    ...getUpgradeArguments(recipe),
   };
+}
+
+function getUpgradeArguments({
+  upgradeFrom,
+  extensions = [],
+}: ImageBuildConfig): Readonly<Record<string, string>> {
+  if (upgradeFrom === undefined) return {};
+  const packages = [`postgresql-${upgradeFrom}`, ...listExtensionPackages(extensions, upgradeFrom)];
+  return { PG_PREVIOUS_MAJOR: String(upgradeFrom), PREVIOUS_PACKAGES: packages.join(' ') };
 }

@@ -23,6 +23,7 @@ import { checkFailoverQuorum } from '../replication/sync';
 import { observedPrimaryLsn, storedPrimaryLsn } from './primary-position';
 import { failoverPriority } from './priority';
 import { describeDiskFault } from '../servers/disk-health';
+import { hasSupersededData } from '../major-upgrade/superseded-data';
 
 export interface FailoverCandidate {
   readonly server: ServerView;
@@ -202,6 +203,9 @@ function checkAvailability(server: ServerView, view: ClusterView): PromotionBloc
   if (server.report === null) return persistentBlocker(describeUnresponsiveServer(server, view));
   if (fenced.includes(name)) return persistentBlocker('the server was fenced with `pgswarm fence`');
   if (server.report.isLeaving) return persistentBlocker("the server's container is shutting down");
+  if (hasSupersededData(server.report, view.state)) {
+    return persistentBlocker('the server has data from a different major version');
+  }
   const blocker = hasDelayedReplay(server.spec)
     ? checkDelayedStandby(server, view)
     : checkPeerEligibility(name, view);

@@ -10,6 +10,7 @@ import { type CorruptionReport } from '../remote/damage';
 import { formatDuration } from '../spec/quantities';
 import { type RecoveryProblem, type RecoveredPosition } from './recovery';
 import { describeRecoveryTarget, type RestoreTarget } from './target';
+import { type UpgradeRehearsal, type UpgradeTarget } from '../major-upgrade/task';
 
 export type ScratchRestoreKind = 'drill' | 'preview';
 
@@ -25,6 +26,8 @@ export interface ScratchRestoreRequest {
   readonly server: string | null;
   /** For drills: restore from the off-site copy, as if all local archives were lost. */
   readonly isRemote?: true;
+  /** For drills: also rehearse this major upgrade on the restored copy. */
+  readonly upgrade?: UpgradeTarget;
   readonly by: string;
   /** When the request was made, in ISO 8601. */
   readonly at: string;
@@ -43,6 +46,8 @@ export interface ScratchRestoreInstruction {
    * which would ignore it and read their local archive.
    */
   readonly isRemote?: true;
+  /** For drills: also rehearse this major upgrade on the restored copy. */
+  readonly upgrade?: UpgradeTarget;
 }
 
 /** A pending or running drill or preview, as stored in the state record. */
@@ -82,6 +87,8 @@ export interface ScratchRestoreOutcome {
    * example by using an older backup.
    */
   readonly damage?: CorruptionReport;
+  /** The result of the requested upgrade rehearsal; absent if the restore failed. */
+  readonly upgrade?: UpgradeRehearsal;
 }
 
 /** The duration of each phase of a restore. Phases that never started have a duration of 0. */

@@ -121,5 +121,6 @@ export function advanceTermHistory(
 function isUnsafeToForget(before: ClusterState, next: ClusterState): boolean {
   const summarize = ({ sync, contract, restore, load, reclones, storage }: ClusterState): string =>
     JSON.stringify([sync.wanted, sync.guaranteed, contract, restore, load, reclones, storage]);
+  if (before.majorUpgrade?.phase !== next.majorUpgrade?.phase) return true;
   return (before.change !== null && next.change === null) || summarize(before) !== summarize(next);
 }

@@ -29,6 +29,7 @@ export type RuleSection =
   | 'archive'
   | 'backup'
   | 'restore'
+  | 'upgrade'
   | 'configuration'
   | 'maintenance'
   | 'request';

@@ -202,11 +202,15 @@ function describeProgress(view: ClusterView): string {
  * attempt gets a new ID, so that reports from earlier attempts are ignored.
  */
 function orderFor(view: ClusterView, { request }: ScratchRestoreTask): ScratchRestoreInstruction {
-  const { kind, target, backup, isRemote } = request;
+  const { kind, target, backup, isRemote, upgrade } = request;
   const { now } = view.situation;
   const id = `${kind}-${nextBackupId(new Date(Date.parse(now)), [])}`;
   const query = kind === 'drill' ? (view.spec.backup.drill?.query ?? null) : null;
-  return { id, kind, target, backup, query, ...(isRemote === true ? { isRemote } : {}) };
+  return {
+    ...{ id, kind, target, backup, query },
+    ...(isRemote === true ? { isRemote } : {}),
+    ...(upgrade === undefined ? {} : { upgrade }),
+  };
 }
 
 const describeAbort = ({ request, begun }: ScratchRestoreTask, view: ClusterView): string =>

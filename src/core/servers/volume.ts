@@ -5,6 +5,7 @@ import { serverDataLocation } from '../spec/volumes';
 import { type ServerView, type ClusterView } from '../situation';
 import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-storage';
 import { getStorageMoveTarget } from '../storage/active';
+import { chooseDataRepair } from '../major-upgrade/superseded-data';
 
 /**
  * Explains why this server's volume must not be used, or returns null if it is usable. A volume
@@ -18,6 +19,7 @@ export function findDataVolumeProblem(server: ServerView, view: ClusterView): st
 }
 
 function findContentProblem(server: ServerView, view: ClusterView): string | null {
+  if (chooseDataRepair(server.report, view.state) !== null) return null;
   const known = view.state.volumes[server.name];
   const { volume } = server;
   // With shared storage, only one server's directory holds the current data. The other directories

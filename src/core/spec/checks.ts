@@ -48,6 +48,7 @@ import {
   type Subnet,
 } from './subnet';
 import { checkImportSpec } from '../import/spec';
+import { checkVersionChange } from '../major-upgrade/checks';
 
 /** Validates a document whose fields already have the correct types. */
 export function checkSpec(
@@ -69,7 +70,7 @@ export function checkSpec(
     ...checkBootstrapSpec(spec, cluster),
     ...checkImportSpec(spec),
     ...checkPostgres(spec),
-    ...checkVersion(spec, own?.dataVersion),
+    ...checkVersionChange(spec, own?.dataVersion),
     ...checkSharedStorage(spec, own),
     ...checkStorage(spec, cluster, others, context.nodes),
     ...checkSpecValueRanges(spec),
@@ -416,14 +417,6 @@ function checkPostgres(spec: SpecDraft): ValidationFinding[] {
     ),
     ...checkHba(`${at}.hba`, hba ?? []),
   ];
-}
-
-function checkVersion({ postgres }: SpecDraft, present: number | undefined): ValidationFinding[] {
-  const wanted = postgres?.version;
-  if (wanted === undefined || present === undefined || wanted === present) return [];
-  const message = `the major version cannot be changed: this cluster's data was initialized by PostgreSQL ${present}`;
-  const hint = `keep version ${present}, or migrate to version ${wanted} by loading a dump into a new cluster`;
-  return [createFieldError('spec.postgres.version', message, hint)];
 }
 
 function checkReservedName(

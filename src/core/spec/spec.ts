@@ -373,6 +373,11 @@ export interface SpecRecord {
   /** Incremented by every accepted change. */
   readonly generation: number;
   readonly spec: Spec;
+  /**
+   * The major version of the data when `spec.postgres.version` was last changed. It applies until
+   * the operator records a version in the state record.
+   */
+  readonly dataVersion?: number;
   /** The parsed cluster file, before defaults were applied. */
   readonly document: unknown;
   readonly source: SpecSource;

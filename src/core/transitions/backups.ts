@@ -118,7 +118,15 @@ export function recordScratchRestoreResult(
   const isDrill = state.rehearsal?.request.kind === 'drill';
   const last = isDrill ? { lastDrill: result } : { lastPreview: result };
   const offSiteFinding = updateDrillFinding(state.offSiteFinding, result);
-  return { ...state, rehearsal: null, ...last, ...(offSiteFinding && { offSiteFinding }) };
+  const next = withUpgradeRehearsal(state, result);
+  return { ...next, rehearsal: null, ...last, ...(offSiteFinding && { offSiteFinding }) };
+}
+
+function withUpgradeRehearsal(state: ClusterState, result: ScratchRestoreResult): ClusterState {
+  const { majorUpgrade: task, rehearsal: drill } = state;
+  if (task === undefined || drill?.request.upgrade === undefined) return state;
+  const problem = result.problem?.message ?? 'the server does not support major upgrades';
+  return { ...state, majorUpgrade: { ...task, rehearsal: result.upgrade ?? { problem } } };
 }
 
 /** Cancels the drill or preview without recording a result. */

@@ -3,7 +3,7 @@
  * missing files with the archives of its peers.
  */
 import { createReadStream } from 'node:fs';
-import { mkdir, rm, stat } from 'node:fs/promises';
+import { mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { type Server } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -381,6 +381,19 @@ export class Archive implements WalRetentionPort {
     this.#repair.setRetentionCutoffs(null);
     this.#window = null;
     this.#gap = null;
+  }
+
+  /**
+   * Stops archiving until the next call of `use`, and discards everything that is known about the
+   * database system. Call this before replacing the data directory with that of a different system.
+   */
+  async detach(): Promise<void> {
+    this.#components?.restorer.stopPrefetching();
+    this.#components = null;
+    this.#peers.forget();
+    this.#histories.forget();
+    const directory = timelineHistoryDirectory(this.#options.socket);
+    for (const name of await readdir(directory)) await rm(join(directory, name), { force: true });
   }
 
   /**

@@ -23,7 +23,7 @@ export class PeerArchives {
   readonly #client: Pick<PeerClient, 'listArchive' | 'openArchived'>;
   readonly #log: Pick<Log, 'warn'>;
   #names: readonly string[] = [];
-  readonly #walInventories = new Map<string, ArchivedWalInventory>();
+  #walInventories = new Map<string, ArchivedWalInventory>();
 
   constructor(client: Pick<PeerClient, 'listArchive' | 'openArchived'>, log: Pick<Log, 'warn'>) {
     this.#client = client;
@@ -38,6 +38,11 @@ export class PeerArchives {
     }
   }
 
+  /** Discards the cached listings, including those that are still being fetched. */
+  forget(): void {
+    this.#walInventories = new Map();
+  }
+
   /**
    * Lists the archives of all peers, keeping the previous listing for any peer that does not
    * respond. Returns errors only for running peers, because the operator already reports peers that
@@ -45,14 +50,15 @@ export class PeerArchives {
    */
   async refresh({ systemIdentifier }: DatabaseSystemIdentity): Promise<readonly string[]> {
     const errors: string[] = [];
+    const inventories = this.#walInventories;
     const refreshOne = async (peer: string): Promise<void> => {
       try {
         const holdings = await this.#client.listArchive(peer);
         if (holdings?.systemIdentifier === systemIdentifier) {
           // Keep unchanged histories, so that results derived from them remain cached.
-          const { histories = {} } = this.#walInventories.get(peer) ?? {};
+          const { histories = {} } = inventories.get(peer) ?? {};
           const isSame = areHistoriesEqual(histories, holdings.histories);
-          this.#walInventories.set(peer, isSame ? { ...holdings, histories } : holdings);
+          inventories.set(peer, isSame ? { ...holdings, histories } : holdings);
         }
       } catch (error) {
         const isDown = error instanceof OperatingError && error.code === 'PeerUnknown';

@@ -4,6 +4,8 @@ import { type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
 import { type InPlaceRestoreRequest } from '../../core/restore/task';
 import { type SyncStandbySet, type AssignedTask, type Upstream } from '../../core/protocol';
 import { type ImportSpec } from '../../core/import/task';
+import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';
+import { getUpgradeOrder } from './upgrade-actions';
 
 export type InstanceAction =
   | {
@@ -95,6 +97,9 @@ export type InstanceAction =
   | { readonly kind: 'start-restored'; readonly id: string }
   /** Replace the data directory with one restored from a backup, keeping the original. */
   | { readonly kind: 'restore'; readonly order: InPlaceRestoreRequest }
+  | { readonly kind: 'major-upgrade'; readonly order: MajorUpgradeOrder }
+  /** Delete the data directory that was prepared for an abandoned major upgrade. */
+  | { readonly kind: 'cancel-upgrade' }
   /** Discard the restored data directory and reinstate the original. */
   | { readonly kind: 'leave-restored' }
   /** Accept the restored data directory and delete the original. */
@@ -128,6 +133,8 @@ export function isActionSuperseded(action: InstanceAction, task: AssignedTask): 
       return !follows(task, action.upstream);
     case 'reclone':
       return !follows(task, action.upstream) || isWithdrawn(action.requestId, task);
+    case 'major-upgrade':
+      return isUpgradeStepWithdrawn(action.order, task);
     case 'measure-wal':
       return task.kind !== 'stop';
     case 'settle':
@@ -154,6 +161,13 @@ const isSameInitialization = (
   task.kind === 'initialise' &&
   task.volumeId === volumeId &&
   JSON.stringify([task.restore, task.import]) === JSON.stringify([restore, source]);
+
+/** A clone continues while the primary is briefly unknown, as it is after a change of operator. */
+function isUpgradeStepWithdrawn(order: MajorUpgradeOrder, task: AssignedTask): boolean {
+  const current = getUpgradeOrder(task);
+  if (order.step === 'replace' && task.kind === 'stop' && current === undefined) return false;
+  return JSON.stringify(order) !== JSON.stringify(current);
+}
 
 const isWithdrawn = (requestId: string | undefined, task: AssignedTask): boolean =>
   requestId !== undefined && (task.kind !== 'standby' || task.recloneFor !== requestId);

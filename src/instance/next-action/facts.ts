@@ -11,6 +11,7 @@ import {
 } from '../../core/protocol';
 import { type RejoinState } from '../rejoin/rejoin-method';
 import { type VolumeMarkers } from '../volume/volume';
+import { type UpgradeAttemptReport } from '../../core/major-upgrade/protocol';
 
 /** The operations that the lease permits. */
 export interface LeasePermissions {
@@ -81,6 +82,8 @@ export interface LocalServerState extends LeasePermissions {
   readonly unreachableAddress: string | null;
   /** The end of the stopped server's WAL; null unless it was measured for the current task. */
   readonly walEndLsn?: Lsn | null;
+  /** The major upgrade that this process has prepared, or has failed to perform. */
+  readonly upgradeAttempt?: UpgradeAttemptReport | null;
 }
 
 export const isPostgresRunning = ({ state }: PostgresReport): boolean =>

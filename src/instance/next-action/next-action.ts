@@ -19,6 +19,7 @@ import { planPrimaryActions } from './primary-actions';
 import { planStandbyActions, planRequestedReclone } from './standby-actions';
 import { isPostgresRunning, type LocalServerState } from './facts';
 import { planReconfiguration } from './maintenance-actions';
+import { planUpgradeActions } from './upgrade-actions';
 
 export interface ActionDecision {
   readonly action: InstanceAction | null;
@@ -36,7 +37,8 @@ export function chooseNextAction(
 ): ActionDecision {
   const problem = findBlockingProblem(facts);
   if (problem !== null) return { action: null, problem };
-  const action = planActions(facts).find(({ kind }) => !heldBack.includes(kind)) ?? null;
+  const actions = [...planActions(facts), ...planUpgradeActions(facts)];
+  const action = actions.find(({ kind }) => !heldBack.includes(kind)) ?? null;
   const isIdle = action === null && facts.task?.kind === 'standby';
   return { action, problem: facts.queryProblem ?? (isIdle ? facts.streamProblem : null) };
 }

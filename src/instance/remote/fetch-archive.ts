@@ -31,6 +31,8 @@ export interface ArchiveDownloadOptions {
   readonly remote: OffSiteRepository;
   /** The download directory. Files left there by an earlier call are reused. */
   readonly directory: string;
+  /** If the store has backups of this database system, all others are ignored. */
+  readonly preferredSystem?: string | undefined;
   readonly signal: AbortSignal;
   readonly onProgress: (message: string) => void;
   readonly log: Pick<Log, 'warn'>;
@@ -112,7 +114,9 @@ async function fetchOnce(
 ): Promise<DownloadedArchive> {
   const { remote, directory, signal, damaged = new Map<string, UploadPart>() } = options;
   const cluster = order.remoteOf ?? '';
-  const readers = await OffSiteStoreReader.openAll({ remote, cluster, directory, signal });
+  const all = await OffSiteStoreReader.openAll({ remote, cluster, directory, signal });
+  const preferred = all.filter((each) => each.systemIdentifier === options.preferredSystem);
+  const readers = preferred.some(({ backups }) => backups.length > 0) ? preferred : all;
   const collect = (): void => {
     for (const [name, part] of readers.flatMap((each) => each.damagedObjects())) {
       damaged.set(name, part);

@@ -14,6 +14,7 @@ export interface FetchRequest {
   readonly order: BootstrapRestoreConfig;
   readonly repository: OffSiteRepositoryOptions;
   readonly directory: string;
+  readonly preferredSystem?: string | undefined;
 }
 
 export type FetchResult = Omit<DownloadedArchive, 'damaged'>;

@@ -12,13 +12,13 @@ const damaged = new Map<string, UploadPart>();
 const abort = new AbortController();
 parentPort?.once('message', () => abort.abort());
 
-async function download({ order, repository, directory }: FetchRequest): Promise<FetchResult> {
+async function download({ order, repository, ...request }: FetchRequest): Promise<FetchResult> {
   let lastMessage = '';
   const warn = (message: string, fields: object): void =>
     send({ kind: 'warning', message, fields });
   const { systemIdentifier, end, histories } = await downloadOffSiteArchive(order, {
     remote: await openOffSiteRepository(repository),
-    directory,
+    ...request,
     damaged,
     signal: abort.signal,
     log: { warn } as Pick<Log, 'warn'>,

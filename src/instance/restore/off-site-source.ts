@@ -57,7 +57,10 @@ export async function withOffSiteSource<T>(
   const spoolDirectory = join(scratchRootDirectory(archiveVolume), 'fetched-wal');
   try {
     const { secretsDirectory, volume } = options;
-    const request = { order, directory, repository: { spec, secretsDirectory, volume } };
+    const request = {
+      ...{ order, directory, repository: { spec, secretsDirectory, volume } },
+      preferredSystem: archive.database?.systemIdentifier,
+    };
     await retryUntilCaughtUp(async () => {
       const fetched = await downloadInThread(request, { signal, onProgress, log, damaged });
       if (fetched.systemIdentifier !== archive.database?.systemIdentifier) {

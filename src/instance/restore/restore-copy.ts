@@ -219,7 +219,7 @@ export async function acceptRestoredData({
  * Archives the remaining WAL from the original data directory, so that a later restore can still
  * recover all of its transactions.
  */
-async function archiveRemainingWal({
+export async function archiveRemainingWal({
   environment,
   archive,
 }: ActionDependencies<'archive' | 'environment'>): Promise<void> {
@@ -229,7 +229,7 @@ async function archiveRemainingWal({
     await archive.put(file, path).catch((error: unknown) => {
       const message =
         `could not archive ${name} before replacing the data directory of ${environment.server}: ${errorMessage(error)}. ` +
-        'Repair the archive volume, or roll back the restore';
+        'Repair the archive volume, or undo the operation';
       throw new OperatingError('transient', 'ArchiveFailed', message);
     });
   }

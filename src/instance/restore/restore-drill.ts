@@ -19,6 +19,7 @@ import {
   type ValidationQueryCheck,
 } from './checks';
 import { ScratchServer, type RecoveryRequest, type ScratchServerOptions } from './scratch-server';
+import { type UpgradeRehearsal } from '../../core/major-upgrade/task';
 
 export interface DrillRequest extends RecoveryRequest {
   /** The ID of the backup to restore. */
@@ -29,6 +30,8 @@ export interface DrillRequest extends RecoveryRequest {
 export interface RestoreDrillOptions extends ScratchServerOptions {
   /** Unpacks the backup into `dataDirectory`, ready for recovery. No fsync is required. */
   readonly unpackBackup: (dataDirectory: string, signal: AbortSignal) => Promise<void>;
+  /** Rehearses a major upgrade on the copy, after it has passed its checks. */
+  readonly rehearseUpgrade?: (server: ScratchServer) => Promise<UpgradeRehearsal>;
 }
 
 export interface DrillReport {
@@ -45,6 +48,7 @@ export interface DrillReport {
   readonly checks: readonly RestoreCheckResult[];
   /** The reason why the drill failed, or null if it succeeded. */
   readonly problem: RecoveryProblem | null;
+  readonly upgrade?: UpgradeRehearsal;
 }
 
 /**
@@ -118,6 +122,9 @@ class Drill {
         this.#recordCheck(await runValidationQuery(server, query, signal));
       }
     });
+    if (this.#report.problem !== null || options.rehearseUpgrade === undefined) return;
+    const upgrade = await options.rehearseUpgrade(scratchServer);
+    this.#report = { ...this.#report, upgrade };
   }
 
   /**

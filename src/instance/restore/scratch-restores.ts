@@ -29,7 +29,7 @@ import {
   type ScratchCopyInputs,
   type ScratchCopyEnvironment,
 } from './scratch-copy';
-import { runRestoreDrill } from './restore-drill';
+import { runRestoreDrill, type RestoreDrillOptions } from './restore-drill';
 import { planRestore, type RestorePlan } from './plan';
 import { type WalSegmentSwitcher } from './wal-switcher';
 import { runRestorePreview } from './preview';
@@ -37,6 +37,8 @@ import { withOffSiteSource, type OffSiteSourceOptions } from './off-site-source'
 import { clearScratchDirectories } from './scratch';
 import { type RecoveryRequest } from './scratch-server';
 import { withWalReader } from './wal-records';
+import { type InstalledPrograms } from '../major-upgrade/installed-programs';
+import { rehearseUpgrade } from '../major-upgrade/rehearsal';
 
 export interface ScratchRestoreRunnerOptions extends ScratchCopyEnvironment {
   readonly archive: Pick<
@@ -45,6 +47,7 @@ export interface ScratchRestoreRunnerOptions extends ScratchCopyEnvironment {
   >;
   readonly backups: Pick<BackupManager, 'catalogue' | 'suspect'>;
   readonly remote: Omit<OffSiteSourceOptions, 'archiveVolume' | 'archive' | 'log'>;
+  readonly programs: InstalledPrograms;
   /** The port on which a preview server listens. */
   readonly previewPort: number;
 }
@@ -280,7 +283,7 @@ export class ScratchRestoreRunner {
     const { signal } = abort;
     const { timeline } = plan.target;
     const query = { name: 'the validation query in the cluster file', database: settings.database };
-    const { restoredTo, durations, problem } = await runRestoreDrill(
+    const { restoredTo, durations, problem, upgrade } = await runRestoreDrill(
       {
         ...this.#recoveryOf(order, { plan, copy }),
         target: { ...DRILL_RECOVERY_TARGET, timeline },
@@ -293,12 +296,29 @@ export class ScratchRestoreRunner {
       {
         ...copy.options,
         unpackBackup: async () => await copy.unpackBackup(signal, this.#progressReporter(order)),
+        ...this.#upgradeRehearsal({ order, settings, abort }, copy),
       },
       signal,
     );
     const end = { timeline, lsn: restoredTo?.lsn ?? '0/0' };
     const shortfall = verifyDrillEndLsn(end, primary, plan.wal.histories);
-    return { backup, restoredTo, durations, problem: problem ?? shortfall };
+    const rehearsed = upgrade === undefined || shortfall !== null ? {} : { upgrade };
+    return { backup, restoredTo, durations, problem: problem ?? shortfall, ...rehearsed };
+  }
+
+  #upgradeRehearsal(
+    { order, settings, abort: { signal } }: Omit<ActiveRestore, 'damaged'>,
+    { options: { scratch } }: ScratchCopyInputs,
+  ): Pick<RestoreDrillOptions, 'rehearseUpgrade'> {
+    const { upgrade } = order;
+    if (upgrade === undefined) return {};
+    const { programs } = this.#options;
+    return {
+      rehearseUpgrade: async (server) => {
+        this.#progressReporter(order)(`rehearsing the upgrade to PostgreSQL ${upgrade.to}`);
+        return await rehearseUpgrade(server, { ...upgrade, scratch, programs, settings, signal });
+      },
+    };
   }
 
   async #preview(

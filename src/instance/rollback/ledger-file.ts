@@ -4,11 +4,11 @@
  * ignored. A newly populated volume has no ledger.
  */
 import { readFile } from 'node:fs/promises';
-import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type VolumeReport } from '../../core/protocol';
 import { type VolumeLedger } from '../../core/rollback/ledger';
 import { volumeTagPath } from '../volume/volume';
 import { type LedgerStorage } from './ledger-keeper';
+import { updateTagFile } from '../volume/tag-file';
 
 interface TagFile {
   readonly ledger?: VolumeLedger;
@@ -22,8 +22,6 @@ export async function openLedgerFile(
   const read = async (): Promise<TagFile> => JSON.parse(await readFile(path, 'utf8')) as TagFile;
   return {
     initial: kind === 'tagged' ? ((await read()).ledger ?? null) : null,
-    write: async (ledger) => {
-      await writeFileDurably(path, `${JSON.stringify({ ...(await read()), ledger }, null, 2)}\n`);
-    },
+    write: async (ledger) => await updateTagFile(volume, { ledger }),
   };
 }

@@ -13,6 +13,7 @@
  *                    (prefixed with `lossless` once the new primary has all its commits)
  *     diverged       WAL saved before a rewind or reclone
  *     restore.json   state of an in-place restore; see core/restore/in-place.ts for its directories
+ *     upgrade.json   state of a major upgrade; see core/major-upgrade/journal.ts for its directories
  *     reserve        ballast file, released when the volume is full
  *     spool          WAL fetched from the archive for PostgreSQL, always disposable
  *
@@ -50,6 +51,10 @@ import { type Lsn } from '../../core/postgres/lsn';
 import { type VolumeReport, type VolumeTag } from '../../core/protocol';
 import { isDirectorySwapPhase, RESTORE_FILE_NAMES } from '../../core/restore/in-place';
 import { readRestoreState, resumeInterruptedRestore } from '../restore/in-place';
+import { UPGRADE_FILE_NAMES } from '../../core/major-upgrade/journal';
+import { type KeptDataReport } from '../../core/major-upgrade/protocol';
+import { readKeptData, readUpgradeJournal, resumeUpgradeSteps } from '../major-upgrade/volume';
+import { TAG_FILE as TAG } from './tag-file';
 
 const DATA = 'pgdata';
 const UNFINISHED = 'pgdata.new';
@@ -57,7 +62,6 @@ const NEXT = 'pgdata.next';
 const OLD = 'pgdata.old';
 /** Marks `pgdata.old` as incomplete while it is being deleted. The marker is deleted last. */
 const DELETING = 'pgswarm-deleting';
-const TAG = 'pgswarm.json';
 const REWINDING = 'rewinding';
 const STRAY = 'stray';
 const TERM = 'primary-term';
@@ -86,6 +90,7 @@ const IGNORED: readonly string[] = [
   SPOOL,
   RESERVE,
   ...[TAG, REWINDING, STRAY, TERM, RESERVE, RESTORE_FILE_NAMES.note].map((name) => `${name}.new`),
+  `${UPGRADE_FILE_NAMES.journal}.new`,
 ];
 const KNOWN: readonly string[] = [
   DATA,
@@ -131,6 +136,8 @@ export interface VolumeMarkers {
    * original data is kept for rollback.
    */
   readonly restored: string | null;
+  /** The data directory that is kept from before a major upgrade, if any. */
+  readonly keptData?: KeptDataReport;
 }
 
 export const EMPTY_VOLUME_MARKERS: VolumeMarkers = {
@@ -165,9 +172,12 @@ export async function openDataVolume(volume: string, owner: VolumeOwner): Promis
     if (report.kind === 'empty' && names.includes(UNFINISHED)) await clearUnfinished(volume);
     if (report.kind === 'tagged' && names.includes(NEXT)) await swapIn(volume);
     if (report.kind === 'tagged') await resumeInterruptedRestore(volume);
+    if (report.kind === 'tagged') await resumeUpgradeSteps(volume);
     if (report.kind === 'tagged') await moveTablespacesToLocations(join(volume, DATA));
     if (report.kind === 'tagged') await remove(volume, UNFINISHED);
-    return report;
+    // Resuming a major upgrade can change the system identifier in the tag.
+    const mayBeOutdated = names.includes(UPGRADE_FILE_NAMES.journal);
+    return mayBeOutdated ? await readVolumeStatus(volume, owner) : report;
   } catch (error) {
     return { kind: 'unusable', detail: errorMessage(error) };
   }
@@ -178,7 +188,10 @@ export async function readVolumeStatus(volume: string, owner: VolumeOwner): Prom
   try {
     const names = await readdir(volume);
     const note = await readRestoreState(volume);
-    const isBetween = note !== null && isDirectorySwapPhase(note.phase);
+    const upgradePhase = (await readUpgradeJournal(volume))?.phase ?? '';
+    const isBetween =
+      (note !== null && isDirectorySwapPhase(note.phase)) ||
+      ['swapping', 'reverting'].includes(upgradePhase);
     if (names.includes(DATA) || names.includes(NEXT) || isBetween) {
       return classifyByTag(await readTextFileIfExists(join(volume, TAG)), owner);
     }
@@ -231,7 +244,9 @@ export async function readVolumeMarkers(volume: string): Promise<VolumeMarkers> 
     await readTextFileIfExists(join(volume, DATA, RECLONE_REQUEST_FILE))
   )?.trim();
   const losslessTerm = await readLosslessTerm(volume);
+  const keptData = await readKeptData(volume);
   return {
+    ...(keptData === null ? {} : { keptData }),
     ...(losslessTerm === null ? {} : { losslessTerm }),
     ...(strayLsn === undefined ? {} : { strayLsn }),
     ...(reclonedFor === undefined ? {} : { reclonedFor }),

@@ -145,8 +145,8 @@ export class HeartbeatHandler {
 
   /**
    * Grants the primary a lease and returns its duration, or null if none is granted. The lease is
-   * recorded before the response is sent. A primary that is stopping for a switchover or cluster
-   * deletion still gets renewals; one that is considered failed does not.
+   * recorded before the response is sent. A primary that is stopping for a switchover, a major
+   * upgrade or cluster deletion still gets renewals; one that is considered failed does not.
    */
   #lease(
     view: ClusterView,
@@ -156,8 +156,9 @@ export class HeartbeatHandler {
     // Never grant a lease while the contents of the state record are uncertain.
     if (server !== view.state.primary || !this.#ports.areWritesConfirmed()) return null;
     const isDeleted = view.situation.record.deletion !== null;
-    const isStopping =
-      isDeleted || (view.state.change?.phase === 'stopping' && task.kind === 'stop');
+    const { change, majorUpgrade } = view.state;
+    const isPlanned = change?.phase === 'stopping' || majorUpgrade?.phase === 'converting';
+    const isStopping = isDeleted || (isPlanned && task.kind === 'stop');
     const contract = task.kind === 'primary' || isStopping ? assignedLeaseContract(view) : null;
     if (contract === null) return null;
     const leaseMs = Math.floor(Math.min(contract.ttlMs, this.#ports.leadingLeftMs()));

@@ -14,6 +14,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Client, DatabaseError } from 'pg';
+import { type ImageClient } from '../../../src/adapters/swarm/images';
 import { runCli } from '../../../src/cli/main';
 import { type CliPorts } from '../../../src/cli/ports';
 import { errorMessage } from '../../../src/core/errors';
@@ -144,6 +145,7 @@ export class Place {
         PGSWARM_HTTP_PORT: String(portsOf(ports, server).http),
         PGSWARM_PEER_PORT: String(portsOf(ports, server).peers),
         PGSWARM_PREVIEW_PORT: String(portsOf(ports, server).preview),
+        PGSWARM_PG_ROOT: process.env['PGSWARM_PG_ROOT'] ?? '/usr/lib/postgresql',
         PGSWARM_LIFE_PEERS: peers,
         PGSWARM_REMOTE_LIST_MS: String(LIST_BUCKET_EVERY_MS),
       }),
@@ -333,7 +335,7 @@ export class Place {
           page: never,
         },
         installation: noDocker,
-        images: noDocker,
+        images: () => ({ find: () => Promise.resolve(null) }) as unknown as ImageClient,
         observe: () => this.swarm.observe(),
         operatorImage: () => Promise.resolve(IMAGE),
         serviceLog: never,

@@ -1,0 +1,224 @@
+/** `pgswarm major-upgrade`: confirms, accepts or undoes the upgrade that the cluster file declares. */
+import {
+  chooseUndoTarget,
+  describeMissingUndoTarget,
+  findAcceptanceBlocker,
+  findUpgradeBlocker,
+} from '../../core/major-upgrade/readiness';
+import {
+  describePendingUpgrade,
+  describeUpgrade,
+  describeUpgradeImpact,
+  formatSeconds,
+} from '../../core/major-upgrade/status';
+import { type MajorUpgradePhase, type MajorUpgradeTask } from '../../core/major-upgrade/task';
+import { type ClusterView } from '../../core/situation';
+import { type ClusterState } from '../../core/state';
+import {
+  acceptMajorUpgrade,
+  repeatUpgradeRehearsal,
+  requestUpgradeUndo,
+  updateMajorUpgrade,
+} from '../../core/transitions/major-upgrade';
+import { loadCluster } from '../cluster';
+import { requireConfirmation } from '../confirm';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { type CliPorts } from '../ports';
+import { submitRequest } from '../submit-request';
+import { addOperationInProgressHint, waitForCluster } from '../wait';
+
+export interface MajorUpgradeOptions {
+  readonly rehearse?: boolean;
+  readonly accept?: boolean;
+  readonly undo?: boolean;
+  readonly primaryIsDead?: boolean;
+  readonly yes?: boolean;
+  readonly wait: number;
+}
+
+interface Invocation {
+  readonly ports: CliPorts;
+  readonly cluster: string;
+  readonly options: MajorUpgradeOptions;
+}
+
+export async function run(
+  ports: CliPorts,
+  cluster: string,
+  options: MajorUpgradeOptions,
+): Promise<ExitCode> {
+  if (options.primaryIsDead === true && options.undo !== true) {
+    throw createCommandError('OptionsInvalid', '--primary-is-dead requires --undo.');
+  }
+  const invocation = { ports, cluster, options };
+  const { view } = await loadCluster(ports, cluster);
+  try {
+    if (options.accept === true) await accept(invocation, view);
+    else if (options.undo === true) await undo(invocation, view);
+    else if (options.rehearse === true) await rehearse(invocation, view);
+    else await upgrade(invocation, view);
+  } catch (error) {
+    throw addOperationInProgressHint(error, cluster);
+  }
+  return EXIT_SUCCESS;
+}
+
+function requireTask(state: ClusterState, ...phases: MajorUpgradePhase[]): MajorUpgradeTask {
+  const { cluster, paused, majorUpgrade: task } = state;
+  if (task === undefined) {
+    const text = `Cluster ${cluster} has no major upgrade. To declare one, change spec.postgres.version and spec.image, and apply the file.`;
+    throw createCommandError('NoMajorUpgrade', text);
+  }
+  if (!phases.includes(task.phase)) {
+    const text = `Cannot run this command while the major upgrade of ${cluster} is in the phase "${task.phase}". See: pgswarm status ${cluster}`;
+    throw createCommandError('MajorUpgradePhase', text);
+  }
+  if (paused === null) return task;
+  const text = `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`;
+  throw createCommandError('Paused', text);
+}
+
+async function confirm({ ports, cluster, options }: Invocation, warning: string): Promise<void> {
+  if (options.yes === true) ports.output.note(warning);
+  else await requireConfirmation(ports, { warning, expectedInput: cluster });
+}
+
+async function submit(
+  { ports, cluster }: Invocation,
+  what: string,
+  grant: (state: ClusterState) => ClusterState,
+): Promise<void> {
+  const message = `${ports.user} ${what}`;
+  await submitRequest(ports, cluster, { verb: 'major-upgrade', message, grant });
+}
+
+/** Also returns if the upgrade has been removed from the state record. */
+async function waitFor(
+  { ports, cluster, options }: Invocation,
+  goalDescription: string,
+  isReached: (task: MajorUpgradeTask, view: ClusterView) => boolean,
+): Promise<ClusterView> {
+  const known = await waitForCluster(ports, {
+    ...{ cluster, seconds: options.wait, goalDescription, refused: () => null },
+    isReached: ({ view }) =>
+      view.state.majorUpgrade === undefined || isReached(view.state.majorUpgrade, view),
+  });
+  return known.view;
+}
+
+/** Waits for the rehearsal and for other work to end. Throws if the upgrade cannot begin. */
+async function awaitRehearsal(invocation: Invocation): Promise<ClusterView> {
+  const view = await waitFor(invocation, 'the rehearsal', (task, current) => {
+    if (task.phase !== 'pending') return true;
+    const { reason } = describePendingUpgrade(task, current);
+    if (reason === 'MajorUpgradeUnconfirmed') return findUpgradeBlocker(current, task) === null;
+    return reason === 'MajorUpgradeBlocked';
+  });
+  const task = requireTask(view.state, 'pending');
+  const { reason, message } = describePendingUpgrade(task, view);
+  if (reason === 'MajorUpgradeBlocked') {
+    throw createCommandError(reason, `${invocation.cluster}: ${message}`);
+  }
+  const warnings = task.rehearsal?.problem === null ? task.rehearsal.warnings : [];
+  for (const warning of warnings) invocation.ports.output.note(`warning: ${warning}`);
+  return view;
+}
+
+async function rehearse(invocation: Invocation, { generation }: ClusterView): Promise<void> {
+  await submit(invocation, 'requested a rehearsal of the major upgrade', (state) => {
+    requireTask(state, 'pending');
+    return repeatUpgradeRehearsal(state, generation);
+  });
+  const view = await awaitRehearsal(invocation);
+  const message = describeUpgrade(requireTask(view.state, 'pending'), view);
+  invocation.ports.output.print(`${invocation.cluster}: ${message}`);
+}
+
+async function upgrade(invocation: Invocation, initial: ClusterView): Promise<void> {
+  const { ports, cluster } = invocation;
+  requireTask(initial.state, 'pending');
+  const rehearsed = await awaitRehearsal(invocation);
+  const { from, to, generation } = requireTask(rehearsed.state, 'pending');
+  const { downtime, warnings } = describeUpgradeImpact(rehearsed);
+  const intent = `Cluster ${cluster} will be upgraded from PostgreSQL ${from} to ${to}. Expected write downtime: ${downtime}.`;
+  await confirm(invocation, [intent, ...warnings].join(' '));
+  await submit(invocation, `confirmed the upgrade to PostgreSQL ${to}`, (state) => {
+    const task = requireTask(state, 'pending');
+    if (task.generation !== generation || task.rehearsal?.problem !== null) {
+      throw createCommandError('Stale', 'The upgrade has changed since its rehearsal. Try again.');
+    }
+    return updateMajorUpgrade(state, { confirmedBy: ports.user });
+  });
+  const { state } = await waitFor(invocation, `PostgreSQL ${to}`, ({ phase, confirmedBy }) =>
+    phase === 'pending' ? confirmedBy === undefined : phase === 'upgraded',
+  );
+  const result = state.majorUpgrade;
+  if (result?.phase !== 'upgraded') {
+    const text = `Could not upgrade ${cluster}, because ${result?.failure ?? 'the spec was changed'}. The cluster continues with PostgreSQL ${from}.`;
+    throw createCommandError('MajorUpgradeFailed', text);
+  }
+  ports.output.print(
+    `Cluster ${cluster} runs PostgreSQL ${to}. The primary was stopped for ${formatSeconds(result.downtimeMs ?? 0)}.`,
+  );
+  ports.output.print(`Progress: pgswarm status ${cluster}`);
+  ports.output.print(`Accept:   pgswarm major-upgrade ${cluster} --accept`);
+  ports.output.print(`Undo:     pgswarm major-upgrade ${cluster} --undo`);
+}
+
+async function accept(invocation: Invocation, initial: ClusterView): Promise<void> {
+  const { ports, cluster } = invocation;
+  const { from, to, attempt } = requireTask(initial.state, 'upgraded');
+  const view = await waitFor(
+    invocation,
+    'the statistics and the first backup',
+    ({ phase, warnings }, current) =>
+      phase !== 'upgraded' ||
+      findAcceptanceBlocker(current) === null ||
+      current.primary?.asPrimary == null ||
+      (warnings !== undefined && current.state.lastBackup?.problem != null),
+  );
+  const blocker = findAcceptanceBlocker(view);
+  if (blocker !== null) {
+    throw createCommandError('MajorUpgradeUnfinished', `Cannot accept the upgrade: ${blocker}.`);
+  }
+  await confirm(
+    invocation,
+    `The data of PostgreSQL ${from} will be deleted from all servers of ${cluster}, and the upgrade can then no longer be undone. Its backups are kept until they expire.`,
+  );
+  await submit(invocation, `accepted the upgrade to PostgreSQL ${to}`, (state) => {
+    if (requireTask(state, 'upgraded').attempt?.id !== attempt?.id) {
+      throw createCommandError('Stale', 'The upgrade was repeated in the meantime. Try again.');
+    }
+    return acceptMajorUpgrade(state, ports.now().toISOString());
+  });
+  ports.output.print(`Upgrade accepted: ${cluster} stays on PostgreSQL ${to}.`);
+}
+
+async function undo(invocation: Invocation, view: ClusterView): Promise<void> {
+  const { ports, cluster, options } = invocation;
+  const phases: MajorUpgradePhase[] = ['starting', 'upgraded', 'undoing'];
+  const task = requireTask(view.state, ...phases);
+  const refusal = `Cannot undo the upgrade: ${describeMissingUndoTarget(task)}.`;
+  const target = chooseUndoTarget(view);
+  if (target === null) throw createCommandError('OldDataUnusable', refusal);
+  const unlogged = target.name === task.attempt?.server ? '' : ' Unlogged tables will be empty.';
+  await confirm(
+    invocation,
+    `All writes to ${cluster} since ${task.attempt?.stoppedAt ?? 'the upgrade'} will be discarded. ${target.name} will become the primary, with PostgreSQL ${task.from}.${unlogged}`,
+  );
+  await submit(invocation, 'requested that the major upgrade be undone', (state) => {
+    requireTask(state, ...phases);
+    if (state.change?.phase === 'promoting') {
+      const text = `Cannot undo the upgrade while ${state.primary ?? 'a server'} is being promoted. Try again.`;
+      throw createCommandError('ChangeUnderWay', text);
+    }
+    const primaryIsDead = options.primaryIsDead === true;
+    return requestUpgradeUndo(state, { by: ports.user, primaryIsDead });
+  });
+  const { state } = await waitFor(invocation, `PostgreSQL ${task.from}`, ({ phase }) =>
+    ['pending', 'upgraded'].includes(phase),
+  );
+  if (state.postgresVersion !== task.from) throw createCommandError('OldDataUnusable', refusal);
+  ports.output.print(`Upgrade undone: ${cluster} runs PostgreSQL ${task.from}.`);
+  ports.output.print(`To stay on this version, set spec.postgres.version to ${task.from} again.`);
+}

@@ -1,0 +1,109 @@
+/** Adds the steps of a major upgrade to a server's assignment. */
+import { listUsableBackups } from '../conditions/recovery';
+import { type AssignedTask, type Assignment, type Upstream } from '../protocol';
+import { type ClusterView, type ServerView } from '../situation';
+import { hasRetiredArchiveExpired } from './expiry';
+import { type MajorUpgradeOrder, type UpgradeFollowUp } from './protocol';
+import { chooseDataRepair, hasSupersededData, hasUncommittedConversion } from './superseded-data';
+import { isRetiredSystem } from './task';
+
+/** `upstream` returns the primary's connection details. */
+export function withMajorUpgrade(
+  assignment: Assignment,
+  view: ClusterView,
+  server: ServerView,
+  upstream: () => Upstream,
+): Assignment {
+  const { state, situation } = view;
+  const hasKeptData = server.lastReport?.majorUpgrade?.kept !== undefined;
+  const isConcerned = (state.majorUpgrade ?? state.retiredSystems) !== undefined || hasKeptData;
+  if (!isConcerned || situation.record.deletion !== null) return assignment;
+  if (state.majorUpgrade?.phase === 'undoing') {
+    // The roll call proves that a report was sent after this order, and ends lease extensions.
+    const rollCall = state.majorUpgrade.undo?.id ?? null;
+    return { ...assignment, task: stop('the major upgrade is being undone'), rollCall };
+  }
+  const followUp = buildFollowUp(assignment, view, server);
+  return {
+    ...assignment,
+    task:
+      findAttemptTask(assignment.task, view, server) ??
+      findRepairTask(view, server, upstream) ??
+      assignment.task,
+    ...(Object.keys(followUp).length === 0 ? {} : { upgradeFollowUp: followUp }),
+  };
+}
+
+const stop = (because: string, upgrade?: MajorUpgradeOrder): AssignedTask & { kind: 'stop' } => ({
+  kind: 'stop',
+  because,
+  ...(upgrade === undefined ? {} : { upgrade }),
+});
+
+function findAttemptTask(
+  task: AssignedTask,
+  { state: { majorUpgrade }, spec }: ClusterView,
+  { name }: ServerView,
+): AssignedTask | null {
+  if (majorUpgrade?.attempt?.server !== name) return null;
+  const { phase, to, attempt } = majorUpgrade;
+  const target = { id: attempt.id, to, method: attempt.method };
+  if (phase === 'preparing' && task.kind === 'primary') {
+    return { ...task, upgrade: { step: 'prepare', ...target } };
+  }
+  if (phase !== 'converting') return null;
+  const drainMs = spec.endpoint?.drainTimeoutMs;
+  return {
+    ...stop(`PostgreSQL is being upgraded to version ${to}`, { step: 'convert', ...target }),
+    ...(drainMs === undefined ? {} : { drainMs }),
+  };
+}
+
+/** Superseded data is replaced only while the primary is running on the current data. */
+function findRepairTask(
+  { state, primary }: ClusterView,
+  { name, lastReport }: ServerView,
+  upstream: () => Upstream,
+): AssignedTask | null {
+  const repair = chooseDataRepair(lastReport, state);
+  if (repair === null || lastReport === null || state.systemIdentifier === null) return null;
+  const because = 'the server has data from a different major version';
+  if (state.fenced.includes(name)) return stop(because);
+  const isUrgent = name === state.primary || hasUncommittedConversion(lastReport, state);
+  if (!isUrgent && primary?.asPrimary == null) return stop(because);
+  return repair === 'revert'
+    ? stop(because, { step: 'revert', systemIdentifier: state.systemIdentifier })
+    : stop(because, { step: 'replace', from: upstream() });
+}
+
+function buildFollowUp(
+  { copiesOffSite }: Assignment,
+  view: ClusterView,
+  { name, report }: ServerView,
+): UpgradeFollowUp {
+  const { state } = view;
+  const { majorUpgrade: task, systemIdentifier } = state;
+  if (report === null || systemIdentifier === null || hasSupersededData(report, state)) return {};
+  const isUnfinished = task?.phase === 'upgraded' && task.warnings === undefined;
+  const kept = report.majorUpgrade?.kept?.systemIdentifier;
+  return {
+    ...(isUnfinished && name === state.primary ? { finish: systemIdentifier } : {}),
+    ...(kept !== undefined && isRetiredSystem(state, kept) ? { release: kept } : {}),
+    ...listExpiredArchives(view, copiesOffSite === true && isOffSiteCopyComplete(report)),
+  };
+}
+
+const isOffSiteCopyComplete = ({ remote }: NonNullable<ServerView['report']>): boolean =>
+  remote?.waiting === 0 && remote.store?.obstacle === null && remote.store.restorableUntil !== null;
+
+function listExpiredArchives(view: ClusterView, includesOffSite: boolean): UpgradeFollowUp {
+  const { state, spec, situation } = view;
+  // While an upgrade can be undone, the current system's backups may yet become obsolete.
+  if (state.retiredSystems === undefined || state.majorUpgrade?.original !== undefined) return {};
+  const backups = listUsableBackups(view);
+  const expired = state.retiredSystems
+    .filter((each) => hasRetiredArchiveExpired(each, backups, spec.backup.retention, situation.now))
+    .map(({ systemIdentifier }) => systemIdentifier);
+  if (expired.length === 0) return {};
+  return { expired, ...(includesOffSite ? { expiredOffSite: expired } : {}) };
+}

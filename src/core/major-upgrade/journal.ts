@@ -1,0 +1,83 @@
+/**
+ * The file system steps of a major upgrade on one data volume, which contains:
+ *
+ *     upgrade.json            the journal
+ *     pgdata.new              being filled or deleted; always safe to remove
+ *     pgdata.upgraded         a complete directory that is about to replace pgdata
+ *     pgdata                  the active data directory
+ *     pgdata.before-upgrade   the previous data directory, kept for undo
+ *
+ * The next step depends only on the journal's phase and on which directories exist, so the steps
+ * resume after a crash.
+ */
+import { type KeptDataReport } from './protocol';
+
+export const UPGRADE_FILE_NAMES = {
+  data: 'pgdata',
+  staging: 'pgdata.new',
+  upgraded: 'pgdata.upgraded',
+  before: 'pgdata.before-upgrade',
+  journal: 'upgrade.json',
+} as const;
+
+export type UpgradeJournalPhase = 'swapping' | 'swapped' | 'reverting' | 'releasing';
+
+export interface UpgradeJournal extends Pick<KeptDataReport, 'hasRun' | 'conversion'> {
+  readonly phase: UpgradeJournalPhase;
+  /** The system identifiers of the previous and the new data directory. */
+  readonly before: string;
+  readonly after: string;
+  /** Whether the previous data directory remains usable after the new one has been started. */
+  readonly isIndependent: boolean;
+}
+
+type Directory = Exclude<keyof typeof UPGRADE_FILE_NAMES, 'journal'>;
+
+export type UpgradeFileStep =
+  | { readonly kind: 'rename'; readonly from: Directory; readonly to: Directory }
+  | { readonly kind: 'remove'; readonly name: Directory }
+  | { readonly kind: 'finish-swap' | 'finish-revert' | 'remove-journal' };
+
+type Has = (name: Directory) => boolean;
+
+const rename = (from: Directory, to: Directory): UpgradeFileStep => ({ kind: 'rename', from, to });
+
+function removeFirst(names: readonly Directory[], has: Has): UpgradeFileStep | null {
+  const name = names.find(has);
+  return name === undefined ? null : { kind: 'remove', name };
+}
+
+const NEXT: Readonly<Record<UpgradeJournalPhase | 'none', (has: Has) => UpgradeFileStep | null>> = {
+  none: (has) => removeFirst(['upgraded'], has),
+  swapping: (has) => {
+    if (!has('upgraded')) return { kind: 'finish-swap' };
+    return has('data') ? rename('data', 'before') : rename('upgraded', 'data');
+  },
+  swapped: () => null,
+  reverting: (has) => {
+    if (!has('before')) return removeFirst(['upgraded'], has) ?? { kind: 'finish-revert' };
+    if (!has('data')) return rename('before', 'data');
+    return removeFirst(['staging'], has) ?? rename('data', 'staging');
+  },
+  releasing: (has) => removeFirst(['before'], has) ?? { kind: 'remove-journal' },
+};
+
+/** Returns the next step for the given directory entries, or null if nothing remains to be done. */
+export const nextUpgradeFileStep = (
+  present: readonly string[],
+  phase: UpgradeJournalPhase | null,
+): UpgradeFileStep | null =>
+  NEXT[phase ?? 'none']((name) => present.includes(UPGRADE_FILE_NAMES[name]));
+
+export const describeKeptData = (
+  { phase, before, hasRun, isIndependent, conversion }: UpgradeJournal,
+  present: readonly string[],
+): KeptDataReport => ({
+  systemIdentifier: before,
+  hasRun,
+  canRevert:
+    phase === 'swapped' &&
+    present.includes(UPGRADE_FILE_NAMES.before) &&
+    (isIndependent || !hasRun),
+  ...(conversion === undefined ? {} : { conversion }),
+});

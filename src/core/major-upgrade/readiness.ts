@@ -1,0 +1,142 @@
+/** Decides whether an upgrade may begin, be accepted or be undone. */
+import { listUsableBackups } from '../conditions/recovery';
+import { failoverPriority } from '../failover/priority';
+import { isClosedForImport } from '../import/task';
+import { compareLsn, type Lsn } from '../postgres/lsn';
+import { hasDelayedReplay } from '../replication/delayed';
+import { pendingRestartParameters } from '../restarts/pending';
+import { isReplicatingAsConfigured } from '../servers/following';
+import { getServerVolumeTag, type ClusterView, type ServerView } from '../situation';
+import { findServiceDrifts } from '../swarm/drift';
+import { type MajorUpgradeTask, type UpgradeMethod } from './task';
+
+export interface UpgradeBlocker {
+  readonly because: string;
+  /** Whether a user must act. Otherwise, the blocker is expected to clear. */
+  readonly isPermanent: boolean;
+}
+
+type Versions = Pick<MajorUpgradeTask, 'from' | 'to'>;
+
+const listCurrentStandbys = ({ servers, primary }: ClusterView): readonly ServerView[] =>
+  servers.filter((server) => server !== primary && !hasDelayedReplay(server.spec));
+
+export const chooseUpgradeMethod = (view: ClusterView): UpgradeMethod =>
+  listCurrentStandbys(view).length > 0 ? 'link' : 'copy';
+
+export const hasPhysicalBackup = (view: ClusterView): boolean =>
+  listUsableBackups(view).some(({ method }) => method !== 'dump');
+
+export const hasDumpBackup = ({ servers }: ClusterView): boolean =>
+  servers.some(({ lastReport }) => lastReport?.backups.some(({ method }) => method === 'dump'));
+
+/** Returns why the upgrade can neither be rehearsed nor begin now, or null if it can. */
+export function findUpgradeBlocker(view: ClusterView, versions: Versions): UpgradeBlocker | null {
+  const transient = findOtherWork(view) ?? findUnhealthyServer(view);
+  if (transient !== null) return { because: transient, isPermanent: false };
+  const permanent = findMissingVersion(view, versions) ?? findUnsupportedFeature(view);
+  return permanent === null ? null : { because: permanent, isPermanent: true };
+}
+
+function findOtherWork(view: ClusterView): string | null {
+  const { state } = view;
+  const isRunning = {
+    'a change of primary': (state.change ?? state.request) !== null,
+    'a rolling update': state.restart !== null || findServiceDrifts(view).length > 0,
+    'a restore': state.restore !== null,
+    'a load': state.load !== null,
+    'an import': isClosedForImport(state),
+    'a reclone': Object.keys(state.reclones ?? {}).length > 0 || state.storageMove !== undefined,
+    'a backup': state.backup !== null,
+    'a restore drill or preview': state.rehearsal !== null,
+  };
+  const work = Object.entries(isRunning).find(([, running]) => running)?.[0];
+  return work === undefined ? null : `${work} is in progress`;
+}
+
+function findUnhealthyServer(view: ClusterView): string | null {
+  if (view.swarm === null) return 'Swarm is not responding';
+  for (const server of view.servers) {
+    const problem = describeServerProblem(server, view);
+    if (problem !== null) return `${server.name} ${problem}`;
+  }
+  return null;
+}
+
+function describeServerProblem(server: ServerView, view: ClusterView): string | null {
+  const { report, asPrimary } = server;
+  if (report === null) return 'is not responding';
+  if (view.state.fenced.includes(server.name)) return 'is fenced';
+  const isWorking =
+    server === view.primary ? asPrimary !== null : isReplicatingAsConfigured(server, view);
+  if (!isWorking || report.isLeaving) return 'is not running in its role';
+  if (pendingRestartParameters(server).length > 0) return 'needs a restart';
+  if (report.majorUpgrade?.kept !== undefined) return 'still has data from an earlier upgrade';
+  const failure = report.problem ?? report.archive?.failure;
+  return failure == null ? null : `has a problem: ${failure.message}`;
+}
+
+const hasVersion = ({ report }: ServerView, version: number): boolean =>
+  report?.majorUpgrade?.installed.includes(version) === true;
+
+function findMissingVersion({ servers }: ClusterView, { from, to }: Versions): string | null {
+  const server = servers.find((each) => !hasVersion(each, to));
+  if (server === undefined) return null;
+  return `${server.name} needs an image with PostgreSQL ${from} and ${to} in spec.image. To build one, run: pgswarm image build --postgres ${to} --upgrade-from ${from}`;
+}
+
+function findUnsupportedFeature({ primary, spec }: ClusterView): string | null {
+  if (spec.sharedStorage !== undefined) return 'shared storage is not supported';
+  const [slot] = primary?.report?.logicalSlots ?? [];
+  return slot === undefined ? null : describeLogicalSlotObstacle(slot.name);
+}
+
+export const describeLogicalSlotObstacle = (name: string): string =>
+  `logical replication slot ${name} would not survive the upgrade or its undo. Remove its subscriber and drop the slot`;
+
+/** Lists the standbys that have all of the old primary's WAL. */
+export const listCompleteStandbys = (view: ClusterView, endLsn: Lsn): readonly string[] =>
+  listCurrentStandbys(view)
+    .filter(({ asStandby, report }) => {
+      const lsn = asStandby?.receivedLsn ?? null;
+      const isOnTimeline = asStandby?.timeline === view.state.timeline;
+      const isIntact = isOnTimeline && report?.strayLsn === undefined;
+      return isIntact && lsn !== null && compareLsn(lsn, endLsn) >= 0;
+    })
+    .map(({ name }) => name);
+
+/** Chooses the server that becomes the primary if the upgrade is undone. */
+export function chooseUndoTarget(view: ClusterView): ServerView | null {
+  const { majorUpgrade: task, fenced } = view.state;
+  if (task?.original === undefined) return null;
+  const { holders, systemIdentifier } = task.original;
+  const hasOldData = (server: ServerView): boolean => {
+    const kept = server.report?.majorUpgrade?.kept;
+    return kept === undefined
+      ? getServerVolumeTag(server)?.systemIdentifier === systemIdentifier
+      : kept.systemIdentifier === systemIdentifier && kept.canRevert;
+  };
+  // The former primary comes first, because only it has the contents of unlogged tables.
+  const rank = ({ name }: ServerView): number =>
+    name === task.attempt?.server ? Infinity : failoverPriority(name, view);
+  const [best] = view.servers
+    .filter(({ name }) => holders.includes(name) && !fenced.includes(name))
+    .filter((server) => hasOldData(server) && hasVersion(server, task.from))
+    .toSorted((a, b) => rank(b) - rank(a));
+  return best ?? null;
+}
+
+export const describeMissingUndoTarget = ({ from, original }: MajorUpgradeTask): string =>
+  `no responding server has both the old data and PostgreSQL ${from} (the data was kept on ${original?.holders.join(', ') ?? 'no server'})`;
+
+/** Returns why the old data must not be deleted yet, or null if the upgrade may be accepted. */
+export function findAcceptanceBlocker(view: ClusterView): string | null {
+  const { majorUpgrade: task, cluster } = view.state;
+  if (task?.phase !== 'upgraded') return 'no upgrade is waiting to be accepted';
+  if (view.primary?.asPrimary == null) return 'the primary is not accepting writes';
+  if (task.warnings === undefined) return 'the extensions and statistics are being updated';
+  if (hasPhysicalBackup(view)) return null;
+  return view.state.backup === null
+    ? `no backup of PostgreSQL ${task.to} exists. To take one, run: pgswarm backup ${cluster}`
+    : `the first backup of PostgreSQL ${task.to} is in progress`;
+}

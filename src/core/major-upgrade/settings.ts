@@ -1,0 +1,49 @@
+/** The settings of the temporary servers that pg_upgrade starts. */
+import { withoutSchedulers } from '../import/settings';
+import { renderParameterLines } from '../postgres/settings';
+
+type Parameters = Readonly<Record<string, string>>;
+
+/** The user's parameters that can be necessary to read or restore a schema. */
+const SCHEMA_PARAMETERS: readonly string[] = [
+  'shared_preload_libraries',
+  'max_locks_per_transaction',
+  'max_prepared_transactions',
+  'max_worker_processes',
+];
+
+/** Renders `postgresql.conf` for a data directory that only pg_upgrade uses. */
+export function renderUpgradeSettings(user: Parameters, more: Parameters = {}): string {
+  const needed = Object.entries(withoutSchedulers(user)).filter(
+    ([name]) => SCHEMA_PARAMETERS.includes(name) || name.includes('.'),
+  );
+  const fixed = { jit: 'off', lc_messages: 'C', max_logical_replication_workers: '0' };
+  return `${renderParameterLines({ ...Object.fromEntries(needed), ...fixed, ...more }).join('\n')}\n`;
+}
+
+/**
+ * Overrides for the old server, which otherwise keeps its configuration. An empty
+ * `archive_command` retains the WAL for later archiving. pg_upgrade 17.0 to 17.5 fails with any
+ * other `max_slot_wal_keep_size`.
+ */
+export const OLD_SERVER_OPTIONS = [
+  "-c archive_command=''",
+  "-c synchronous_standby_names=''",
+  '-c max_slot_wal_keep_size=-1',
+  '-c max_logical_replication_workers=0',
+  '-c cron.launch_active_jobs=off',
+].join(' ');
+
+/** Returns the initdb options that match the old server, given its pg_controldata output. */
+export function buildInitdbOptions(controlData: string, to: number): readonly string[] {
+  const read = (label: string): number =>
+    Number(new RegExp(`^${label}: +(\\d+)$`, 'm').exec(controlData)?.[1]);
+  const withoutChecksums = to >= 18 ? ['--no-data-checksums'] : [];
+  return [
+    ...(read('Data page checksum version') > 0 ? ['--data-checksums'] : withoutChecksums),
+    `--wal-segsize=${read('Bytes per WAL segment') / 1024 ** 2}`,
+    // pg_upgrade 16 and later copy the encoding and locale from the old server.
+    ...['--username=postgres', '--encoding=UTF8', '--locale=C.UTF-8', '--no-instructions'],
+    ...['--auth-local=peer', '--auth-host=scram-sha-256'],
+  ];
+}

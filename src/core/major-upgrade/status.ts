@@ -1,0 +1,147 @@
+/** Describes a major upgrade for the status, plans and prompts. */
+import { type ClusterView } from '../situation';
+import { formatDuration } from '../spec/quantities';
+import {
+  chooseUndoTarget,
+  chooseUpgradeMethod,
+  findAcceptanceBlocker,
+  findUpgradeBlocker,
+  hasPhysicalBackup,
+} from './readiness';
+import { type MajorUpgradePhase, type MajorUpgradeTask } from './task';
+
+export interface MajorUpgradeStatus {
+  readonly from: number;
+  readonly to: number;
+  readonly phase: MajorUpgradePhase;
+  readonly message: string;
+  /** The extensions that could not be updated, in the rehearsal or in the upgrade. */
+  readonly warnings: readonly string[];
+}
+
+export interface PendingUpgrade {
+  readonly reason: 'MajorUpgradeWaiting' | 'MajorUpgradeBlocked' | 'MajorUpgradeUnconfirmed';
+  readonly message: string;
+}
+
+export const formatSeconds = (ms: number): string =>
+  formatDuration(Math.max(1, Math.ceil(ms / 1000)) * 1000);
+
+const commandOf = ({ spec }: ClusterView): string => `pgswarm major-upgrade ${spec.cluster}`;
+
+export function buildMajorUpgradeStatus(view: ClusterView): {
+  readonly majorUpgrade?: MajorUpgradeStatus;
+} {
+  const task = view.state.majorUpgrade;
+  if (task === undefined) return {};
+  const { from, to, phase, rehearsal } = task;
+  const warnings = task.warnings ?? (rehearsal?.problem === null ? rehearsal.warnings : []);
+  return { majorUpgrade: { from, to, phase, message: describeUpgrade(task, view), warnings } };
+}
+
+export function describePendingUpgrade(task: MajorUpgradeTask, view: ClusterView): PendingUpgrade {
+  const { rehearsal, failure } = task;
+  const upgrade = `the upgrade to PostgreSQL ${task.to}`;
+  const blocker = findUpgradeBlocker(view, task);
+  if (blocker?.isPermanent === true) {
+    const message = `${upgrade} cannot begin: ${blocker.because}`;
+    return { reason: 'MajorUpgradeBlocked', message };
+  }
+  if (rehearsal === undefined) return describeMissingRehearsal(task, view, blocker?.because);
+  if (rehearsal.problem !== null) {
+    const message = `the rehearsal of ${upgrade} failed: ${rehearsal.problem}. To repeat it, run: ${commandOf(view)} --rehearse`;
+    return { reason: 'MajorUpgradeBlocked', message };
+  }
+  const earlier = failure === undefined ? '' : ` The last attempt ended because ${failure}.`;
+  const isScheduled = view.spec.update.window !== undefined && failure === undefined;
+  const when = isScheduled ? 'It will begin in the update window. To begin now' : 'To begin';
+  const message = `${upgrade} took ${formatSeconds(rehearsal.downtimeMs)} in a rehearsal.${earlier} ${when}, run: ${commandOf(view)}`;
+  return { reason: 'MajorUpgradeUnconfirmed', message };
+}
+
+function describeMissingRehearsal(
+  { to, hasRequestedBackup }: MajorUpgradeTask,
+  view: ClusterView,
+  blocker: string | undefined,
+): PendingUpgrade {
+  const rehearsal = `the rehearsal of the upgrade to PostgreSQL ${to}`;
+  if (view.state.rehearsal?.request.upgrade !== undefined) {
+    return { reason: 'MajorUpgradeWaiting', message: `${rehearsal} is in progress` };
+  }
+  if (blocker === undefined && hasRequestedBackup === true && !hasPhysicalBackup(view)) {
+    const message = `${rehearsal} needs a base backup. To take one, run: pgswarm backup ${view.spec.cluster}`;
+    return { reason: 'MajorUpgradeBlocked', message };
+  }
+  const message = `${rehearsal} has not started${blocker === undefined ? '' : `: ${blocker}`}`;
+  return { reason: 'MajorUpgradeWaiting', message };
+}
+
+export function describeUpgrade(task: MajorUpgradeTask, view: ClusterView): string {
+  const { from, to } = task;
+  const primary = view.state.primary ?? 'the primary';
+  const problem = view.primary?.report?.problem?.message;
+  const detail = problem === undefined ? '' : `: ${problem}`;
+  const texts: Readonly<Record<MajorUpgradePhase, () => string>> = {
+    pending: () => describePendingUpgrade(task, view).message,
+    preparing: () => `${primary} is checking that it can be upgraded to PostgreSQL ${to}`,
+    converting: () => `${primary} is being upgraded to PostgreSQL ${to}; clients are waiting`,
+    aborting: () => `${primary} is restarting PostgreSQL ${from} because ${task.failure ?? ''}`,
+    starting: () =>
+      `${primary} is starting PostgreSQL ${to}${detail}. To return to version ${from}, run: ${commandOf(view)} --undo`,
+    upgraded: () => describeUndecided(task, view),
+    undoing: () =>
+      view.primary?.report == null
+        ? `the undo is waiting for ${primary} to stop. If that server is permanently down, run: ${commandOf(view)} --undo --primary-is-dead`
+        : `${primary} is stopping, so that the upgrade can be undone`,
+    reverting: () => `${primary} is starting PostgreSQL ${from} with the old data${detail}`,
+  };
+  return texts[task.phase]();
+}
+
+function describeUndecided({ from, to }: MajorUpgradeTask, view: ClusterView): string {
+  const blocker = findAcceptanceBlocker(view);
+  const undo =
+    chooseUndoTarget(view) === null
+      ? `It cannot be undone at present, because no responding server has the data of version ${from}`
+      : `To return to version ${from}, run: ${commandOf(view)} --undo`;
+  const accept =
+    blocker === null
+      ? `To delete the old data, run: ${commandOf(view)} --accept`
+      : `It cannot be accepted yet, because ${blocker}`;
+  return `the upgrade to PostgreSQL ${to} has not been accepted. ${accept}. ${undo}`;
+}
+
+/** Describes the write downtime of an upgrade, and the time without a standby that follows it. */
+export function describeUpgradeImpact(view: ClusterView): {
+  readonly downtime: string;
+  readonly warnings: readonly string[];
+} {
+  const rehearsal = view.state.majorUpgrade?.rehearsal;
+  const isCopied = chooseUpgradeMethod(view) === 'copy';
+  const downtime =
+    rehearsal?.problem === null
+      ? `about ${formatSeconds(rehearsal.downtimeMs)} for the major upgrade, as measured in its rehearsal`
+      : `the duration of pg_upgrade${isCopied ? ', which copies all data' : ''}; a rehearsal measures it first`;
+  return { downtime, warnings: view.servers.length > 1 ? describeStandbyGap(view) : [] };
+}
+
+function describeStandbyGap({ servers, spec }: ClusterView): readonly string[] {
+  const newest = servers
+    .flatMap(({ lastReport }) => lastReport?.backups ?? [])
+    .filter(({ method, parent }) => method === 'base' && parent === null)
+    .toSorted((a, b) => a.startedAt.localeCompare(b.startedAt))
+    .at(-1);
+  const duration =
+    newest === undefined
+      ? 'about as long as a full base backup'
+      : `about ${formatSeconds(Date.parse(newest.stoppedAt) - Date.parse(newest.startedAt))}, judging by the last full base backup`;
+  const gap = `After the upgrade, there is no standby and no failover until a standby has been cloned. This takes ${duration}.`;
+  const durability = spec.replication.synchronous?.durability;
+  if (durability === undefined) return [gap];
+  return [
+    gap,
+    durability === 'required'
+      ? 'Because durability is required, every commit waits during that time.'
+      : 'Because durability is preferred, commits during that time are stored only on the primary.',
+  ];
+}

@@ -1,0 +1,117 @@
+/**
+ * A PostgreSQL major upgrade, as stored in the state record. It passes through these phases:
+ *
+ *     pending → preparing → converting → starting → upgraded → (accepted)
+ *        ↑          │           │            └──────────┤
+ *        ├──────────┴─────── aborting                undoing
+ *        └────────────────────────────────────────── reverting
+ *
+ * The step to `starting` is the commit point. Before it, the new data directory has never run and
+ * can be discarded. After it, only a user can return to the old version.
+ */
+import { type Spec, type SpecRecord } from '../spec/spec';
+import { type ClusterState } from '../state';
+
+export type MajorUpgradePhase =
+  /** Waiting for the image, the rehearsal or a user's confirmation. */
+  | 'pending'
+  /** The primary runs initdb and `pg_upgrade --check` while it serves clients. */
+  | 'preparing'
+  /** The primary stops PostgreSQL and runs pg_upgrade. */
+  | 'converting'
+  /** The primary returns to the old version after a failed conversion. */
+  | 'aborting'
+  | 'starting'
+  /** The new version serves clients. The old data is kept until a user accepts the upgrade. */
+  | 'upgraded'
+  /** All servers stop, so that the upgrade can be undone. */
+  | 'undoing'
+  /** A server that kept the old data becomes the primary. */
+  | 'reverting';
+
+/**
+ * The file transfer mode of pg_upgrade. Linking invalidates the primary's old data directory, so it
+ * is used only if a standby keeps the old data.
+ */
+export type UpgradeMethod = 'link' | 'copy';
+
+export interface UpgradeTarget {
+  readonly to: number;
+  readonly method: UpgradeMethod;
+}
+
+export type UpgradeRehearsal =
+  | { readonly problem: string }
+  | { readonly problem: null; readonly downtimeMs: number; readonly warnings: readonly string[] };
+
+export interface UpgradeAttempt {
+  readonly id: string;
+  readonly server: string;
+  /** The instance manager that prepares the attempt. A different one must not continue it. */
+  readonly bootId: string;
+  readonly method: UpgradeMethod;
+  /** When the primary was told to stop. */
+  readonly stoppedAt?: string;
+}
+
+/** The data from before the upgrade. */
+export interface OriginalData {
+  readonly systemIdentifier: string;
+  /** The servers that kept a copy with every commit. */
+  readonly holders: readonly string[];
+  readonly hasDumps: boolean;
+}
+
+export interface UndoRequest {
+  readonly id: string;
+  readonly by: string;
+  readonly primaryIsDead: boolean;
+}
+
+export interface MajorUpgradeTask {
+  readonly from: number;
+  readonly to: number;
+  readonly phase: MajorUpgradePhase;
+  /** The spec generation for which the rehearsal was requested. */
+  readonly generation: number;
+  readonly hasRequestedBackup?: true;
+  readonly rehearsal?: UpgradeRehearsal;
+  readonly confirmedBy?: string;
+  /** Why the last attempt ended without success. While set, the update window starts no attempt. */
+  readonly failure?: string;
+  readonly attempt?: UpgradeAttempt;
+  readonly original?: OriginalData;
+  /** The time from the order to stop until the new version accepted connections. */
+  readonly downtimeMs?: number;
+  /** The extensions that could not be updated. Absent until the statistics have been refreshed. */
+  readonly warnings?: readonly string[];
+  readonly undo?: UndoRequest;
+}
+
+/** A database system that an accepted or undone upgrade has replaced. */
+export interface RetiredSystem {
+  readonly systemIdentifier: string;
+  readonly at: string;
+  readonly hasDumps: boolean;
+}
+
+/** Returns the major version of the cluster's data, which is lower than the spec's before an upgrade. */
+export function getDataVersion(
+  { spec, dataVersion }: Pick<SpecRecord, 'spec' | 'dataVersion'>,
+  state: Pick<ClusterState, 'systemIdentifier' | 'postgresVersion'> | null,
+): number {
+  if (state?.systemIdentifier == null) return spec.postgres.version;
+  return state.postgresVersion ?? dataVersion ?? spec.postgres.version;
+}
+
+export const withPostgresVersion = (spec: Spec, version: number): Spec =>
+  spec.postgres.version === version
+    ? spec
+    : { ...spec, postgres: { ...spec.postgres, version: version as Spec['postgres']['version'] } };
+
+/** Whether an attempt has begun, and has not yet been accepted, aborted or undone. */
+export const isMajorUpgradeActive = ({ majorUpgrade }: ClusterState): boolean =>
+  majorUpgrade !== undefined && majorUpgrade.phase !== 'pending';
+
+export const isRetiredSystem = ({ retiredSystems = [] }: ClusterState, id: string): boolean =>
+  retiredSystems.some(({ systemIdentifier }) => systemIdentifier === id);

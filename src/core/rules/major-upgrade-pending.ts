@@ -1,0 +1,209 @@
+/** Rules that declare, rehearse and begin a major upgrade while the cluster serves clients. */
+import {
+  chooseUpgradeMethod,
+  findUpgradeBlocker,
+  hasPhysicalBackup,
+} from '../major-upgrade/readiness';
+import { describePendingUpgrade, type PendingUpgrade } from '../major-upgrade/status';
+import { isMajorUpgradeActive, type MajorUpgradeTask } from '../major-upgrade/task';
+import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
+import { type ClusterView } from '../situation';
+import { isInUpdateWindow } from '../swarm/image';
+import { recordScratchRestoreRequest } from '../transitions/backups';
+import {
+  beginUpgradeAttempt,
+  declareMajorUpgrade,
+  endUpgradeAttempt,
+  repeatUpgradeRehearsal,
+  requestUpgradeBackup,
+  updateMajorUpgrade,
+  withdrawMajorUpgrade,
+} from '../transitions/major-upgrade';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
+
+const declaredVersion = ({ situation }: ClusterView): number =>
+  situation.record.spec.postgres.version;
+
+const findPending = ({ state }: ClusterView): MajorUpgradeTask | null =>
+  state.majorUpgrade?.phase === 'pending' ? state.majorUpgrade : null;
+
+function findUnblocked(view: ClusterView): MajorUpgradeTask | null {
+  const task = findPending(view);
+  return task !== null && findUpgradeBlocker(view, task) === null ? task : null;
+}
+
+/** Returns the primary's major version if the records disagree, as after adopting kept volumes. */
+function findUnrecordedVersion({ primary, spec, state }: ClusterView): number | null {
+  if (primary?.asPrimary == null || isMajorUpgradeActive(state)) return null;
+  const version = primary.report?.majorUpgrade?.version;
+  const isCurrent = primary.asPrimary.systemIdentifier === state.systemIdentifier;
+  return isCurrent && version !== undefined && version !== spec.postgres.version ? version : null;
+}
+
+/** Returns why the upgrade should begin now, or null if it should not. */
+function findStartReason(
+  { confirmedBy, failure }: MajorUpgradeTask,
+  { spec, situation }: ClusterView,
+): string | null {
+  if (confirmedBy !== undefined) return `${confirmedBy} confirmed it`;
+  const { window } = spec.update;
+  const isDue = window !== undefined && isInUpdateWindow(window, situation.now);
+  return isDue && failure === undefined ? 'the update window is open' : null;
+}
+
+export const pendingMajorUpgradeRules: readonly Rule[] = [
+  rule<number>({
+    id: 'record-version',
+    section: 'upgrade',
+    about: "Records the major version of the primary's data if it differs from the expected one.",
+    when: findUnrecordedVersion,
+    because: (version) => `the primary runs PostgreSQL ${version}`,
+    steps: (postgresVersion, { state }) =>
+      buildStateUpdateSteps(
+        { ...withdrawMajorUpgrade(state), postgresVersion },
+        {
+          summary: `record that the data belongs to PostgreSQL ${postgresVersion}`,
+          message: `the cluster's data belongs to PostgreSQL ${postgresVersion}`,
+        },
+      ),
+  }),
+  rule<MajorUpgradeTask>({
+    id: 'major-upgrade-withdraw',
+    section: 'upgrade',
+    about: 'Cancels a pending major upgrade if the spec no longer declares its version.',
+    when: (view) => (findPending(view)?.to === declaredVersion(view) ? null : findPending(view)),
+    because: ({ to }) => `the spec no longer declares PostgreSQL ${to}`,
+    steps: ({ to }, { state }) =>
+      buildStateUpdateSteps(withdrawMajorUpgrade(state), {
+        summary: `cancel the upgrade to PostgreSQL ${to}`,
+        message: `the upgrade to PostgreSQL ${to} was cancelled`,
+      }),
+  }),
+  rule<{ from: number; to: number }>({
+    id: 'major-upgrade-declare',
+    section: 'upgrade',
+    about: 'Records a major upgrade when the spec declares a later version than that of the data.',
+    when: (view) => {
+      const [from, to] = [view.spec.postgres.version, declaredVersion(view)];
+      return view.state.majorUpgrade === undefined && to > from ? { from, to } : null;
+    },
+    because: ({ from, to }) => `the spec declares PostgreSQL ${to}, but the data is from ${from}`,
+    steps: ({ from, to }, { state, generation }) =>
+      buildStateUpdateSteps(declareMajorUpgrade(state, { from, to, generation }), {
+        summary: `rehearse the upgrade from PostgreSQL ${from} to ${to} on a restored backup`,
+        message: `an upgrade from PostgreSQL ${from} to ${to} was declared`,
+      }),
+    condition: { type: 'UpToDate', reason: 'MajorUpgradeWaiting' },
+  }),
+  rule<number>({
+    id: 'major-version-older',
+    section: 'upgrade',
+    about: 'The spec declares an earlier major version than that of the data.',
+    when: (view) =>
+      declaredVersion(view) < view.spec.postgres.version ? declaredVersion(view) : null,
+    because: (declared, { spec }) =>
+      `the spec declares PostgreSQL ${declared}, but the data is from ${spec.postgres.version}; correct spec.postgres.version`,
+    condition: { type: 'SpecValid', reason: 'SpecRefused' },
+  }),
+  rule<MajorUpgradeTask>({
+    id: 'major-upgrade-rehearse-again',
+    section: 'upgrade',
+    about: 'Discards the rehearsal of a pending major upgrade when the spec changes.',
+    when: (view) => (findPending(view)?.generation === view.generation ? null : findPending(view)),
+    because: () => 'the spec has changed since the rehearsal was requested',
+    steps: ({ to }, { state, generation }) =>
+      buildStateUpdateSteps(repeatUpgradeRehearsal(state, generation), {
+        summary: `rehearse the upgrade to PostgreSQL ${to} again`,
+        message: `the spec has changed, so the upgrade to PostgreSQL ${to} will be rehearsed again`,
+      }),
+    condition: { type: 'UpToDate', reason: 'MajorUpgradeWaiting' },
+  }),
+  rule<MajorUpgradeTask>({
+    id: 'major-upgrade-backup',
+    section: 'upgrade',
+    about: 'Requests a base backup if the rehearsal has none to restore.',
+    when: (view) => {
+      const task = findUnblocked(view);
+      const isNeeded = (task?.rehearsal ?? task?.hasRequestedBackup) === undefined;
+      return task !== null && isNeeded && !hasPhysicalBackup(view) ? task : null;
+    },
+    because: () => 'the rehearsal of the major upgrade needs a base backup',
+    steps: (_, { state, situation }) =>
+      buildStateUpdateSteps(
+        updateMajorUpgrade(requestUpgradeBackup(state, null, situation.now), {
+          hasRequestedBackup: true,
+        }),
+        { summary: 'request a base backup', message: 'a backup was requested for the rehearsal' },
+      ),
+  }),
+  rule<MajorUpgradeTask>({
+    id: 'major-upgrade-rehearse',
+    section: 'upgrade',
+    about: 'Requests a restore drill that also runs pg_upgrade on the restored copy.',
+    when: (view) => {
+      const task = findUnblocked(view);
+      return task !== null && task.rehearsal === undefined && hasPhysicalBackup(view) ? task : null;
+    },
+    because: ({ to }) => `the upgrade to PostgreSQL ${to} has not been rehearsed`,
+    steps: ({ to }, view) =>
+      buildStateUpdateSteps(
+        recordScratchRestoreRequest(view.state, {
+          ...{ kind: 'drill', target: DRILL_RECOVERY_TARGET, backup: null, server: null },
+          ...{ by: 'the major upgrade', at: view.situation.now },
+          upgrade: { to, method: chooseUpgradeMethod(view) },
+        }),
+        {
+          summary: 'request the rehearsal',
+          message: `a rehearsal of the upgrade to PostgreSQL ${to} was requested`,
+        },
+      ),
+  }),
+  rule<string>({
+    id: 'major-upgrade-refuse',
+    section: 'upgrade',
+    about: 'Drops the confirmation of an upgrade that cannot begin, so that it never begins later.',
+    when: (view) => {
+      const task = findPending(view);
+      if (task?.confirmedBy === undefined) return null;
+      return findUpgradeBlocker(view, task)?.because ?? null;
+    },
+    because: (blocker) => blocker,
+    steps: (blocker, { state }) =>
+      buildStateUpdateSteps(endUpgradeAttempt(state, blocker), {
+        summary: 'drop the confirmation of the major upgrade',
+        message: `could not begin the major upgrade: ${blocker}`,
+      }),
+  }),
+  rule<{ reason: string; server: string; bootId: string }>({
+    id: 'major-upgrade-begin',
+    section: 'upgrade',
+    about: 'Begins a rehearsed major upgrade on confirmation, or during the update window.',
+    when: (view) => {
+      const task = findUnblocked(view);
+      const report = view.primary?.report ?? null;
+      if (task?.rehearsal?.problem !== null || report === null) return null;
+      const reason = findStartReason(task, view);
+      return reason === null ? null : { reason, server: report.server, bootId: report.bootId };
+    },
+    because: ({ reason }) => `the major upgrade can begin: ${reason}`,
+    steps: ({ reason, ...primary }, view) =>
+      buildStateUpdateSteps(
+        beginUpgradeAttempt(view.state, { ...primary, method: chooseUpgradeMethod(view) }),
+        {
+          summary: `run pg_upgrade --check on ${primary.server}`,
+          message: `the major upgrade began: ${reason}`,
+        },
+      ),
+  }),
+  rule<PendingUpgrade>({
+    id: 'major-upgrade-pending',
+    section: 'upgrade',
+    about: 'A major upgrade is waiting for its image, its rehearsal or a confirmation.',
+    when: (view) => {
+      const task = findPending(view);
+      return task === null ? null : describePendingUpgrade(task, view);
+    },
+    because: ({ message }) => message,
+    condition: ({ reason }) => ({ type: 'UpToDate', reason }),
+  }),
+];

@@ -1,0 +1,306 @@
+/** Rules that perform or undo a major upgrade. The phases are described in `major-upgrade/task.ts`. */
+import { initialLeaseContract } from '../failover/contract';
+import { haveAllLeaseHoldersExited } from '../failover/primary-failure';
+import {
+  chooseUndoTarget,
+  describeMissingUndoTarget,
+  findUpgradeBlocker,
+  hasDumpBackup,
+  listCompleteStandbys,
+} from '../major-upgrade/readiness';
+import { describeUpgrade, formatSeconds } from '../major-upgrade/status';
+import {
+  type MajorUpgradePhase,
+  type MajorUpgradeTask,
+  type UpgradeAttempt,
+} from '../major-upgrade/task';
+import { syncStateForNewPrimary } from '../replication/sync-candidates';
+import {
+  getServerVolumeTag,
+  hasReportGracePeriodElapsed,
+  type ClusterView,
+  type ServerView,
+} from '../situation';
+import {
+  cancelUpgradeUndo,
+  commitMajorUpgrade,
+  commitUpgradeUndo,
+  endUpgradeAttempt,
+  requestUpgradeBackup,
+  updateMajorUpgrade,
+  type NewTermSettings,
+} from '../transitions/major-upgrade';
+import { truncate } from '../truncate';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
+
+type StartedTask = MajorUpgradeTask & { readonly attempt: UpgradeAttempt };
+
+/** After this long without a report from the primary, the upgrade gives way to a failover. */
+const MAX_SILENCE_MS = 15_000;
+/** How long the standbys have to confirm that they received the shutdown checkpoint. */
+const STANDBY_TIMEOUT_MS = 30_000;
+
+function findInPhase({ state }: ClusterView, ...phases: MajorUpgradePhase[]): StartedTask | null {
+  const task = state.majorUpgrade;
+  if (task?.attempt === undefined || !phases.includes(task.phase)) return null;
+  return { ...task, attempt: task.attempt };
+}
+
+const isPrimarySilent = ({ primary, nowMs, situation }: ClusterView): boolean =>
+  nowMs - (primary?.lastSeenMs ?? situation.observation.leadingSinceMs) > MAX_SILENCE_MS;
+
+const isPrimaryWritable = ({ primary, state }: ClusterView): boolean =>
+  primary?.asPrimary != null && primary.report?.obeys?.term === state.term;
+
+const msSinceStop = ({ attempt }: StartedTask, { situation: { now } }: ClusterView): number =>
+  Date.parse(now) - Date.parse(attempt.stoppedAt ?? now);
+
+/** Every standby is about to be stopped, so none counts toward the new term's settings. */
+function buildNewTermSettings(view: ClusterView, primary: string): NewTermSettings {
+  const alone = { ...view, servers: view.servers.map((each) => ({ ...each, asStandby: null })) };
+  return {
+    contract: initialLeaseContract(alone, primary),
+    sync: syncStateForNewPrimary(alone, primary),
+  };
+}
+
+/** Returns the new system and the servers that have the old one, once pg_upgrade has succeeded. */
+function findConversion(
+  { attempt }: StartedTask,
+  view: ClusterView,
+): { readonly systemIdentifier: string; readonly holders: readonly string[] } | null {
+  const { primary } = view;
+  const conversion = primary?.report?.majorUpgrade?.kept?.conversion;
+  const systemIdentifier = primary === null ? null : getServerVolumeTag(primary)?.systemIdentifier;
+  if (conversion?.id !== attempt.id || systemIdentifier == null) return null;
+  const own = attempt.method === 'copy' ? [attempt.server] : [];
+  return { systemIdentifier, holders: [...own, ...listCompleteStandbys(view, conversion.endLsn)] };
+}
+
+/** Returns why the attempt cannot continue, or null if it can. */
+function findAttemptFailure(task: StartedTask, view: ClusterView): string | null {
+  const { server } = task.attempt;
+  if (view.situation.record.spec.postgres.version !== task.to) return 'the spec was changed';
+  if (view.state.primary !== server) return `${server} is no longer the primary`;
+  if (!hasReportGracePeriodElapsed(view)) return null;
+  if (isPrimarySilent(view)) return `${server} stopped responding`;
+  const conversion = findConversion(task, view);
+  if (conversion === null) return findReportedFailure(task, view);
+  const isTooLate = conversion.holders.length === 0 && msSinceStop(task, view) > STANDBY_TIMEOUT_MS;
+  return isTooLate ? 'no standby confirmed that it has all data of the old version' : null;
+}
+
+function findReportedFailure(task: StartedTask, view: ClusterView): string | null {
+  const { id, server, bootId } = task.attempt;
+  const report = view.primary?.report ?? null;
+  if (report !== null && report.bootId !== bootId) return `${server} was restarted`;
+  const attempt = report?.majorUpgrade?.attempt;
+  if (attempt?.id === id && attempt.problem !== null) return attempt.problem;
+  return task.phase === 'preparing' ? (findUpgradeBlocker(view, task)?.because ?? null) : null;
+}
+
+/** Whether the new version can no longer acknowledge commits. */
+function hasNewVersionStopped({ undo }: StartedTask, view: ClusterView): boolean {
+  const report = view.primary?.report ?? null;
+  if (report === null) return undo?.primaryIsDead === true || haveAllLeaseHoldersExited(view);
+  const isStopped = report.postgres.state === 'stopped' || 'hasExited' in report.postgres;
+  return isStopped && report.obeys?.rollCall === undo?.id;
+}
+
+export const majorUpgradeRules: readonly Rule[] = [
+  rule<StartedTask & { failure: string }>({
+    id: 'major-upgrade-abort',
+    section: 'upgrade',
+    about: 'Abandons a major upgrade that failed before the new version was started.',
+    when: (view) => {
+      const task = findInPhase(view, 'preparing', 'converting');
+      const failure = task === null ? null : findAttemptFailure(task, view);
+      return task === null || failure === null ? null : { ...task, failure: truncate(failure) };
+    },
+    because: ({ failure }) => failure,
+    steps: ({ phase, failure, from }, { state }) =>
+      buildStateUpdateSteps(
+        phase === 'preparing'
+          ? endUpgradeAttempt(state, failure)
+          : updateMajorUpgrade(state, { phase: 'aborting', failure }),
+        {
+          summary: `continue with PostgreSQL ${from}`,
+          message: `the major upgrade was abandoned: ${failure}`,
+        },
+      ),
+  }),
+  rule<StartedTask>({
+    id: 'major-upgrade-aborted',
+    section: 'upgrade',
+    about: 'Ends an abandoned upgrade once the primary is running again or needs a failover.',
+    when: (view) => {
+      const isBroken = view.primary?.report?.problem != null || isPrimarySilent(view);
+      return isPrimaryWritable(view) || isBroken ? findInPhase(view, 'aborting') : null;
+    },
+    because: () => 'the major upgrade was abandoned',
+    steps: ({ failure = '', from }, { state }) =>
+      buildStateUpdateSteps(endUpgradeAttempt(state, failure), {
+        summary: 'resume normal operation',
+        message: `the cluster continues with PostgreSQL ${from}`,
+      }),
+  }),
+  rule<StartedTask>({
+    id: 'major-upgrade-stop',
+    section: 'upgrade',
+    about: 'Pauses the clients and stops the primary once `pg_upgrade --check` has passed.',
+    when: (view) => {
+      const task = findInPhase(view, 'preparing');
+      const attempt = view.primary?.report?.majorUpgrade?.attempt;
+      if (task === null || attempt?.id !== task.attempt.id || attempt.problem !== null) return null;
+      return findUpgradeBlocker(view, task) === null ? task : null;
+    },
+    because: ({ attempt, to }) => `${attempt.server} can be upgraded to PostgreSQL ${to}`,
+    steps: ({ attempt }, { state, situation }) =>
+      buildStateUpdateSteps(
+        updateMajorUpgrade(state, {
+          phase: 'converting',
+          attempt: { ...attempt, stoppedAt: situation.now },
+        }),
+        {
+          summary: `stop ${attempt.server} and run pg_upgrade --${attempt.method}`,
+          message: `stopping ${attempt.server} to run pg_upgrade --${attempt.method}`,
+        },
+      ),
+  }),
+  rule<StartedTask & { systemIdentifier: string; holders: readonly string[] }>({
+    id: 'major-upgrade-commit',
+    section: 'upgrade',
+    about: 'Starts the new version once pg_upgrade has succeeded and the old data is safe.',
+    when: (view) => {
+      const task = findInPhase(view, 'converting');
+      const conversion = task === null ? null : findConversion(task, view);
+      if (task === null || conversion === null) return null;
+      return conversion.holders.length > 0 ? { ...task, ...conversion } : null;
+    },
+    because: ({ attempt }) => `pg_upgrade succeeded on ${attempt.server}`,
+    steps: ({ attempt, to, systemIdentifier, holders }, view) =>
+      buildStateUpdateSteps(
+        commitMajorUpgrade(
+          view.state,
+          { systemIdentifier, ...buildNewTermSettings(view, attempt.server) },
+          {
+            systemIdentifier: view.state.systemIdentifier ?? '',
+            holders,
+            hasDumps: hasDumpBackup(view),
+          },
+        ),
+        {
+          summary: `start PostgreSQL ${to} on ${attempt.server}`,
+          message: `starting PostgreSQL ${to} on ${attempt.server}; the old data is kept on ${holders.join(', ')}`,
+        },
+      ),
+  }),
+  rule<StartedTask>({
+    id: 'major-upgrade-started',
+    section: 'upgrade',
+    about: 'Records the downtime and requests a backup once the new version is running.',
+    when: (view) => (isPrimaryWritable(view) ? findInPhase(view, 'starting') : null),
+    because: ({ to }) => `PostgreSQL ${to} is running`,
+    steps: (task, view) => {
+      const { state, situation } = view;
+      const downtimeMs = msSinceStop(task, view);
+      const next = updateMajorUpgrade(state, { phase: 'upgraded', downtimeMs });
+      return buildStateUpdateSteps(requestUpgradeBackup(next, null, situation.now), {
+        summary: 'clone the standbys, update extensions and statistics, and take a backup',
+        message: `PostgreSQL ${task.to} accepts connections after ${formatSeconds(downtimeMs)}`,
+      });
+    },
+  }),
+  rule<readonly string[]>({
+    id: 'major-upgrade-finished',
+    section: 'upgrade',
+    about: 'Records that the extensions and statistics have been updated.',
+    when: (view) => {
+      const task = findInPhase(view, 'upgraded');
+      const finished = view.primary?.report?.majorUpgrade?.finished;
+      if (task === null || task.warnings !== undefined) return null;
+      return finished?.systemIdentifier === view.state.systemIdentifier ? finished.warnings : null;
+    },
+    because: () => 'the extensions and statistics have been updated',
+    steps: (warnings, { state }) =>
+      buildStateUpdateSteps(updateMajorUpgrade(state, { warnings }), {
+        summary: 'record that the extensions and statistics are up to date',
+        message: ['the extensions and statistics were updated', ...warnings].join('; '),
+      }),
+  }),
+  rule<StartedTask & { target: ServerView }>({
+    id: 'major-upgrade-undo',
+    section: 'upgrade',
+    about: 'Makes a server with the old data the primary, once the new version has stopped.',
+    when: (view) => {
+      const task = findInPhase(view, 'undoing');
+      const target = chooseUndoTarget(view);
+      if (task === null || target === null) return null;
+      return hasNewVersionStopped(task, view) ? { ...task, target } : null;
+    },
+    because: ({ target, from }) => `${target.name} has the data of PostgreSQL ${from}`,
+    steps: ({ target: { name }, from, attempt }, view) =>
+      buildStateUpdateSteps(
+        commitUpgradeUndo(
+          view.state,
+          { primary: name, ...buildNewTermSettings(view, name) },
+          { at: view.situation.now, hasDumps: hasDumpBackup(view) },
+        ),
+        {
+          summary: `start PostgreSQL ${from} on ${name}`,
+          message: `starting PostgreSQL ${from} on ${name}; writes since ${attempt.stoppedAt ?? 'the upgrade'} are discarded`,
+        },
+      ),
+  }),
+  rule<StartedTask>({
+    id: 'major-upgrade-undo-cancel',
+    section: 'upgrade',
+    about: 'Restarts the new version if the old data became unavailable during an undo.',
+    when: (view) => {
+      const task = findInPhase(view, 'undoing');
+      if (task === null || !hasReportGracePeriodElapsed(view)) return null;
+      return chooseUndoTarget(view) === null ? task : null;
+    },
+    because: describeMissingUndoTarget,
+    steps: (task, { state }) =>
+      buildStateUpdateSteps(cancelUpgradeUndo(state), {
+        summary: `continue with PostgreSQL ${task.to}`,
+        message: `could not undo the major upgrade: ${describeMissingUndoTarget(task)}`,
+      }),
+  }),
+  rule<StartedTask>({
+    id: 'major-upgrade-undone',
+    section: 'upgrade',
+    about: 'Completes an undo and requests a backup once the old version accepts writes.',
+    when: (view) => (isPrimaryWritable(view) ? findInPhase(view, 'reverting') : null),
+    because: ({ from }) => `PostgreSQL ${from} is running`,
+    steps: ({ undo, from }, { state, situation }) => {
+      const next = endUpgradeAttempt(state, `${undo?.by ?? 'a user'} undid it`);
+      return buildStateUpdateSteps(requestUpgradeBackup(next, null, situation.now), {
+        summary: 'rejoin the standbys and take a backup',
+        message: `the major upgrade was undone: PostgreSQL ${from} accepts connections`,
+      });
+    },
+  }),
+  rule<StartedTask>({
+    id: 'major-upgrade-await',
+    section: 'upgrade',
+    about:
+      'The primary is stopped for a major upgrade or its undo. All other changes are deferred.',
+    when: (view) => findInPhase(view, 'converting', 'aborting', 'undoing'),
+    because: describeUpgrade,
+    condition: { type: 'Ready', reason: 'MajorUpgrade' },
+    blocks: true,
+  }),
+  rule<StartedTask>({
+    id: 'major-upgrade-waits',
+    section: 'upgrade',
+    about: 'The primary is checking a major upgrade, or is starting after an upgrade or its undo.',
+    when: (view) => findInPhase(view, 'preparing', 'starting', 'reverting'),
+    because: describeUpgrade,
+    condition: ({ phase }) =>
+      phase === 'preparing'
+        ? { type: 'UpToDate', reason: 'MajorUpgradeWaiting' }
+        : { type: 'Ready', reason: 'MajorUpgrade' },
+  }),
+];

@@ -1,0 +1,157 @@
+/** State transitions for a major upgrade. The phases are described in `major-upgrade/task.ts`. */
+import {
+  type MajorUpgradeTask,
+  type OriginalData,
+  type RetiredSystem,
+  type UndoRequest,
+  type UpgradeAttempt,
+} from '../major-upgrade/task';
+import { type ClusterState } from '../state';
+import { truncate } from '../truncate';
+import { recordBackupRequest } from './backups';
+
+const MAX_RETIRED_SYSTEMS = 8;
+
+/** The replication settings of a primary that has no standby yet. */
+export type NewTermSettings = Pick<ClusterState, 'contract' | 'sync'>;
+
+function omit<T extends object, Key extends keyof T>(value: T, ...keys: Key[]): Omit<T, Key> {
+  const kept = Object.entries(value).filter(([key]) => !keys.includes(key as Key));
+  return Object.fromEntries(kept) as Omit<T, Key>;
+}
+
+function requireTask({ majorUpgrade }: ClusterState): MajorUpgradeTask {
+  if (majorUpgrade === undefined) throw new Error('no major upgrade has been declared');
+  return majorUpgrade;
+}
+
+export const updateMajorUpgrade = (
+  state: ClusterState,
+  changes: Partial<MajorUpgradeTask>,
+): ClusterState => ({ ...state, majorUpgrade: { ...requireTask(state), ...changes } });
+
+/** Declares an upgrade, or discards the rehearsal of a pending one. */
+export const declareMajorUpgrade = (
+  state: ClusterState,
+  task: Pick<MajorUpgradeTask, 'from' | 'to' | 'generation' | 'failure'>,
+): ClusterState => ({
+  ...withdrawMajorUpgrade(state),
+  postgresVersion: task.from,
+  majorUpgrade: { ...task, phase: 'pending' },
+});
+
+export function repeatUpgradeRehearsal(state: ClusterState, generation: number): ClusterState {
+  const { from, to, failure } = requireTask(state);
+  const earlier = failure === undefined ? {} : { failure };
+  return declareMajorUpgrade(state, { from, to, generation, ...earlier });
+}
+
+export const withdrawMajorUpgrade = (state: ClusterState): ClusterState => ({
+  ...omit(state, 'majorUpgrade'),
+  rehearsal: state.rehearsal?.request.upgrade === undefined ? state.rehearsal : null,
+});
+
+/** Requests a base backup, unless a backup has already been requested. */
+export const requestUpgradeBackup = (
+  state: ClusterState,
+  server: string | null,
+  at: string,
+): ClusterState =>
+  state.backup === null
+    ? recordBackupRequest(state, {
+        ...{ method: 'base', incremental: false, format: 'tar', bytesPerSecondMax: null },
+        ...{ server, by: 'the major upgrade', at },
+      })
+    : state;
+
+export const beginUpgradeAttempt = (
+  state: ClusterState,
+  attempt: Omit<UpgradeAttempt, 'id'>,
+): ClusterState => ({
+  ...state,
+  changes: state.changes + 1,
+  majorUpgrade: {
+    ...omit(requireTask(state), 'confirmedBy', 'failure'),
+    phase: 'preparing',
+    attempt: { ...attempt, id: `u${state.changes + 1}` },
+  },
+});
+
+/** Returns to the `pending` phase. Another attempt requires a user's confirmation. */
+export function endUpgradeAttempt(state: ClusterState, failure: string): ClusterState {
+  const { from, to, generation, rehearsal } = requireTask(state);
+  const task = { from, to, generation, phase: 'pending', failure: truncate(failure) } as const;
+  return { ...state, majorUpgrade: rehearsal === undefined ? task : { ...task, rehearsal } };
+}
+
+/** Starts a term on a different database system, and drops what described the previous one. */
+const switchSystem = (
+  state: ClusterState,
+  next: NewTermSettings &
+    Pick<ClusterState, 'primary' | 'systemIdentifier' | 'timeline'> & { postgresVersion: number },
+): ClusterState => ({
+  ...omit(state, 'primaryPosition', 'subscribersAwait', 'restoredTimeline', 'offSiteFinding'),
+  ...next,
+  term: state.term + 1,
+  lastChange: state.lastChange === null ? null : omit(state.lastChange, 'endsAt'),
+  lastDrill: null,
+  ...{ request: null, restart: null, backup: null, rehearsal: null, load: null, restore: null },
+});
+
+export function commitMajorUpgrade(
+  state: ClusterState,
+  next: NewTermSettings & { readonly systemIdentifier: string },
+  original: OriginalData,
+): ClusterState {
+  const { primary } = state;
+  const postgresVersion = requireTask(state).to;
+  return updateMajorUpgrade(
+    switchSystem(state, { ...next, primary, postgresVersion, timeline: 1 }),
+    { phase: 'starting', original },
+  );
+}
+
+const retire = (state: ClusterState, system: RetiredSystem): ClusterState => ({
+  ...state,
+  retiredSystems: [...(state.retiredSystems ?? []), system].slice(-MAX_RETIRED_SYSTEMS),
+});
+
+export function acceptMajorUpgrade(state: ClusterState, at: string): ClusterState {
+  const { original } = requireTask(state);
+  if (original === undefined) throw new Error('the major upgrade has not been performed');
+  const { systemIdentifier, hasDumps } = original;
+  return retire(omit(state, 'majorUpgrade'), { systemIdentifier, at, hasDumps });
+}
+
+/** Stops all servers. An undecided role change is dropped, because its data will be discarded. */
+export function requestUpgradeUndo(
+  state: ClusterState,
+  request: Omit<UndoRequest, 'id'>,
+): ClusterState {
+  const changes = state.changes + 1;
+  const undo = { ...request, id: `undo.${changes}` };
+  return updateMajorUpgrade({ ...state, changes, change: null }, { phase: 'undoing', undo });
+}
+
+/** Resumes the new version, because the old data is no longer available. */
+export const cancelUpgradeUndo = (state: ClusterState): ClusterState => ({
+  ...state,
+  majorUpgrade: { ...omit(requireTask(state), 'undo'), phase: 'upgraded' },
+});
+
+export function commitUpgradeUndo(
+  state: ClusterState,
+  next: NewTermSettings & { readonly primary: string },
+  discarded: Omit<RetiredSystem, 'systemIdentifier'>,
+): ClusterState {
+  const { original, from } = requireTask(state);
+  if (original === undefined || state.systemIdentifier === null) {
+    throw new Error('the major upgrade has not been performed');
+  }
+  const retired = retire(state, { ...discarded, systemIdentifier: state.systemIdentifier });
+  const { systemIdentifier } = original;
+  return updateMajorUpgrade(
+    switchSystem(retired, { ...next, systemIdentifier, postgresVersion: from, timeline: null }),
+    { phase: 'reverting' },
+  );
+}

@@ -1,0 +1,246 @@
+/** The steps of a major upgrade that change the data directory. */
+import { join } from 'node:path';
+import { checkSettings } from '../../adapters/postgres/check-configuration';
+import { readControlFields } from '../../adapters/postgres/control-data';
+import {
+  checkUpgrade,
+  initUpgradeTarget,
+  runPgUpgrade,
+  type PgUpgradeOptions,
+} from '../../adapters/postgres/pg-upgrade';
+import { queryUpstreamSize } from '../../adapters/postgres/upstream-check';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { UPGRADE_FILE_NAMES } from '../../core/major-upgrade/journal';
+import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';
+import { renderSettings, userParameters } from '../../core/postgres/settings';
+import { type Upstream } from '../../core/protocol';
+import { truncate } from '../../core/truncate';
+import { type ActionContext } from '../action-context';
+import { checkpointBeforeShutdown } from '../postgres/checkpoint';
+import { getAssignedSettings } from '../postgres/configuration';
+import { hasStandbySignal } from '../postgres/data-directory';
+import { cloneFromUpstream } from '../postgres/populate';
+import { openArchive } from '../postgres/starting';
+import { measureDirectorySize, requireDataVolumeSpace } from '../rejoin/disk-space';
+import { archiveRemainingWal } from '../restore/restore-copy';
+import {
+  createStagingDirectory,
+  dataDirectory,
+  readVolumeMarkers,
+  readVolumeStatus,
+  removeStagingDirectory,
+} from '../volume/volume';
+import { rejectUnsupportedObjects } from './databases';
+import {
+  beginConversion,
+  installUpgradedData,
+  readUpgradeJournal,
+  releaseKeptData,
+  resumeUpgradeSteps,
+  revertToKeptData,
+} from './volume';
+
+type AttemptOrder = Extract<MajorUpgradeOrder, { step: 'prepare' | 'convert' }>;
+
+/** A size multiplier that allows for data and WAL written during a copy. */
+const GROWTH = 1.1;
+
+export async function performUpgradeStep(
+  context: ActionContext,
+  { order }: { readonly order: MajorUpgradeOrder },
+  signal: AbortSignal,
+): Promise<void> {
+  try {
+    if (order.step === 'replace') await replace(context, order.from, signal);
+    else if (order.step === 'revert') await revert(context);
+    else await runAttemptStep(context, order, signal);
+  } finally {
+    context.state.set({ busy: null });
+  }
+}
+
+export async function cancelUpgrade({ environment, state }: ActionContext): Promise<void> {
+  await removeStagingDirectory(environment.dataVolume);
+  state.set({ upgradeAttempt: null });
+}
+
+/** A failure is reported instead of retried, so that the operator resumes the old version. */
+async function runAttemptStep(
+  context: ActionContext,
+  order: AttemptOrder,
+  signal: AbortSignal,
+): Promise<void> {
+  const { environment, state, log } = context;
+  const { id, step } = order;
+  try {
+    await (step === 'prepare' ? prepare : convert)(context, order, signal);
+    state.set({ upgradeAttempt: step === 'prepare' ? { id, problem: null } : null });
+  } catch (error) {
+    log.warn('Could not upgrade PostgreSQL', { step, error: errorMessage(error) });
+    const isRetried = step === 'prepare' && signal.aborted;
+    state.set({
+      upgradeAttempt: isRetried ? null : { id, problem: truncate(errorMessage(error)) },
+    });
+    if (step === 'convert') await completeInterruptedSteps(context);
+    await removeStagingDirectory(environment.dataVolume);
+    signal.throwIfAborted();
+  }
+}
+
+function buildUpgradeOptions(
+  { environment: { dataVolume, runDirectory }, programs }: ActionContext,
+  { to, method }: AttemptOrder,
+  signal: AbortSignal,
+): PgUpgradeOptions {
+  const { version } = programs;
+  const staging = join(dataVolume, UPGRADE_FILE_NAMES.staging);
+  return {
+    ...{ to, method, signal, workDirectory: join(runDirectory, 'upgrade') },
+    old: {
+      version,
+      directory: dataDirectory(dataVolume),
+      binDirectory: programs.directoryOf(version),
+    },
+    next: { directory: staging, binDirectory: programs.directoryOf(to) },
+  };
+}
+
+/** Does everything that is possible while the primary serves clients. */
+async function prepare(
+  context: ActionContext,
+  order: AttemptOrder,
+  signal: AbortSignal,
+): Promise<void> {
+  const { environment, machine, state } = context;
+  const { dataVolume, runDirectory } = environment;
+  const options = buildUpgradeOptions(context, order, signal);
+  const settings = getAssignedSettings(state);
+  await rejectUnsupportedObjects(machine);
+  const copied = join(options.old.directory, 'base');
+  await requireDataVolumeSpace(dataVolume, {
+    reason: 'NoRoomToUpgrade',
+    errorPrefix: 'could not create the upgraded data directory',
+    bytes: order.method === 'copy' ? (await measureDirectorySize(copied)) * GROWTH : 0,
+    hint: 'Free up disk space on the volume',
+  });
+  await createStagingDirectory(dataVolume);
+  await initUpgradeTarget(options, userParameters(settings));
+  const text = renderSettings(settings, { ...machine, majorVersion: order.to });
+  await checkSettings(text, { ...options.next, runDirectory });
+  await checkUpgrade(options, machine.port);
+  await checkpointBeforeShutdown(context, signal);
+}
+
+async function convert(
+  context: ActionContext,
+  order: AttemptOrder,
+  signal: AbortSignal,
+): Promise<void> {
+  const { environment, postgres, state } = context;
+  const control = postgres.report.state === 'stopped' ? postgres.report.control : null;
+  if (control?.clusterState !== 'shut down') {
+    throw new OperatingError('refused', 'UpgradeFailed', 'PostgreSQL did not shut down cleanly');
+  }
+  const options = buildUpgradeOptions(context, order, signal);
+  state.set({ busy: `running pg_upgrade --${order.method}` });
+  await archiveRemainingWal(context);
+  await beginConversion(environment.dataVolume, control.systemIdentifier);
+  await runPgUpgrade(options);
+  const { directory, binDirectory } = options.next;
+  const { systemIdentifier: after } = await readControlFields(directory, binDirectory);
+  signal.throwIfAborted();
+  await changeDataDirectory(context, async () => {
+    await installUpgradedData(environment.dataVolume, {
+      ...{ before: control.systemIdentifier, after, hasRun: false },
+      isIndependent: order.method === 'copy',
+      conversion: { id: order.id, endLsn: control.endLsn },
+    });
+  });
+}
+
+async function replace(context: ActionContext, from: Upstream, signal: AbortSignal): Promise<void> {
+  const { environment, machine, programs, secrets, state } = context;
+  const { cluster, server, dataVolume } = environment;
+  const { volume, markers } = state.values;
+  if (volume.kind !== 'tagged') return;
+  if ((await readUpgradeJournal(dataVolume))?.after === from.systemIdentifier) {
+    await completeInterruptedSteps(context);
+    return;
+  }
+  const majorVersion = getAssignedSettings(state).version ?? programs.version;
+  const binDirectory = programs.directoryOf(majorVersion);
+  await archiveDiscardedWal(context);
+  // The operator orders a replacement only if the kept data directory cannot be used instead.
+  await releaseKeptData(dataVolume);
+  await requireDataVolumeSpace(dataVolume, {
+    reason: 'NoRoomToReclone',
+    errorPrefix: `could not clone ${server} from ${from.server} while keeping the existing data`,
+    bytes: (await queryUpstreamSize(from, secrets.replication)).dataBytes * GROWTH,
+    hint: `Free up disk space on the volume. Alternatively, to discard the existing data, empty the volume and run pgswarm reclone ${cluster} ${server}`,
+  });
+  const commit = async (after: string): Promise<void> =>
+    await changeDataDirectory(context, async () => {
+      const isIndependent = !markers.isRewindInterrupted && markers.strayLsn === undefined;
+      const before = volume.tag.systemIdentifier;
+      await installUpgradedData(dataVolume, { before, after, hasRun: true, isIndependent });
+    });
+  // The selected programs must keep matching the current data directory until the commit.
+  const cloning = {
+    ...context,
+    environment: { ...environment, binDirectory },
+    machine: { ...machine, majorVersion },
+  };
+  try {
+    await cloneFromUpstream(cloning, { from, commit }, signal);
+  } finally {
+    await removeStagingDirectory(dataVolume);
+  }
+}
+
+async function revert(context: ActionContext): Promise<void> {
+  const { environment, state } = context;
+  state.set({ busy: 'returning to the data from before the major upgrade' });
+  if (state.values.markers.keptData?.hasRun === true) await archiveDiscardedWal(context);
+  await changeDataDirectory(context, async () => await revertToKeptData(environment.dataVolume));
+  await removeStagingDirectory(environment.dataVolume);
+}
+
+/** Keeps the writes that an undo discards restorable. A failure must not prevent the undo. */
+async function archiveDiscardedWal(context: ActionContext): Promise<void> {
+  if (await hasStandbySignal(dataDirectory(context.environment.dataVolume))) return;
+  try {
+    await openArchive(context);
+    await archiveRemainingWal(context);
+  } catch (error) {
+    context.log.warn('Could not archive the last WAL of the discarded data', {
+      error: errorMessage(error),
+    });
+  }
+}
+
+/** Runs `change`, and then switches to the programs and the archive of the resulting directory. */
+async function changeDataDirectory(
+  context: ActionContext,
+  change: () => Promise<void>,
+): Promise<void> {
+  const { environment, archive, programs, postgres, state } = context;
+  const { dataVolume } = environment;
+  // WAL from one database system must never reach the archive of the other.
+  await archive.detach();
+  try {
+    await change();
+  } finally {
+    await resumeUpgradeSteps(dataVolume);
+    await programs.selectFor(dataDirectory(dataVolume));
+    state.set({
+      volume: await readVolumeStatus(dataVolume, environment),
+      markers: await readVolumeMarkers(dataVolume),
+      ...{ upstream: null, rejoin: null, contents: null, declared: null, logical: null },
+    });
+    await postgres.inspect();
+  }
+  await openArchive(context);
+}
+
+const completeInterruptedSteps = async (context: ActionContext): Promise<void> =>
+  await changeDataDirectory(context, async () => await Promise.resolve());

@@ -1,0 +1,147 @@
+/** Reports the server's major versions, and runs the background work that follows an upgrade. */
+import { readdir, rename } from 'node:fs/promises';
+import { join } from 'node:path';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
+import { openOffSiteRepository } from '../../adapters/remote/off-site-repository';
+import { errorMessage } from '../../core/errors';
+import { type MajorUpgradeReport, type UpgradeFollowUp } from '../../core/major-upgrade/protocol';
+import { type Report } from '../../core/protocol';
+import { type ActionDependencies } from '../action-context';
+import { type AssignmentUpdate, type InstanceComponent } from '../instance-component';
+import { getAssignedSettings } from '../postgres/configuration';
+import { hasErrorCode } from '../remote/failures';
+import { readVolumeMarkers } from '../volume/volume';
+import { type WorkerSupervisor } from '../workers/supervisor';
+import { type Worker, type WorkerRunContext } from '../workers/worker';
+import { refreshStatistics, updateExtensions } from './databases';
+import { deleteRetiredCopy } from './retired-off-site';
+import { releaseKeptData } from './volume';
+
+type Dependencies = ActionDependencies<
+  'environment' | 'log' | 'machine' | 'postgres' | 'programs' | 'state'
+>;
+
+const POLL_MS = 1000;
+/** The limit for one run. Analyzing or deleting a large database reports no progress. */
+const RUN_MAX_MS = 24 * 3_600_000;
+
+export class UpgradeFollowUpRunner implements InstanceComponent {
+  readonly #dependencies: Dependencies;
+  #order: UpgradeFollowUp = {};
+  #clusterUid: string | null = null;
+  #finished: MajorUpgradeReport['finished'];
+  /** The retired systems whose archives this process has already handled. */
+  readonly #handled = { local: new Set<string>(), offSite: new Set<string>() };
+
+  constructor(dependencies: Dependencies, supervisor: Pick<WorkerSupervisor, 'start'>) {
+    this.#dependencies = dependencies;
+    const start = (worker: Omit<Worker, 'intervalMs'>): void =>
+      void supervisor.start({ intervalMs: POLL_MS, stallAfterMs: RUN_MAX_MS, ...worker });
+    start({
+      name: 'upgrade-statistics',
+      isEnabled: () => this.#unfinishedSystem !== null,
+      run: async (work) => await this.#finish(work),
+    });
+    start({
+      name: 'upgrade-cleanup',
+      isEnabled: () => this.#isReleaseDue || this.#expired('local').length > 0,
+      run: async () => await this.#cleanUp(),
+    });
+    start({
+      name: 'upgrade-off-site-cleanup',
+      isEnabled: () => this.#expired('offSite').length > 0,
+      run: async (work) => await this.#cleanUpOffSite(work),
+    });
+  }
+
+  follow({ assignment, offSite }: AssignmentUpdate): void {
+    this.#order = assignment.upgradeFollowUp ?? {};
+    this.#clusterUid = offSite?.clusterUid ?? null;
+  }
+
+  report(): Pick<Report, 'majorUpgrade'> {
+    const { programs, state } = this.#dependencies;
+    const { markers, upgradeAttempt } = state.values;
+    return {
+      majorUpgrade: {
+        version: programs.version,
+        installed: programs.versions,
+        ...(markers.keptData === undefined ? {} : { kept: markers.keptData }),
+        ...(upgradeAttempt === null ? {} : { attempt: upgradeAttempt }),
+        ...(this.#finished === undefined ? {} : { finished: this.#finished }),
+      },
+    };
+  }
+
+  get #unfinishedSystem(): string | null {
+    const { report } = this.#dependencies.postgres;
+    const { finish } = this.#order;
+    const isDue = report.state === 'primary' && report.systemIdentifier === finish;
+    return isDue && this.#finished?.systemIdentifier !== finish ? finish : null;
+  }
+
+  get #isReleaseDue(): boolean {
+    const { keptData } = this.#dependencies.state.values.markers;
+    return keptData !== undefined && keptData.systemIdentifier === this.#order.release;
+  }
+
+  #expired(place: 'local' | 'offSite'): readonly string[] {
+    const { volume } = this.#dependencies.state.values;
+    if (volume.kind !== 'tagged') return [];
+    const ids = (place === 'local' ? this.#order.expired : this.#order.expiredOffSite) ?? [];
+    return ids.filter(
+      (id) =>
+        /^\d+$/.test(id) && id !== volume.tag.systemIdentifier && !this.#handled[place].has(id),
+    );
+  }
+
+  async #finish({ signal }: WorkerRunContext): Promise<void> {
+    const { environment, machine, state } = this.#dependencies;
+    const systemIdentifier = this.#unfinishedSystem;
+    if (systemIdentifier === null) return;
+    const warnings = await updateExtensions(machine, getAssignedSettings(state), signal);
+    await refreshStatistics(machine, { binDirectory: environment.binDirectory, signal });
+    this.#finished = { systemIdentifier, warnings };
+  }
+
+  async #cleanUp(): Promise<void> {
+    const { environment, state, log } = this.#dependencies;
+    const { dataVolume, archiveVolume } = environment;
+    if (this.#isReleaseDue) {
+      await releaseKeptData(dataVolume);
+      state.set({ markers: await readVolumeMarkers(dataVolume) });
+    }
+    for (const systemIdentifier of this.#expired('local')) {
+      // After the rename, a partly deleted archive is never mistaken for a restorable one.
+      const expired = join(archiveVolume, `${systemIdentifier}.expired`);
+      await removeLargeTree(expired);
+      if ((await readdir(archiveVolume)).includes(systemIdentifier)) {
+        await rename(join(archiveVolume, systemIdentifier), expired);
+        await removeLargeTree(expired);
+        log.info('Deleted the expired archive of a different major version', { systemIdentifier });
+      }
+      this.#handled.local.add(systemIdentifier);
+    }
+  }
+
+  async #cleanUpOffSite(work: WorkerRunContext): Promise<void> {
+    const { environment, state, log } = this.#dependencies;
+    const { cluster, secretsDirectory, remoteVolume: volume } = environment;
+    const [spec, owner] = [getAssignedSettings(state).archive.remote, this.#clusterUid];
+    if (spec === undefined || owner === null) return;
+    const remote = await openOffSiteRepository({ spec, secretsDirectory, volume });
+    for (const systemIdentifier of this.#expired('offSite')) {
+      const base = `${cluster}/${systemIdentifier}`;
+      try {
+        if (!(await deleteRetiredCopy(remote, { base, owner }, work))) {
+          log.warn('Keeping an expired off-site copy that a different cluster also uses', { base });
+        }
+      } catch (error) {
+        // A store that denies deletions is a supported configuration.
+        if (!hasErrorCode(error, 'RemoteDenied')) throw error;
+        log.warn('Could not delete an expired off-site copy', { base, error: errorMessage(error) });
+      }
+      this.#handled.offSite.add(systemIdentifier);
+    }
+  }
+}

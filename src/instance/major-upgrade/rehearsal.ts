@@ -1,0 +1,92 @@
+/** Rehearses a major upgrade on the copy that a restore drill has recovered. */
+import { mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { writeFileDurably } from '../../adapters/postgres/durable-files';
+import { initUpgradeTarget, runPgUpgrade } from '../../adapters/postgres/pg-upgrade';
+import { Postmaster } from '../../adapters/postgres/postmaster';
+import { runProgram } from '../../adapters/postgres/programs';
+import { errorMessage } from '../../core/errors';
+import { renderUpgradeSettings } from '../../core/major-upgrade/settings';
+import { type UpgradeRehearsal, type UpgradeTarget } from '../../core/major-upgrade/task';
+import { MAIN_CONFIG_FILE, userParameters } from '../../core/postgres/settings';
+import { type InstanceSettings } from '../../core/protocol';
+import { truncate } from '../../core/truncate';
+import { type ScratchDirectory } from '../restore/scratch';
+import { type ScratchServer } from '../restore/scratch-server';
+import { rejectUnsupportedObjects, updateExtensions } from './databases';
+import { type InstalledPrograms } from './installed-programs';
+
+export interface RehearsalOptions extends UpgradeTarget {
+  readonly scratch: ScratchDirectory;
+  readonly programs: InstalledPrograms;
+  readonly settings: InstanceSettings;
+  readonly signal: AbortSignal;
+}
+
+const LOG_LINES_KEPT = 3;
+
+export async function rehearseUpgrade(
+  server: ScratchServer,
+  options: RehearsalOptions,
+): Promise<UpgradeRehearsal> {
+  try {
+    return await rehearse(server, options);
+  } catch (error) {
+    options.signal.throwIfAborted();
+    return { problem: truncate(errorMessage(error)) };
+  }
+}
+
+async function rehearse(
+  server: ScratchServer,
+  { to, method, scratch, programs, settings, signal }: RehearsalOptions,
+): Promise<UpgradeRehearsal> {
+  const { version } = programs;
+  const { socketDirectory, port } = server.address;
+  const parameters = userParameters(settings);
+  const old = {
+    version,
+    directory: scratch.dataDirectory,
+    binDirectory: programs.directoryOf(version),
+  };
+  const next = {
+    directory: join(scratch.folder, 'upgraded'),
+    binDirectory: programs.directoryOf(to),
+  };
+  const options = { to, method, old, next, workDirectory: socketDirectory, signal };
+  await rejectUnsupportedObjects(server.address);
+  await server.keep();
+  await writeFileDurably(join(old.directory, MAIN_CONFIG_FILE), renderUpgradeSettings(parameters));
+  await initUpgradeTarget(options, parameters);
+  // The primary's files are already on disk, so writing the copy must not count as downtime.
+  await runProgram('initdb', ['--sync-only', '-D', old.directory], { ...old, signal });
+  const startedMs = performance.now();
+  await runPgUpgrade(options);
+  const listening = { listen_addresses: '', port: String(port) };
+  await writeFileDurably(
+    join(next.directory, MAIN_CONFIG_FILE),
+    renderUpgradeSettings(parameters, { ...listening, unix_socket_directories: socketDirectory }),
+  );
+  await mkdir(socketDirectory, { mode: 0o700 });
+  let output: readonly string[] = [];
+  const postmaster = new Postmaster({
+    ...next,
+    onLog: ({ message }) => (output = [...output, message].slice(-LOG_LINES_KEPT)),
+  });
+  const kill = (): void => void postmaster.kill();
+  signal.addEventListener('abort', kill, { once: true });
+  try {
+    if ((await postmaster.ready(false)) === null) {
+      throw new Error(`could not start PostgreSQL ${to}: ${output.join('; ')}`);
+    }
+    const downtimeMs = Math.round(performance.now() - startedMs);
+    const warnings = await updateExtensions(server.address, settings, signal);
+    return { problem: null, downtimeMs, warnings };
+  } finally {
+    signal.removeEventListener('abort', kill);
+    // An immediate shutdown frees the shared memory, which SIGKILL would leave allocated.
+    postmaster.signal('SIGQUIT');
+    await postmaster.exited;
+    await rm(socketDirectory, { recursive: true, force: true });
+  }
+}

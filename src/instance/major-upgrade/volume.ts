@@ -1,0 +1,152 @@
+/**
+ * Carries out the file system steps in `core/major-upgrade/journal.ts`. PostgreSQL must be stopped,
+ * except to release the kept data.
+ */
+import { access, readdir, rename } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
+import { removeLargeTree } from '../../adapters/files/remove-tree';
+import {
+  readTextFileIfExists,
+  removeFileDurably,
+  syncDirectory,
+  writeFileDurably,
+} from '../../adapters/postgres/durable-files';
+import {
+  moveTablespacesIntoDataDirectory,
+  moveTablespacesToLocations,
+} from '../../adapters/postgres/tablespaces';
+import { OperatingError } from '../../core/errors';
+import { stripFormatVersion, withFormatVersion } from '../../core/format-version';
+import {
+  describeKeptData,
+  nextUpgradeFileStep,
+  UPGRADE_FILE_NAMES as NAMES,
+  type UpgradeFileStep,
+  type UpgradeJournal,
+} from '../../core/major-upgrade/journal';
+import { type KeptDataReport } from '../../core/major-upgrade/protocol';
+import { updateTagFile } from '../volume/tag-file';
+
+/** The marker files that describe `pgdata`, and do not apply to its replacement. */
+const DATA_MARKERS: readonly string[] = ['rewinding', 'stray', 'primary-term'];
+/** Guards against an endless loop. The longest valid sequence has five steps. */
+const MAX_STEPS = 10;
+
+export async function readUpgradeJournal(volume: string): Promise<UpgradeJournal | null> {
+  const text = await readTextFileIfExists(join(volume, NAMES.journal));
+  if (text === null) return null;
+  return stripFormatVersion(JSON.parse(text) as UpgradeJournal, `could not read ${NAMES.journal}`);
+}
+
+export async function readKeptData(volume: string): Promise<KeptDataReport | null> {
+  const journal = await readUpgradeJournal(volume);
+  return journal === null ? null : describeKeptData(journal, await readdir(volume));
+}
+
+/** Completes any interrupted steps. */
+export async function resumeUpgradeSteps(volume: string): Promise<void> {
+  for (let count = 0; count < MAX_STEPS; count += 1) {
+    const journal = await readUpgradeJournal(volume);
+    const step = nextUpgradeFileStep(await readdir(volume), journal?.phase ?? null);
+    if (step === null) return;
+    await executeStep(volume, step, journal);
+  }
+  throw new Error(`the major upgrade did not finish its file operations in ${MAX_STEPS} steps`);
+}
+
+/**
+ * Call this before pg_upgrade, which disables the old data directory when it links files. After a
+ * crash, the journal then makes that directory usable again.
+ */
+export async function beginConversion(volume: string, before: string): Promise<void> {
+  await requireNoKeptData(volume);
+  const journal = { before, after: before, hasRun: false, isIndependent: false };
+  await writeJournal(volume, { ...journal, phase: 'reverting' });
+}
+
+/** Makes the synced staging directory the data directory, and keeps the previous one. */
+export async function installUpgradedData(
+  volume: string,
+  journal: Omit<UpgradeJournal, 'phase'>,
+): Promise<void> {
+  await requireNoKeptData(volume);
+  await syncDirectory(join(volume, NAMES.staging));
+  await removeLargeTree(join(volume, NAMES.upgraded));
+  await executeStep(volume, { kind: 'rename', from: 'staging', to: 'upgraded' }, null);
+  await writeJournal(volume, { ...journal, phase: 'swapping' });
+  await resumeUpgradeSteps(volume);
+}
+
+/** Call this before starting PostgreSQL, which invalidates a linked old data directory. */
+export async function markUpgradedDataUsed(volume: string): Promise<void> {
+  const journal = await readUpgradeJournal(volume);
+  if (journal?.hasRun === false) await writeJournal(volume, { ...journal, hasRun: true });
+}
+
+/** Reinstates the kept data directory. The discarded one is left in the staging directory. */
+export async function revertToKeptData(volume: string): Promise<void> {
+  await resumeUpgradeSteps(volume);
+  const journal = await readUpgradeJournal(volume);
+  if (journal === null) return;
+  if (!describeKeptData(journal, await readdir(volume)).canRevert) {
+    const message = `could not return to ${NAMES.before}: the directory is missing or no longer usable`;
+    throw new OperatingError('refused', 'OldDataUnusable', message);
+  }
+  await writeJournal(volume, { ...journal, phase: 'reverting' });
+  await resumeUpgradeSteps(volume);
+}
+
+export async function releaseKeptData(volume: string): Promise<void> {
+  const journal = await readUpgradeJournal(volume);
+  if (journal?.phase === 'swapped') await writeJournal(volume, { ...journal, phase: 'releasing' });
+  await resumeUpgradeSteps(volume);
+}
+
+async function requireNoKeptData(volume: string): Promise<void> {
+  if (!(await readdir(volume)).includes(NAMES.before)) return;
+  const message = `the data volume already contains ${NAMES.before}; remove it if it is no longer needed`;
+  throw new OperatingError('refused', 'OldCopyInTheWay', message);
+}
+
+async function executeStep(
+  volume: string,
+  step: UpgradeFileStep,
+  journal: UpgradeJournal | null,
+): Promise<void> {
+  const data = join(volume, NAMES.data);
+  if (step.kind === 'rename') {
+    if (step.from === 'data') await moveTablespacesIntoDataDirectory(data);
+    await rename(join(volume, NAMES[step.from]), join(volume, NAMES[step.to]));
+  } else if (step.kind === 'remove') await removeLargeTree(join(volume, NAMES[step.name]));
+  else if (step.kind === 'finish-swap' && journal !== null) {
+    await adoptDataDirectory(volume, journal.after);
+    await writeJournal(volume, { ...journal, phase: 'swapped' });
+  } else {
+    if (step.kind === 'finish-revert' && journal !== null) await finishRevert(volume, journal);
+    await removeFileDurably(join(volume, NAMES.journal));
+  }
+  await syncDirectory(volume);
+}
+
+async function finishRevert(volume: string, { before, after }: UpgradeJournal): Promise<void> {
+  const global = join(volume, NAMES.data, 'global');
+  const control = join(global, 'pg_control');
+  if (!(await access(control).then(() => true, fallbackIfNotFound(false)))) {
+    // See "Reverting to old cluster" in the manual of pg_upgrade.
+    await rename(`${control}.old`, control);
+  }
+  await syncDirectory(global);
+  if (before !== after) await adoptDataDirectory(volume, before);
+}
+
+async function adoptDataDirectory(volume: string, systemIdentifier: string): Promise<void> {
+  await moveTablespacesToLocations(join(volume, NAMES.data));
+  for (const name of DATA_MARKERS) await removeFileDurably(join(volume, name));
+  await updateTagFile(volume, { systemIdentifier });
+}
+
+async function writeJournal(volume: string, journal: UpgradeJournal): Promise<void> {
+  const text = `${JSON.stringify(withFormatVersion(journal), null, 2)}\n`;
+  await writeFileDurably(join(volume, NAMES.journal), text);
+}

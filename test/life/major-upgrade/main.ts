@@ -1,0 +1,41 @@
+/** Runs the named major upgrade scenarios, or all of them, and prints their traces. */
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { Place } from '../place/place';
+import { UpgradeLife } from './upgrade-life';
+import { SCENARIOS } from './scenarios';
+
+const repository = resolve(__dirname, '../../..');
+
+async function runScenario(name: string): Promise<boolean> {
+  const scenario = SCENARIOS[name];
+  if (scenario === undefined) throw new Error(`unknown scenario: ${name}`);
+  const logs = join(repository, '.build/life/major-upgrade', name);
+  rmSync(logs, { recursive: true, force: true });
+  mkdirSync(logs, { recursive: true });
+  const place = await Place.open(
+    resolve(repository, process.env['PGSWARM_DIST'] ?? 'dist', 'main.js'),
+  );
+  const life = new UpgradeLife(place, scenario.wanted);
+  try {
+    await life.create();
+    await scenario.run(life);
+    console.log(`${name}: passed`);
+    return true;
+  } catch (error) {
+    console.log(`${name}: failed; see ${logs}`, error);
+    writeFileSync(join(logs, 'seen'), await place.examine());
+    return false;
+  } finally {
+    await life.stopWriting();
+    await place.close(logs);
+  }
+}
+
+async function main(names: readonly string[]): Promise<void> {
+  let hasFailed = false;
+  for (const name of names) if (!(await runScenario(name))) hasFailed = true;
+  process.exit(hasFailed ? 1 : 0);
+}
+
+void main(process.argv.length > 2 ? process.argv.slice(2) : Object.keys(SCENARIOS));

@@ -1,0 +1,266 @@
+import { expect } from 'chai';
+import { findAssignment } from '../../src/core/assignment';
+import { decide } from '../../src/core/decide';
+import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
+import { planReconciliation } from '../../src/core/forecast';
+import { hasRetiredArchiveExpired } from '../../src/core/major-upgrade/expiry';
+import { type MajorUpgradeReport } from '../../src/core/major-upgrade/protocol';
+import { findAcceptanceBlocker, hasPhysicalBackup } from '../../src/core/major-upgrade/readiness';
+import { buildInitdbOptions } from '../../src/core/major-upgrade/settings';
+import { type Assignment, type Report } from '../../src/core/protocol';
+import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
+import { type Spec } from '../../src/core/spec/spec';
+import {
+  acceptMajorUpgrade,
+  requestUpgradeUndo,
+  updateMajorUpgrade,
+} from '../../src/core/transitions/major-upgrade';
+import { ARCHIVE, BACKUP, withReports, WORKERS } from '../support/healthy';
+import {
+  afterRecord,
+  running,
+  stoppedReport,
+  withReport,
+  withSpec,
+  withState,
+} from '../support/world';
+
+const OLD = '7000000000000000001';
+const NEW = '7000000000000000002';
+const BOTH: MajorUpgradeReport = { version: 17, installed: [17, 18] };
+const REQUIRED: Partial<Spec> = {
+  replication: { synchronous: { mode: 'any', number: 1, durability: 'required' } },
+};
+const WINDOW: Partial<Spec> = {
+  update: { primary: 'automatic', window: { schedule: '0 0 * * *', timeZone: 'UTC', forMs: 36e5 } },
+};
+
+const viewOf = (situation: ClusterSnapshot): ClusterView =>
+  buildClusterView(situation, situation.state!);
+const assignmentOf = (situation: ClusterSnapshot, server: string): Assignment =>
+  findAssignment(viewOf(situation), server)!;
+const reportOf = ({ observation }: ClusterSnapshot, server: string): Report =>
+  observation.reports[server]!.report;
+const change = (
+  situation: ClusterSnapshot,
+  changes: Parameters<typeof updateMajorUpgrade>[1],
+): ClusterSnapshot => withState(situation, updateMajorUpgrade(situation.state!, changes));
+const later = (situation: ClusterSnapshot, ms: number): ClusterSnapshot => ({
+  ...situation,
+  now: new Date(Date.parse(situation.now) + ms).toISOString(),
+});
+
+function declared(changes: Partial<Spec> = {}): ClusterSnapshot {
+  const evidence = { workers: WORKERS, archive: ARCHIVE, backups: [BACKUP], majorUpgrade: BOTH };
+  const pair = withReports(running(changes), evidence);
+  const edited = withSpec(pair, { postgres: { ...pair.record.spec.postgres, version: 18 } });
+  return afterRecord({ ...edited, record: { ...edited.record, dataVersion: 17 } });
+}
+
+const rehearsed = (changes: Partial<Spec> = {}): ClusterSnapshot =>
+  change(declared(changes), { rehearsal: { problem: null, downtimeMs: 4200, warnings: [] } });
+
+function converting(changes: Partial<Spec> = {}): ClusterSnapshot {
+  const preparing = afterRecord(change(rehearsed(changes), { confirmedBy: 'ann' }));
+  const attempt = { id: preparing.state!.majorUpgrade!.attempt!.id, problem: null };
+  return afterRecord(withReport(preparing, 'pg1', { majorUpgrade: { ...BOTH, attempt } }));
+}
+
+/** pg1 has run pg_upgrade on data that ended at `endLsn`. pg2 has received WAL up to 0/3000000. */
+function converted(endLsn = '0/3000000', changes: Partial<Spec> = {}): ClusterSnapshot {
+  const situation = converting(changes);
+  const conversion = { id: situation.state!.majorUpgrade!.attempt!.id, endLsn };
+  const kept = { systemIdentifier: OLD, canRevert: true, hasRun: false, conversion };
+  const { volumeId } = situation.state!.volumes['pg1']!;
+  const tag = { cluster: 'orders', server: 'pg1', systemIdentifier: NEW, volumeId };
+  return withReport(situation, 'pg1', {
+    postgres: stoppedReport('shut down'),
+    volume: { kind: 'tagged', tag },
+    backups: [],
+    majorUpgrade: { ...BOTH, version: 18, kept },
+  });
+}
+
+function upgraded(): ClusterSnapshot {
+  const starting = afterRecord(converted());
+  const { postgres, obeys } = reportOf(running(), 'pg1');
+  const kept = { systemIdentifier: OLD, canRevert: false, hasRun: true };
+  return afterRecord(
+    withReport(starting, 'pg1', {
+      postgres: { ...postgres, systemIdentifier: NEW, standbys: [] } as Report['postgres'],
+      obeys: { ...obeys!, term: starting.state!.term },
+      majorUpgrade: { ...BOTH, version: 18, kept },
+    }),
+  );
+}
+
+function undoing(primaryIsDead = false): ClusterSnapshot {
+  const situation = upgraded();
+  return withState(situation, requestUpgradeUndo(situation.state!, { by: 'ann', primaryIsDead }));
+}
+
+describe('a declared major upgrade', () => {
+  it('keeps assigning the old version, and is rehearsed first', () => {
+    const situation = declared();
+    expect(assignmentOf(situation, 'pg2').settings.version).to.equal(17);
+    expect(afterRecord(situation).state!.rehearsal!.request.upgrade).to.deep.equal({
+      to: 18,
+      method: 'link',
+    });
+  });
+
+  it('waits for a confirmation outside the update window', () => {
+    expect(decide(rehearsed())).to.deep.include({ rule: 'major-upgrade-pending', steps: [] });
+  });
+
+  it('begins in the update window, but not after a failure', () => {
+    expect(decide(rehearsed(WINDOW)).rule).to.equal('major-upgrade-begin');
+    expect(decide(change(rehearsed(WINDOW), { failure: 'ann undid it' })).steps).to.deep.equal([]);
+  });
+
+  it('does not begin after a failed rehearsal', () => {
+    const failed = change(declared(WINDOW), { rehearsal: { problem: 'no' }, confirmedBy: 'ann' });
+    expect(decide(failed).steps).to.deep.equal([]);
+  });
+
+  it('drops a confirmation if a standby lacks the new version', () => {
+    const confirmed = change(rehearsed(), { confirmedBy: 'ann' });
+    const lacking = withReport(confirmed, 'pg2', { majorUpgrade: { ...BOTH, installed: [17] } });
+    const task = afterRecord(lacking).state!.majorUpgrade!;
+    expect(task).to.include({ phase: 'pending' }).and.not.have.property('confirmedBy');
+    expect(task.failure).to.include('pg2 needs an image with PostgreSQL 17 and 18');
+  });
+
+  it('states in the plan that commits wait under required durability', () => {
+    const { writeGap, leftBehind } = planReconciliation(rehearsed(REQUIRED));
+    expect(writeGap).to.include('about 5s');
+    expect(leftBehind.join(' ')).to.match(/no standby and no failover.*every commit waits/);
+  });
+});
+
+describe('the conversion of the primary', () => {
+  it('stops only the primary, and prevents other changes', () => {
+    const situation = converting();
+    expect(assignmentOf(situation, 'pg1').task).to.nested.include({ 'upgrade.step': 'convert' });
+    expect(assignmentOf(situation, 'pg2').task.kind).to.equal('standby');
+    expect(decide(withReport(situation, 'pg2', { isLeaving: true })).steps).to.deep.equal([]);
+  });
+
+  it('is committed in a new term, without weakening required durability', () => {
+    const before = converted('0/3000000', REQUIRED);
+    const state = afterRecord(before).state!;
+    expect(state).to.include({ systemIdentifier: NEW, term: before.state!.term + 1, timeline: 1 });
+    expect(state.majorUpgrade!.original!.holders).to.deep.equal(['pg2']);
+    expect(state.sync).to.deep.include({ wanted: { number: 1, names: ['pg2'] }, guaranteed: null });
+  });
+
+  it('is reverted if no standby has the last WAL', () => {
+    const behind = converted('0/3000100');
+    expect(decide(behind).steps).to.deep.equal([]);
+    const aborted = afterRecord(later(behind, 31_000));
+    expect(aborted.state!.systemIdentifier).to.equal(OLD);
+    expect(assignmentOf(aborted, 'pg1').task).to.deep.include({
+      upgrade: { step: 'revert', systemIdentifier: OLD },
+    });
+  });
+
+  it('is abandoned after a restart, unless pg_upgrade had finished', () => {
+    const restart = { bootId: 'another' };
+    expect(decide(withReport(converting(), 'pg1', restart)).rule).to.equal('major-upgrade-abort');
+    expect(decide(withReport(converted(), 'pg1', restart)).rule).to.equal('major-upgrade-commit');
+  });
+});
+
+describe('an upgrade that has not been accepted', () => {
+  it('never promotes a standby with the old data', () => {
+    const { eligible, rejected } = evaluateFailoverCandidates(viewOf(upgraded()));
+    expect(eligible).to.deep.equal([]);
+    expect(rejected.map(({ isTransient }) => isTransient)).to.deep.equal([false]);
+  });
+
+  it('clones the standby only while the primary is running', () => {
+    expect(assignmentOf(upgraded(), 'pg2').task).to.nested.include({ 'upgrade.step': 'replace' });
+    expect(assignmentOf(afterRecord(converted()), 'pg2').task).to.not.have.property('upgrade');
+  });
+
+  it("does not count the old version's backups", () => {
+    const finished = withState(change(upgraded(), { warnings: [] }), { backup: null });
+    expect(reportOf(finished, 'pg2').backups).to.have.length(1);
+    expect(hasPhysicalBackup(viewOf(finished))).to.equal(false);
+    expect(findAcceptanceBlocker(viewOf(finished))).to.include('no backup of PostgreSQL 18');
+  });
+
+  it('keeps the old data until it is accepted', () => {
+    const situation = upgraded();
+    expect(assignmentOf(situation, 'pg1').upgradeFollowUp).to.deep.equal({ finish: NEW });
+    const accepted = { ...situation, state: acceptMajorUpgrade(situation.state!, situation.now) };
+    expect(assignmentOf(accepted, 'pg1').upgradeFollowUp).to.deep.equal({ release: OLD });
+  });
+});
+
+describe('undoing an upgrade', () => {
+  const stopped = (situation: ClusterSnapshot, rollCall: string | null): ClusterSnapshot =>
+    withReport(situation, 'pg1', {
+      postgres: stoppedReport('shut down'),
+      obeys: { ...reportOf(situation, 'pg1').obeys!, task: 'stop', rollCall },
+    });
+
+  it('waits until the primary confirms that it stopped for this request', () => {
+    const situation = undoing();
+    expect(decide(situation).steps).to.deep.equal([]);
+    expect(decide(stopped(situation, null)).steps).to.deep.equal([]);
+    const undone = afterRecord(stopped(situation, assignmentOf(situation, 'pg1').rollCall));
+    expect(undone.state).to.include({ primary: 'pg2', systemIdentifier: OLD, postgresVersion: 17 });
+    // The new data is not touched until the old version accepts writes.
+    expect(assignmentOf(undone, 'pg1').task).to.not.have.property('upgrade');
+  });
+
+  it('requires --primary-is-dead for an unreachable primary', () => {
+    expect(decide(withReport(undoing(), 'pg1', null)).steps).to.deep.equal([]);
+    expect(decide(withReport(undoing(true), 'pg1', null)).rule).to.equal('major-upgrade-undo');
+  });
+
+  it('resumes the new version if the old data is gone', () => {
+    const emptied = withReport(undoing(), 'pg2', { volume: { kind: 'empty' } });
+    const state = afterRecord(emptied).state!;
+    expect([state.majorUpgrade!.phase, state.systemIdentifier]).to.deep.equal(['upgraded', NEW]);
+  });
+});
+
+describe('the expiry of a retired archive', () => {
+  const DAY = 86_400_000;
+  const retired = { systemIdentifier: OLD, at: '2026-01-01T00:00:00.000Z', hasDumps: false };
+  const base = (id: string) => ({ id, method: 'base' }) as const;
+  const cases = [
+    ['no rule', null, null, [base('a')], false, false],
+    ['enough backups', 2, null, [base('a'), base('b')], false, true],
+    ['two copies of one backup', 2, null, [base('a'), base('a')], false, false],
+    ['old dumps without new ones', 1, null, [base('a')], true, false],
+    ['a window that reaches back', 1, 3 * DAY, [base('a')], false, false],
+    ['an elapsed window', null, DAY, [base('a')], false, true],
+    ['an elapsed window without a backup', null, DAY, [], false, false],
+  ] as const;
+  for (const [name, keep, maxAgeMs, backups, hasDumps, isExpired] of cases) {
+    it(`is ${isExpired ? 'due' : 'not due'} with ${name}`, () => {
+      const now = '2026-01-03T00:00:00.000Z';
+      const system = { ...retired, hasDumps };
+      expect(hasRetiredArchiveExpired(system, backups, { keep, maxAgeMs }, now)).to.equal(
+        isExpired,
+      );
+    });
+  }
+});
+
+describe('the initdb options for an upgrade', () => {
+  const control = (checksums: number): string =>
+    `Bytes per WAL segment:                67108864\nData page checksum version:           ${checksums}\n`;
+
+  it('match the checksum setting and segment size of the old server', () => {
+    expect(buildInitdbOptions(control(1), 18)).to.include.members([
+      '--data-checksums',
+      '--wal-segsize=64',
+    ]);
+    expect(buildInitdbOptions(control(0), 18)).to.include('--no-data-checksums');
+    expect(buildInitdbOptions(control(0), 17).join()).to.not.include('checksums');
+  });
+});
