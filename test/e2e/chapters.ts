@@ -163,14 +163,14 @@ const ROWS_AFTER: Readonly<Record<string, string>> = {
 const NEEDS_EXTERNAL_RESOURCES =
   /^pgswarm image |-b[\da-f]{8}\b|registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file|--include-secret|--from-off-site/;
 
-/** `import.test.ts` runs these commands, because they need a source server. */
-const IN_IMPORT_TEST = /^pgswarm (cutover |\w+ shop\b|apply -f examples\/import)/;
+/** `import.test.ts` and `major-upgrade.test.ts` run these commands, which need their own setup. */
+const IN_OWN_TEST = /^pgswarm (cutover |major-upgrade |\w+ shop\b|apply -f examples\/import)/;
 
 export const listDocumentedCommandsExcept = (tutorial: string): readonly string[] =>
   PAGES.filter((page) => page !== tutorial)
     .flatMap((page) => shellLines(readPage(page)))
     .filter((line) => /\bpgswarm [a-z]/.test(line) && !line.startsWith('docker '))
-    .filter((line) => !NEEDS_EXTERNAL_RESOURCES.test(line) && !IN_IMPORT_TEST.test(line));
+    .filter((line) => !NEEDS_EXTERNAL_RESOURCES.test(line) && !IN_OWN_TEST.test(line));
 
 /** The spec fields that the manual page on connections assumes. */
 const APPLICATION = `  endpoint: {}

@@ -5,10 +5,12 @@ import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { describeInFullRun, describeInTurn } from '../support/turns';
 
+const COMMAND = ['run.sh', 'main.ts'].map((name) => resolve(__dirname, 'major-upgrade', name));
+
 function itPasses(title: string, scenario: string): void {
   it(title, async function () {
     this.timeout(900_000);
-    const run = promisify(execFile)('bash', [resolve(__dirname, 'major-upgrade/run.sh'), scenario]);
+    const run = promisify(execFile)('bash', [...COMMAND, scenario]);
     const { stdout, stderr } = await run.catch(
       (error: unknown) => error as { readonly stdout: string; readonly stderr: string },
     );

@@ -12,10 +12,11 @@ import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../
 import { type Spec } from '../../src/core/spec/spec';
 import {
   acceptMajorUpgrade,
+  requestUpgradeBackup,
   requestUpgradeUndo,
   updateMajorUpgrade,
 } from '../../src/core/transitions/major-upgrade';
-import { ARCHIVE, BACKUP, withReports, WORKERS } from '../support/healthy';
+import { ARCHIVE, BACKUP, SPACE, withReports, WORKERS } from '../support/healthy';
 import {
   afterRecord,
   running,
@@ -24,6 +25,7 @@ import {
   withSpec,
   withState,
 } from '../support/world';
+import { findRollbackResolutionBlocker } from '../../src/core/rollback/resolution';
 
 const OLD = '7000000000000000001';
 const NEW = '7000000000000000002';
@@ -52,13 +54,15 @@ const later = (situation: ClusterSnapshot, ms: number): ClusterSnapshot => ({
 
 function declared(changes: Partial<Spec> = {}): ClusterSnapshot {
   const evidence = { workers: WORKERS, archive: ARCHIVE, backups: [BACKUP], majorUpgrade: BOTH };
-  const pair = withReports(running(changes), evidence);
+  const pair = withReports(running(changes), { ...evidence, dataVolume: SPACE });
   const edited = withSpec(pair, { postgres: { ...pair.record.spec.postgres, version: 18 } });
   return afterRecord({ ...edited, record: { ...edited.record, dataVersion: 17 } });
 }
 
 const rehearsed = (changes: Partial<Spec> = {}): ClusterSnapshot =>
-  change(declared(changes), { rehearsal: { problem: null, downtimeMs: 4200, warnings: [] } });
+  change(declared(changes), {
+    rehearsal: { problem: null, downtimeMs: 4200, dataBytes: 1e9, warnings: [] },
+  });
 
 function converting(changes: Partial<Spec> = {}): ClusterSnapshot {
   const preparing = afterRecord(change(rehearsed(changes), { confirmedBy: 'ann' }));
@@ -131,6 +135,18 @@ describe('a declared major upgrade', () => {
     expect(task.failure).to.include('pg2 needs an image with PostgreSQL 17 and 18');
   });
 
+  it('does not begin if a standby has no space for a second copy', () => {
+    const full = withReport(rehearsed(WINDOW), 'pg2', { dataVolume: { ...SPACE, freeBytes: 1e9 } });
+    expect(decide(full).steps).to.deep.equal([]);
+    expect(decide(full).because).to.include('for a second copy of the data');
+  });
+
+  it('is not abandoned for a backup that is requested during the preparation', () => {
+    const preparing = afterRecord(rehearsed(WINDOW));
+    const requested = withState(preparing, requestUpgradeBackup(preparing.state!, null, ''));
+    expect(decide(requested).steps).to.deep.equal([]);
+  });
+
   it('states in the plan that commits wait under required durability', () => {
     const { writeGap, leftBehind } = planReconciliation(rehearsed(REQUIRED));
     expect(writeGap).to.include('about 5s');
@@ -164,6 +180,14 @@ describe('the conversion of the primary', () => {
     });
   });
 
+  it('gives way to the failover rules if the primary loses its volume', () => {
+    const emptied = withReport(converting(), 'pg1', {
+      volume: { kind: 'empty' },
+      postgres: { state: 'stopped', control: null, standbySignal: false },
+    });
+    expect(afterRecord(afterRecord(emptied)).state!.majorUpgrade!.phase).to.equal('pending');
+  });
+
   it('is abandoned after a restart, unless pg_upgrade had finished', () => {
     const restart = { bootId: 'another' };
     expect(decide(withReport(converting(), 'pg1', restart)).rule).to.equal('major-upgrade-abort');
@@ -188,6 +212,13 @@ describe('an upgrade that has not been accepted', () => {
     expect(reportOf(finished, 'pg2').backups).to.have.length(1);
     expect(hasPhysicalBackup(viewOf(finished))).to.equal(false);
     expect(findAcceptanceBlocker(viewOf(finished))).to.include('no backup of PostgreSQL 18');
+  });
+
+  it('is not discarded by `resolve` after a rollback of the state record', () => {
+    const view = viewOf({ ...upgraded(), state: declared().state });
+    expect(findRollbackResolutionBlocker(view, view.servers[1]!)).to.include(
+      'comes from a major upgrade or undo that the cluster state lacks',
+    );
   });
 
   it('keeps the old data until it is accepted', () => {
@@ -218,6 +249,22 @@ describe('undoing an upgrade', () => {
   it('requires --primary-is-dead for an unreachable primary', () => {
     expect(decide(withReport(undoing(), 'pg1', null)).steps).to.deep.equal([]);
     expect(decide(withReport(undoing(true), 'pg1', null)).rule).to.equal('major-upgrade-undo');
+  });
+
+  it('can be repeated without retiring the old data', () => {
+    const reverting = afterRecord(withReport(undoing(true), 'pg1', null));
+    const request = { by: 'ann', primaryIsDead: false };
+    const repeated = withState(reverting, requestUpgradeUndo(reverting.state!, request));
+    const confirmed = withReport(repeated, 'pg2', {
+      postgres: stoppedReport('shut down in recovery'),
+      obeys: {
+        ...reportOf(repeated, 'pg2').obeys!,
+        rollCall: assignmentOf(repeated, 'pg2').rollCall,
+      },
+    });
+    const state = afterRecord(confirmed).state!;
+    expect(state.term).to.equal(reverting.state!.term + 1);
+    expect(state.retiredSystems!.map((each) => each.systemIdentifier)).to.deep.equal([NEW]);
   });
 
   it('resumes the new version if the old data is gone', () => {

@@ -196,12 +196,17 @@ async function accept(invocation: Invocation, initial: ClusterView): Promise<voi
 
 async function undo(invocation: Invocation, view: ClusterView): Promise<void> {
   const { ports, cluster, options } = invocation;
-  const phases: MajorUpgradePhase[] = ['starting', 'upgraded', 'undoing'];
+  const phases: MajorUpgradePhase[] = ['starting', 'upgraded', 'undoing', 'reverting'];
   const task = requireTask(view.state, ...phases);
   const refusal = `Cannot undo the upgrade: ${describeMissingUndoTarget(task)}.`;
   const target = chooseUndoTarget(view);
   if (target === null) throw createCommandError('OldDataUnusable', refusal);
   const unlogged = target.name === task.attempt?.server ? '' : ' Unlogged tables will be empty.';
+  if (view.generation !== task.generation) {
+    ports.output.note(
+      `warning: the cluster file has changed since the upgrade. First remove any parameter that PostgreSQL ${task.from} lacks.`,
+    );
+  }
   await confirm(
     invocation,
     `All writes to ${cluster} since ${task.attempt?.stoppedAt ?? 'the upgrade'} will be discarded. ${target.name} will become the primary, with PostgreSQL ${task.from}.${unlogged}`,

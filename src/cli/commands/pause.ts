@@ -49,10 +49,14 @@ export async function runResume(ports: CliPorts, cluster: string): Promise<ExitC
 }
 
 /**
- * Throws during a switchover or failover, because pausing midway could leave the cluster without a
- * writable server.
+ * Throws during a switchover, failover or major upgrade, because pausing midway could leave the
+ * cluster without a writable server.
  */
-function assertNoPrimaryChange({ change, cluster }: ClusterState): void {
+function assertNoPrimaryChange({ change, cluster, majorUpgrade }: ClusterState): void {
+  if (['converting', 'aborting', 'undoing'].includes(majorUpgrade?.phase ?? '')) {
+    const text = `Cannot pause ${cluster}: its primary is stopped for a major upgrade or its undo. Retry when that has finished.`;
+    throw createCommandError('ChangeUnderWay', text);
+  }
   if (change === null || change.phase === 'electing') return;
   const sentence = `Cannot pause ${cluster}: a ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is in progress. Retry when it has finished.`;
   throw createCommandError('ChangeUnderWay', sentence);

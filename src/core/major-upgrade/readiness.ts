@@ -8,13 +8,18 @@ import { pendingRestartParameters } from '../restarts/pending';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { getServerVolumeTag, type ClusterView, type ServerView } from '../situation';
 import { findServiceDrifts } from '../swarm/drift';
-import { type MajorUpgradeTask, type UpgradeMethod } from './task';
+import { isPreparingMajorUpgrade, type MajorUpgradeTask, type UpgradeMethod } from './task';
+import { findOffSiteProblem } from '../remote/status';
+import { formatSize } from '../spec/quantities';
 
 export interface UpgradeBlocker {
   readonly because: string;
   /** Whether a user must act. Otherwise, the blocker is expected to clear. */
   readonly isPermanent: boolean;
 }
+
+/** A size multiplier that allows for data and WAL written during a copy. */
+export const COPY_GROWTH = 1.1;
 
 type Versions = Pick<MajorUpgradeTask, 'from' | 'to'>;
 
@@ -31,15 +36,41 @@ export const hasDumpBackup = ({ servers }: ClusterView): boolean =>
   servers.some(({ lastReport }) => lastReport?.backups.some(({ method }) => method === 'dump'));
 
 /** Returns why the upgrade can neither be rehearsed nor begin now, or null if it can. */
-export function findUpgradeBlocker(view: ClusterView, versions: Versions): UpgradeBlocker | null {
+export function findUpgradeBlocker(
+  view: ClusterView,
+  task: MajorUpgradeTask,
+): UpgradeBlocker | null {
   const transient = findOtherWork(view) ?? findUnhealthyServer(view);
   if (transient !== null) return { because: transient, isPermanent: false };
-  const permanent = findMissingVersion(view, versions) ?? findUnsupportedFeature(view);
-  return permanent === null ? null : { because: permanent, isPermanent: true };
+  const permanent =
+    findMissingVersion(view, task) ?? findUnsupportedFeature(view) ?? findSpaceShortage(view, task);
+  if (permanent !== null) return { because: permanent, isPermanent: true };
+  // The old version's uploads end with the upgrade, so a backlog would never reach the store.
+  const offSite = task.rehearsal === undefined ? null : findOffSiteProblem(view);
+  return offSite === null ? null : { because: offSite.because, isPermanent: false };
+}
+
+/** Every server needs space for a second copy: a standby for its clone, and the primary for an undo. */
+function findSpaceShortage(
+  { servers }: ClusterView,
+  { rehearsal }: MajorUpgradeTask,
+): string | null {
+  if (rehearsal?.problem !== null) return null;
+  const neededBytes = Math.ceil(rehearsal.dataBytes * COPY_GROWTH);
+  for (const { name, report } of servers) {
+    const freeBytes = report?.dataVolume?.freeBytes;
+    if (freeBytes === undefined) return `the free disk space on ${name} is unknown`;
+    if (freeBytes >= neededBytes) continue;
+    return `${name} needs ${formatSize(neededBytes)} for a second copy of the data, but its data volume has ${formatSize(freeBytes)} free`;
+  }
+  return null;
 }
 
 function findOtherWork(view: ClusterView): string | null {
   const { state } = view;
+  // A backup or drill that is requested during the preparation waits for the upgrade.
+  const isDue = (task: { readonly begun: object | null } | null): boolean =>
+    task !== null && (task.begun !== null || !isPreparingMajorUpgrade(state));
   const isRunning = {
     'a change of primary': (state.change ?? state.request) !== null,
     'a rolling update': state.restart !== null || findServiceDrifts(view).length > 0,
@@ -47,8 +78,8 @@ function findOtherWork(view: ClusterView): string | null {
     'a load': state.load !== null,
     'an import': isClosedForImport(state),
     'a reclone': Object.keys(state.reclones ?? {}).length > 0 || state.storageMove !== undefined,
-    'a backup': state.backup !== null,
-    'a restore drill or preview': state.rehearsal !== null,
+    'a backup': isDue(state.backup),
+    'a restore drill or preview': isDue(state.rehearsal),
   };
   const work = Object.entries(isRunning).find(([, running]) => running)?.[0];
   return work === undefined ? null : `${work} is in progress`;

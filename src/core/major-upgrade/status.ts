@@ -15,7 +15,7 @@ export interface MajorUpgradeStatus {
   readonly to: number;
   readonly phase: MajorUpgradePhase;
   readonly message: string;
-  /** The extensions that could not be updated, in the rehearsal or in the upgrade. */
+  /** The failures in updating extensions and statistics, in the rehearsal or in the upgrade. */
   readonly warnings: readonly string[];
 }
 
@@ -55,7 +55,8 @@ export function describePendingUpgrade(task: MajorUpgradeTask, view: ClusterView
   const earlier = failure === undefined ? '' : ` The last attempt ended because ${failure}.`;
   const isScheduled = view.spec.update.window !== undefined && failure === undefined;
   const when = isScheduled ? 'It will begin in the update window. To begin now' : 'To begin';
-  const message = `${upgrade} took ${formatSeconds(rehearsal.downtimeMs)} in a rehearsal.${earlier} ${when}, run: ${commandOf(view)}`;
+  const delay = blocker === null ? '' : ` It must wait, because ${blocker.because}.`;
+  const message = `${upgrade} took ${formatSeconds(rehearsal.downtimeMs)} in a rehearsal.${earlier}${delay} ${when}, run: ${commandOf(view)}`;
   return { reason: 'MajorUpgradeUnconfirmed', message };
 }
 
@@ -93,7 +94,8 @@ export function describeUpgrade(task: MajorUpgradeTask, view: ClusterView): stri
       view.primary?.report == null
         ? `the undo is waiting for ${primary} to stop. If that server is permanently down, run: ${commandOf(view)} --undo --primary-is-dead`
         : `${primary} is stopping, so that the upgrade can be undone`,
-    reverting: () => `${primary} is starting PostgreSQL ${from} with the old data${detail}`,
+    reverting: () =>
+      `${primary} is starting PostgreSQL ${from} with the old data${detail}. If that server is down or fenced, repeat the undo to use a different one`,
   };
   return texts[task.phase]();
 }

@@ -37,3 +37,16 @@ export function withoutSupersededEvidence(report: Report, state: ClusterState | 
   const { remote: _, ...rest } = report;
   return { ...rest, archive: null, backups: [] };
 }
+
+/**
+ * Detects an upgrade or undo that a rolled-back state record lacks. Only those operations change
+ * the system identifier of a registered volume.
+ */
+export function findUnrecordedUpgrade(report: Report | null, state: ClusterState): string | null {
+  if (report?.volume.kind !== 'tagged' || hasSupersededData(report, state)) return null;
+  const { server, systemIdentifier, volumeId } = report.volume.tag;
+  const isRegistered = state.volumes[server]?.volumeId === volumeId;
+  if (!isRegistered || systemIdentifier === state.systemIdentifier) return null;
+  if (report.majorUpgrade?.kept === undefined && report.ledger === undefined) return null;
+  return `the data on ${server} (system identifier ${systemIdentifier}) comes from a major upgrade or undo that the cluster state lacks. To use it, delete the cluster without --volumes, and apply its file again`;
+}

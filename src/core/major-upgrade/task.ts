@@ -42,7 +42,13 @@ export interface UpgradeTarget {
 
 export type UpgradeRehearsal =
   | { readonly problem: string }
-  | { readonly problem: null; readonly downtimeMs: number; readonly warnings: readonly string[] };
+  | {
+      readonly problem: null;
+      readonly downtimeMs: number;
+      /** The size of the databases. */
+      readonly dataBytes: number;
+      readonly warnings: readonly string[];
+    };
 
 export interface UpgradeAttempt {
   readonly id: string;
@@ -83,7 +89,7 @@ export interface MajorUpgradeTask {
   readonly original?: OriginalData;
   /** The time from the order to stop until the new version accepted connections. */
   readonly downtimeMs?: number;
-  /** The extensions that could not be updated. Absent until the statistics have been refreshed. */
+  /** The failures in updating extensions and statistics. Absent until that work has ended. */
   readonly warnings?: readonly string[];
   readonly undo?: UndoRequest;
 }
@@ -112,6 +118,10 @@ export const withPostgresVersion = (spec: Spec, version: number): Spec =>
 /** Whether an attempt has begun, and has not yet been accepted, aborted or undone. */
 export const isMajorUpgradeActive = ({ majorUpgrade }: ClusterState): boolean =>
   majorUpgrade !== undefined && majorUpgrade.phase !== 'pending';
+
+/** Whether the primary is about to stop for an upgrade, so that no long task should begin. */
+export const isPreparingMajorUpgrade = ({ majorUpgrade }: ClusterState): boolean =>
+  majorUpgrade?.phase === 'preparing';
 
 export const isRetiredSystem = ({ retiredSystems = [] }: ClusterState, id: string): boolean =>
   retiredSystems.some(({ systemIdentifier }) => systemIdentifier === id);

@@ -20,6 +20,7 @@ import {
   getRecordTermHistory,
   type TermHistory,
 } from './lineage';
+import { findUnrecordedUpgrade } from '../major-upgrade/superseded-data';
 
 const MAX_DISCARDED_TERMS = 48;
 
@@ -27,6 +28,10 @@ const MAX_DISCARDED_TERMS = 48;
 export function findRollbackResolutionBlocker(view: ClusterView, kept: ServerView): string | null {
   const { name, report } = kept;
   if (report === null) return `${name} is not responding`;
+  const [upgraded] = view.servers.flatMap(
+    ({ lastReport }) => findUnrecordedUpgrade(lastReport, view.state) ?? [],
+  );
+  if (upgraded !== undefined) return upgraded;
   if (!hasClusterData(kept, view)) return `${name} has no usable data`;
   if (report.postgres.state !== 'stopped') return `PostgreSQL on ${name} has not stopped yet`;
   const active = view.servers.find(

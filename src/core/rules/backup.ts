@@ -9,6 +9,7 @@ import { recordBackupStart, recordBackupResult } from '../transitions/backups';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { describeMissingProgress } from './task-progress';
 import { isReplicatingAsConfigured } from '../servers/following';
+import { isPreparingMajorUpgrade } from '../major-upgrade/task';
 
 /**
  * The request fields used to choose a server. `method` is optional because restore drills and
@@ -54,7 +55,7 @@ export const backupRules: readonly Rule[] = [
     when: (view) => {
       const { backup, change, restart } = view.state;
       if (backup === null || backup.begun !== null) return null;
-      if (change !== null || restart !== null) return null;
+      if (change !== null || restart !== null || isPreparingMajorUpgrade(view.state)) return null;
       const server = chooseBackupServer(view, backup.request);
       return server === null ? null : { server, order: orderFor(view, backup, server) };
     },

@@ -32,6 +32,8 @@ import {
 } from '../transitions/major-upgrade';
 import { truncate } from '../truncate';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { hasPersistentDiskFault } from '../servers/disk-health';
+import { findDataVolumeProblem } from '../servers/volume';
 
 type StartedTask = MajorUpgradeTask & { readonly attempt: UpgradeAttempt };
 
@@ -48,6 +50,16 @@ function findInPhase({ state }: ClusterView, ...phases: MajorUpgradePhase[]): St
 
 const isPrimarySilent = ({ primary, nowMs, situation }: ClusterView): boolean =>
   nowMs - (primary?.lastSeenMs ?? situation.observation.leadingSinceMs) > MAX_SILENCE_MS;
+
+/** Returns why the primary cannot continue, so that the failover rules must be allowed to act. */
+function findPrimaryFault(view: ClusterView): string | null {
+  const { primary, state } = view;
+  if (primary === null) return null;
+  if (isPrimarySilent(view)) return `${primary.name} stopped responding`;
+  if (state.fenced.includes(primary.name)) return `${primary.name} was fenced`;
+  if (hasPersistentDiskFault(primary)) return `the data disk of ${primary.name} failed`;
+  return findDataVolumeProblem(primary, view);
+}
 
 const isPrimaryWritable = ({ primary, state }: ClusterView): boolean =>
   primary?.asPrimary != null && primary.report?.obeys?.term === state.term;
@@ -83,7 +95,8 @@ function findAttemptFailure(task: StartedTask, view: ClusterView): string | null
   if (view.situation.record.spec.postgres.version !== task.to) return 'the spec was changed';
   if (view.state.primary !== server) return `${server} is no longer the primary`;
   if (!hasReportGracePeriodElapsed(view)) return null;
-  if (isPrimarySilent(view)) return `${server} stopped responding`;
+  const fault = findPrimaryFault(view);
+  if (fault !== null) return fault;
   const conversion = findConversion(task, view);
   if (conversion === null) return findReportedFailure(task, view);
   const isTooLate = conversion.holders.length === 0 && msSinceStop(task, view) > STANDBY_TIMEOUT_MS;
@@ -134,8 +147,10 @@ export const majorUpgradeRules: readonly Rule[] = [
     section: 'upgrade',
     about: 'Ends an abandoned upgrade once the primary is running again or needs a failover.',
     when: (view) => {
-      const isBroken = view.primary?.report?.problem != null || isPrimarySilent(view);
-      return isPrimaryWritable(view) || isBroken ? findInPhase(view, 'aborting') : null;
+      const task = findInPhase(view, 'aborting');
+      if (task === null) return null;
+      const isBroken = (view.primary?.report?.problem ?? findPrimaryFault(view)) !== null;
+      return isPrimaryWritable(view) || isBroken ? task : null;
     },
     because: () => 'the major upgrade was abandoned',
     steps: ({ failure = '', from }, { state }) =>

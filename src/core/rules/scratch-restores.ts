@@ -24,6 +24,7 @@ import {
 import { chooseBackupServer } from './backup';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { describeMissingProgress } from './task-progress';
+import { isPreparingMajorUpgrade } from '../major-upgrade/task';
 
 type StartedRestore = NonNullable<ScratchRestoreTask['begun']>;
 
@@ -76,7 +77,7 @@ export const scratchRestoreRules: readonly Rule[] = [
     when: (view) => {
       const { rehearsal, change, restore } = view.state;
       if (rehearsal === null || rehearsal.begun !== null) return null;
-      if (change !== null || restore !== null) return null;
+      if (change !== null || restore !== null || isPreparingMajorUpgrade(view.state)) return null;
       const { request } = rehearsal;
       const { isRemote = false } = request;
       const server = chooseBackupServer(view, request, (each) =>

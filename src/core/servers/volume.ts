@@ -5,7 +5,7 @@ import { serverDataLocation } from '../spec/volumes';
 import { type ServerView, type ClusterView } from '../situation';
 import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-storage';
 import { getStorageMoveTarget } from '../storage/active';
-import { chooseDataRepair } from '../major-upgrade/superseded-data';
+import { chooseDataRepair, findUnrecordedUpgrade } from '../major-upgrade/superseded-data';
 
 /**
  * Explains why this server's volume must not be used, or returns null if it is usable. A volume
@@ -13,13 +13,13 @@ import { chooseDataRepair } from '../major-upgrade/superseded-data';
  */
 export function findDataVolumeProblem(server: ServerView, view: ClusterView): string | null {
   if (getStorageMoveTarget(view.state, server.name) === null) {
-    return findContentProblem(server, view);
+    if (chooseDataRepair(server.report, view.state) !== null) return null;
+    return findUnrecordedUpgrade(server.report, view.state) ?? findContentProblem(server, view);
   }
   return `${server.name} is moving to new storage. To keep its old data, run: pgswarm reclone ${view.spec.cluster} ${server.name} --cancel`;
 }
 
 function findContentProblem(server: ServerView, view: ClusterView): string | null {
-  if (chooseDataRepair(server.report, view.state) !== null) return null;
   const known = view.state.volumes[server.name];
   const { volume } = server;
   // With shared storage, only one server's directory holds the current data. The other directories

@@ -34,7 +34,7 @@ export interface PostgresCluster {
      */
     postgres: {
       /**
-       * Major version of PostgreSQL. The image must contain this version. `pgswarm image build` uses 17 by default; for any other version, build a matching image and set `image`. The version cannot be changed later. To upgrade, load a dump into a new cluster.
+       * Major version of PostgreSQL. The image must contain this version. `pgswarm image build` uses 17 by default; for any other version, build a matching image and set `image`. Raising the version declares a major upgrade, which requires an `image` with both versions. The version cannot be lowered.
        */
       version: 15 | 16 | 17 | 18;
       /**

@@ -133,11 +133,13 @@ export function requestUpgradeUndo(
   return updateMajorUpgrade({ ...state, changes, change: null }, { phase: 'undoing', undo });
 }
 
-/** Resumes the new version, because the old data is no longer available. */
-export const cancelUpgradeUndo = (state: ClusterState): ClusterState => ({
-  ...state,
-  majorUpgrade: { ...omit(requireTask(state), 'undo'), phase: 'upgraded' },
-});
+/** Whether an undo has been committed. It can be repeated with a different server. */
+const isReverted = (state: ClusterState): boolean =>
+  state.systemIdentifier === requireTask(state).original?.systemIdentifier;
+
+/** Returns to the phase before the undo request, because the old data is not available. */
+export const cancelUpgradeUndo = (state: ClusterState): ClusterState =>
+  updateMajorUpgrade(state, { phase: isReverted(state) ? 'reverting' : 'upgraded' });
 
 export function commitUpgradeUndo(
   state: ClusterState,
@@ -148,7 +150,9 @@ export function commitUpgradeUndo(
   if (original === undefined || state.systemIdentifier === null) {
     throw new Error('the major upgrade has not been performed');
   }
-  const retired = retire(state, { ...discarded, systemIdentifier: state.systemIdentifier });
+  const retired = isReverted(state)
+    ? state
+    : retire(state, { ...discarded, systemIdentifier: state.systemIdentifier });
   const { systemIdentifier } = original;
   return updateMajorUpgrade(
     switchSystem(retired, { ...next, systemIdentifier, postgresVersion: from, timeline: null }),

@@ -39,11 +39,9 @@ import {
   resumeUpgradeSteps,
   revertToKeptData,
 } from './volume';
+import { COPY_GROWTH } from '../../core/major-upgrade/readiness';
 
 type AttemptOrder = Extract<MajorUpgradeOrder, { step: 'prepare' | 'convert' }>;
-
-/** A size multiplier that allows for data and WAL written during a copy. */
-const GROWTH = 1.1;
 
 export async function performUpgradeStep(
   context: ActionContext,
@@ -120,7 +118,7 @@ async function prepare(
   await requireDataVolumeSpace(dataVolume, {
     reason: 'NoRoomToUpgrade',
     errorPrefix: 'could not create the upgraded data directory',
-    bytes: order.method === 'copy' ? (await measureDirectorySize(copied)) * GROWTH : 0,
+    bytes: order.method === 'copy' ? (await measureDirectorySize(copied)) * COPY_GROWTH : 0,
     hint: 'Free up disk space on the volume',
   });
   await createStagingDirectory(dataVolume);
@@ -175,8 +173,8 @@ async function replace(context: ActionContext, from: Upstream, signal: AbortSign
   await requireDataVolumeSpace(dataVolume, {
     reason: 'NoRoomToReclone',
     errorPrefix: `could not clone ${server} from ${from.server} while keeping the existing data`,
-    bytes: (await queryUpstreamSize(from, secrets.replication)).dataBytes * GROWTH,
-    hint: `Free up disk space on the volume. Alternatively, to discard the existing data, empty the volume and run pgswarm reclone ${cluster} ${server}`,
+    bytes: (await queryUpstreamSize(from, secrets.replication)).dataBytes * COPY_GROWTH,
+    hint: `Free up disk space on the volume. Alternatively, to discard the existing data, which an undo of the upgrade may need, empty the volume and run pgswarm reclone ${cluster} ${server}`,
   });
   const commit = async (after: string): Promise<void> =>
     await changeDataDirectory(context, async () => {

@@ -84,11 +84,11 @@ export async function updateExtensions(
   return [...warnings.slice(0, MAX_WARNINGS), `${omitted} more extensions could not be updated`];
 }
 
-/** Rebuilds the statistics, as described in the manual of pg_upgrade. */
+/** Rebuilds the statistics, as described in the manual of pg_upgrade. Returns the failures. */
 export async function refreshStatistics(
   { socketDirectory, port, majorVersion }: LocalPostgresAddress & { readonly majorVersion: number },
   options: { readonly binDirectory: string; readonly signal: AbortSignal },
-): Promise<void> {
+): Promise<readonly string[]> {
   const server = ['--host', socketDirectory, '--port', String(port), '--username', 'postgres'];
   const passes =
     majorVersion >= KEEPS_STATISTICS_SINCE
@@ -96,7 +96,15 @@ export async function refreshStatistics(
       : [['--analyze-in-stages']];
   // No standby may exist yet, so commits must not wait for one.
   const settings = { synchronous_commit: 'local', default_transaction_read_only: 'off' };
-  for (const pass of passes) {
-    await runPostgresClient('vacuumdb', [...server, '--all', ...pass], { ...options, settings });
+  try {
+    for (const pass of passes) {
+      await runPostgresClient('vacuumdb', [...server, '--all', ...pass], { ...options, settings });
+    }
+    return [];
+  } catch (error) {
+    options.signal.throwIfAborted();
+    // If the server has stopped, this query throws, and the caller can retry.
+    await queryNames({ socketDirectory, port }, DATABASES_SQL);
+    return [truncate(`could not refresh the statistics; run ANALYZE: ${errorMessage(error)}`)];
   }
 }

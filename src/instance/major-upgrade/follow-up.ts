@@ -100,8 +100,9 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     const systemIdentifier = this.#unfinishedSystem;
     if (systemIdentifier === null) return;
     const warnings = await updateExtensions(machine, getAssignedSettings(state), signal);
-    await refreshStatistics(machine, { binDirectory: environment.binDirectory, signal });
-    this.#finished = { systemIdentifier, warnings };
+    const { binDirectory } = environment;
+    const failures = await refreshStatistics(machine, { binDirectory, signal });
+    this.#finished = { systemIdentifier, warnings: [...warnings, ...failures] };
   }
 
   async #cleanUp(): Promise<void> {

@@ -2,7 +2,11 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
-import { initUpgradeTarget, runPgUpgrade } from '../../adapters/postgres/pg-upgrade';
+import {
+  initUpgradeTarget,
+  runPgUpgrade,
+  type PgUpgradeOptions,
+} from '../../adapters/postgres/pg-upgrade';
 import { Postmaster } from '../../adapters/postgres/postmaster';
 import { runProgram } from '../../adapters/postgres/programs';
 import { errorMessage } from '../../core/errors';
@@ -13,8 +17,9 @@ import { type InstanceSettings } from '../../core/protocol';
 import { truncate } from '../../core/truncate';
 import { type ScratchDirectory } from '../restore/scratch';
 import { type ScratchServer } from '../restore/scratch-server';
-import { rejectUnsupportedObjects, updateExtensions } from './databases';
+import { refreshStatistics, rejectUnsupportedObjects, updateExtensions } from './databases';
 import { type InstalledPrograms } from './installed-programs';
+import { measureDirectorySize } from '../rejoin/disk-space';
 
 export interface RehearsalOptions extends UpgradeTarget {
   readonly scratch: ScratchDirectory;
@@ -62,31 +67,44 @@ async function rehearse(
   await runProgram('initdb', ['--sync-only', '-D', old.directory], { ...old, signal });
   const startedMs = performance.now();
   await runPgUpgrade(options);
-  const listening = { listen_addresses: '', port: String(port) };
-  await writeFileDurably(
-    join(next.directory, MAIN_CONFIG_FILE),
-    renderUpgradeSettings(parameters, { ...listening, unix_socket_directories: socketDirectory }),
-  );
-  await mkdir(socketDirectory, { mode: 0o700 });
+  return await withUpgradedServer(options, { parameters, port }, async () => {
+    const downtimeMs = Math.round(performance.now() - startedMs);
+    const address = { ...server.address, majorVersion: to };
+    const warnings = [
+      ...(await updateExtensions(address, settings, signal)),
+      ...(await refreshStatistics(address, { binDirectory: next.binDirectory, signal })),
+    ];
+    const dataBytes = await measureDirectorySize(join(next.directory, 'base'));
+    return { problem: null, downtimeMs, dataBytes, warnings };
+  });
+}
+
+/** Runs `use` while the upgraded copy accepts connections on a private socket. */
+async function withUpgradedServer<T>(
+  { next, to, workDirectory, signal }: PgUpgradeOptions,
+  { parameters, port }: Pick<InstanceSettings, 'parameters'> & { readonly port: number },
+  use: () => Promise<T>,
+): Promise<T> {
+  const own = { listen_addresses: '', port: String(port), unix_socket_directories: workDirectory };
+  const configuration = renderUpgradeSettings(parameters, own);
+  await writeFileDurably(join(next.directory, MAIN_CONFIG_FILE), configuration);
+  await mkdir(workDirectory, { mode: 0o700 });
+  signal.throwIfAborted();
   let output: readonly string[] = [];
   const postmaster = new Postmaster({
     ...next,
     onLog: ({ message }) => (output = [...output, message].slice(-LOG_LINES_KEPT)),
   });
-  const kill = (): void => void postmaster.kill();
-  signal.addEventListener('abort', kill, { once: true });
+  // An immediate shutdown frees the shared memory, which SIGKILL would leave allocated.
+  const stop = (): void => postmaster.signal('SIGQUIT');
+  signal.addEventListener('abort', stop, { once: true });
   try {
-    if ((await postmaster.ready(false)) === null) {
-      throw new Error(`could not start PostgreSQL ${to}: ${output.join('; ')}`);
-    }
-    const downtimeMs = Math.round(performance.now() - startedMs);
-    const warnings = await updateExtensions(server.address, settings, signal);
-    return { problem: null, downtimeMs, warnings };
+    if ((await postmaster.ready(false)) !== null) return await use();
+    throw new Error(`could not start PostgreSQL ${to}: ${output.join('; ')}`);
   } finally {
-    signal.removeEventListener('abort', kill);
-    // An immediate shutdown frees the shared memory, which SIGKILL would leave allocated.
-    postmaster.signal('SIGQUIT');
+    signal.removeEventListener('abort', stop);
+    stop();
     await postmaster.exited;
-    await rm(socketDirectory, { recursive: true, force: true });
+    await rm(workDirectory, { recursive: true, force: true });
   }
 }

@@ -1,17 +1,13 @@
 #!/usr/bin/env bash
-# `npm run life:major-upgrade -- [SCENARIO...]` runs major upgrades on a local cluster. A Debian
-# release has only one PostgreSQL version, so both versions come from conda-forge.
+# `run.sh PROGRAM [ARGUMENT...]` runs a test program in the product image, with PostgreSQL 17 and 18.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
-root=$PWD/.build/postgresql
 if [ -z "${PGSWARM_LIFE_HERE:-}" ]; then
-  for release in 17.10 18.6; do
-    [ -x "$root/${release%.*}/bin/pg_upgrade" ] ||
-      micromamba create -y -q -p "$root/${release%.*}" -c conda-forge "postgresql=$release" > /dev/null
-  done
+  bash test/two-postgres-versions.sh
   [ -n "${PGSWARM_DIST:-}" ] || npm run --silent build
   export PGSWARM_LIFE_HERE=1
   exec npm run --silent lab -- run -- bash test/life/major-upgrade/run.sh "$@"
 fi
-export PGSWARM_PG_ROOT=$root PATH=$root/17/bin:$PATH
-exec node --require ./test/support/typescript.cjs test/life/major-upgrade/main.ts "$@"
+export PGSWARM_PG_ROOT=$PWD/.build/postgresql
+export PATH=$PGSWARM_PG_ROOT/17/bin:$PATH
+exec node --require ./test/support/typescript.cjs "$@"

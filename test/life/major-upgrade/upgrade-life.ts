@@ -48,8 +48,13 @@ export class UpgradeLife extends Life {
   }
 
   /** Declares version 18, and waits for the rehearsal. */
-  async declare(): Promise<void> {
-    await this.apply({ version: 18, more: { ...this.wanted.more, image: 'pgswarm:both' } });
+  async declare(wait = '--wait=240'): Promise<void> {
+    const more = { ...this.wanted.more, image: 'pgswarm:both' };
+    this.wanted = { ...this.wanted, version: 18, more };
+    this.say('pgswarm apply: version 18');
+    const { code, text } = await this.place.apply(document(this.wanted), wait);
+    expect(code, text).to.equal(0);
+    expect(text).to.include('in a rehearsal');
   }
 
   /** Returns the output of `pgswarm plan` on one line. */

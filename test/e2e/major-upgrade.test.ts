@@ -1,0 +1,97 @@
+/** Upgrades a pair from PostgreSQL 17 to 18 while clients write through the endpoint. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { docker } from '../lab/docker';
+import { productImage } from '../lab/images';
+import { run } from '../lab/shell';
+import { describeInFullRun } from '../support/turns';
+import { queryOnce, whileClientsWrite } from './clients-writing';
+import { Deployment, ROOT } from './deployment';
+
+const CLUSTER = 'orders';
+const IMAGE = 'pgswarm:two-versions';
+const PAIR = readFileSync(join(ROOT, 'examples/pair.yaml'), 'utf8');
+const PROGRAMS = join(ROOT, '.build/postgresql');
+/** The programs contain the path at which they were installed, so the image provides it too. */
+const DOCKERFILE = `FROM ${productImage}
+USER root
+RUN rm -r /usr/lib/postgresql && mkdir -p ${ROOT}/.build && ln -s /usr/lib/postgresql ${PROGRAMS}
+COPY . /usr/lib/postgresql
+USER postgres
+`;
+
+describeInFullRun('a major upgrade on a real Swarm', function () {
+  this.timeout(900_000);
+  let deployment: Deployment;
+  let uri: string;
+
+  const apply = async (version: number): Promise<string> => {
+    const more = `  image: ${IMAGE}\n  endpoint: { pooling: transaction }\n`;
+    const text = PAIR.replace('version: 17', `version: ${version}`) + more;
+    return await deployment.mustPgswarm(
+      'apply',
+      '-f',
+      deployment.file('p.yaml', text),
+      '--wait=300',
+    );
+  };
+  const untilRunning = async (version: number): Promise<unknown> =>
+    await deployment.until(CLUSTER, `PostgreSQL ${version}`, ({ primary, servers }) =>
+      servers.every(
+        ({ name, postgresVersion, streaming }) =>
+          primary === 'pg1' &&
+          postgresVersion?.startsWith(`${version}.`) === true &&
+          (name === primary || streaming),
+      ),
+    );
+  const command = async (...options: readonly string[]): Promise<string> =>
+    await deployment.mustPgswarm('major-upgrade', CLUSTER, '--yes', '--wait=300', ...options);
+
+  async function upgradeWhileWriting(table: string): Promise<void> {
+    const writers = { cluster: CLUSTER, uri, table, count: 4 };
+    const clients = await whileClientsWrite(deployment, writers, async () => {
+      expect(await command()).to.include('runs PostgreSQL 18');
+      await untilRunning(18);
+    });
+    expect(clients.flatMap(({ errors }) => errors)).to.deep.equal([]);
+  }
+
+  before(async () => {
+    await run(['bash', join(ROOT, 'test/two-postgres-versions.sh')]);
+    deployment = await Deployment.open();
+    const build = ['build', '--quiet', '--tag', IMAGE, '--file', '-', PROGRAMS];
+    await docker(deployment.lab.hostDocker, build, { input: DOCKERFILE });
+    await deployment.lab.load(IMAGE);
+    await apply(17);
+    uri = (await deployment.mustPgswarm('connect', CLUSTER, '--with-password')).trim();
+  });
+
+  afterEach(async function () {
+    if (this.currentTest?.isFailed() === true) await deployment.keepLogs(CLUSTER, 'major-upgrade');
+  });
+
+  after(async () => await deployment.clear());
+
+  it('is rehearsed when the file declares it', async () => {
+    expect(await apply(18)).to.match(/took \S+ in a rehearsal/);
+    await untilRunning(17);
+  });
+
+  it('causes no client error and loses no row', async () => await upgradeWhileWriting('first'));
+
+  it('returns to the rows from before the upgrade when it is undone', async () => {
+    await queryOnce(uri, "insert into first values ('late', 1)");
+    await command('--undo');
+    await untilRunning(17);
+    const clients = await queryOnce(uri, 'select distinct client from first order by 1');
+    expect(clients).to.deep.equal(['c0', 'c1', 'c2', 'c3'].map((client) => ({ client })));
+  });
+
+  it('can be repeated and accepted, after which the old file is refused', async () => {
+    await upgradeWhileWriting('second');
+    await command('--accept');
+    expect(await apply(17).catch(String)).to.include('the major version cannot be lowered');
+    await deployment.mustPgswarm('drill', CLUSTER);
+  });
+});
