@@ -68,8 +68,9 @@ async function measureUpgrade(life: UpgradeLife): Promise<number> {
       () => true,
       () => false,
     );
-    if (isWritten)
-      [lastMs, longestMs] = [performance.now(), Math.max(longestMs, performance.now() - lastMs)];
+    if (!isWritten) continue;
+    longestMs = Math.max(longestMs, performance.now() - lastMs);
+    lastMs = performance.now();
   }
   await done;
   await life.expectData(18);

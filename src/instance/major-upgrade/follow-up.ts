@@ -3,18 +3,16 @@ import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { openOffSiteRepository } from '../../adapters/remote/off-site-repository';
-import { errorMessage } from '../../core/errors';
 import { type MajorUpgradeReport, type UpgradeFollowUp } from '../../core/major-upgrade/protocol';
 import { type Report } from '../../core/protocol';
 import { type ActionDependencies } from '../action-context';
 import { type AssignmentUpdate, type InstanceComponent } from '../instance-component';
 import { getAssignedSettings } from '../postgres/configuration';
-import { hasErrorCode } from '../remote/failures';
+import { deleteRetiredCopy } from '../remote/retired-copy';
 import { readVolumeMarkers } from '../volume/volume';
 import { type WorkerSupervisor } from '../workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { refreshStatistics, updateExtensions } from './databases';
-import { deleteRetiredCopy } from './retired-off-site';
 import { releaseKeptData } from './volume';
 
 type Dependencies = ActionDependencies<
@@ -133,15 +131,9 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     const remote = await openOffSiteRepository({ spec, secretsDirectory, volume });
     for (const systemIdentifier of this.#expired('offSite')) {
       const base = `${cluster}/${systemIdentifier}`;
-      try {
-        if (!(await deleteRetiredCopy(remote, { base, owner }, work))) {
-          log.warn('Keeping an expired off-site copy that a different cluster also uses', { base });
-        }
-      } catch (error) {
-        // A store that denies deletions is a supported configuration.
-        if (!hasErrorCode(error, 'RemoteDenied')) throw error;
-        log.warn('Could not delete an expired off-site copy', { base, error: errorMessage(error) });
-      }
+      const because = await deleteRetiredCopy(remote, { base, owner }, work);
+      if (because !== null)
+        log.warn('Could not delete an expired off-site copy', { base, because });
       this.#handled.offSite.add(systemIdentifier);
     }
   }

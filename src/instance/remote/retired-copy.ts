@@ -1,0 +1,39 @@
+/** Deletes the off-site copy of a database system that a major upgrade has retired. */
+import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
+import {
+  BACKUP_METADATA_PREFIX,
+  BACKUPS_PREFIX,
+  OWNER_MARKER_PREFIX,
+} from '../../core/remote/items';
+import { type WorkerRunContext } from '../workers/worker';
+import { errorMessage } from '../../core/errors';
+import { hasErrorCode } from './failures';
+
+/** Returns why the copy was not deleted, or null if it was. `owner` is this cluster's ID. */
+export async function deleteRetiredCopy(
+  remote: OffSiteRepository,
+  { base, owner }: { readonly base: string; readonly owner: string },
+  { signal, progress }: WorkerRunContext,
+): Promise<string | null> {
+  for await (const parts of remote.parts(base, OWNER_MARKER_PREFIX, signal)) {
+    if (parts.some(({ item }) => item !== OWNER_MARKER_PREFIX + owner)) {
+      return 'a different cluster has also uploaded to it';
+    }
+  }
+  try {
+    // Delete the backups first, so that a partly deleted copy never appears restorable.
+    for (const prefix of [BACKUP_METADATA_PREFIX, BACKUPS_PREFIX, '']) {
+      for await (const parts of remote.parts(base, prefix, signal)) {
+        for (const part of parts) {
+          await remote.removePart(base, part, signal);
+          progress();
+        }
+      }
+    }
+    return null;
+  } catch (error) {
+    // A store that denies deletions is a supported configuration.
+    if (hasErrorCode(error, 'RemoteDenied')) return errorMessage(error);
+    throw error;
+  }
+}
