@@ -45,10 +45,11 @@ describeInTurn(3, 'a cluster on shared storage', function () {
   const nodeOf = (server: string): string => server.replace('pg', 'n');
   /** Asserts that the current primary has every acknowledged row. */
   const expectEveryRow = async (): Promise<void> => {
-    const { run, attempts } = writer!;
+    // The writer continues, so copy its attempts before the query takes its snapshot.
+    const [run, attempts] = [writer!.run, [...writer!.attempts]];
     const query = `select id from pgswarm_writer where run = '${run}' order by id`;
     const written = (await onServer(await primaryNow(), query)).split('\n').map(Number);
-    expect(missingIds(attempts.slice(0, -5), written)).to.deep.equal([]);
+    expect(missingIds(attempts, written)).to.deep.equal([]);
   };
   /**
    * Waits until the other servers are ready to take over and have no data directory of their own.
