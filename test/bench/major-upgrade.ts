@@ -63,7 +63,8 @@ async function measureUpgrade(life: UpgradeLife): Promise<number> {
   const upgrade = { isRunning: true };
   const done = life.majorUpgrade('--wait=3600').finally(() => (upgrade.isRunning = false));
   let [lastMs, longestMs] = [performance.now(), 0];
-  for (let isWritten = false; upgrade.isRunning || !isWritten; await pause(WRITE_INTERVAL_MS)) {
+  for (let isWritten = false; upgrade.isRunning || !isWritten;) {
+    await pause(WRITE_INTERVAL_MS);
     isWritten = await life.write().then(
       () => true,
       () => false,

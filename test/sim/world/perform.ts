@@ -181,6 +181,8 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
   'start-restored': notSimulated,
   'leave-restored': notSimulated,
   'keep-restored': notSimulated,
+  'major-upgrade': notSimulated,
+  'cancel-upgrade': notSimulated,
 };
 
 export async function perform(
