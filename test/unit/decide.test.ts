@@ -1557,6 +1557,7 @@ const CASES: readonly Case[] = [
 
 /** Rule sections that are tested in separate files. */
 const ELSEWHERE: readonly RuleSection[] = [
+  'upgrade',
   'images',
   'import',
   'rollback',

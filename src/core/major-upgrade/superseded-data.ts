@@ -9,10 +9,17 @@ export function hasUncommittedConversion(report: Report, state: ClusterState): b
   return kept?.systemIdentifier === state.systemIdentifier && !kept.hasRun;
 }
 
+/** Tolerates a malformed report, because the cluster view is built before a report is validated. */
+function readSystemIdentifier(report: {
+  volume?: { kind: string; tag?: { systemIdentifier: string } | null } | null;
+}): string | undefined {
+  return report.volume?.kind === 'tagged' ? report.volume.tag?.systemIdentifier : undefined;
+}
+
 export function hasSupersededData(report: Report | null, state: ClusterState | null): boolean {
-  if (state === null || report?.volume.kind !== 'tagged') return false;
-  const id = report.volume.tag.systemIdentifier;
-  if (id === state.systemIdentifier) return false;
+  if (state === null || report === null) return false;
+  const id = readSystemIdentifier(report);
+  if (id === undefined || id === state.systemIdentifier) return false;
   return (
     id === state.majorUpgrade?.original?.systemIdentifier ||
     isRetiredSystem(state, id) ||

@@ -132,8 +132,9 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     for (const systemIdentifier of this.#expired('offSite')) {
       const base = `${cluster}/${systemIdentifier}`;
       const because = await deleteRetiredCopy(remote, { base, owner }, work);
-      if (because !== null)
+      if (because !== null) {
         log.warn('Could not delete an expired off-site copy', { base, because });
+      }
       this.#handled.offSite.add(systemIdentifier);
     }
   }
