@@ -97,6 +97,7 @@ async function undoAndRepeat(life: UpgradeLife): Promise<void> {
   restart();
   await life.apply({});
   await life.expectData(18);
+  await life.until('the backup', ({ backupUnderWay }) => backupUnderWay === null);
   await life.type('backup', CLUSTER);
   await life.majorUpgrade('--accept');
   await patiently(() => {
