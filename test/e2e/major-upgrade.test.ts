@@ -18,6 +18,7 @@ const DOCKERFILE = `FROM ${productImage}
 USER root
 RUN rm -r /usr/lib/postgresql && mkdir -p ${ROOT}/.build && ln -s /usr/lib/postgresql ${PROGRAMS}
 COPY . /usr/lib/postgresql
+ENV PG_MAJOR=18 PG_PREVIOUS_MAJOR=17
 USER postgres
 `;
 

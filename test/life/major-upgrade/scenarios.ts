@@ -200,6 +200,7 @@ async function crashes(life: UpgradeLife): Promise<void> {
   await life.until('the promotion', ({ phase }) => phase !== 'Failover');
   await undo(life);
   restart();
+  await life.apply({});
   await life.expectData(17);
 }
 
@@ -217,6 +218,7 @@ async function lostPrimary(life: UpgradeLife): Promise<void> {
   await undo(life, '--primary-is-dead');
   expect(life.primary).to.not.equal('pg1');
   restart();
+  await life.apply({});
   await life.expectData(17);
 }
 
