@@ -1,5 +1,5 @@
-# Installs PostgreSQL, Node and the tools that pgswarm needs on Debian. program.Dockerfile is
-# appended to this file.
+# Installs PostgreSQL and the tools that pgswarm needs on Debian, and Node if the base image lacks
+# it. program.Dockerfile is appended to this file.
 ARG BASE=debian:trixie-slim
 FROM ${BASE}
 
@@ -32,8 +32,8 @@ RUN export DEBIAN_FRONTEND=noninteractive \
       && /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y; \
     fi \
  && apt-get install -y --no-install-recommends \
-      postgresql-${PG_MAJOR} postgresql-client-${PG_MAJOR} nodejs tini socat pgbouncer haproxy zstd lz4 \
-      git openssh-client ca-certificates \
+      postgresql-${PG_MAJOR} postgresql-client-${PG_MAJOR} tini socat pgbouncer haproxy zstd lz4 \
+      git openssh-client ca-certificates $(command -v node > /dev/null || echo nodejs) \
  && localedef -i en_US -f UTF-8 en_US.UTF-8 \
  && apt-get clean \
  && rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old /var/cache/ldconfig/* /var/log/*.log \

@@ -111,7 +111,7 @@ describe('the Dockerfile', () => {
   }
 
   it('copies Node.js from a separate stage only for custom base images', () => {
-    expect(textOf(recipes[0]!)).to.include(' nodejs ').and.not.to.include('AS node');
+    expect(textOf(recipes[0]!)).to.include('|| echo nodejs)').and.not.to.include('AS node');
     expect(textOf(recipes[1]!)).to.include('COPY --from=node /usr/local/bin/node');
   });
 });

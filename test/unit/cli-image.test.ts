@@ -122,6 +122,14 @@ describe('pgswarm image', () => {
       expect(docker.images).to.have.property(`pgswarm:${version()}-pg18-postgres`);
     });
 
+    it('prefers the base image with a maintained Node.js, and warns without it', async () => {
+      expect(await build({})).to.include("using debian:trixie-slim and Debian's older Node.js");
+      expect(lastBuild()).to.include('"BASE":"debian:trixie-slim"');
+      docker.registry['node:24-trixie-slim'] = image('node');
+      expect(await build({})).not.to.include('warning');
+      expect(lastBuild()).to.include('"BASE":"node:24-trixie-slim"');
+    });
+
     it('fetches the base image and the packages again on every build', async () => {
       await build({});
       docker.registry['debian:trixie-slim'] = image('patched');

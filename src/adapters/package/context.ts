@@ -41,7 +41,7 @@ const FROM_PACKAGE = ['package.json', 'crds', 'src/page', 'docs/runbooks'];
 
 export function listBuildContext(
   { folder, compiled, packages }: InstalledPackageLayout,
-  recipe: Pick<ImageBuildConfig, 'kind' | 'extensions'>,
+  recipe: Pick<ImageBuildConfig, 'kind' | 'extensions' | 'upgradeFrom'>,
 ): readonly BuildContextEntry[] {
   const imageFilePath = (name: string): string => join(folder, 'manifests/image', name);
   const dockerfile = listDockerfileFragments(recipe).map((name) =>

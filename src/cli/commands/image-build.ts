@@ -10,6 +10,7 @@ import { version } from '../../adapters/version';
 import { baseImageSuffix, postgresVersionFromEnv } from '../../core/building/base';
 import {
   DEFAULT_BASE_IMAGE,
+  FALLBACK_BASE_IMAGE,
   getDockerBuildArguments,
   POSTGRES_VERSIONS,
   type ImageBuildConfig,
@@ -111,8 +112,11 @@ async function recipeFor(
 ): Promise<ImageBuildConfig> {
   if (from === undefined) {
     const wanted = requireSupportedVersion(postgres ?? DEFAULT_POSTGRES_VERSION);
-    await fetchBaseImage(ports, images, DEFAULT_BASE_IMAGE, cache);
-    return { kind: 'packages', postgres: wanted };
+    return {
+      kind: 'packages',
+      postgres: wanted,
+      from: await fetchDebianImage(ports, images, cache),
+    };
   }
   const { environment } = await fetchBaseImage(ports, images, withDefaultImageTag(from), cache);
   const found = postgresVersionFromEnv(environment) ?? postgres;
@@ -135,6 +139,25 @@ function requireSupportedVersion(postgres: number): number {
   if (POSTGRES_VERSIONS.some((each) => each === postgres)) return postgres;
   const text = `PostgreSQL ${postgres} is not supported. Supported versions: ${POSTGRES_VERSIONS.join(', ')}.`;
   throw createCommandError('VersionUnsupported', text);
+}
+
+/** Returns the name of the base image for a build from packages. */
+async function fetchDebianImage(
+  ports: CliPorts,
+  images: ImageClient,
+  usesCache: boolean,
+): Promise<string> {
+  try {
+    await fetchBaseImage(ports, images, DEFAULT_BASE_IMAGE, usesCache);
+    return DEFAULT_BASE_IMAGE;
+  } catch (error) {
+    if (ports.signal.aborted) throw error;
+    ports.output.note(
+      `warning: using ${FALLBACK_BASE_IMAGE} and Debian's older Node.js. ${errorMessage(error)}`,
+    );
+    await fetchBaseImage(ports, images, FALLBACK_BASE_IMAGE, usesCache);
+    return FALLBACK_BASE_IMAGE;
+  }
 }
 
 /** Pulls the latest base image. A local copy is used if the registry does not provide the image. */

@@ -13,10 +13,16 @@ export type ImageBuildConfig = {
   readonly extensions?: readonly string[];
   /** An earlier major version to install as well, with the same extensions. */
   readonly upgradeFrom?: number;
-} & ({ readonly kind: 'packages' } | { readonly kind: 'image'; readonly from: string });
+} & (
+  | { readonly kind: 'packages'; readonly from?: string }
+  | { readonly kind: 'image'; readonly from: string }
+);
 
-/** The base image of a build from packages. It is also the default in packages.Dockerfile. */
-export const DEFAULT_BASE_IMAGE = 'debian:trixie-slim';
+/** The base image of a build from packages: Debian 13 with a maintained Node.js release. */
+export const DEFAULT_BASE_IMAGE = 'node:24-trixie-slim';
+
+/** The base image if the default is unavailable. The build then installs Debian's Node.js. */
+export const FALLBACK_BASE_IMAGE = 'debian:trixie-slim';
 
 /**
  * Lists the Dockerfile fragments to use from manifests/image. The first provides PostgreSQL and the
@@ -40,7 +46,7 @@ export function getDockerBuildArguments(
   const packages = listExtensionPackages(recipe.extensions ?? [], recipe.postgres);
   return {
     PG_MAJOR: String(recipe.postgres),
-    ...(recipe.kind === 'image' ? { BASE: recipe.from } : {}),
+    ...(recipe.from === undefined ? {} : { BASE: recipe.from }),
     ...(packages.length === 0 ? {} : { EXTENSION_PACKAGES: packages.join(' ') }),
     ...getUpgradeArguments(recipe),
   };
