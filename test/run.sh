@@ -82,7 +82,9 @@ trap 'kill -- -$simulation 2> /dev/null || true' EXIT
 # The adapter tests use the first lab's Swarm.
 (
   eval "$(npm run --silent lab -- env --name test)"
-  PGSWARM_SUITE=integration bash test/integration.sh
+  PGSWARM_SUITE=integration bash test/integration.sh || status=1
+  [ "$PGSWARM_TURN" != all ] || bash test/other-versions.sh || status=1
+  exit "$status"
 ) || status=1
 took 'real PostgreSQL'
 # Start the remaining labs as late as possible, because even idle labs consume resources.

@@ -2,33 +2,22 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { docker } from '../lab/docker';
-import { productImage } from '../lab/images';
-import { run } from '../lab/shell';
+import { buildVersionImage } from '../lab/version-images';
 import { describeInFullRun } from '../support/turns';
 import { queryOnce, whileClientsWrite } from './clients-writing';
 import { Deployment, ROOT } from './deployment';
 
 const CLUSTER = 'orders';
-const IMAGE = 'pgswarm:two-versions';
 const PAIR = readFileSync(join(ROOT, 'examples/pair.yaml'), 'utf8');
-const PROGRAMS = join(ROOT, '.build/postgresql');
-/** The programs contain the path at which they were installed, so the image provides it too. */
-const DOCKERFILE = `FROM ${productImage}
-USER root
-RUN rm -r /usr/lib/postgresql && mkdir -p ${ROOT}/.build && ln -s /usr/lib/postgresql ${PROGRAMS}
-COPY . /usr/lib/postgresql
-ENV PG_MAJOR=18 PG_PREVIOUS_MAJOR=17
-USER postgres
-`;
 
 describeInFullRun('a major upgrade on a real Swarm', function () {
   this.timeout(900_000);
   let deployment: Deployment;
+  let image: string;
   let uri: string;
 
   const apply = async (version: number): Promise<string> => {
-    const more = `  image: ${IMAGE}\n  endpoint: { pooling: transaction }\n`;
+    const more = `  image: ${image}\n  endpoint: { pooling: transaction }\n`;
     const text = PAIR.replace('version: 17', `version: ${version}`) + more;
     return await deployment.mustPgswarm(
       'apply',
@@ -59,11 +48,9 @@ describeInFullRun('a major upgrade on a real Swarm', function () {
   }
 
   before(async () => {
-    await run(['bash', join(ROOT, 'test/two-postgres-versions.sh')]);
     deployment = await Deployment.open();
-    const build = ['build', '--quiet', '--tag', IMAGE, '--file', '-', PROGRAMS];
-    await docker(deployment.lab.hostDocker, build, { input: DOCKERFILE });
-    await deployment.lab.load(IMAGE);
+    image = await buildVersionImage(deployment.lab.hostDocker, 18, 17);
+    await deployment.lab.load(image);
     await apply(17);
     uri = (await deployment.mustPgswarm('connect', CLUSTER, '--with-password')).trim();
   });

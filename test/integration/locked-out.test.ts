@@ -189,12 +189,7 @@ describeInTurn(4, 'a cluster with restrictive settings', function () {
       console.log('    skipped: needs PostgreSQL under /usr/lib/postgresql and the user postgres');
       this.skip();
     }
-    const settings = { default_transaction_read_only: 'off' };
-    letIn = buildSessionOptions(
-      'program',
-      await detectPostgresMajorVersion(binDirectory),
-      settings,
-    );
+    letIn = buildSessionOptions('program', await detectPostgresMajorVersion(binDirectory));
     root = mkdtempSync(join(tmpdir(), 'pgswarm-locked-out-'));
     chmodSync(root, 0o755);
     const key = randomBytes(32);

@@ -1,5 +1,7 @@
 /** Builds the lab node image and the product image. */
 import { join } from 'node:path';
+import { getDockerBuildArguments } from '../../src/core/building/build-config';
+import { DEFAULT_POSTGRES_VERSION } from '../../src/core/swarm/image-name';
 import { ensureBaseImage } from './base-image';
 import { docker, tryDocker, type Docker } from './docker';
 import { step } from './progress';
@@ -27,15 +29,23 @@ export async function buildProductImage(
     readonly program?: string | undefined;
     readonly checkout?: string;
     readonly tag?: string;
+    readonly extensions?: readonly string[];
   } = {},
 ): Promise<string> {
   const tag = options.tag ?? productImage;
   const base = await ensureBaseImage(daemon);
+  const { extensions = [] } = options;
+  const values = getDockerBuildArguments({
+    kind: 'packages',
+    postgres: DEFAULT_POSTGRES_VERSION,
+    extensions,
+  });
   await withContext(
     options.program,
     (context) =>
-      step(`building the image ${tag}`, () => buildImage(daemon, { tag, base, context })),
+      step(`building the image ${tag}`, () => buildImage(daemon, { tag, base, context, values })),
     options.checkout,
+    extensions,
   );
   return tag;
 }
@@ -44,10 +54,15 @@ interface Build {
   readonly tag: string;
   readonly base: string;
   readonly context: string;
+  /** Further build arguments. */
+  readonly values?: Readonly<Record<string, string>>;
 }
 
 /** Builds an image from a directory whose Dockerfile starts with `FROM ${BASE}`. */
-export async function buildImage(daemon: Docker, { tag, base, context }: Build): Promise<void> {
+export async function buildImage(
+  daemon: Docker,
+  { tag, base, context, values }: Build,
+): Promise<void> {
   const before = await imageId(daemon, tag);
   // Use the legacy builder, which is always available, and the host network, because the package
   // mirror may be reachable only from the host.
@@ -56,9 +71,13 @@ export async function buildImage(daemon: Docker, { tag, base, context }: Build):
     .flatMap((name) => [name, name.toUpperCase()])
     .filter((name) => process.env[name] !== undefined)
     .flatMap((name) => ['--build-arg', name]);
+  const settings = Object.entries({ ...values, BASE: base }).flatMap(([name, value]) => [
+    '--build-arg',
+    `${name}=${value}`,
+  ]);
   await docker(
     daemon,
-    ['build', '--network', 'host', '--build-arg', `BASE=${base}`, ...proxies, '-t', tag, context],
+    ['build', '--network', 'host', ...settings, ...proxies, '-t', tag, context],
     { env },
   );
   // Remove the previous build so that dangling images do not accumulate. Docker keeps the image if

@@ -10,6 +10,7 @@ import { runInImage } from './in-image';
 import { Lab, type NodeStatus, type UpOptions } from './lab';
 import { note, seconds } from './progress';
 import { LabError } from './shell';
+import { buildVersionImage } from './version-images';
 
 interface Named {
   readonly name: string;
@@ -91,8 +92,12 @@ program
   .command('image')
   .description('build the product image')
   .option('--program <folder>', 'put this compiled program into the image instead of src')
-  .action(async (options: { program?: string }) => {
-    process.stdout.write(`${await buildProductImage(await ensureDaemon(), options)}\n`);
+  .option('--postgres <version>', 'derive an image with PostgreSQL 15 or 18 from it', Number)
+  .action(async ({ postgres, ...options }: { program?: string; postgres?: number }) => {
+    const daemon = await ensureDaemon();
+    const image = await buildProductImage(daemon, options);
+    const name = postgres === undefined ? image : await buildVersionImage(daemon, postgres);
+    process.stdout.write(`${name}\n`);
   });
 
 program

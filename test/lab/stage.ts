@@ -20,6 +20,7 @@ export async function withContext<T>(
   program: string | undefined,
   work: (context: string) => Promise<T>,
   checkout = repository,
+  extensions: readonly string[] = [],
 ): Promise<T> {
   await mkdir(buildDir, { recursive: true });
   const context = await mkdtemp(join(buildDir, 'image-'));
@@ -31,7 +32,7 @@ export async function withContext<T>(
     await placeProgram(program, compiled);
     const parts = listBuildContext(
       { folder: repository, compiled, packages: [] },
-      { kind: 'packages' },
+      { kind: 'packages', extensions },
     );
     for (const part of parts) {
       const isCopied = 'source' in part && part.source !== compiled;
