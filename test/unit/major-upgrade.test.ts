@@ -221,6 +221,19 @@ describe('an upgrade that has not been accepted', () => {
     );
   });
 
+  it('lets no retired archive expire', () => {
+    const backup = { ...declared().record.spec.backup };
+    const retention = { ...backup.retention, keep: 1 };
+    const retiredSystems = [{ systemIdentifier: '1', at: '2020-01-01T00:00:00Z', hasDumps: false }];
+    const backedUp = withReport(upgraded(), 'pg1', { backups: [BACKUP] });
+    const situation = withState(withSpec(backedUp, { backup: { ...backup, retention } }), {
+      retiredSystems,
+    });
+    expect(assignmentOf(situation, 'pg1').upgradeFollowUp).to.not.have.property('expired');
+    const accepted = { ...situation, state: acceptMajorUpgrade(situation.state!, situation.now) };
+    expect(assignmentOf(accepted, 'pg1').upgradeFollowUp!.expired).to.deep.equal(['1', OLD]);
+  });
+
   it('keeps the old data until it is accepted', () => {
     const situation = upgraded();
     expect(assignmentOf(situation, 'pg1').upgradeFollowUp).to.deep.equal({ finish: NEW });
@@ -265,6 +278,12 @@ describe('undoing an upgrade', () => {
     const state = afterRecord(confirmed).state!;
     expect(state.term).to.equal(reverting.state!.term + 1);
     expect(state.retiredSystems!.map((each) => each.systemIdentifier)).to.deep.equal([NEW]);
+  });
+
+  it('does not use a standby that lacked the last WAL of the old version', () => {
+    const situation = undoing(true);
+    const original = { ...situation.state!.majorUpgrade!.original!, holders: [] };
+    expect(decide(change(situation, { original })).rule).to.equal('major-upgrade-undo-cancel');
   });
 
   it('resumes the new version if the old data is gone', () => {

@@ -39,10 +39,12 @@ const SUPERUSER_ONLY: readonly SessionSetting[] = [
   { name: 'event_triggers', value: 'off', since: 17 },
 ];
 
+const READ_WRITE: SessionSetting = { name: 'default_transaction_read_only', value: 'off' };
+
 /** Settings that affect statement semantics, output formats and planning time. */
 const QUERY_SETTINGS: readonly SessionSetting[] = [
   { name: 'search_path', value: 'pg_catalog' },
-  { name: 'default_transaction_read_only', value: 'off' },
+  READ_WRITE,
   { name: 'lock_timeout', value: '10s' },
   { name: 'client_min_messages', value: 'warning' },
   { name: 'DateStyle', value: 'ISO' },
@@ -71,7 +73,7 @@ const AS_SUPERUSER: readonly SessionSetting[] = [
 const SETTINGS: Readonly<Record<SessionKind, readonly SessionSetting[]>> = {
   superuser: [...CONNECTION_SETTINGS, ...SUPERUSER_ONLY, ...QUERY_SETTINGS, ...AS_SUPERUSER],
   replication: [...CONNECTION_SETTINGS, ...QUERY_SETTINGS],
-  program: [...CONNECTION_SETTINGS, ...SUPERUSER_ONLY],
+  program: [...CONNECTION_SETTINGS, ...SUPERUSER_ONLY, READ_WRITE],
   user: CONNECTION_SETTINGS,
 };
 

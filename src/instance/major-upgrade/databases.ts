@@ -95,7 +95,7 @@ export async function refreshStatistics(
       ? [['--analyze-in-stages', '--missing-stats-only'], ['--analyze-only']]
       : [['--analyze-in-stages']];
   // No standby may exist yet, so commits must not wait for one.
-  const settings = { synchronous_commit: 'local', default_transaction_read_only: 'off' };
+  const settings = { synchronous_commit: 'local' };
   try {
     for (const pass of passes) {
       await runPostgresClient('vacuumdb', [...server, '--all', ...pass], { ...options, settings });

@@ -125,6 +125,9 @@ async function undoAndRepeat(life: UpgradeLife): Promise<void> {
 async function obstacles(life: UpgradeLife): Promise<void> {
   const command = (...options: string[]): ReturnType<Place['type']> =>
     life.place.type('major-upgrade', CLUSTER, '--yes', ...options, ...WAIT);
+  // A database that is read-only by default is not an obstacle.
+  await life.sql('app', 'create database frozen');
+  await life.sql('app', 'alter database frozen set default_transaction_read_only = on');
   await life.sql('app', 'create table handlers (handler regproc)');
   const declared = { ...life.wanted, version: 18, more: { image: 'pgswarm:both' } };
   await expectRefusal(life.place.apply(document(declared), ...WAIT), 'public.handlers.handler');
