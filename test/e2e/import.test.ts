@@ -57,7 +57,8 @@ describeInTurn(3, 'an import on a real Swarm', function () {
 
   it('explains an obstacle, and starts once it has been removed', async () => {
     const refused = await deployment.pgswarm('apply', '-f', FILE, '--wait=300');
-    expect(refused.stderr).to.include('tables without a primary key (public.orders)');
+    expect(refused.stderr).to.include('tables without a replica identity (public.orders)');
+    expect(await deployment.mustPgswarm('status', CLUSTER)).to.include('import: failed');
     await queryOnce(uri(SOURCE_PORT), 'alter table orders add primary key (n)');
     await untilReason('AwaitingCutover');
     expect(await deployment.mustPgswarm('status', CLUSTER)).to.match(

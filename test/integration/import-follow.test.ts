@@ -124,6 +124,23 @@ describe('a followed import', function () {
     );
   });
 
+  it('follows a database whose name has a different encoding than its contents', async () => {
+    const name = 'Café & Co';
+    await source.sql(`create database "${name}" owner shop encoding latin1 template template0`);
+    await source.sql('set role shop; create table menu (dish text primary key)', name);
+    await copyAndFollow();
+    await source.sql("insert into menu values ('crème')", name);
+    expect(await cutOver()).to.include({ state: 'drained' });
+    expect(await server.sql('table menu', name)).to.equal('crème');
+  });
+
+  it('reports a migration on the source without waiting for the cutover', async () => {
+    expect(await server.copy(source.uri('shop'), { follow: true })).to.equal('copied');
+    await source.sql('create table later (n int)', 'shop');
+    const report = await server.order({ kind: 'follow' }, ['following', 'failed']);
+    expect(report.message).to.include('shop has changes that logical replication does not carry');
+  });
+
   it('reopens the source after a crash or a timeout, and can then try again', async () => {
     await copyAndFollow();
     expect(await cutOver()).to.include({ state: 'drained' });

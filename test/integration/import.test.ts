@@ -155,7 +155,7 @@ describe('an import', function () {
       .to.include('database shop has large objects')
       .and.include('has a publication FOR ALL TABLES')
       .and.include('unlogged tables cannot be followed (public.cache)')
-      .and.match(/without a primary key \([^)]*public\.child/);
+      .and.match(/without a replica identity \([^)]*public\.child/);
     await source.sql('begin read write; drop publication everything; commit', 'shop');
     await source.sql('create table private (n int)', ODD);
     expect(await server.copy(source.uri('managed'), selected)).to.include(

@@ -49,7 +49,7 @@ export const findCopyObstacles = ({ server, databases }: InspectedSource): reado
     ),
     ...when(
       database.extensions.includes('timescaledb'),
-      `database ${database.name} uses TimescaleDB, which requires its own dump and restore procedure`,
+      `database ${database.name} uses TimescaleDB, which cannot be imported; leave the database out, and load a dump of it with pgswarm load`,
     ),
   ]),
 ];
@@ -62,7 +62,7 @@ export function findMissingExtensions(
     const missing = extensions.filter((extension) => !available.includes(extension));
     return when(
       missing.length > 0,
-      `database ${name} uses extensions that the image lacks (${listSome(missing)}); add them with pgswarm image build --extensions, drop them, or leave the database out`,
+      `database ${name} uses extensions that the image lacks (${listSome(missing)}); add them with pgswarm image build --extensions if they exist for this PostgreSQL version, drop them, or leave the database out`,
     );
   });
 }
@@ -135,7 +135,7 @@ export const findReplicationObstacles = (
     database,
     ({ hasReplicaIdentity, isUnlogged }) => !hasReplicaIdentity && !isUnlogged,
     (names) =>
-      `following would make updates fail in tables without a primary key (${names}); add one, or run ALTER TABLE … REPLICA IDENTITY FULL`,
+      `following would make updates fail in tables without a replica identity (${names}); add a primary key that is not deferrable, or run ALTER TABLE … REPLICA IDENTITY FULL`,
   ),
   ...tablesWhere(
     database,

@@ -90,13 +90,16 @@ export interface SourceCredentialFiles {
   readonly rootCertificate: string;
 }
 
-/** Renders a libpq connection string that does not contain the password. */
+/**
+ * Renders a libpq URI that does not contain the password. It is pure ASCII, because a subscription
+ * stores it in the encoding of its database.
+ */
 export function renderSourceConninfo(
   { host, port, user, sslMode, rootCertificate }: SourceAddress,
   database: string,
   files: SourceCredentialFiles,
 ): string {
-  return renderConninfo({
+  const parameters = Object.entries({
     ...{ host, port: String(port), user, dbname: database, passfile: files.password },
     sslmode: sslMode,
     ...(rootCertificate === null ? {} : { sslrootcert: files.rootCertificate }),
@@ -105,7 +108,8 @@ export function renderSourceConninfo(
     keepalives_interval: '5',
     keepalives_count: '6',
     fallback_application_name: 'pgswarm import',
-  });
+  }).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
+  return `postgresql://?${parameters.join('&')}`;
 }
 
 export const renderConninfo = (values: Readonly<Record<string, string>>): string =>

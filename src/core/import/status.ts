@@ -3,7 +3,8 @@ import { type ClusterView } from '../situation';
 import { buildImportOrder, type ImportPhase, type ImportReport } from './task';
 
 export interface ImportStatus {
-  readonly phase: 'copying' | ImportPhase;
+  /** `failed` means that the last attempt to copy the source failed. It is retried. */
+  readonly phase: 'copying' | 'failed' | ImportPhase;
   /** What was found on the source, and what was changed or left out. */
   readonly notes: readonly string[];
   /** The source's WAL that has not been applied yet; absent if unknown. */
@@ -25,7 +26,8 @@ export function buildImportStatus(view: ClusterView): { readonly import?: Import
   if (state.import === undefined) {
     const copying = servers.find(({ name }) => name === state.initialising);
     const notes = copying?.report?.import?.notes ?? [];
-    return isDeclared && copying !== undefined ? { import: { phase: 'copying', notes } } : {};
+    const phase = copying?.report?.problem == null ? 'copying' : 'failed';
+    return isDeclared && copying !== undefined ? { import: { phase, notes } } : {};
   }
   const { phase, notes } = state.import;
   if (phase === 'done' && !isDeclared) return {};

@@ -27,6 +27,7 @@ import {
   type ImportProgress,
 } from './following';
 import { readImportManifest } from './manifest';
+import { SchemaMonitor } from './schema-monitor';
 import { openSourceAccess, removeSourceCredentials } from './source-access';
 import { reopenSource } from '../../adapters/postgres/import/fence';
 
@@ -57,6 +58,7 @@ const isSameOrder = (one: ImportOrder | null | undefined, other: ImportOrder | n
 export class Importer implements InstanceComponent {
   readonly #options: ImporterOptions;
   readonly #worker: SupervisedWorker;
+  readonly #schema = new SchemaMonitor();
   #order: ImportOrder | null = null;
   #report: ImportReport | null = null;
   #reportedAtMs = 0;
@@ -199,7 +201,7 @@ export class Importer implements InstanceComponent {
     sessions: SessionFactory,
     signal: AbortSignal,
   ): Promise<void> {
-    const { environment, machine, postgres } = this.#options;
+    const { environment, machine } = this.#options;
     if (order.kind === 'cutover') this.#attemptedCutover = order.id;
     const { notes, followed } = await readImportManifest(dataDirectory(environment.dataVolume));
     this.#notes = notes;
@@ -213,16 +215,22 @@ export class Importer implements InstanceComponent {
     const context = { ...local, address: (await openSourceAccess(environment)).address };
     if (order.kind === 'cutover') await this.#cutOver(order, context, signal);
     else if (order.kind === 'follow') {
-      const getRecentError = (name: string): string | null =>
-        postgres.subscriptionErrors.getRecentError(name, performance.now());
-      const reopens = order.reopensAfter !== undefined;
-      this.#publish(order, await checkFollowing(context, { reopens, getRecentError }));
+      this.#publish(order, await this.#checkFollowing(context, order.reopensAfter !== undefined));
     } else {
       if (order.kind === 'cancel') await cancelFollowing(context);
       else await dropSlots(await openControlSession(context), context);
       await removeSourceCredentials(environment);
       this.#publish(order, COMPLETE);
     }
+  }
+
+  async #checkFollowing(context: SourceContext, reopens: boolean): Promise<ImportProgress> {
+    const getRecentError = (name: string): string | null =>
+      this.#options.postgres.subscriptionErrors.getRecentError(name, performance.now());
+    const progress = await checkFollowing(context, { reopens, getRecentError });
+    if (progress.state !== 'following' || progress.isSourceOpen !== true) return progress;
+    const message = await this.#schema.findProblem(context);
+    return message === null ? progress : { ...progress, state: 'failed', message };
   }
 
   /**
