@@ -14,6 +14,7 @@ import {
 } from '../../core/postgres/declared';
 import { errorMessage } from '../../core/errors';
 import { LOGIN_DISABLED_MARKER } from '../../core/postgres/logins';
+import { DISABLE_TIMESCALEDB_SQL } from '../../core/postgres/timescaledb';
 import { type DatabaseSpec, type RoleSpec } from '../../core/spec/spec';
 import { queryRows, StatementRunner } from './statement-runner';
 import { LocalConnection, type LocalPostgresAddress } from './local-connection';
@@ -130,11 +131,22 @@ async function ensureExtensions(
   if (database.extensions.length === 0) return;
   const connection = new LocalConnection({ ...address, database: database.name });
   try {
+    await queryRows(connection, DISABLE_TIMESCALEDB_SQL);
     const present = await queryRows<InstalledExtension>(connection, LIST_EXTENSIONS_SQL);
-    // Set the search path so that extensions without an explicit schema are installed in `public`.
-    // pgswarm's sessions normally search only `pg_catalog`.
-    await queryRows(connection, 'set search_path = public');
-    await changes.withConnection(connection).runEach(buildExtensionStatements(database, present));
+    for (const extension of database.extensions) {
+      const statements = buildExtensionStatements(
+        { ...database, extensions: [extension] },
+        present,
+      );
+      if (statements.length === 0) continue;
+      // Use a new session, because TimescaleDB can be updated only by a session's first statement.
+      connection.close();
+      // Install extensions in `public`. pgswarm's sessions normally search only `pg_catalog`.
+      if (!present.some(({ name }) => extension.startsWith(`${name}=`))) {
+        await queryRows(connection, 'set search_path = public');
+      }
+      await changes.withConnection(connection).runEach(statements);
+    }
   } catch (error) {
     changes.problems.push(`could not connect to database ${database.name}: ${errorMessage(error)}`);
   } finally {

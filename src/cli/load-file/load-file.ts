@@ -1,6 +1,7 @@
 /** Loads a dump file into the primary. A failure at any point leaves the existing databases intact. */
 import { errorMessage } from '../../core/errors';
-import { runClient, type ClientRunner } from './client';
+import { END_TIMESCALEDB_RESTORE_SQL } from '../../core/postgres/timescaledb';
+import { runClient, runSql, type ClientRunner } from './client';
 import { createInputError, type DumpInput } from './input';
 import { ScriptLoader } from './script';
 import { Staging, type StagingOptions } from './staging';
@@ -26,6 +27,9 @@ const TEST_COMPRESSED_FILES = Object.entries({ gz: 'gzip', lz4: 'lz4', zst: 'zst
   )
   .join(' && ');
 
+/** TimescaleDB's catalog cannot be loaded in parallel. */
+const DIRECTORY_JOBS = `$(pg_restore --list "$d" | grep -q ' EXTENSION - timescaledb *$' && echo 1 || echo 2)`;
+
 /** Returns the names of the loaded databases. */
 export async function loadFile(
   input: DumpInput,
@@ -45,9 +49,10 @@ export async function loadFile(
     const targets =
       input.format === 'sql'
         ? await loadScript(input.bytes, { staging, initial }, options)
-        : await loadArchive(input, initial, options);
+        : await loadArchive(input, { staging, initial }, options);
     if (targets.has(initial)) await staging.copyProperties(initial, database);
     await staging.commit(targets);
+    for (const name of targets.values()) await restartJobs(name, options);
     return [...targets.values()];
   } finally {
     await staging.cleanUp().catch((error: unknown) => {
@@ -56,6 +61,15 @@ export async function loadFile(
       );
     });
   }
+}
+
+/** The swap terminates TimescaleDB's job scheduler, which does not restart automatically. */
+async function restartJobs(database: string, { runner, note }: LoadFileOptions): Promise<void> {
+  await runSql(runner, database, END_TIMESCALEDB_RESTORE_SQL).catch((error: unknown) => {
+    note(
+      `Could not connect to the loaded database ${database}. If it uses TimescaleDB, run timescaledb_post_restore() to start its jobs: ${errorMessage(error)}`,
+    );
+  });
 }
 
 async function loadScript(
@@ -88,9 +102,10 @@ async function loadScript(
 
 async function loadArchive(
   input: Exclude<DumpInput, { format: 'sql' }>,
-  staged: string,
+  { staging, initial: staged }: { readonly staging: Staging; readonly initial: string },
   { runner, database, keepsOwners }: LoadFileOptions,
 ): Promise<ReadonlyMap<string, string>> {
+  await staging.beginRestore(staged);
   const restore = `pg_restore --dbname=${staged} --exit-on-error --no-tablespaces --no-subscriptions${keepsOwners ? '' : ' --no-owner --no-acl'}`;
   if (input.format !== 'custom') {
     await requireTemporarySpace(runner, 'size' in input ? input.size : 0);
@@ -101,7 +116,7 @@ async function loadArchive(
     custom: `${restore} --format=custom && cat > /dev/null`,
     // Test the archive first, because pg_restore can hang on a truncated one.
     tar: `${temporary} && cat > "$d/dump" && tar -tf "$d/dump" > /dev/null && ${restore} "$d/dump"`,
-    directory: `${temporary} && tar -xf - -C "$d" && ${TEST_COMPRESSED_FILES} && ${restore} --jobs=2 "$d"`,
+    directory: `${temporary} && tar -xf - -C "$d" && ${TEST_COMPRESSED_FILES} && ${restore} --jobs=${DIRECTORY_JOBS} "$d"`,
   }[input.format];
   await runClient(runner, { script, database: staged }, input.bytes);
   return new Map([[staged, database]]);

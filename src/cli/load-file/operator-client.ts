@@ -17,9 +17,7 @@ export const createOperatorClient =
     const login = await queryLeaderWithRetry(ports, () =>
       access.operator.superuser(spec.cluster, ports.user),
     );
-    const options = buildSessionOptions('program', spec.postgres.version, {
-      default_transaction_read_only: 'off',
-    });
+    const options = buildSessionOptions('program', spec.postgres.version);
     const environment = [
       ...buildLibpqEnvironment({ ...spec, postgres: { ...spec.postgres, database } }, null, 'rw'),
       `PGUSER=${login.owner}`,

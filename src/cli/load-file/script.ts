@@ -77,6 +77,7 @@ export class ScriptLoader {
     while (next.database !== null) {
       const { database } = next;
       next.database = null;
+      await this.#options.staging.beginRestore(database);
       await runClient(
         this.#options.runner,
         { script: `${PSQL} -o /dev/null`, database },

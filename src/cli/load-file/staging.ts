@@ -20,6 +20,7 @@ import {
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type SourceDatabase, type SourceSetting } from '../../core/import/source';
 import { quoteSqlIdentifier, quoteSqlLiteral } from '../../core/postgres/declared';
+import { buildRestoreModeSql, END_TIMESCALEDB_RESTORE_SQL } from '../../core/postgres/timescaledb';
 import { queryRows, runSql, type ClientRunner } from './client';
 import { createInputError } from './input';
 
@@ -119,6 +120,11 @@ export class Staging {
     );
   }
 
+  /** Disables TimescaleDB's hooks and jobs until the commit, in case the file has that extension. */
+  async beginRestore(name: string): Promise<void> {
+    await this.#run(buildRestoreModeSql(name, true));
+  }
+
   async isEmpty(database: string): Promise<boolean> {
     const [row] = await queryRows<{ count: number }>(
       this.#options.runner,
@@ -152,7 +158,13 @@ export class Staging {
   /** Puts the temporary databases in place. `targets` maps them to their final names. */
   async commit(targets: ReadonlyMap<string, string>): Promise<void> {
     for (const staging of targets.keys()) {
-      await runSql(this.#options.runner, staging, `${ASSIGN_OWNER_SQL}; analyze`);
+      const statements = [
+        ASSIGN_OWNER_SQL,
+        END_TIMESCALEDB_RESTORE_SQL,
+        buildRestoreModeSql(staging, false),
+        'analyze',
+      ];
+      await runSql(this.#options.runner, staging, statements.join(';\n'));
     }
     const swaps: DatabaseSwap[] = [];
     for (const [staging, name] of targets) {

@@ -45,19 +45,17 @@ export interface DatabaseSwap {
  * A restart or failover during the load may have lost some of it, and therefore aborts the swap.
  */
 export function buildSwapSql(swaps: readonly DatabaseSwap[], startedAt: string): string {
-  const rename = (from: string, to: string): string =>
-    `alter database ${quoteSqlIdentifier(from)} rename to ${quoteSqlIdentifier(to)};`;
-  const steps = swaps.map(({ staging, name, replaced }) => {
-    if (replaced === null) return rename(staging, name);
-    // A client can reconnect just before the rename takes its lock.
-    return `for attempt in 1..5 loop
-        perform pg_stat_clear_snapshot();
-        perform pg_terminate_backend(pid) from pg_stat_activity where datname = ${quoteSqlLiteral(name)};
-        begin ${rename(name, replaced)} exit;
-        exception when object_in_use then if attempt = 5 then raise; end if; end;
-      end loop;
-      ${rename(staging, name)}`;
-  });
+  // A client or a background worker can reconnect just before the rename takes its lock.
+  const rename = (from: string, to: string): string => `for attempt in 1..5 loop
+      perform pg_stat_clear_snapshot();
+      perform pg_terminate_backend(pid) from pg_stat_activity where datname = ${quoteSqlLiteral(from)};
+      begin alter database ${quoteSqlIdentifier(from)} rename to ${quoteSqlIdentifier(to)}; exit;
+      exception when object_in_use then if attempt = 5 then raise; end if; end;
+    end loop;`;
+  const steps = swaps.flatMap(({ staging, name, replaced }) => [
+    ...(replaced === null ? [] : [rename(name, replaced)]),
+    rename(staging, name),
+  ]);
   return `do ${quoteSqlLiteral(`begin
     if extract(epoch from pg_postmaster_start_time())::text <> ${quoteSqlLiteral(startedAt)} then
       raise 'the primary was restarted or replaced during the load';

@@ -27,6 +27,11 @@ import {
   type PgRestoreSection,
 } from '../../core/backup/dump';
 import { DUMP_LOADER_ROLE } from '../../core/names';
+import {
+  BEGIN_TIMESCALEDB_RESTORE_SQL,
+  END_TIMESCALEDB_RESTORE_SQL,
+  HAS_TIMESCALEDB_SQL,
+} from '../../core/postgres/timescaledb';
 import { INACCESSIBLE_RELATIONS_SQL, GRANT_OWNER_PRIVILEGES_SQL } from './row-privileges';
 
 export interface RestoreDatabaseOptions
@@ -53,8 +58,23 @@ export async function restoreDatabase(
     ? { create: true, database: 'template1' }
     : { create: false, database };
   await restore(directory, { section: 'pre-data', ...begin }, options);
-  if (withRows) await restoreRows(directory, options);
+  const hasTimescale = (await queryOnce(HAS_TIMESCALEDB_SQL, options)).length > 0;
+  if (hasTimescale) await queryOnce(BEGIN_TIMESCALEDB_RESTORE_SQL, options);
+  if (withRows) await restoreRows(directory, hasTimescale ? { ...options, jobs: 1 } : options);
   await restore(directory, { section: 'post-data', create: false, database }, options);
+  if (hasTimescale) await queryOnce(END_TIMESCALEDB_RESTORE_SQL, options);
+}
+
+async function queryOnce(
+  text: string,
+  { address, database }: RestoreDatabaseOptions,
+): Promise<readonly object[]> {
+  const connection = new LocalConnection({ ...address, database });
+  try {
+    return await connection.query(text, { timeoutMs: TIMEOUT_MS });
+  } finally {
+    connection.close();
+  }
 }
 
 interface Part {
