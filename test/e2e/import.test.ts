@@ -143,7 +143,8 @@ describeInTurn(3, 'an import on a real Swarm', function () {
     expect(await deployment.docker(['service', 'ls'])).not.to.include('_image');
   });
 
-  it('loads files in place of a database', async () => {
+  it('loads files in place of a database, whichever server is the primary', async () => {
+    await deployment.mustPgswarm('promote', CLUSTER, 'pg2');
     const file = deployment.file('shop.sql.gz', '');
     const dumpTo = async (path: string, options: string): Promise<void> => {
       const script = `cd /tmp; pg_dump ${options} postgresql://shop:old-password@db/shop`;

@@ -2,6 +2,7 @@
 import { Writable } from 'node:stream';
 import { buildSessionOptions } from '../../core/postgres/session';
 import { type Spec } from '../../core/spec/spec';
+import { readState } from '../cluster';
 import { buildLibpqEnvironment, PSQL_UID_GID, writePasswordFile } from '../commands/psql';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
@@ -17,9 +18,11 @@ export const createOperatorClient =
     const login = await queryLeaderWithRetry(ports, () =>
       access.operator.superuser(spec.cluster, ports.user),
     );
-    const options = buildSessionOptions('program', spec.postgres.version);
+    // Standbys reject the login, and libpq tries no further host after that.
+    const state = (await readState(access.store, spec.cluster))?.value ?? null;
+    const options = buildSessionOptions('program', state?.postgresVersion ?? spec.postgres.version);
     const environment = [
-      ...buildLibpqEnvironment({ ...spec, postgres: { ...spec.postgres, database } }, null, 'rw'),
+      ...buildLibpqEnvironment({ ...spec, postgres: { ...spec.postgres, database } }, state, 'rw'),
       `PGUSER=${login.owner}`,
       `PGPASSFILE=${await writePasswordFile(ports, login)}`,
       'PGREQUIREAUTH=scram-sha-256',
