@@ -48,6 +48,7 @@ export class ArchiveRepairer {
    * fetched at all until the retention policy has been evaluated.
    */
   #retentionCutoffs: readonly WalRetentionDecision[] | null = null;
+  #downloads = 0;
 
   constructor(options: ArchiveRepairerOptions) {
     this.#options = options;
@@ -97,7 +98,8 @@ export class ArchiveRepairer {
   ): Promise<PeerFetchResult> {
     const { spoolDirectory, peers, histories, log } = this.#options;
     const name = formatWalFileName(file);
-    const destination = join(spoolDirectory, `${name}.repair`);
+    // Two passes can run at the same time, so each download needs its own file.
+    const destination = join(spoolDirectory, `${name}.${(this.#downloads += 1)}.repair`);
     try {
       const answer = await peers.fetch(file, { database, destination }, signal);
       if (answer !== 'fetched') return answer;
