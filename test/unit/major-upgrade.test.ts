@@ -10,6 +10,7 @@ import { buildInitdbOptions } from '../../src/core/major-upgrade/settings';
 import { type Assignment, type Report } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
+import { recordBackupResult } from '../../src/core/transitions/backups';
 import {
   acceptMajorUpgrade,
   requestUpgradeBackup,
@@ -145,6 +146,22 @@ describe('a declared major upgrade', () => {
     const preparing = afterRecord(rehearsed(WINDOW));
     const requested = withState(preparing, requestUpgradeBackup(preparing.state!, null, ''));
     expect(decide(requested).steps).to.deep.equal([]);
+  });
+
+  it('waits for a silent standby during the preparation, but only for a few minutes', () => {
+    const silent = withReport(afterRecord(rehearsed(WINDOW)), 'pg2', null);
+    expect(decide(later(silent, 170_000)).rule).not.to.equal('major-upgrade-abort');
+    const task = afterRecord(later(silent, 190_000)).state!.majorUpgrade;
+    expect(task).to.include({ phase: 'pending', failure: 'pg2 is not responding' });
+  });
+
+  it('retries its backup twice, unless a user cancels it', () => {
+    const failure = { id: 'b', server: 'pg1', at: '', problem: 'the lease expired' };
+    const states = [requestUpgradeBackup(declared().state!, null, '')];
+    for (let n = 0; n < 3; n += 1) states.push(recordBackupResult(states[n]!, failure));
+    expect(states.map(({ backup }) => backup !== null)).to.deep.equal([true, true, true, false]);
+    expect(recordBackupResult(states[0]!, { ...failure, isCalledOff: true }).backup).to.equal(null);
+    expect(recordBackupResult(states[0]!, { ...failure, problem: null }).backup).to.equal(null);
   });
 
   it('states in the plan that commits wait under required durability', () => {

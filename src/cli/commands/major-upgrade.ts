@@ -70,7 +70,10 @@ function requireTask(state: ClusterState, ...phases: MajorUpgradePhase[]): Major
     throw createCommandError('NoMajorUpgrade', text);
   }
   if (!phases.includes(task.phase)) {
-    const text = `Cannot run this command while the major upgrade of ${cluster} is in the phase "${task.phase}". See: pgswarm status ${cluster}`;
+    const text =
+      task.phase === 'pending'
+        ? `Cluster ${cluster} has not been upgraded. To cancel the pending upgrade, set spec.postgres.version to ${task.from} and apply the file.`
+        : `Cannot run this command while the major upgrade of ${cluster} is in the phase "${task.phase}". See: pgswarm status ${cluster}`;
     throw createCommandError('MajorUpgradePhase', text);
   }
   if (paused === null) return task;
@@ -175,7 +178,9 @@ async function accept(invocation: Invocation, initial: ClusterView): Promise<voi
       phase !== 'upgraded' ||
       findAcceptanceBlocker(current) === null ||
       current.primary?.asPrimary == null ||
-      (warnings !== undefined && current.state.lastBackup?.problem != null),
+      (warnings !== undefined &&
+        current.state.backup === null &&
+        current.state.lastBackup?.problem != null),
   );
   const blocker = findAcceptanceBlocker(view);
   if (blocker !== null) {

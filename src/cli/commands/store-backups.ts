@@ -115,7 +115,10 @@ function formatListing({ databases, problem, isVerified }: StoreListing): string
   const success = isVerified
     ? 'All objects needed to restore to the latest point were downloaded and decrypted.'
     : 'All objects needed to restore to the latest point are present. To check that they are readable, add --verify.';
-  const verdict = problem === null ? success : `Cannot restore to the latest point: ${problem}`;
+  const restorable = databases.find(({ reaches }) => reaches !== null)?.systemIdentifier ?? '';
+  const scope = databases.length > 1 ? `Only database ${restorable} can be restored. ` : '';
+  const verdict =
+    problem === null ? scope + success : `Cannot restore to the latest point: ${problem}`;
   return [
     ...databases.map((each) => formatDatabaseListing(each, problem)),
     wrapText(verdict, 0),
@@ -136,9 +139,14 @@ function formatDatabaseListing(
     state,
   ]);
   const hidden = unreadable.length - MAX_UNREADABLE_ITEMS_SHOWN;
+  const version = backups.findLast((each) => each.postgresVersion !== undefined)?.postgresVersion;
+  const unusable =
+    backups.length === 0
+      ? 'This database has no backup.'
+      : 'None of the backups can be used to recover to the latest timeline.';
   const notes = [
     reaches === null
-      ? 'None of the backups can be used to recover to the latest timeline.'
+      ? unusable
       : `Backup ${reaches.backup} can be recovered up to LSN ${reaches.lsn} on timeline ${reaches.timeline}.`,
     ...(reaches === null || problem === null || problem === overallProblem
       ? []
@@ -150,7 +158,7 @@ function formatDatabaseListing(
     ...(hidden > 0 ? [`${hidden} more items are unreadable. Use -o json to list them all.`] : []),
   ];
   return [
-    `Database ${systemIdentifier}`,
+    `Database ${systemIdentifier}${version === undefined ? '' : ` (PostgreSQL ${version})`}`,
     formatTable(['BACKUP', 'METHOD', 'SIZE', 'FINISHED', 'TIMELINE', 'STATE'], rows),
     ...notes.map((note) => wrapText(note, 2)),
   ].join('\n');

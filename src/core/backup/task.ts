@@ -22,6 +22,8 @@ export interface BackupRequest {
    * before version 0.3.0.
    */
   readonly schedule?: string;
+  /** How many more times to start the backup if it fails. Absent if it is not retried. */
+  readonly retries?: number;
   /** When the backup was requested, in ISO 8601. */
   readonly at: string;
 }

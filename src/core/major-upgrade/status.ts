@@ -84,7 +84,12 @@ export function describeUpgrade(task: MajorUpgradeTask, view: ClusterView): stri
   const detail = problem === undefined ? '' : `: ${problem}`;
   const texts: Readonly<Record<MajorUpgradePhase, () => string>> = {
     pending: () => describePendingUpgrade(task, view).message,
-    preparing: () => `${primary} is checking that it can be upgraded to PostgreSQL ${to}`,
+    preparing: () => {
+      const blocker = findUpgradeBlocker(view, task);
+      return blocker === null
+        ? `${primary} is checking that it can be upgraded to PostgreSQL ${to}`
+        : `the upgrade to PostgreSQL ${to} is waiting, because ${blocker.because}`;
+    },
     converting: () => `${primary} is being upgraded to PostgreSQL ${to}; clients are waiting`,
     aborting: () => `${primary} is restarting PostgreSQL ${from} because ${task.failure ?? ''}`,
     starting: () =>
@@ -95,7 +100,9 @@ export function describeUpgrade(task: MajorUpgradeTask, view: ClusterView): stri
         ? `the undo is waiting for ${primary} to stop. If that server is permanently down, run: ${commandOf(view)} --undo --primary-is-dead`
         : `${primary} is stopping, so that the upgrade can be undone`,
     reverting: () =>
-      `${primary} is starting PostgreSQL ${from} with the old data${detail}. If that server is down or fenced, repeat the undo to use a different one`,
+      view.primary?.report == null || view.state.fenced.includes(primary)
+        ? `${primary} has the old data, but is down or fenced. To use a different server, repeat the undo`
+        : `${primary} is starting PostgreSQL ${from} with the old data${detail}`,
   };
   return texts[task.phase]();
 }

@@ -56,6 +56,7 @@ export interface UpgradeAttempt {
   /** The instance manager that prepares the attempt. A different one must not continue it. */
   readonly bootId: string;
   readonly method: UpgradeMethod;
+  readonly startedAt: string;
   /** When the primary was told to stop. */
   readonly stoppedAt?: string;
 }

@@ -40,7 +40,10 @@ export interface DatabaseSystemListing {
   readonly unreadable: readonly SkippedRemoteFile[];
 }
 
-type Details = Pick<Backup, 'method' | 'parent' | 'startedAt' | 'stoppedAt' | 'bytes' | 'wal'>;
+type Details = Pick<
+  Backup,
+  'method' | 'parent' | 'startedAt' | 'stoppedAt' | 'bytes' | 'wal' | 'postgresVersion'
+>;
 
 /** A backup in the store. Only the ID and state are set if its `backup.json` is unreadable. */
 export interface BackupListEntry extends Partial<Details> {
@@ -96,13 +99,14 @@ function listedBackup(
 ): BackupListEntry {
   const backup = backups.find((each) => each.id === id);
   if (backup === undefined) return { id, state: 'unreadable' };
-  const { method, parent, startedAt, stoppedAt, bytes, wal } = backup;
+  const { method, parent, startedAt, stoppedAt, bytes, wal, postgresVersion } = backup;
   const upload = items.get(`backups/${id}`)?.completeUpload == null ? 'incomplete' : 'complete';
   const state = unreadable.has(`backups/${id}`) ? 'unreadable' : upload;
   const remarks = parseBackupWarnings(backup.because);
   return {
     id,
     state,
+    postgresVersion,
     method,
     parent,
     startedAt,

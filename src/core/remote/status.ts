@@ -154,7 +154,7 @@ function failureOf(server: string, { problem }: OffSiteReport): OffSiteProblem |
 }
 
 function findStoreProblem(
-  { spec, situation }: ClusterView,
+  { spec, state, situation }: ClusterView,
   store: OffSiteStoreReport,
   progress: string | undefined,
 ): OffSiteProblem | null {
@@ -165,10 +165,11 @@ function findStoreProblem(
   }
   if (obstacle !== null) {
     const { reason, message } = obstacle;
-    const remedy =
-      progress === undefined
+    const advice =
+      state.backup === null
         ? `. To take a backup, run: pgswarm backup ${spec.cluster}`
-        : '. A backup is being uploaded';
+        : '. A backup is in progress';
+    const remedy = progress === undefined ? advice : '. A backup is being uploaded';
     const hint = reason === 'NoBackup' ? remedy : '';
     const because = `the off-site copy cannot be restored: ${message}${hint}`;
     const isTransient = reason === 'HistoryMissing' || reason === 'NotVerified';

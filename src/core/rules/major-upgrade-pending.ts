@@ -188,7 +188,11 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
     because: ({ reason }) => `the major upgrade can begin: ${reason}`,
     steps: ({ reason, ...primary }, view) =>
       buildStateUpdateSteps(
-        beginUpgradeAttempt(view.state, { ...primary, method: chooseUpgradeMethod(view) }),
+        beginUpgradeAttempt(view.state, {
+          ...primary,
+          method: chooseUpgradeMethod(view),
+          startedAt: view.situation.now,
+        }),
         {
           summary: `run pg_upgrade --check on ${primary.server}`,
           message: `the major upgrade began: ${reason}`,

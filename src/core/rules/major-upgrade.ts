@@ -41,6 +41,8 @@ type StartedTask = MajorUpgradeTask & { readonly attempt: UpgradeAttempt };
 const MAX_SILENCE_MS = 15_000;
 /** How long the standbys have to confirm that they received the shutdown checkpoint. */
 const STANDBY_TIMEOUT_MS = 30_000;
+/** How long after its start an attempt waits for a transient blocker, such as a missed report. */
+const MAX_BLOCKED_MS = 3 * 60_000;
 
 function findInPhase({ state }: ClusterView, ...phases: MajorUpgradePhase[]): StartedTask | null {
   const task = state.majorUpgrade;
@@ -104,12 +106,15 @@ function findAttemptFailure(task: StartedTask, view: ClusterView): string | null
 }
 
 function findReportedFailure(task: StartedTask, view: ClusterView): string | null {
-  const { id, server, bootId } = task.attempt;
+  const { id, server, bootId, startedAt } = task.attempt;
   const report = view.primary?.report ?? null;
   if (report !== null && report.bootId !== bootId) return `${server} was restarted`;
   const attempt = report?.majorUpgrade?.attempt;
   if (attempt?.id === id && attempt.problem !== null) return attempt.problem;
-  return task.phase === 'preparing' ? (findUpgradeBlocker(view, task)?.because ?? null) : null;
+  const blocker = task.phase === 'preparing' ? findUpgradeBlocker(view, task) : null;
+  if (blocker === null) return null;
+  const mayWait = Date.parse(view.situation.now) - Date.parse(startedAt) < MAX_BLOCKED_MS;
+  return mayWait && !blocker.isPermanent ? null : blocker.because;
 }
 
 /** Whether the new version can no longer acknowledge commits. */

@@ -29,11 +29,12 @@ export function recordBackupStart(
 export function recordBackupResult(state: ClusterState, result: BackupResult): ClusterState {
   if (state.backup === null) return { ...state, lastBackup: result };
   const { request } = state.backup;
-  const { schedule, method } = request;
+  const { schedule, method, retries = 0 } = request;
+  const isRetried = retries > 0 && result.problem !== null && result.isCalledOff !== true;
   return setScheduleFailures(
     {
       ...state,
-      backup: null,
+      backup: isRetried ? { request: { ...request, retries: retries - 1 }, begun: null } : null,
       lastBackup: {
         ...result,
         ...(schedule !== undefined && { schedule }),

@@ -51,6 +51,8 @@ export const withdrawMajorUpgrade = (state: ClusterState): ClusterState => ({
   rehearsal: state.rehearsal?.request.upgrade === undefined ? state.rehearsal : null,
 });
 
+const BACKUP_RETRIES = 2;
+
 /** Requests a base backup, unless a backup has already been requested. */
 export const requestUpgradeBackup = (
   state: ClusterState,
@@ -60,7 +62,7 @@ export const requestUpgradeBackup = (
   state.backup === null
     ? recordBackupRequest(state, {
         ...{ method: 'base', incremental: false, format: 'tar', bytesPerSecondMax: null },
-        ...{ server, by: 'the major upgrade', at },
+        ...{ server, by: 'the major upgrade', at, retries: BACKUP_RETRIES },
       })
     : state;
 
