@@ -278,6 +278,10 @@ export interface Report {
   readonly load?: DumpLoadProgress | null;
   /** The progress of an import. Reported by the server that copies it, and then by the primary. */
   readonly import?: ImportReport;
+  /** Set until the server has applied the settings that admit clients after an import. */
+  readonly isClosedToClients?: true;
+  /** The first 100 databases that do not allow connections, as in the source of a cutover. */
+  readonly closedDatabases?: readonly string[];
   /** The major versions and the progress of an upgrade. Older versions omit this field. */
   readonly majorUpgrade?: MajorUpgradeReport;
   /** The backups in the archive volume, oldest first. */

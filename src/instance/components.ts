@@ -64,6 +64,12 @@ export const createInstanceComponents = (
       },
     },
     {
+      report: () => {
+        const closedDatabases = components.postgres.details?.closedDatabases ?? [];
+        return closedDatabases.length === 0 ? {} : { closedDatabases };
+      },
+    },
+    {
       report: () => ({}),
       follow: ({ assignment: { settings } }) => components.keys.use(settings),
     },

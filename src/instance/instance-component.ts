@@ -27,6 +27,7 @@ export type ComponentReportFields = Pick<
   | 'backups'
   | 'load'
   | 'import'
+  | 'closedDatabases'
   | 'majorUpgrade'
   | 'rehearsal'
   | 'prospect'

@@ -403,6 +403,12 @@ export class LocalState {
     return address === null ? {} : { address };
   }
 
+  #closure(): Pick<Report, 'isClosedToClients'> {
+    const { assignment, settingsApplied } = this.#values;
+    const isClosed = assignment?.settings.isClosed === true || settingsApplied?.isClosed === true;
+    return isClosed ? { isClosedToClients: true } : {};
+  }
+
   #appliedGeneration(): { readonly generation?: number | null } {
     const { assignment, settingsApplied } = this.#values;
     if (assignment?.generation === undefined) return {};
@@ -447,6 +453,7 @@ export class LocalState {
       ...(through === undefined ? {} : { follows: through.server }),
       volume,
       ...this.#address(),
+      ...this.#closure(),
       postgres: withPendingRestart(postgres, assignment),
       settings: { heldBack, refused: refused?.problem ?? null, ...this.#appliedGeneration() },
       busy,

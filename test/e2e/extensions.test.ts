@@ -168,7 +168,8 @@ describeInFullRun('extensions on a real Swarm', function () {
     );
     await sql(
       'app',
-      `update pg_extension set extversion = '${previous}' where extname = 'timescaledb'`,
+      `update _timescaledb_catalog.metadata set value = '${previous}' where key = 'timescaledb_version';
+      update pg_extension set extversion = '${previous}' where extname = 'timescaledb'`,
     );
     await apply(`timescaledb=${current}`);
     await eventually(async () => expect(await sql('app', versionSql)).to.equal(current));

@@ -130,8 +130,9 @@ describe('a followed import', function () {
     await source.sql('set role shop; create table menu (dish text primary key)', name);
     await copyAndFollow();
     await source.sql("insert into menu values ('crème')", name);
-    expect(await cutOver()).to.include({ state: 'drained' });
-    expect(await server.sql('table menu', name)).to.equal('crème');
+    const { state, message } = await cutOver();
+    expect(state, message).to.equal('drained');
+    expect(await server.sql("select dish = U&'cr\\00E8me' from menu", `'${name}'`)).to.equal('t');
   });
 
   it('reports a migration on the source without waiting for the cutover', async () => {
@@ -139,6 +140,43 @@ describe('a followed import', function () {
     await source.sql('create table later (n int)', 'shop');
     const report = await server.order({ kind: 'follow' }, ['following', 'failed']);
     expect(report.message).to.include('shop has changes that logical replication does not carry');
+  });
+
+  it('refuses to identify rows by columns that cannot be compared', async () => {
+    const columns = {
+      plain: 'a json',
+      nested: 'a pair[]',
+      keyed: 'id int primary key, a json',
+      fine: 'a varchar(3)[], b jsonb, c int4range, d mood, e cidr, f xid',
+    };
+    await source.sql(
+      `set role shop; create domain spot as point; create type pair as (n int, at spot);
+       create type mood as enum ('ok');
+       ${Object.entries(columns)
+         .map(
+           ([name, list]) =>
+             `create table ${name} (${list}); alter table ${name} replica identity full`,
+         )
+         .join(';')}`,
+      'shop',
+    );
+    expect(await server.copy(source.uri('shop'), { follow: true })).to.include(
+      'cannot replicate updates to public.nested, public.plain, because',
+    );
+    await source.sql("drop table plain, nested; insert into keyed values (1, '{}')", 'shop');
+    await source.sql("insert into fine values ('{a}', '1', '[1,2)', 'ok', '::1', '7')", 'shop');
+    await copyAndFollow();
+    await source.sql("update keyed set a = '[]'; update fine set b = '2'", 'shop');
+    expect(await cutOver()).to.include({ state: 'drained' });
+    expect(await server.sql('select keyed.a, b from keyed, fine')).to.equal('[]|2');
+  });
+
+  it('ends a cutover with the error that stops replication', async () => {
+    await copyAndFollow();
+    await server.sql('alter table orders add check (price > 5)');
+    await source.sql(WRITE, 'shop');
+    expect((await cutOver()).message).to.match(/could not replicate .* violates check constraint/);
+    expect(await isSourceOpen()).to.equal('true true');
   });
 
   it('reopens the source after a crash or a timeout, and can then try again', async () => {

@@ -3,6 +3,9 @@ import { chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { computeTableChecksum } from '../../src/adapters/postgres/import/checksums';
+import { SessionFactory } from '../../src/adapters/postgres/import/session';
+import { parseSourceAddress } from '../../src/core/import/source-address';
 import { quoteSqlLiteral } from '../../src/core/postgres/declared';
 import { eventually } from '../support/eventually';
 import { freePort } from '../support/free-port';
@@ -126,6 +129,31 @@ describe('an import', function () {
     expect(await server.login('Report User', 'reports')).to.equal('admitted');
     expect(await server.login('legacy', 'legacy')).to.include('password authentication failed');
     expect(server.instance.log).not.to.include('p@ss').and.not.include('p%40ss');
+  });
+
+  it("compares a table whose index function needs the extension's schema", async () => {
+    await source.sql('create database places');
+    await source.sql(
+      `create schema geo; create extension earthdistance schema geo cascade;
+       create function near(float8) returns float8 immutable language sql as 'select $1';
+       create table public.shops as select 1.5::float8 as at; create index on shops (near(at));
+       set search_path = public, geo;
+       create or replace function near(float8) returns float8 immutable language sql as 'select $1 / earth()'`,
+      'places',
+    );
+    const rows = await SessionFactory.use(new AbortController().signal, async (sessions) => {
+      const session = await sessions.openSource(parseSourceAddress(source.uri('shop')), 'places');
+      const table = { name: 'public.shops', columns: 'at' };
+      return [
+        (await computeTableChecksum(session, table)).rows,
+        await session.one('show search_path'),
+      ];
+    });
+    expect(rows).to.deep.equal([1, { search_path: 'pg_catalog' }]);
+    expect(await server.copy(source.uri('shop'), { databases: ['places'] })).to.match(
+      /retried at 20.*could not copy database places: .*earth\(\).*ALTER FUNCTION/s,
+    );
+    await source.sql('drop database places');
   });
 
   it('explains what is wrong, leaves the volume empty, and then works without a superuser', async () => {

@@ -1,11 +1,13 @@
 import { expect } from 'chai';
 import { buildAssignment } from '../../src/core/assignment';
+import { collectWarnings } from '../../src/core/conditions/warnings';
 import { decide } from '../../src/core/decide';
 import { buildCreateDatabaseStatement } from '../../src/core/import/database-statements';
 import { findVersionObstacle } from '../../src/core/import/obstacles';
 import { buildImportedRoleStatements } from '../../src/core/import/role-statements';
 import { type SourceDatabase, type SourceRole } from '../../src/core/import/source';
 import { parseSourceAddress } from '../../src/core/import/source-address';
+import { buildImportStatus } from '../../src/core/import/status';
 import { setImportPhase, type ImportReport, type ImportTask } from '../../src/core/import/task';
 import { type Assignment } from '../../src/core/protocol';
 import { isRecoverySourceMissing } from '../../src/core/recovery/identity';
@@ -111,6 +113,30 @@ describe("an import's rules", () => {
     expect(afterRecord(answer(opened, { state: 'complete' })).state?.import?.phase).to.equal(
       'done',
     );
+  });
+
+  it('are not ready until the primary admits clients', () => {
+    const opening = withReport(afterRecord(drained), 'pg1', { isClosedToClients: true });
+    expect([readiness(opening), readiness(afterRecord(drained))]).to.deep.equal([
+      'Importing',
+      'ready',
+    ]);
+  });
+
+  it('report no lag while replication fails', () => {
+    const lag = (state: ImportReport['state']): unknown => {
+      const situation = answer(following, { state, lagBytes: 0 });
+      return buildImportStatus(buildClusterView(situation, situation.state!)).import?.lagBytes;
+    };
+    expect([lag('following'), lag('failed')]).to.deep.equal([0, undefined]);
+  });
+
+  it('warn in a source cluster whose database was closed', () => {
+    const source = withReport(running(), 'pg1', {
+      closedDatabases: [running().record.spec.postgres.database],
+    });
+    const [warning] = collectWarnings(buildClusterView(source, source.state!));
+    expect(warning?.message).to.include('does not allow connections');
   });
 
   it('ignore the result of an earlier cutover', () => {

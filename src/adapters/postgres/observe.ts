@@ -26,6 +26,8 @@ export interface ServerDetails {
   readonly version?: string;
   /** Whether endpoints can connect to `PASSWORD_LOOKUP_DATABASE` without restriction. */
   readonly hasLookupDatabase?: boolean;
+  /** The databases with `ALLOW_CONNECTIONS false`, apart from templates. */
+  readonly closedDatabases?: readonly string[];
   /** Physical slots with the `pgswarm_` prefix. */
   readonly slots: readonly PhysicalSlotInfo[];
   readonly logicalSlots: readonly LogicalSlotReport[];
@@ -148,6 +150,7 @@ export async function observeServerDetails(
     slot_copier: number | null;
     lacks_slot_copier: boolean;
     is_provided: boolean;
+    closed_databases: readonly string[];
     connections: ClientConnectionCounts;
     version: string;
     has_lookup_database: boolean;
@@ -168,6 +171,7 @@ export async function observeServerDetails(
     connections: row.connections,
     version: row.version,
     hasLookupDatabase: row.has_lookup_database,
+    closedDatabases: row.closed_databases,
     ...(provision === null ? {} : { isProvided: row.is_provided }),
   };
 }

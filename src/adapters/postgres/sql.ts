@@ -93,6 +93,8 @@ select
     where pending_restart and name !~ '^recovery_target') as pending_restart,
   exists (select from pg_database where datname = $1)
     and exists (select from pg_authid where rolname = $2) as is_provided,
+  to_json(array(select datname::text from pg_database where not datallowconn and not datistemplate
+    order by oid limit 100)) as closed_databases,
   exists (select from pg_database, pg_roles
     where datname = '${PASSWORD_LOOKUP_DATABASE}' and rolname = '${ENDPOINT_ROLE}'
       and datallowconn and datconnlimit = -1

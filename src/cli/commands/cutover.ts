@@ -1,5 +1,5 @@
 /** `pgswarm cutover`: switches from the source of a followed import to the cluster, or cancels. */
-import { findCurrentImportReport } from '../../core/import/status';
+import { findCurrentImportReport, isOpeningAfterImport } from '../../core/import/status';
 import { setImportPhase, type ImportTask } from '../../core/import/task';
 import { type ClusterState } from '../../core/state';
 import { loadCluster, type LoadedCluster } from '../cluster';
@@ -81,6 +81,11 @@ async function cutOver(ports: CliPorts, cluster: string, options: CutoverOptions
   );
   const result = view.state.import?.lastCutover;
   if (result?.id === cutover.id && result.problem === null) {
+    await waitFor(
+      ports,
+      { cluster, seconds: options.wait, goalDescription: `${cluster} to accept clients` },
+      (known) => known.view.primary?.asPrimary != null && !isOpeningAfterImport(known.view),
+    );
     ports.output.print(`Cluster ${cluster} now accepts clients, and the source does not.`);
     ports.output.print(`To take the first backup, run: pgswarm backup ${cluster}`);
     return;

@@ -16,10 +16,17 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   if (state.systemIdentifier === null || situation.record.deletion !== null) return [];
   const quorum = buildQuorumWarning(currentLayout(spec, state, view.swarm?.nodes ?? []));
   return [
+    ...checkDatabase(view),
     ...checkBackups(view),
     ...listEndpointWarnings(view),
     ...(quorum === null ? [] : [{ reason: 'TooFewManagers', message: quorum.message }]),
   ];
+}
+
+function checkDatabase({ primary, spec }: ClusterView): readonly ClusterWarning[] {
+  if (primary?.report?.closedDatabases?.includes(spec.postgres.database) !== true) return [];
+  const message = `Database ${spec.postgres.database} does not allow connections. If a cutover closed it, use the new cluster. Otherwise, run ALTER DATABASE … ALLOW_CONNECTIONS true.`;
+  return [{ reason: 'DatabaseClosed', message }];
 }
 
 function checkBackups(view: ClusterView): readonly ClusterWarning[] {
@@ -36,6 +43,10 @@ function checkBackups(view: ClusterView): readonly ClusterWarning[] {
   }
   const isDamaged = view.servers.some(({ report }) => report !== null && report.backups.length > 0);
   const where = spec.archive.remote === undefined ? '' : ' on the servers';
-  const message = `No ${isDamaged ? 'usable ' : ''}backup exists${where}. To take one, run: pgswarm backup ${spec.cluster}`;
+  const remedy =
+    view.state.backup === null
+      ? `To take one, run: pgswarm backup ${spec.cluster}`
+      : 'A backup is in progress.';
+  const message = `No ${isDamaged ? 'usable ' : ''}backup exists${where}. ${remedy}`;
   return [{ reason: 'NoBackup', message }];
 }

@@ -139,6 +139,12 @@ export const findReplicationObstacles = (
   ),
   ...tablesWhere(
     database,
+    ({ hasIncomparableIdentity }) => hasIncomparableIdentity,
+    (names) =>
+      `REPLICA IDENTITY FULL cannot replicate updates to ${names}, because a column type such as json, xml or point has no equality operator; add a primary key`,
+  ),
+  ...tablesWhere(
+    database,
     ({ hasGeneratedIdentity }) => hasGeneratedIdentity && versionNumber >= 180_000,
     (names) =>
       `following would make updates fail in tables whose replica identity has a generated column (${names})`,

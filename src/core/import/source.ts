@@ -81,6 +81,8 @@ export interface SourceTable {
   readonly isUnlogged: boolean;
   readonly hasOids: boolean;
   readonly hasReplicaIdentity: boolean;
+  /** Whether rows are identified by all columns, although one of them has no equality operator. */
+  readonly hasIncomparableIdentity: boolean;
   readonly hasGeneratedIdentity: boolean;
   /** Whether a trigger would also fire for replicated rows. */
   readonly hasReplicaTrigger: boolean;

@@ -1,6 +1,6 @@
 /** Describes an import to users. */
 import { type ClusterView } from '../situation';
-import { buildImportOrder, type ImportPhase, type ImportReport } from './task';
+import { buildImportOrder, isClosedForImport, type ImportPhase, type ImportReport } from './task';
 
 export interface ImportStatus {
   /** `failed` means that the last attempt to copy the source failed. It is retried. */
@@ -31,9 +31,14 @@ export function buildImportStatus(view: ClusterView): { readonly import?: Import
   }
   const { phase, notes } = state.import;
   if (phase === 'done' && !isDeclared) return {};
-  const lagBytes = findCurrentImportReport(view)?.lagBytes;
+  const report = findCurrentImportReport(view);
+  const lagBytes = report?.state === 'failed' ? undefined : report?.lagBytes;
   return { import: { phase, notes, ...(lagBytes === undefined ? {} : { lagBytes }) } };
 }
+
+/** Whether the import is over, but the primary has not yet started to admit clients. */
+export const isOpeningAfterImport = ({ state, primary }: ClusterView): boolean =>
+  !isClosedForImport(state) && primary?.report?.isClosedToClients === true;
 
 /** Explains why a cluster with an import does not accept clients. */
 export function describeClosedImport(view: ClusterView): {
@@ -42,6 +47,9 @@ export function describeClosedImport(view: ClusterView): {
 } {
   const { cluster, import: task } = view.state;
   const report = findCurrentImportReport(view);
+  if (isOpeningAfterImport(view)) {
+    return { reason: 'Importing', message: 'waiting for the primary to admit clients' };
+  }
   if (task?.phase === 'cancelled') {
     const message = `the import was cancelled, so the data is outdated. Remove it with: pgswarm delete ${cluster} --volumes`;
     return { reason: 'ImportCancelled', message };

@@ -1,5 +1,9 @@
 /** Rules that open a cluster after an import. The phases are described in `core/import/task.ts`. */
-import { describeClosedImport, findCurrentImportReport } from '../import/status';
+import {
+  describeClosedImport,
+  findCurrentImportReport,
+  isOpeningAfterImport,
+} from '../import/status';
 import {
   isClosedForImport,
   setImportPhase,
@@ -60,7 +64,12 @@ function findCutoverResult(view: ClusterView): Transition | null {
     return moveTo(view, task, 'following', `the cutover failed: ${report.message}`);
   }
   return report?.state === 'drained'
-    ? moveTo(view, task, 'opened', 'the source is closed, and the cluster now accepts clients')
+    ? moveTo(
+        view,
+        task,
+        'opened',
+        'the source is closed, and the cluster is being opened to clients',
+      )
     : null;
 }
 
@@ -140,7 +149,8 @@ export const importWaitRules: readonly Rule[] = [
     section: 'import',
     about: 'The cluster holds an import and does not accept clients yet.',
     when: (view) =>
-      isClosedForImport(view.state) && view.primary?.asPrimary != null
+      (isClosedForImport(view.state) || isOpeningAfterImport(view)) &&
+      view.primary?.asPrimary != null
         ? describeClosedImport(view)
         : null,
     because: ({ message }) => message,

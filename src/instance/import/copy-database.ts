@@ -23,6 +23,7 @@ import {
 import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
 import { runProgram } from '../../adapters/postgres/programs';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { formatMegabytes } from '../../core/import/notes';
 import { findReplicationObstacles } from '../../core/import/obstacles';
 import { type InspectedDatabase, type SourceServer } from '../../core/import/source';
@@ -64,6 +65,16 @@ export async function copyDatabase(
       signal,
       async (sessions) => await copy({ ...context, signal }, sessions, database, replicationName),
     );
+  } catch (error) {
+    if (context.signal.aborted || (error instanceof OperatingError && error.kind === 'refused')) {
+      throw error;
+    }
+    const cause = errorMessage(error);
+    const hint = /(function|type|relation) .* does not exist/.test(cause)
+      ? '. If a function uses unqualified names, run ALTER FUNCTION … SET search_path on the source'
+      : '';
+    const message = `could not copy database ${database.name}: ${cause}${hint}`;
+    throw new OperatingError('transient', 'ImportCopyFailed', message, error);
   } finally {
     failed.abort();
   }

@@ -14,7 +14,7 @@ import {
 } from '../../adapters/postgres/import/checksums';
 import { closeSource, lockFence } from '../../adapters/postgres/import/fence';
 import { readRoles, readServer } from '../../adapters/postgres/import/inspect';
-import { waitUntilApplied } from '../../adapters/postgres/import/replication';
+import { assertPrimary, waitUntilApplied } from '../../adapters/postgres/import/replication';
 import { type SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import {
   DATABASES_SQL,
@@ -37,12 +37,15 @@ export interface SourceContext {
   readonly address: SourceAddress;
   readonly machine: StagingAddress;
   readonly followed: FollowedSource;
+  /** Returns a subscription's last error if it is recent. */
+  readonly getRecentError: (subscription: string) => string | null;
 }
 
 /** A database with a session on each side. The one on the source outlasts the fence. */
 export interface ConnectedDatabase extends CopiedDatabase {
   readonly source: SqlSession;
   readonly target: SqlSession;
+  readonly getRecentError: () => string | null;
 }
 
 const SEQUENCES_PER_QUERY = 500;
@@ -63,7 +66,9 @@ export async function prepareCutover(
   for (const copied of followed.databases) {
     const source = await sessions.openSource(address, copied.database);
     const target = await sessions.openTarget(machine, copied.database);
-    const database = { ...copied, source, target };
+    await assertPrimary(source);
+    const getRecentError = (): string | null => context.getRecentError(copied.name);
+    const database = { ...copied, source, target, getRecentError };
     databases.push(database);
     await verifyDatabase(context, database, onProgress);
   }
@@ -76,8 +81,7 @@ export async function prepareCutover(
     assertUnchanged(database, await readFingerprint(source));
     assertUnchanged(database, await readExtensionFingerprint(source));
   }
-  const [first] = databases;
-  if (first !== undefined) await syncGlobals(first, followed);
+  await syncGlobals(context);
   onProgress('catching up with the source');
   for (const database of databases) await catchUp(database);
   return databases;
@@ -111,10 +115,11 @@ function assertUnchanged({ database, fingerprint }: CopiedDatabase, current: Fin
 }
 
 /** Copies the passwords again, and checks for databases that were created after the copy. */
-async function syncGlobals(
-  { source, target }: ConnectedDatabase,
-  { knownDatabases }: FollowedSource,
-): Promise<void> {
+async function syncGlobals({ sessions, address, machine, followed }: SourceContext): Promise<void> {
+  const { knownDatabases } = followed;
+  // Use the same databases as the copy did, because their encodings determine how names are read.
+  const source = await sessions.openSource(address, address.database);
+  const target = await sessions.openTarget(machine, 'template1');
   const added = (await source.query<SourceDatabase>(DATABASES_SQL))
     .filter(({ name, canConnect }) => canConnect && knownDatabases?.includes(name) === false)
     .map(({ name }) => name);
@@ -126,6 +131,8 @@ async function syncGlobals(
   for (const statement of buildImportedPasswordStatements(roles, null)) {
     await target.query(statement);
   }
+  source.close();
+  target.close();
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Monitors the subscriptions of a followed import, and removes them when the import ends. */
 import { isSourceOpen, lockFence, reopenSource } from '../../adapters/postgres/import/fence';
 import {
+  assertPrimary,
   detachSubscription,
   dropPublication,
   dropSlot,
@@ -13,16 +14,19 @@ import { type ImportReport } from '../../core/import/task';
 import { RESTART_HINT, type SourceContext } from './cutover';
 
 export type ImportProgress = Omit<ImportReport, 'notes' | 'order'>;
-type TargetContext = Omit<SourceContext, 'address'>;
+type TargetContext = Omit<SourceContext, 'address' | 'getRecentError'>;
 
 const SLOT_RELEASE_TIMEOUT_MS = 10_000;
 
-export const openControlSession = async ({
+export async function openControlSession({
   sessions,
   address,
   followed,
-}: SourceContext): Promise<SqlSession> =>
-  await sessions.openSource(address, followed.controlDatabase);
+}: SourceContext): Promise<SqlSession> {
+  const control = await sessions.openSource(address, followed.controlDatabase);
+  await assertPrimary(control);
+  return control;
+}
 
 /** Whether a cutover has not completed yet. A cancelled import keeps its subscriptions. */
 export async function hasSubscriptions({
@@ -44,7 +48,7 @@ export async function hasSubscriptions({
 /** Starts the subscriptions if necessary, and reports whether they are replicating. */
 export async function checkFollowing(
   context: SourceContext,
-  options: { readonly reopens: boolean; readonly getRecentError: (name: string) => string | null },
+  options: { readonly reopens: boolean },
 ): Promise<ImportProgress> {
   const { sessions, machine, followed } = context;
   const control = await openControlSession(context);
@@ -64,7 +68,7 @@ export async function checkFollowing(
     }
     if (!subscription.isEnabled) await target.query(`alter subscription ${name} enable`);
     target.close();
-    problem ??= describeInactiveSlot(database, slot, options.getRecentError(name));
+    problem ??= describeInactiveSlot(database, slot, context.getRecentError(name));
   }
   const lagBytes = Math.max(...slots.map((slot) => slot?.lagBytes ?? 0));
   return { ...(problem ?? { state: 'following', message: '' }), lagBytes, ...open };

@@ -140,7 +140,8 @@ export class Importer implements InstanceComponent {
       if (options.signal.aborted || Number.isNaN(copy.startedAtMs)) throw error;
       const nowMs = performance.now();
       const waitMs = Math.max(MIN_COPY_RETRY_MS, (nowMs - copy.startedAtMs) * COPY_RETRY_FACTOR);
-      const message = `could not copy the source, and will retry after ${Math.ceil(waitMs / 60_000)} min: ${errorMessage(error)}`;
+      const retryAt = new Date(Date.now() + waitMs).toISOString().replace(/\.\d+/, '');
+      const message = `the import will be retried at ${retryAt}, or as soon as bootstrap.import changes: ${errorMessage(error)}`;
       const explained = new OperatingError('transient', 'ImportCopyFailed', message, error);
       this.#failedCopy = { key, error: explained, untilMs: nowMs + waitMs };
       throw explained;
@@ -212,7 +213,8 @@ export class Importer implements InstanceComponent {
     }
     if (this.#report === null) this.#publish(order, STARTING);
     if (order.kind === 'finish') await removeSubscriptions(local);
-    const context = { ...local, address: (await openSourceAccess(environment)).address };
+    const { address } = await openSourceAccess(environment);
+    const context = { ...local, address, getRecentError: this.#getRecentError };
     if (order.kind === 'cutover') await this.#cutOver(order, context, signal);
     else if (order.kind === 'follow') {
       this.#publish(order, await this.#checkFollowing(context, order.reopensAfter !== undefined));
@@ -224,10 +226,14 @@ export class Importer implements InstanceComponent {
     }
   }
 
+  /** A new primary's apply workers start before the password file has been written. */
+  readonly #getRecentError = (name: string): string | null => {
+    const error = this.#options.postgres.subscriptionErrors.getRecentError(name, performance.now());
+    return error?.includes('no password supplied') === true ? null : error;
+  };
+
   async #checkFollowing(context: SourceContext, reopens: boolean): Promise<ImportProgress> {
-    const getRecentError = (name: string): string | null =>
-      this.#options.postgres.subscriptionErrors.getRecentError(name, performance.now());
-    const progress = await checkFollowing(context, { reopens, getRecentError });
+    const progress = await checkFollowing(context, { reopens });
     if (progress.state !== 'following' || progress.isSourceOpen !== true) return progress;
     const message = await this.#schema.findProblem(context);
     return message === null ? progress : { ...progress, state: 'failed', message };

@@ -18,6 +18,8 @@ export interface ComparisonSessions {
   readonly name: string;
   readonly source: SqlSession;
   readonly target: SqlSession;
+  /** Returns the subscription's last error if it is recent. */
+  readonly getRecentError: () => string | null;
   /** Further sessions on the source, which hold the table's lock and its snapshot. */
   readonly locker: SqlSession;
   readonly reader: SqlSession;
@@ -31,12 +33,20 @@ const LOCK_TIMEOUT_MS = 200;
 const LONG_LOCK_TIMEOUT_MS = 1500;
 const LONG_LOCK_EVERY = 5;
 const LOCKED_CATCH_UP_MS = 500;
+/** Gives a failed apply worker time to restart, in case its error was transient. */
+const WORKER_RESTART_MS = 8000;
 const CATCH_UP_TIMEOUT_MS = 10 * 60_000;
 
 export async function catchUp(
-  sessions: Pick<ComparisonSessions, 'database' | 'name' | 'source' | 'target'>,
+  sessions: Omit<ComparisonSessions, 'locker' | 'reader'>,
 ): Promise<void> {
-  if (await waitUntilApplied(sessions, CATCH_UP_TIMEOUT_MS)) return;
+  const check = (waitedMs: number): void => {
+    const error = waitedMs < WORKER_RESTART_MS ? null : sessions.getRecentError();
+    if (error === null) return;
+    const message = `could not replicate database ${sessions.database}: ${error}`;
+    throw new OperatingError('transient', 'CutoverRefused', message);
+  };
+  if (await waitUntilApplied(sessions, CATCH_UP_TIMEOUT_MS, check)) return;
   const message = `database ${sessions.database} did not catch up with the source within ${CATCH_UP_TIMEOUT_MS / 60_000} minutes`;
   throw new OperatingError('transient', 'CutoverRefused', message);
 }
@@ -81,7 +91,7 @@ async function takeMatchingSnapshots(
   }
   const isApplied = await waitUntilApplied(sessions, LOCKED_CATCH_UP_MS);
   if (isApplied) {
-    const begin = `begin isolation level repeatable read, read only; select from only ${name} limit 0`;
+    const begin = `begin isolation level repeatable read, read only; lock table only ${name} in access share mode; select`;
     await Promise.all([reader.query(begin), target.query(begin)]);
   }
   await locker.query('commit');

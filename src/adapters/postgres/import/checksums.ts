@@ -22,13 +22,25 @@ export async function matchFloatFormat(session: SqlSession, sourceVersion: numbe
   await session.query(`set extra_float_digits = ${sourceVersion >= 120_000 ? 1 : 0}`);
 }
 
-export const computeTableChecksum = async (
+/**
+ * The planner inlines the SQL functions in a table's index expressions. Some of them, such as
+ * earthdistance's, use unqualified names.
+ */
+const WIDEN_SEARCH_PATH_SQL = `
+select set_config('search_path', concat_ws(',', 'pg_catalog', 'public', string_agg(quote_ident(nspname), ',' order by nspname)), false)
+  from pg_namespace where oid in (select extnamespace from pg_extension)`;
+
+export async function computeTableChecksum(
   session: SqlSession,
   { name, columns }: ComparedTable,
-): Promise<TableChecksum> =>
-  await session.one(
+): Promise<TableChecksum> {
+  await session.query(WIDEN_SEARCH_PATH_SQL);
+  const checksum = await session.one<TableChecksum>(
     `select count(*) as rows, ${buildChecksumSql(`row(${columns})::text`)} as checksum from only ${name}`,
   );
+  await session.query('set search_path = pg_catalog');
+  return checksum;
+}
 
 export function assertSameRows(
   subject: string,

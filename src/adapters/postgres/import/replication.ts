@@ -5,6 +5,7 @@
  */
 import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { OperatingError } from '../../../core/errors';
 import { type ComparedTable } from './checksums';
 import { type SqlSession } from './session';
 import { IMPORT_OBJECT_PREFIX } from './sql';
@@ -43,6 +44,12 @@ export async function createSlot(replication: SqlSession, name: string): Promise
     `CREATE_REPLICATION_SLOT ${name} LOGICAL pgoutput EXPORT_SNAPSHOT`,
   );
   return row.snapshot_name;
+}
+
+export async function assertPrimary(source: SqlSession): Promise<void> {
+  if ((await source.query('select where pg_is_in_recovery()')).length === 0) return;
+  const message = 'the source has become a standby. Make that server the primary again';
+  throw new OperatingError('transient', 'ImportSourceUnreachable', message);
 }
 
 export interface SlotState {
@@ -98,11 +105,13 @@ export async function detachSubscription(target: SqlSession, name: string): Prom
 
 /**
  * Waits until the target has applied every transaction that the source has committed so far.
- * Transactions are applied in commit order. Returns false after `timeoutMs`.
+ * Transactions are applied in commit order. Returns false after `timeoutMs`. `check` is called after
+ * every poll, and can throw to end the wait.
  */
 export async function waitUntilApplied(
   { source, target, name }: { source: SqlSession; target: SqlSession; name: string },
   timeoutMs: number,
+  check?: (waitedMs: number) => void,
 ): Promise<boolean> {
   const token = randomUUID();
   const startMs = performance.now();
@@ -111,6 +120,7 @@ export async function waitUntilApplied(
     const rows = await target.query(`select from ${name}.marker where token = $1`, [token]);
     const waitedMs = performance.now() - startMs;
     if (rows.length > 0 || waitedMs >= timeoutMs) return rows.length > 0;
+    check?.(waitedMs);
     await sleep(Math.min(Math.max(MARKER_POLL_MS, waitedMs / 20), MARKER_POLL_MAX_MS));
   }
 }

@@ -89,6 +89,25 @@ const COLUMNS = `coalesce((select string_agg(quote_ident(attname), ',' order by 
 const IDENTITY_INDEX = `from pg_index i where indrelid = c.oid and indisvalid and indimmediate
   and (relreplident = 'd' and indisprimary or relreplident = 'i' and indisreplident)`;
 
+/**
+ * Whether a column of table `c` has no equality operator. Domains, arrays and composite types use
+ * the operators of their parts.
+ */
+const LACKS_EQUALITY = `exists (
+  with recursive part (type) as (
+    select atttypid from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped
+    union
+    select inside.type from part join pg_type t on t.oid = part.type, lateral (
+      select typbasetype where typtype = 'd'
+      union all select typelem where typcategory = 'A' and typtype = 'b'
+      union all select atttypid from pg_attribute where attrelid = typrelid and attnum > 0 and not attisdropped
+    ) inside (type))
+  select from part join pg_type t on t.oid = part.type
+   where typtype = 'b' and typcategory <> 'A' and not exists (
+     select from pg_opclass join pg_am on pg_am.oid = opcmethod
+      where opcdefault and amname in ('btree', 'hash') and (opcintype = t.oid or opcintype in (
+        select casttarget from pg_cast where castsource = t.oid and castmethod = 'b' and castcontext = 'i'))))`;
+
 /** Lists the tables whose rows are copied, largest first. Partitions are listed individually. */
 export const TABLES_SQL = `
 select format('%I.%I', nspname, relname) as name, ${COLUMNS} as columns,
@@ -97,6 +116,9 @@ select format('%I.%I', nspname, relname) as name, ${COLUMNS} as columns,
        pg_has_role(relowner, 'usage') as "isOwned", relpersistence = 'u' as "isUnlogged",
        coalesce((to_jsonb(c) ->> 'relhasoids')::bool, false) as "hasOids",
        relreplident = 'f' or exists (select ${IDENTITY_INDEX}) as "hasReplicaIdentity",
+       case when relreplident = 'f'
+             and not exists (select from pg_index where indrelid = c.oid and indisprimary and indimmediate)
+            then ${LACKS_EQUALITY} else false end as "hasIncomparableIdentity",
        exists (select from pg_attribute a where attrelid = c.oid and attnum > 0 and not attisdropped
                   and to_jsonb(a) ->> 'attgenerated' <> ''
                   and (relreplident = 'f' or exists (select ${IDENTITY_INDEX} and attnum = any (indkey))))
