@@ -20,7 +20,7 @@ export const NON_REASONS: readonly string[] = [
   'IntervalStyle TimeZone Heap Standby Tablespace Transaction AbortError TimeoutError',
   // Labels, status values, phases and warnings.
   'PostgresCluster PostgreSQL Git OperatingError AgeMs True False Ample Switchover Failover',
-  'Degraded Unavailable Paused BackupsUnknown TooFewManagers ClientsWaiting',
+  'Degraded Unavailable Paused BackupsUnknown TooFewManagers ClientsWaiting DatabaseClosed',
   // Causes of interruptions, which appear in events and metrics.
   'LeaseEnded GuardGone ManagerHung Crashed SessionsEnded NotShutDown',
   // Errors of the control API, the webhook and the metrics server.
