@@ -103,6 +103,8 @@ export class Deployment {
     for (const cluster of (await this.clusters()).toSorted().toReversed()) {
       // An aborted run may have left the cluster paused. A failure to resume is ignored.
       await this.pgswarm('resume', cluster);
+      // The same applies to an import that still follows its source, which blocks the deletion.
+      await this.pgswarm('cutover', cluster, '--cancel', '--yes', '--wait=30');
       await this.mustPgswarm('delete', cluster, '--volumes', '--yes');
     }
   }
