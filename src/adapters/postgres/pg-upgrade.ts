@@ -34,6 +34,10 @@ const MAX_JOBS = 8;
 const MAX_DETAIL_LINES = 6;
 /** Matches the lines that announce a step. */
 const PROGRESS_LINE = /( ok|^Performing .*|^-+|^Failure, exiting)$/;
+/** Matches server notices, which would hide the cause that pg_upgrade prints on standard output. */
+const NOTICE_LINE = /^(WARNING|DETAIL|HINT): /;
+/** Matches errors, and the line with which pg_restore names the object that caused one. */
+const ERROR_LINE = /\b(error|ERROR|FATAL): |from TOC entry/;
 
 /** Creates the new data directory, with the same checksum and WAL segment settings as the old one. */
 export async function initUpgradeTarget(
@@ -74,7 +78,7 @@ async function run(
   // Per-role and per-database settings, such as statement_timeout, must not affect the upgrade.
   const variables = { PGOPTIONS: buildSessionOptions('user', old.version) };
   try {
-    await runProgram('env', command, { binDirectory: '', signal, variables });
+    await runProgram('env', command, { binDirectory: '', signal, variables, omitted: NOTICE_LINE });
   } catch (error) {
     for (const { directory } of started) await killLeftoverProcesses(directory);
     signal.throwIfAborted();
@@ -98,7 +102,7 @@ async function readFailureDetails(directory: string): Promise<readonly string[]>
     const lines = (await readFile(join(output, name), 'utf8')).split('\n');
     const relevant = name.endsWith('.txt')
       ? lines.filter((line) => line.trim() !== '')
-      : lines.filter((line) => /\b(error|ERROR|FATAL): /.test(line));
+      : lines.filter((line) => ERROR_LINE.test(line));
     if (relevant.length === 0) continue;
     details.push(`${basename(name)}: ${relevant.slice(0, MAX_DETAIL_LINES).join(' ')}.`);
   }
