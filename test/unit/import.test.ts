@@ -7,7 +7,7 @@ import { findVersionObstacle } from '../../src/core/import/obstacles';
 import { buildImportedRoleStatements } from '../../src/core/import/role-statements';
 import { type SourceDatabase, type SourceRole } from '../../src/core/import/source';
 import { parseSourceAddress } from '../../src/core/import/source-address';
-import { buildImportStatus } from '../../src/core/import/status';
+import { buildImportStatus, describeClosedImport } from '../../src/core/import/status';
 import { setImportPhase, type ImportReport, type ImportTask } from '../../src/core/import/task';
 import { type Assignment } from '../../src/core/protocol';
 import { isRecoverySourceMissing } from '../../src/core/recovery/identity';
@@ -137,6 +137,14 @@ describe("an import's rules", () => {
     });
     const [warning] = collectWarnings(buildClusterView(source, source.state!));
     expect(warning?.message).to.include('does not allow connections');
+  });
+
+  it('keep showing why the last cutover failed', () => {
+    const failed = afterRecord(answer(cuttingOver, { state: 'failed', message: 'rows differ' }));
+    const situation = answer(failed, { state: 'following' });
+    expect(describeClosedImport(buildClusterView(situation, situation.state!)).message).to.equal(
+      'the cluster follows the source, but the cutover failed: rows differ',
+    );
   });
 
   it('ignore the result of an earlier cutover', () => {

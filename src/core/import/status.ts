@@ -56,7 +56,11 @@ export function describeClosedImport(view: ClusterView): {
   }
   if (report?.state === 'failed') return { reason: 'ImportFailed', message: report.message };
   if (task?.phase === 'following' && report?.state === 'following' && task.cutover === undefined) {
-    const message = `the cluster follows the source and does not accept clients yet. To switch, run: pgswarm cutover ${cluster}`;
+    const problem = task.lastCutover?.problem ?? null;
+    const message =
+      problem === null
+        ? `the cluster follows the source and does not accept clients yet. To switch, run: pgswarm cutover ${cluster}`
+        : `the cluster follows the source, but ${problem}`;
     return { reason: 'AwaitingCutover', message };
   }
   const isWorking = report?.state === 'working' || report?.state === 'drained';
