@@ -179,6 +179,22 @@ describe('a followed import', function () {
     expect(await isSourceOpen()).to.equal('true true');
   });
 
+  it('interrupts no client of the source if one session cannot be terminated', async () => {
+    await copyAndFollow();
+    const [application, superuser] = [
+      await source.connect('shop', 'shop'),
+      await source.connect('shop'),
+    ];
+    expect((await cutOver()).message).to.match(
+      /shop is not allowed to terminate process \d+ of role admin in database shop/,
+    );
+    await application.query(WRITE);
+    await superuser.end();
+    await resume();
+    expect(await cutOver()).to.include({ state: 'drained' });
+    expect(await server.sql('select count(*) from orders')).to.equal('1');
+  });
+
   it('reopens the source after a crash or a timeout, and can then try again', async () => {
     await copyAndFollow();
     expect(await cutOver()).to.include({ state: 'drained' });

@@ -49,8 +49,15 @@ wal_level = logical\nmax_prepared_transactions = 2\nwork_mem = 7MB\nfsync = off\
     return `postgresql://${user}:${encodeURIComponent(password)}@127.0.0.1:${this.port}/postgres`;
   }
 
-  async connect(database: string): Promise<Client> {
-    const client = new Client({ host: '127.0.0.1', port: this.port, user: 'admin', database });
+  async connect(database: string, user = 'admin'): Promise<Client> {
+    const { port } = this;
+    const client = new Client({
+      host: '127.0.0.1',
+      port,
+      user,
+      database,
+      password: SOURCE_PASSWORD,
+    });
     // A cutover terminates sessions. Their queries report the error.
     client.on('error', () => undefined);
     await client.connect();

@@ -46,10 +46,19 @@ select from pg_locks where locktype = 'object' and classid = 'pg_database'::regc
    and mode = 'RowExclusiveLock' and objid in (select oid from pg_database where datname = any ($1))`;
 
 /** Autovacuum workers have no user. */
-const TERMINATE_SQL = `
-select pg_terminate_backend(pid) from pg_stat_activity
+const OTHER_SESSIONS_SQL = `pg_stat_activity
  where datname = any ($1) and usesysid is not null and pid <> all ($2::int[])
    and pid not in (select active_pid from pg_replication_slots where slot_name = any ($3) and active)`;
+
+const TERMINATE_SQL = `select pg_terminate_backend(pid) from ${OTHER_SESSIONS_SQL}`;
+
+/** Applies the privilege check of `pg_terminate_backend`, without sending a signal. */
+const PROTECTED_SESSION_SQL = `
+select pid, usename::text as role, datname::text as database, current_user::text as self
+  from ${OTHER_SESSIONS_SQL} and not current_setting('is_superuser')::bool
+   and (usesysid in (select oid from pg_roles where rolsuper)
+        or not (pg_has_role(usesysid, 'usage') or pg_has_role('pg_signal_backend', 'usage')))
+ limit 1`;
 
 /** Disallows connections, and returns once only `ownPids` and the WAL senders are connected. */
 export async function closeSource(
@@ -60,6 +69,7 @@ export async function closeSource(
   const names = databases.map(({ database }) => database);
   const slots = databases.map(({ name }) => name);
   await assertNoPreparedTransactions(control, names);
+  await assertCanTerminate(control, [names, ownPids, slots]);
   await allowConnections(control, databases, false);
   for (;;) {
     const starting = await control.query(STARTING_SQL, [names]);
@@ -68,6 +78,17 @@ export async function closeSource(
     await sleep(SESSION_POLL_MS);
   }
   await assertNoPreparedTransactions(control, names);
+}
+
+async function assertCanTerminate(control: SqlSession, parameters: unknown[]): Promise<void> {
+  const [session] = await control.query<Record<'pid' | 'role' | 'database' | 'self', string>>(
+    PROTECTED_SESSION_SQL,
+    parameters,
+  );
+  if (session === undefined) return;
+  const { pid, role, database, self } = session;
+  const message = `${self} is not allowed to terminate process ${pid} of role ${role} in database ${database} on the source; end that session, or grant pg_signal_backend to ${self} if ${role} is not a superuser`;
+  throw new OperatingError('refused', 'CutoverRefused', message);
 }
 
 async function assertNoPreparedTransactions(
