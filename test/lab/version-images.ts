@@ -9,6 +9,8 @@ import { repository } from './stage';
 const PROGRAMS = join(repository, '.build/postgresql');
 /** Images with this version also get the Node.js release of the default base image. */
 const NEWEST_VERSION = 18;
+/** This version is unpacked from Debian's packages, and keeps their directory layout. */
+const DEBIAN_VERSION = '15';
 
 /** Returns the name of the image. With `previous`, the image supports a major upgrade. */
 export async function buildVersionImage(
@@ -24,14 +26,18 @@ export async function buildVersionImage(
     'USER root',
     // The programs contain the path at which they were installed, so the image provides it too.
     `RUN rm -r /usr/lib/postgresql && mkdir -p ${repository}/.build && ln -s /usr/lib/postgresql ${PROGRAMS}`,
-    ...versions.map((each) => `COPY ${each} /usr/lib/postgresql/${each}`),
+    ...versions.map((each) =>
+      each === DEBIAN_VERSION
+        ? `COPY ${each}/usr /usr`
+        : `COPY ${each} /usr/lib/postgresql/${each}`,
+    ),
     ...node.map(() => 'COPY node /opt/node\nRUN ln -s /opt/node/bin/node /usr/local/bin/node'),
     `ENV PG_MAJOR=${version} PATH=/usr/lib/postgresql/${version}/bin:/usr/local/bin:/usr/bin:/bin`,
     ...(previous === undefined ? [] : [`ENV PG_PREVIOUS_MAJOR=${previous}`]),
     'USER postgres',
   ].join('\n');
   await step(`building the image ${tag}`, async () => {
-    await run(['bash', join(repository, 'test/conda-programs.sh'), ...versions, ...node]);
+    await run(['bash', join(repository, 'test/version-programs.sh'), ...versions, ...node]);
     const build = ['build', '--quiet', '--tag', tag, '--file', '-', PROGRAMS];
     await docker(daemon, build, { input: dockerfile });
   });

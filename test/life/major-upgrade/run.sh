@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 if [ -z "${PGSWARM_LIFE_HERE:-}" ]; then
-  bash test/conda-programs.sh 17 18
+  bash test/version-programs.sh 17 18
   [ -n "${PGSWARM_DIST:-}" ] || npm run --silent build
   export PGSWARM_LIFE_HERE=1
   exec npm run --silent lab -- run -- bash test/life/major-upgrade/run.sh "$@"
