@@ -139,7 +139,9 @@ describe('a declared major upgrade', () => {
   it('does not begin if a standby has no space for a second copy', () => {
     const full = withReport(rehearsed(WINDOW), 'pg2', { dataVolume: { ...SPACE, freeBytes: 1e9 } });
     expect(decide(full).steps).to.deep.equal([]);
-    expect(decide(full).because).to.include('for a second copy of the data');
+    expect(decide(full).because).to.include(
+      'for a second copy of the data, but its data volume has 954 MB free',
+    );
   });
 
   it('is not abandoned for a backup that is requested during the preparation', () => {

@@ -10,7 +10,7 @@ import { getServerVolumeTag, type ClusterView, type ServerView } from '../situat
 import { findServiceDrifts } from '../swarm/drift';
 import { isPreparingMajorUpgrade, type MajorUpgradeTask, type UpgradeMethod } from './task';
 import { findOffSiteProblem } from '../remote/status';
-import { formatSize } from '../spec/quantities';
+import { formatMegabytes } from '../import/notes';
 
 export interface UpgradeBlocker {
   readonly because: string;
@@ -61,7 +61,7 @@ function findSpaceShortage(
     const freeBytes = report?.dataVolume?.freeBytes;
     if (freeBytes === undefined) return `the free disk space on ${name} is unknown`;
     if (freeBytes >= neededBytes) continue;
-    return `${name} needs ${formatSize(neededBytes)} for a second copy of the data, but its data volume has ${formatSize(freeBytes)} free`;
+    return `${name} needs ${formatMegabytes(neededBytes)} for a second copy of the data, but its data volume has ${formatMegabytes(freeBytes)} free`;
   }
   return null;
 }
