@@ -80,8 +80,8 @@ async function measureUpgrade(life: UpgradeLife): Promise<number> {
 
 async function main(): Promise<void> {
   // The data must be on a disk, because pg_upgrade syncs it.
-  process.env['TMPDIR'] = join(repository, '.build/bench');
-  mkdirSync(process.env['TMPDIR'], { recursive: true });
+  process.env['PGSWARM_LIFE_ROOT'] = join(repository, '.build/bench');
+  mkdirSync(process.env['PGSWARM_LIFE_ROOT'], { recursive: true });
   const place = await Place.open(resolve(repository, 'dist/main.js'));
   const life = new UpgradeLife(place, { primary: 'pg1', servers: ['pg1', 'pg2'], parameters: {} });
   const times = { pgswarm: [] as number[], script: [] as number[] };

@@ -19,7 +19,7 @@ const ABANDONED_AFTER_MS = 6 * 60 * 60_000;
 
 /** The name is random because runs in separate network namespaces may share the file system. */
 export function createRoot(): string {
-  const parent = fitsInMemory() ? MEMORY : tmpdir();
+  const parent = process.env['PGSWARM_LIFE_ROOT'] ?? (fitsInMemory() ? MEMORY : tmpdir());
   for (const name of readdirSync(parent).filter((each) => each.startsWith(PREFIX))) {
     const path = join(parent, name);
     const modifiedMs = statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? Infinity;
