@@ -7,7 +7,9 @@ import { docker, tryDocker, type Docker } from './docker';
 import { step } from './progress';
 import { withContext } from './stage';
 
-const nodeImage = 'pgswarm-lab-node';
+/** A different Debian release for the nodes, which determines their Docker version. */
+const nodeBase = process.env['PGSWARM_NODE_BASE_IMAGE'];
+const nodeImage = `pgswarm-lab-node${nodeBase === undefined ? '' : ':custom'}`;
 const proxySettings = ['http_proxy', 'https_proxy', 'no_proxy'];
 
 /** The default name of the product image. */
@@ -15,7 +17,7 @@ export const productImage = process.env['PGSWARM_IMAGE'] ?? 'pgswarm:dev';
 
 /** Builds the image of the lab's nodes and returns its name. */
 export async function buildNodeImage(daemon: Docker): Promise<string> {
-  const base = await ensureBaseImage(daemon);
+  const base = nodeBase ?? (await ensureBaseImage(daemon));
   await step('building the node image', () =>
     buildImage(daemon, { tag: nodeImage, base, context: join(__dirname, 'node') }),
   );
