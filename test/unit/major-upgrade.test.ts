@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
+import { checkBackupRecent } from '../../src/core/conditions/recovery';
 import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { planReconciliation } from '../../src/core/forecast';
@@ -17,7 +18,7 @@ import {
   requestUpgradeUndo,
   updateMajorUpgrade,
 } from '../../src/core/transitions/major-upgrade';
-import { ARCHIVE, BACKUP, SPACE, withReports, WORKERS } from '../support/healthy';
+import { ARCHIVE, BACKUP, healthy, SPACE, withReports, WORKERS } from '../support/healthy';
 import {
   afterRecord,
   running,
@@ -231,6 +232,17 @@ describe('an upgrade that has not been accepted', () => {
     expect(reportOf(finished, 'pg2').backups).to.have.length(1);
     expect(hasPhysicalBackup(viewOf(finished))).to.equal(false);
     expect(findAcceptanceBlocker(viewOf(finished))).to.include('no backup of PostgreSQL 18');
+  });
+
+  it('does not recommend a backup while its own is in progress', () => {
+    const { record, state } = healthy();
+    const scheduled = withSpec(withReports(upgraded(), { backups: [] }), {
+      backup: record.spec.backup,
+    });
+    const situation = withState(scheduled, { lastBackup: state!.lastBackup });
+    expect(checkBackupRecent(viewOf(situation)).message).to.include('a backup is in progress');
+    const idle = withState(situation, { backup: null });
+    expect(checkBackupRecent(viewOf(idle)).message).to.include('run pgswarm backup orders');
   });
 
   it('is not discarded by `resolve` after a rollback of the state record', () => {

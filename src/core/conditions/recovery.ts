@@ -57,10 +57,13 @@ export const checkBackupRecent: ConditionCheck = (view) => {
     checkRunningServers(view, checkBackupListStaleness) ??
     createUnknownResult(
       'NoBackup',
-      `no server has a usable backup; run pgswarm backup ${view.spec.cluster}`,
+      `no server has a usable backup; ${describeBackupRemedy(view.state)}`,
     )
   );
 };
+
+const describeBackupRemedy = ({ backup, cluster }: ClusterView['state']): string =>
+  backup === null ? `run pgswarm backup ${cluster}` : 'a backup is in progress';
 
 const AWAITING_BACKUP = createInactiveResult(
   'AwaitingFirstRun',
@@ -128,7 +131,7 @@ function withoutBaseBackup({ spec, state }: ClusterView): ConditionCheckResult {
   return hasRun && state.lastBackup !== null
     ? createUnknownResult(
         'NoBackup',
-        `no server has a usable base backup; run pgswarm backup ${spec.cluster}`,
+        `no server has a usable base backup; ${describeBackupRemedy(state)}`,
       )
     : AWAITING_BACKUP;
 }
