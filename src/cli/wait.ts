@@ -7,6 +7,7 @@ import {
   type Condition,
   type ClusterStatus,
 } from '../core/status';
+import { isExpectedDuringImport } from '../core/import/status';
 import { loadCluster, type LoadedCluster } from './cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from './exit';
 import { type CliPorts } from './ports';
@@ -169,13 +170,14 @@ function printReady({ output }: CliPorts, { cluster, primary, servers }: Cluster
 const isAwaitingCutover = ({ reason }: Condition): boolean => reason === 'AwaitingCutover';
 
 /** A cluster that follows an import's source cannot get further without `pgswarm cutover`. */
-const withoutCutoverWait = (status: ClusterStatus): ClusterStatus => ({
-  ...status,
-  // The source may still hold the endpoint's alias.
-  conditions: status.conditions.some(isAwaitingCutover)
-    ? status.conditions.filter((each) => !isAwaitingCutover(each) && each.reason !== 'AliasInUse')
-    : status.conditions,
-});
+function withoutCutoverWait(status: ClusterStatus): ClusterStatus {
+  if (!status.conditions.some(isAwaitingCutover)) return status;
+  return {
+    ...status,
+    phase: status.phase === 'Creating' ? 'Ready' : status.phase,
+    conditions: status.conditions.filter((each) => !isExpectedDuringImport(each)),
+  };
+}
 
 function isReady(status: ClusterStatus, generation: number): boolean {
   return (

@@ -51,7 +51,8 @@ import { findUnsynchronizedSlots, type UnsynchronizedSlot } from './replication/
 import { findDiskFault, type DiskHealth } from './servers/disk-health';
 import { listEndpointStatuses } from './endpoint/health';
 import { type EndpointStatus } from './endpoint/status';
-import { buildImportStatus, type ImportStatus } from './import/status';
+import { buildImportStatus, isExpectedDuringImport, type ImportStatus } from './import/status';
+import { isClosedForImport } from './import/task';
 import { buildMajorUpgradeStatus, type MajorUpgradeStatus } from './major-upgrade/status';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
@@ -328,7 +329,10 @@ function phaseOf(view: ClusterView, conditions: readonly Condition[]): ClusterPh
   if (change !== null) return change.kind === 'failover' ? 'Failover' : 'Switchover';
   if (view.primary?.asPrimary == null || findDiskFault(view.primary) !== null) return 'Unavailable';
   if (paused !== null) return 'Paused';
-  return conditions.every(({ status }) => status === 'True') ? 'Ready' : 'Degraded';
+  const unmet = conditions.filter(({ status }) => status !== 'True');
+  if (unmet.length === 0) return 'Ready';
+  const isImporting = isClosedForImport(view.state) && unmet.every(isExpectedDuringImport);
+  return isImporting ? 'Creating' : 'Degraded';
 }
 
 function synchronousOf({ state, spec }: ClusterView): SyncReplicationStatus | null {

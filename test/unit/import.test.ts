@@ -96,6 +96,15 @@ describe("an import's rules", () => {
     expect(readiness(answer(following, { state: 'failed' }))).to.equal('ImportFailed');
   });
 
+  it('report the cluster as degraded only if the import or a server fails', () => {
+    const phase = (situation: ClusterSnapshot): string =>
+      buildClusterStatus(buildClusterView(situation, situation.state!), decide(situation)).phase;
+    const healthy = answer(following, { state: 'following' });
+    expect(phase(healthy)).to.equal('Creating');
+    expect(phase(answer(following, { state: 'failed' }))).to.equal('Degraded');
+    expect(phase(withState(healthy, { fenced: ['pg2'] }))).to.equal('Degraded');
+  });
+
   it('open the cluster only after the source has been drained', () => {
     expect(assignmentOf(cuttingOver).import).to.deep.equal({
       kind: 'cutover',
@@ -143,7 +152,7 @@ describe("an import's rules", () => {
     const failed = afterRecord(answer(cuttingOver, { state: 'failed', message: 'rows differ' }));
     const situation = answer(failed, { state: 'following' });
     expect(describeClosedImport(buildClusterView(situation, situation.state!)).message).to.equal(
-      'the cluster follows the source, but the cutover failed: rows differ',
+      'the cluster follows the source, but the cutover failed: rows differ. To retry, run: pgswarm cutover orders',
     );
   });
 

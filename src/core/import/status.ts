@@ -40,6 +40,11 @@ export function buildImportStatus(view: ClusterView): { readonly import?: Import
 export const isOpeningAfterImport = ({ state, primary }: ClusterView): boolean =>
   !isClosedForImport(state) && primary?.report?.isClosedToClients === true;
 
+/** Whether a condition is false only because a healthy import has not opened the cluster yet. */
+export const isExpectedDuringImport = ({ reason }: { readonly reason: string }): boolean =>
+  // The source may still hold the endpoint's alias.
+  ['Importing', 'AwaitingCutover', 'AliasInUse'].includes(reason);
+
 /** Explains why a cluster with an import does not accept clients. */
 export function describeClosedImport(view: ClusterView): {
   readonly reason: string;
@@ -60,7 +65,7 @@ export function describeClosedImport(view: ClusterView): {
     const message =
       problem === null
         ? `the cluster follows the source and does not accept clients yet. To switch, run: pgswarm cutover ${cluster}`
-        : `the cluster follows the source, but ${problem}`;
+        : `the cluster follows the source, but ${problem}. To retry, run: pgswarm cutover ${cluster}`;
     return { reason: 'AwaitingCutover', message };
   }
   const isWorking = report?.state === 'working' || report?.state === 'drained';
