@@ -311,7 +311,7 @@ export class LocalState {
       isDetached: this.#values.isDetached,
       isPreparedForSwitchover: this.#values.isPreparedForSwitchover,
       hasSettings: this.#matchesAssignedSettings(this.#values.settingsApplied),
-      hasRoles: this.#matchesAssignedSettings(this.#values.rolesEnsured),
+      hasRoles: this.#hasAssignedRoles(),
       slots: details?.slots ?? null,
       logicalSlots: details?.logicalSlots ?? [],
       synchronizedSlots: this.#values.synchronizedSlots,
@@ -401,6 +401,15 @@ export class LocalState {
     const subnet = this.#values.assignment?.settings.subnet;
     const address = subnet === undefined ? null : this.#options.ownAddress(subnet);
     return address === null ? {} : { address };
+  }
+
+  /** Opening the cluster changes no role, and the clients of a cutover are waiting for it. */
+  #hasAssignedRoles(): boolean {
+    const { rolesEnsured } = this.#values;
+    if (this.#matchesAssignedSettings(rolesEnsured)) return true;
+    if (rolesEnsured?.isClosed !== true) return false;
+    const { isClosed: _, ...opened } = rolesEnsured;
+    return this.#matchesAssignedSettings(opened);
   }
 
   #closure(): Pick<Report, 'isClosedToClients'> {
