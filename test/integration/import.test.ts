@@ -3,7 +3,7 @@ import { chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { computeTableChecksum } from '../../src/adapters/postgres/import/checksums';
+import { chooseRowHash, computeTableChecksum } from '../../src/adapters/postgres/import/checksums';
 import { SessionFactory } from '../../src/adapters/postgres/import/session';
 import { parseSourceAddress } from '../../src/core/import/source-address';
 import { quoteSqlLiteral } from '../../src/core/postgres/declared';
@@ -114,6 +114,9 @@ describe('an import', function () {
     expect(
       await server.sql('select string_agg(rolname, null) from pg_roles where rolsuper'),
     ).to.equal('postgres');
+    expect(
+      await server.sql("select relallvisible = relpages from pg_class where relname = 'orders'"),
+    ).to.equal('t');
     expect(notes.join('\n'))
       .to.match(/imported databases \(o'dd "db"=x, shop\) have \d+ MB/)
       .and.include('after the start of the copy are not imported')
@@ -131,6 +134,37 @@ describe('an import', function () {
     expect(server.instance.log).not.to.include('p@ss').and.not.include('p%40ss');
   });
 
+  it('computes checksums that depend on every value, but not on the order of rows', async () => {
+    const contents = [
+      "('a', ''), ('b', 'c')",
+      "('b', 'c'), ('a', '')",
+      "('a', null), ('b', 'c')",
+      "('a', 'c'), ('b', '')",
+      "('a ', ''), ('b', 'c')",
+    ];
+    await SessionFactory.use(new AbortController().signal, async (sessions) => {
+      const session = await sessions.openSource(parseSourceAddress(source.uri('shop')), 'postgres');
+      await session.query('create temporary table pairs (x text, y text)');
+      for (const hash of ['md5', await chooseRowHash(session, session)] as const) {
+        const sums: string[] = [];
+        for (const rows of contents) {
+          await session.query(`truncate pairs; insert into pairs values ${rows}`);
+          const table = { name: 'pairs', columns: 'x,y' };
+          sums.push((await computeTableChecksum(session, table, hash)).checksum);
+        }
+        expect(
+          sums.map((sum) => sums.indexOf(sum)),
+          hash,
+        ).to.deep.equal([0, 0, 2, 3, 4]);
+      }
+      const otherCpu = {
+        ...session,
+        one: async () => await session.one<never>("select '1' as checksum"),
+      };
+      expect(await chooseRowHash(session, otherCpu)).to.equal('md5');
+    });
+  });
+
   it("compares a table whose index function needs the extension's schema", async () => {
     await source.sql('create database places');
     await source.sql(
@@ -145,7 +179,7 @@ describe('an import', function () {
       const session = await sessions.openSource(parseSourceAddress(source.uri('shop')), 'places');
       const table = { name: 'public.shops', columns: 'at' };
       return [
-        (await computeTableChecksum(session, table)).rows,
+        (await computeTableChecksum(session, table, 'md5')).rows,
         await session.one('show search_path'),
       ];
     });

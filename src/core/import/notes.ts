@@ -1,14 +1,12 @@
 /** Describes what an import copies, and what it changes or leaves out. */
 import { MANAGED_PARAMETER_NAMES } from '../postgres/settings';
+import { formatMegabytes } from '../spec/quantities';
 import { listSome } from './obstacles';
 import { isImportedRole, isScramVerifier } from './role-statements';
 import { type ImportTarget, type InspectedSource, type SourceRole } from './source';
 import { type ImportSpec } from './task';
 
-const MEGABYTE = 1024 ** 2;
-const MAX_WAL_BYTES = 1024 * MEGABYTE;
-
-export const formatMegabytes = (bytes: number): string => `${Math.ceil(bytes / MEGABYTE)} MB`;
+const MAX_WAL_BYTES = 1024 ** 3;
 
 /**
  * Estimates the space needed on the data volume: the data, the WAL, and the compressed dump of one

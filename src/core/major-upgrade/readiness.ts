@@ -10,7 +10,7 @@ import { getServerVolumeTag, type ClusterView, type ServerView } from '../situat
 import { findServiceDrifts } from '../swarm/drift';
 import { isPreparingMajorUpgrade, type MajorUpgradeTask, type UpgradeMethod } from './task';
 import { findOffSiteProblem } from '../remote/status';
-import { formatMegabytes } from '../import/notes';
+import { formatMegabytes } from '../spec/quantities';
 
 export interface UpgradeBlocker {
   readonly because: string;

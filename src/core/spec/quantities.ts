@@ -70,6 +70,9 @@ export function formatDuration(ms: number): string {
 /** Formats a size in the largest unit that divides it exactly, such as `16MB` or `1025B`. */
 export const formatSize = (bytes: number): string => format(bytes, SIZE_UNITS);
 
+/** Rounds a measured size up to whole megabytes, for messages. */
+export const formatMegabytes = (bytes: number): string => `${Math.ceil(bytes / 1024 ** 2)} MB`;
+
 function parse(text: string, quantity: Quantity): ParsedQuantity {
   const problem = (message: string): ParsedQuantity => ({
     kind: 'problem',

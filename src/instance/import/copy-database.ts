@@ -6,12 +6,14 @@ import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import {
   assertSameRows,
+  chooseRowHash,
   computeTableChecksum,
   matchFloatFormat,
   readExtensionFingerprint,
   readFingerprint,
   type ComparedTable,
   type Fingerprint,
+  type RowHash,
   type TableChecksum,
 } from '../../adapters/postgres/import/checksums';
 import { inspectDatabase, refuseImport } from '../../adapters/postgres/import/inspect';
@@ -24,7 +26,7 @@ import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/
 import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
 import { runProgram } from '../../adapters/postgres/programs';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { formatMegabytes } from '../../core/import/notes';
+import { formatMegabytes } from '../../core/spec/quantities';
 import { findReplicationObstacles } from '../../core/import/obstacles';
 import { type InspectedDatabase, type SourceServer } from '../../core/import/source';
 import { renderConninfo } from '../../core/import/source-address';
@@ -101,8 +103,10 @@ async function copy(
 
   const directory = join(context.directory, 'pgswarm-import.dump');
   await dump(context, copied, snapshot.id, directory);
+  const target = await sessions.openTarget(context.target, database.name);
+  const hash = await chooseRowHash(snapshot.session, target);
   const readSource = async (): Promise<ReadonlyMap<string, TableChecksum>> => {
-    const checksums = await computeChecksums(context, copied.tables, async () => {
+    const checksums = await computeChecksums(context, copied.tables, hash, async () => {
       const session = await sessions.openSource(access.address, database.name);
       await importSnapshot(session, snapshot.id);
       return session;
@@ -111,16 +115,16 @@ async function copy(
     snapshot.session.close();
     return checksums;
   };
-  const target = await sessions.openTarget(context.target, database.name);
   const [expected] = await Promise.all([readSource(), restore(context, target, copied, directory)]);
   await removeLargeTree(directory);
 
-  onProgress(`verifying database ${database.name}`);
-  const actual = await computeChecksums(
-    context,
-    copied.tables,
-    async () => await sessions.openTarget(context.target, database.name),
-  );
+  onProgress(`verifying and analyzing database ${database.name}`);
+  const openTarget = async (): Promise<SqlSession> =>
+    await sessions.openTarget(context.target, database.name);
+  const [actual] = await Promise.all([
+    computeChecksums(context, copied.tables, hash, openTarget),
+    freezeAndAnalyze(context, database.name),
+  ]);
   for (const { name } of copied.tables) {
     assertSameRows(`${name} in ${database.name}`, expected.get(name), actual.get(name));
   }
@@ -132,7 +136,6 @@ async function copy(
     { rows: copied.largeObjects, checksum: '' },
     objects,
   );
-  await analyze(context, database.name);
   if (replicationName !== null) {
     await subscribe(target, replicationName, access.conninfo(database.name));
   }
@@ -250,6 +253,7 @@ async function restore(
 async function computeChecksums(
   { jobs, server }: CopyContext,
   tables: readonly ComparedTable[],
+  hash: RowHash,
   open: () => Promise<SqlSession>,
 ): Promise<ReadonlyMap<string, TableChecksum>> {
   const checksums = new Map<string, TableChecksum>();
@@ -258,7 +262,7 @@ async function computeChecksums(
     const session = await open();
     await matchFloatFormat(session, server.versionNumber);
     for (const table of remaining) {
-      checksums.set(table.name, await computeTableChecksum(session, table));
+      checksums.set(table.name, await computeTableChecksum(session, table, hash));
     }
     session.close();
   };
@@ -266,16 +270,20 @@ async function computeChecksums(
   return checksums;
 }
 
-async function analyze(
-  { target, binDirectory, signal, jobs, onProgress }: CopyContext,
+/**
+ * Freezing is cheap on the staging server. Left to autovacuum, it would send an image of every page
+ * through the WAL to all standbys and archives.
+ */
+async function freezeAndAnalyze(
+  { target, binDirectory, signal, jobs }: CopyContext,
   dbname: string,
 ): Promise<void> {
-  onProgress(`analyzing database ${dbname}`);
   const { socketDirectory: host, port } = target;
   const conninfo = renderConninfo({ host, port: String(port), user: 'postgres', dbname });
   await runPostgresClient(
     'vacuumdb',
-    ['--analyze-only', `--jobs=${jobs}`, `--dbname=${conninfo}`],
+    // Parallel index vacuuming would need more shared memory than a container may have.
+    ['--freeze', '--analyze', '--parallel=0', `--jobs=${jobs}`, `--dbname=${conninfo}`],
     {
       binDirectory,
       signal,

@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { awaitWithTimeout } from '../../adapters/timeout';
 import {
+  chooseRowHash,
   listChanges,
   matchFloatFormat,
   readExtensionFingerprint,
@@ -98,10 +99,11 @@ async function verifyDatabase(
   const { versionNumber } = await readServer(source);
   for (const session of [source, reader, target]) await matchFloatFormat(session, versionNumber);
   assertUnchanged(database, await readFingerprint(source));
+  const hash = await chooseRowHash(source, target);
   const tables = await source.query<ComparedTable>(TABLES_SQL);
   for (const [index, table] of tables.entries()) {
     onProgress(`verifying database ${database.database}: table ${index + 1} of ${tables.length}`);
-    await verifyFollowedTable({ ...database, locker, reader }, table);
+    await verifyFollowedTable({ ...database, locker, reader }, table, hash);
   }
   locker.close();
   reader.close();

@@ -8,6 +8,7 @@ import {
   assertSameRows,
   computeTableChecksum,
   type ComparedTable,
+  type RowHash,
 } from '../../adapters/postgres/import/checksums';
 import { waitUntilApplied } from '../../adapters/postgres/import/replication';
 import { type SqlSession } from '../../adapters/postgres/import/session';
@@ -54,6 +55,7 @@ export async function catchUp(
 export async function verifyFollowedTable(
   sessions: ComparisonSessions,
   table: ComparedTable,
+  hash: RowHash,
 ): Promise<void> {
   const { database, reader, target } = sessions;
   for (let attempt = 1; ; attempt += 1) {
@@ -67,8 +69,8 @@ export async function verifyFollowedTable(
     await sleep(RETRY_MS);
   }
   const [expected, actual] = await Promise.all([
-    computeTableChecksum(reader, table),
-    computeTableChecksum(target, table),
+    computeTableChecksum(reader, table, hash),
+    computeTableChecksum(target, table, hash),
   ]);
   await Promise.all([reader.query('commit'), target.query('commit')]);
   assertSameRows(`${table.name} in ${database}`, expected, actual);

@@ -30,13 +30,36 @@ const WIDEN_SEARCH_PATH_SQL = `
 select set_config('search_path', concat_ws(',', 'pg_catalog', 'public', string_agg(quote_ident(nspname), ',' order by nspname)), false)
   from pg_namespace where oid in (select extnamespace from pg_extension)`;
 
+const ROW_HASHES = {
+  md5: buildChecksumSql,
+  native: (text: string) => `coalesce(sum(hashtextextended(${text} collate "C", 0)), 0)::text`,
+};
+
+export type RowHash = keyof typeof ROW_HASHES;
+
+const HAS_NATIVE_HASH_SQL = "select where to_regproc('hashtextextended') is not null";
+const NATIVE_HASH_SAMPLE_SQL = `
+select ${ROW_HASHES.native('repeat(n::text, n)')} as checksum from generate_series(1, 30) n`;
+
+/**
+ * PostgreSQL's own 64-bit hash is much cheaper than MD5. However, PostgreSQL 10 lacks it, and its
+ * result depends on the CPU's byte order, so both servers must first agree on a sample.
+ */
+export async function chooseRowHash(source: SqlSession, target: SqlSession): Promise<RowHash> {
+  if ((await source.query(HAS_NATIVE_HASH_SQL)).length === 0) return 'md5';
+  const sample = async (session: SqlSession): Promise<string> =>
+    (await session.one<{ checksum: string }>(NATIVE_HASH_SAMPLE_SQL)).checksum;
+  return (await sample(source)) === (await sample(target)) ? 'native' : 'md5';
+}
+
 export async function computeTableChecksum(
   session: SqlSession,
   { name, columns }: ComparedTable,
+  hash: RowHash,
 ): Promise<TableChecksum> {
   await session.query(WIDEN_SEARCH_PATH_SQL);
   const checksum = await session.one<TableChecksum>(
-    `select count(*) as rows, ${buildChecksumSql(`row(${columns})::text`)} as checksum from only ${name}`,
+    `select count(*) as rows, ${ROW_HASHES[hash](`row(${columns})::text`)} as checksum from only ${name}`,
   );
   await session.query('set search_path = pg_catalog');
   return checksum;
@@ -64,7 +87,8 @@ export const readFingerprint = async (session: SqlSession): Promise<Fingerprint>
 export async function readExtensionFingerprint(session: SqlSession): Promise<Fingerprint> {
   const entries: (readonly [string, string])[] = [];
   for (const table of await session.query<ComparedTable>(EXTENSION_TABLES_SQL)) {
-    const { checksum } = await computeTableChecksum(session, table);
+    // Fingerprints are stored, so they always use the same hash.
+    const { checksum } = await computeTableChecksum(session, table, 'md5');
     entries.push([`the rows of ${table.name}`, checksum]);
   }
   return Object.fromEntries(entries);
