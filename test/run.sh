@@ -2,9 +2,17 @@
 # `npm test` runs every suite, including those on a real Swarm, and requires only Node.js and root.
 # Long test variants are divided into groups, called turns, and the commit hash selects one turn.
 # `npm run test:all` runs all turns. The last line of output is `N passed, N failed`.
+# `npm test -- PART...` runs only some of the parts that are listed below.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . test/bootstrap.sh
+
+PARTS='check page simulation integration versions life swarm'
+selected=${*:-$PARTS}
+for part in $selected; do
+  [[ " $PARTS " = *" $part "* ]] || { echo "Unknown part \"$part\". Choose from: $PARTS" >&2 && exit 2; }
+done
+skips() { [[ " $selected " != *" $1 "* ]]; }
 
 TURNS=5
 commit=$(git rev-parse --short=7 HEAD 2> /dev/null || echo 0)
@@ -50,11 +58,12 @@ if [ ! -e dist/main.js ] || [ -n "$(find src tsconfig*.json -newer dist/main.js 
   npm run --silent build
 fi
 # Each lab is a three-node Swarm. The first lab downloads its images while the fast tests run.
-labs=(test test2)
+labs=(test)
+skips swarm || labs+=(test2)
 npm run --silent lab -- up --name "${labs[0]}" > .build/logs/labs 2>&1 &
 building=$!
 
-bash test/check.sh || status=1
+skips check || bash test/check.sh || status=1
 took 'checks and fast tests'
 
 suite() { # NAME SPEC...
@@ -65,25 +74,28 @@ export -f suite
 
 # Two web UI tests have time limits, which they can miss while an image is being built.
 wait $building || { cat .build/logs/labs && exit 1; }
-suite page 'test/page/*.test.ts' || status=1
+skips page || suite page 'test/page/*.test.ts' || status=1
 took 'startup of the first lab and web UI tests'
 
 # The simulation is CPU-bound, so run it at the lowest priority. A nice value applies only within a
 # session, so the priority of the autogroup must be lowered too (see sched(7)).
 seeds=100
 export PGSWARM_SIM_FROM=$(((${PGSWARM_TURN/all/1} - 1) * seeds + 1))
-PGSWARM_SIM_SEEDS=$seeds TS_NODE_PROJECT=test/sim/tsconfig.json setsid bash -c '
-  renice -n 19 $$ > /dev/null
-  echo 19 2> /dev/null > /proc/self/autogroup
-  suite simulation "test/sim/*.test.ts"' > .build/logs/simulation 2>&1 &
-simulation=$!
-trap 'kill -- -$simulation 2> /dev/null || true' EXIT
+simulation=
+if ! skips simulation; then
+  PGSWARM_SIM_SEEDS=$seeds TS_NODE_PROJECT=test/sim/tsconfig.json setsid bash -c '
+    renice -n 19 $$ > /dev/null
+    echo 19 2> /dev/null > /proc/self/autogroup
+    suite simulation "test/sim/*.test.ts"' > .build/logs/simulation 2>&1 &
+  simulation=$!
+  trap 'kill -- -$simulation 2> /dev/null || true' EXIT
+fi
 
 # The adapter tests use the first lab's Swarm.
 (
   eval "$(npm run --silent lab -- env --name test)"
-  PGSWARM_SUITE=integration bash test/integration.sh || status=1
-  [ "$PGSWARM_TURN" != all ] || bash test/other-versions.sh || status=1
+  skips integration || PGSWARM_SUITE=integration bash test/integration.sh || status=1
+  skips versions || [ "$PGSWARM_TURN" != all ] || bash test/other-versions.sh || status=1
   exit "$status"
 ) || status=1
 took 'real PostgreSQL'
@@ -91,7 +103,7 @@ took 'real PostgreSQL'
 for lab in "${labs[@]:1}"; do npm run --silent lab -- up --name "$lab" --image existing; done >> .build/logs/labs 2>&1 &
 building=$!
 # The worker ID determines the port range, so use an ID that no earlier suite has used.
-MOCHA_WORKER_ID=7 PGSWARM_DIST=dist suite life 'test/life/*.test.ts' || status=1
+skips life || MOCHA_WORKER_ID=7 PGSWARM_DIST=dist suite life 'test/life/*.test.ts' || status=1
 wait $building || { cat .build/logs/labs && exit 1; }
 took 'lifecycle tests and startup of the other labs'
 
@@ -100,7 +112,7 @@ end_to_end() { # LAB FILE [again]
 }
 export -f end_to_end
 # Run the longest files first, each in the next available lab.
-{
+skips swarm || {
   ls test/e2e/{documented-,tutorial}*.test.ts
   ls -S test/e2e/*.test.ts | grep -vE '/(documented-|tutorial)'
 } |
@@ -109,8 +121,10 @@ export -f end_to_end
     end_to_end "${labs[$SLOT]}" "$0" > "$log" 2>&1 || echo "$0" >> .build/logs/failed
     cat "$log"'
 took 'real Swarms'
-wait $simulation || status=1
-cat .build/logs/simulation
+if [ -n "$simulation" ]; then
+  wait $simulation || status=1
+  cat .build/logs/simulation
+fi
 took 'the rest of the simulation'
 
 # Concurrent Swarms compete for CPU time, which can make a cluster unavailable. Retry each failed
