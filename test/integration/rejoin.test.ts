@@ -247,15 +247,7 @@ describe('a rejoining server', function () {
     await stop('pg3');
     await crash(old);
     await promote(next, [old, 'pg3']);
-    // Supply the history file as an archive would, so that PostgreSQL detects the divergence at
-    // startup.
-    const history =
-      (await servers[next].sql('select pg_walfile_name(pg_current_wal_lsn())')).slice(0, 8) +
-      '.history';
-    servers.pg3.place(
-      `pgdata/pg_wal/${history}`,
-      readFileSync(join(dataOf(next), 'pg_wal', history), 'utf8'),
-    );
+    await supplyHistory('pg3');
     assignStandby('pg3');
     await until('pg3', ({ busy }) => /^rewinding/.test(busy ?? ''));
     await comesBack(old, 'rewind, crashed');
@@ -264,6 +256,44 @@ describe('a rejoining server', function () {
     expectLoss('pg3', divergenceOf('pg3'), 4);
     await sameRows('pg3');
   });
+
+  for (const primaryIs of ['behind', 'ahead']) {
+    it(`rejoins if it replays past the fork at startup, with the primary ${primaryIs}`, async () => {
+      const [old, next] = [primary, other(primary)];
+      const controlFile = join(dataOf('pg3'), 'global/pg_control');
+      const control = readFileSync(controlFile);
+      await write(old, 1);
+      await untilReplayed(next, old);
+      await cutOff(next);
+      await write(old, 3);
+      await servers[old].sql('select pg_switch_wal()');
+      await write(old, 1);
+      await untilReplayed('pg3', old);
+      await crash('pg3');
+      // The control file can lag behind the replay position.
+      writeFileSync(controlFile, control);
+      await crash(old);
+      await promote(next, [old, 'pg3']);
+      for (let count = 0; count < (primaryIs === 'ahead' ? 2 : 0); count += 1) {
+        await write(next, 1);
+        await servers[next].sql('select pg_switch_wal()');
+      }
+      const timeline = await supplyHistory('pg3');
+      const timelines: number[] = [];
+      assignStandby('pg3');
+      await until('pg3', ({ busy, postgres }) => {
+        if (postgres.state === 'standby') timelines.push(postgres.timeline);
+        return /^rewinding/.test(busy ?? '') || timelines.includes(timeline);
+      });
+      expect(timelines).not.to.include(timeline);
+      await comesBack(old, null);
+      await streams('pg3');
+      // If the records of both timelines line up, PostgreSQL crashes, and the server is recloned.
+      if (primaryIs === 'behind') expect(actionsOf('pg3')).not.to.include('reclone');
+      expectLoss('pg3', divergenceOf('pg3'), 4);
+      await sameRows('pg3');
+    });
+  }
 
   itInTurn(
     5,
@@ -489,6 +519,14 @@ describe('a rejoining server', function () {
     await until('pg3', ({ volume }) => volume.kind === 'tagged');
     assignStandby('pg3');
     await streams('pg3');
+  }
+
+  /** Supplies the primary's history file as an archive would, and returns its timeline. */
+  async function supplyHistory(name: Name): Promise<number> {
+    const segment = await servers[primary].sql('select pg_walfile_name(pg_current_wal_lsn())');
+    const file = `pg_wal/${segment.slice(0, 8)}.history`;
+    servers[name].place(`pgdata/${file}`, readFileSync(join(dataOf(primary), file), 'utf8'));
+    return Number.parseInt(segment.slice(0, 8), 16);
   }
 
   function primaryTask(standbys: readonly Name[]): AssignedTask {

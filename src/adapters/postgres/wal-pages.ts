@@ -118,7 +118,10 @@ async function listSegments({ path, segmentBytes }: WalDirectory): Promise<reado
 }
 
 /** Returns a timeline's start LSN, or null for timeline 1 or if its history file is missing. */
-async function readTimelineStart({ path }: WalDirectory, timeline: number): Promise<Lsn | null> {
+export async function readTimelineStart(
+  { path }: Pick<WalDirectory, 'path'>,
+  timeline: number,
+): Promise<Lsn | null> {
   const text = await readTextFileIfExists(join(path, timelineHistoryFileName(timeline)));
   return text === null ? null : (parseTimelineHistory(text).at(-1)?.endLsn ?? null);
 }

@@ -209,10 +209,9 @@ export class LocalPostgres {
    * reason is unknown.
    */
   get streamProblem(): ServerProblem | null {
-    const detail = this.#streamFailures.findPersistentError(
-      performance.now(),
-      this.#observer.isStreaming,
-    );
+    const detail =
+      this.#observer.divergence ??
+      this.#streamFailures.findPersistentError(performance.now(), this.#observer.isStreaming);
     if (detail === null) return null;
     const { code, message } = explainPostgresFailure(
       new OperatingError('transient', 'ProgramFailed', detail),

@@ -1,4 +1,5 @@
 /** Polls the running server over a single connection. */
+import { join } from 'node:path';
 import {
   LocalConnection,
   type LocalPostgresAddress,
@@ -11,10 +12,12 @@ import {
   type RunningServerReport,
 } from '../../adapters/postgres/observe';
 import { queryReplayTimeline } from '../../adapters/postgres/standby-timeline';
+import { readTimelineStart } from '../../adapters/postgres/wal-pages';
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
 import { maxLsn, type Lsn } from '../../core/postgres/lsn';
 import { type PrimaryReport, type StandbyReport } from '../../core/protocol';
+import { MissedSwitchDetector } from './missed-switch';
 import { ReplayTimelineTracker } from './replay-timeline';
 import { wakePostmaster, logStandbySnapshot, SlotSyncTrigger } from './slot-sync';
 
@@ -65,6 +68,7 @@ export class PostgresObserver {
   readonly #provision: () => InitialDatabaseInfo | null;
   readonly #slotCopies: SlotSyncTrigger;
   readonly #replayTimeline: ReplayTimelineTracker;
+  readonly #missedSwitch: MissedSwitchDetector;
   /** Samples are numbered, so that a slow poll cannot overwrite the result of a later one. */
   #samples = 0;
   #publishedSample = 0;
@@ -105,6 +109,11 @@ export class PostgresObserver {
       async () => await queryReplayTimeline(options.address),
       options.log,
     );
+    const wal = { path: join(options.directory, 'pg_wal') };
+    this.#missedSwitch = new MissedSwitchDetector({
+      readStart: async (timeline) => await readTimelineStart(wal, timeline),
+      findReplayTimeline: async (lsn) => await this.#replayTimeline.findAt(lsn),
+    });
     this.#directory = options.directory;
     this.#log = options.log;
     this.#onChange = options.onChange;
@@ -129,6 +138,11 @@ export class PostgresObserver {
     return performance.now() - sinceMs < SILENT_MS ? null : message;
   }
 
+  /** Describes a divergence from the upstream that PostgreSQL itself does not report. */
+  get divergence(): string | null {
+    return this.#running?.state === 'standby' ? this.#missedSwitch.problem : null;
+  }
+
   get isStreaming(): boolean {
     return this.#running?.state === 'standby' && this.#running.receiver?.status === 'streaming';
   }
@@ -147,6 +161,7 @@ export class PostgresObserver {
     this.#detailsDueAtMs = 0;
     this.#timeline = 0;
     this.#replayTimeline.reset();
+    this.#missedSwitch.reset();
     this.#receivedLsn = null;
     this.#upstreamLsn = null;
     await this.observe();
@@ -167,9 +182,10 @@ export class PostgresObserver {
     try {
       const details =
         performance.now() >= this.#detailsDueAtMs ? await this.#observeDetails() : null;
-      const running = await observeServer(this.connection, this.#details?.pendingRestart ?? []);
-      if (details !== null) this.#slotCopies.triggerSync(running, details);
-      if (!(await this.#trackTimeline(running))) return;
+      const sample = await observeServer(this.connection, this.#details?.pendingRestart ?? []);
+      if (details !== null) this.#slotCopies.triggerSync(sample, details);
+      const running = await this.#trackTimeline(sample);
+      if (running === null) return;
       const { freeBytes, connections, version } = this.#details ?? {};
       const observed = {
         ...running,
@@ -201,22 +217,27 @@ export class PostgresObserver {
   }
 
   /**
-   * Updates the server's current timeline. Returns false if the sample became outdated in the
-   * meantime.
+   * Updates the server's current timeline. Returns the corrected sample, or null if it became
+   * outdated in the meantime.
    */
-  async #trackTimeline(running: RunningServerReport): Promise<boolean> {
+  async #trackTimeline(sampled: RunningServerReport): Promise<RunningServerReport | null> {
     this.#samples += 1;
     const sample = this.#samples;
+    const running =
+      sampled.state === 'standby'
+        ? await this.#missedSwitch.correct(sampled, performance.now())
+        : sampled;
     const timeline = await this.#replayTimeline.resolve(running);
-    if (sample <= this.#publishedSample) return false;
+    if (sample <= this.#publishedSample) return null;
     this.#publishedSample = sample;
+    if (this.divergence !== null) this.#timeline = timeline;
     if (timeline > this.#timeline) {
       this.#timeline = timeline;
       // Discard the previous upstream LSN. The old primary may have written WAL beyond the timeline
       // fork, and that WAL must not count as replication lag.
       if (running.state === 'standby' && running.upstreamLsn !== null) this.#upstreamLsn = null;
     }
-    return true;
+    return running;
   }
 
   async #observeDetails(): Promise<ServerDetails> {

@@ -30,13 +30,17 @@ export class ReplayTimelineTracker {
    */
   async resolve(running: RunningServerReport): Promise<number> {
     if (running.state !== 'standby' || running.receiver !== null) return running.timeline;
-    const { replayedLsn } = running;
+    return Math.max(running.timeline, (await this.findAt(running.replayedLsn)) ?? 0);
+  }
+
+  /** Returns the timeline that is being replayed, or null if the query fails. */
+  async findAt(replayedLsn: Lsn): Promise<number | null> {
     try {
       if (this.#known?.replayedLsn !== replayedLsn) {
         this.#known = { replayedLsn, timeline: await this.#query() };
       }
       this.#lastError = null;
-      return Math.max(running.timeline, this.#known.timeline);
+      return this.#known.timeline;
     } catch (cause) {
       const error = errorMessage(cause);
       if (error !== this.#lastError) {
@@ -46,7 +50,7 @@ export class ReplayTimelineTracker {
         );
       }
       this.#lastError = error;
-      return running.timeline;
+      return null;
     }
   }
 }
