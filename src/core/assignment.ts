@@ -13,7 +13,7 @@ import { buildDumpLoadInstruction, type DumpLoadInstruction } from './backup/loa
 import { cascadingStandbys, cascadingStandbyLsns, chooseUpstream } from './replication/cascade';
 import { hasDelayedReplay, usesLogShipping } from './replication/delayed';
 import { type Lsn } from './postgres/lsn';
-import { endpointAlias, isEndpointService, POSTGRES_PORT, slotName } from './names';
+import { endpointAlias, isEndpointService, POSTGRES_PORT, serverHostName, slotName } from './names';
 import {
   HEARTBEAT_INTERVAL_MS,
   MIN_PROTOCOL_FOR_CASCADING,
@@ -604,11 +604,13 @@ function primaryAsUpstream(view: ClusterView, server: ServerSpec): Upstream {
  * Returns the connection details for a server. Uses its last reported address, even if the report
  * is stale.
  */
-function serverLocation({ situation }: ClusterView, server: string): ServerLocation {
+function serverLocation({ situation, state }: ClusterView, server: string): ServerLocation {
   const { address, isEncrypted } = situation.observation.reports[server]?.report ?? {};
   return {
     server,
-    host: server,
+    // The servers also share an import's network, on which pg_hba.conf rejects replication. Other
+    // clusters may have older instance managers, which expect the unqualified name.
+    host: state.import?.network === undefined ? server : serverHostName(state.cluster, server),
     ...(address === undefined ? {} : { address }),
     ...(isEncrypted === undefined ? {} : { isEncrypted }),
     port: POSTGRES_PORT,

@@ -51,6 +51,14 @@ export const specRecordName = (cluster: string): string => `pgswarm.${cluster}.s
 export const stateRecordName = (cluster: string): string => `pgswarm.${cluster}.state`;
 
 export const networkName = (cluster: string): string => `pgswarm-${cluster}`;
+/**
+ * Returns a server's DNS name on the cluster's own network. Docker resolves an unqualified name on
+ * the first network that has it, where it may belong to an application or to a different cluster.
+ */
+export const serverHostName = (cluster: string, server: string): string =>
+  `${server}.${networkName(cluster)}`;
+/** The inverse of `serverHostName`. Any other host is returned unchanged. */
+export const serverOfHostName = (host: string): string => host.replace(/\.pgswarm-[^.]+$/, '');
 export const serviceName = (cluster: string, server: string): string =>
   `pgswarm-${cluster}-${server}`;
 /**

@@ -13,8 +13,10 @@ import { type ServerRoutingReport } from '../core/endpoint/route';
 import { errorMessage, OperatingError } from '../core/errors';
 import { ignoreAbortError } from '../adapters/abort';
 import { type EndpointAnnouncement, type EndpointNeighbors } from '../core/endpoint/status';
+import { serverHostName } from '../core/names';
 
 export interface RouteWatcherOptions {
+  readonly cluster: string;
   readonly server: string;
   readonly exchange: SignedHttpClient;
   readonly peerPort: number;
@@ -123,10 +125,10 @@ export class RouteWatcher {
   }
 
   async #poll(): Promise<EndpointRouteResponse> {
-    const { server, exchange, peerPort, endpoint, isDrained } = this.#options;
+    const { cluster, server, exchange, peerPort, endpoint, isDrained } = this.#options;
     this.#pendingRequest = new AbortController();
     const { signal } = this.#pendingRequest;
-    this.#address ??= (await queryDns(server, DNS_TIMEOUT_MS))[0] ?? null;
+    this.#address ??= (await queryDns(serverHostName(cluster, server), DNS_TIMEOUT_MS))[0] ?? null;
     if (this.#address === null) {
       throw new OperatingError(
         'transient',

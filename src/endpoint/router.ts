@@ -80,9 +80,10 @@ export class Router {
       this.#watchers.delete(server);
       this.#reports.delete(server);
     }
-    const { peerPort } = this.#environment;
+    const { cluster, peerPort } = this.#environment;
     for (const server of servers.filter((each) => !this.#watchers.has(each))) {
       const watcher = new RouteWatcher({
+        cluster,
         server,
         exchange: this.#exchange,
         peerPort,

@@ -8,7 +8,7 @@
 import { Readable } from 'node:stream';
 import { expandHistories, type CompactHistories } from '../../core/archive/compact-histories';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { PEER_PORT } from '../../core/names';
+import { PEER_PORT, serverHostName } from '../../core/names';
 import {
   type ArchivedWalInventory,
   type LeaseExtensionResponse,
@@ -106,10 +106,10 @@ export class PeerClient {
   readonly #preparedAtMs = new Map<string, number>();
   readonly #resolved = new Map<string, { addresses: readonly string[]; untilMs: number }>();
 
-  constructor({ cluster, key, port = PEER_PORT, resolve = resolvePeer }: PeerClientOptions) {
+  constructor({ cluster, key, port = PEER_PORT, resolve }: PeerClientOptions) {
     this.#exchange = new SignedHttpClient(cluster, key);
     this.#port = port;
-    this.#resolve = resolve;
+    this.#resolve = resolve ?? ((peer) => queryDns(serverHostName(cluster, peer), PEER_TIMEOUT_MS));
   }
 
   /**
@@ -372,8 +372,6 @@ const unknownPeerError = (peer: string): OperatingError =>
 
 const storedName = (body: string): string =>
   (JSON.parse(body) as { readonly stored: string }).stored;
-
-const resolvePeer: HostResolver = (peer) => queryDns(peer, PEER_TIMEOUT_MS);
 
 /** Returns the result of `work`, or rejects with the signal's reason if it aborts first. */
 function unlessAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {

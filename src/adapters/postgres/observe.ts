@@ -6,6 +6,7 @@ import {
   type StandbyReport,
   type StreamingStandby,
 } from '../../core/protocol';
+import { serverOfHostName } from '../../core/names';
 import { type LogicalSlotReport } from '../../core/postgres/logical-slots';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type LocalConnection } from './local-connection';
@@ -107,7 +108,9 @@ export async function observeServer(
     upstreamLsn: row.upstream_lsn,
     ...describeReplayBlocker(row),
     receiver:
-      row.receiver === null ? null : { status: row.receiver.status, host: row.receiver.host ?? '' },
+      row.receiver === null
+        ? null
+        : { status: row.receiver.status, host: serverOfHostName(row.receiver.host ?? '') },
     ...(row.standbys.length === 0 ? {} : { standbys: row.standbys.map(asAsyncStandby) }),
   };
 }

@@ -13,7 +13,7 @@ import {
   findInsufficientStandbyLimits,
   type HotStandbyLimits,
 } from './limits';
-import { REPLICATION_ROLE } from '../names';
+import { REPLICATION_ROLE, serverOfHostName } from '../names';
 import { buildSessionOptions } from './session';
 import { type ArchiveSpec, type DelayedStandbySpec } from '../spec/spec';
 import { renderSynchronousStandbyNames } from '../replication/sync';
@@ -398,7 +398,14 @@ export function parseUpstreamConfig(text: string, systemIdentifier: string): Ups
     ...(address === undefined ? {} : { address }),
     ...(valueOf('sslmode') === 'require' ? { isEncrypted: true as const } : {}),
   };
-  return { server: host, host, ...at, port: Number(port), slot, systemIdentifier };
+  return {
+    server: serverOfHostName(host),
+    host,
+    ...at,
+    port: Number(port),
+    slot,
+    systemIdentifier,
+  };
 }
 
 /**

@@ -16,7 +16,7 @@ const ports = Object.fromEntries(
 );
 
 Resolver.prototype.resolve4 = (async (name: string) => {
-  const index = Object.keys(peers).indexOf(name);
+  const index = Object.keys(peers).indexOf(name.split('.')[0]!);
   return await Promise.resolve(index < 0 ? [] : [addressOf(index)]);
 }) as Resolver['resolve4'];
 

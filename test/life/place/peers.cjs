@@ -12,7 +12,9 @@ const { createConnection, Server } = require('node:net');
 const { PGSWARM_LIFE_PEERS, PGSWARM_LIFE_ADDRESS, PGSWARM_PEER_PORT } = process.env;
 const ports = Object.values(JSON.parse(PGSWARM_LIFE_PEERS ?? '{}'));
 
-Resolver.prototype.resolve4 = async (name) => [await readFile(`/run/addresses/${name}`, 'utf8')];
+Resolver.prototype.resolve4 = async (name) => [
+  await readFile(`/run/addresses/${name.split('.')[0]}`, 'utf8'),
+];
 
 const { listen } = Server.prototype;
 Server.prototype.listen = function (port, ...rest) {
