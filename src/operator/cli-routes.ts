@@ -11,7 +11,7 @@ import { loginName } from '../core/postgres/logins';
 import { type Keyring } from './keyring';
 import { type Operator } from './operator';
 import { type WebUiAccess } from './page';
-import { requestSuperuserLogin } from './superuser-access';
+import { requestSuperuserLogin, SuperuserLoginIds } from './superuser-access';
 
 /** Login details for a database role. `owner` is the login name. */
 export interface DatabaseCredentials {
@@ -139,6 +139,8 @@ function roleCredentials(
   };
 }
 
+const superuserLoginIds = new SuperuserLoginIds();
+
 /** Asks the primary to create a temporary superuser login, which expires after a few minutes. */
 async function superuserCredentials(
   operator: Operator,
@@ -149,7 +151,8 @@ async function superuserCredentials(
   const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
   const primary = operator.getStatus(cluster).status?.primary ?? null;
   if (spec === null || secrets === null || primary === null) throw notCreatedYet(cluster);
-  const login = await requestSuperuserLogin({ cluster, primary, control: secrets.control, by });
+  const id = superuserLoginIds.next(cluster, performance.now());
+  const login = await requestSuperuserLogin({ cluster, primary, control: secrets.control, by, id });
   const { database } = spec.value.spec.postgres;
   return { owner: login.role, database, password: login.password, isChanged: false };
 }

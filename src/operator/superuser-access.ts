@@ -14,19 +14,38 @@ export interface SuperuserLoginRequest {
   readonly primary: string;
   readonly control: string;
   readonly by: string;
+  readonly id: string;
 }
 
 const TIMEOUT_MS = 4_000;
+const PASSWORD_LIFETIME_MS = 10 * 60_000;
+
+/**
+ * Chooses the IDs from which passwords are derived. All logins share one role, so a new password
+ * would lock out a concurrent command. An ID is therefore kept until its password has expired.
+ */
+export class SuperuserLoginIds {
+  readonly #current = new Map<string, { readonly id: string; readonly untilMs: number }>();
+
+  next(cluster: string, nowMs: number): string {
+    for (const [name, { untilMs }] of this.#current) {
+      if (untilMs <= nowMs) this.#current.delete(name);
+    }
+    const id = this.#current.get(cluster)?.id ?? randomUUID();
+    this.#current.set(cluster, { id, untilMs: nowMs + PASSWORD_LIFETIME_MS });
+    return id;
+  }
+}
 
 export async function requestSuperuserLogin({
   cluster,
   primary,
   control,
   by,
+  id,
 }: SuperuserLoginRequest): Promise<{ readonly role: string; readonly password: string }> {
   const key = decodeControlKey({ control });
   const exchange = new SignedHttpClient(cluster, key);
-  const id = randomUUID();
   const attempted = `could not request temporary superuser access from server ${primary}`;
   try {
     const at = { host: serviceName(cluster, primary), port: PEER_PORT };

@@ -124,6 +124,14 @@ describeInTurn(3, 'an import on a real Swarm', function () {
     await deployment.mustPgswarm('drill', CLUSTER);
   });
 
+  it('admits several superuser sessions at once', async () => {
+    const query = async (n: string): Promise<string> =>
+      (
+        await deployment.mustPgswarm('psql', CLUSTER, '--superuser', '--', '-Atc', `select ${n}`)
+      ).trim();
+    expect(await Promise.all(['1', '2', '3'].map(query))).to.deep.equal(['1', '2', '3']);
+  });
+
   it('stops nothing for an image that the nodes lack', async () => {
     const containers = async (): Promise<unknown> =>
       await deployment.docker([

@@ -16,7 +16,7 @@ import { type ServerSecrets } from '../cluster-keys';
 const TIMEOUT_MS = 5_000;
 
 export interface SuperuserLoginRequest {
-  /** The request ID. It must be unique, because the password is derived from it. */
+  /** The password is derived from this ID. Repeating an ID extends its password's validity. */
   readonly id: string;
   /** The requesting user, for the log. */
   readonly by: string;
@@ -30,6 +30,7 @@ export interface SuperuserAccessOptions {
 
 export class SuperuserAccess {
   readonly #options: SuperuserAccessOptions;
+  #previous: Promise<unknown> = Promise.resolve();
   /** Updates pg_hba.conf to allow the login. */
   #updateHba: () => Promise<void> = async () => {
     await Promise.resolve();
@@ -43,7 +44,14 @@ export class SuperuserAccess {
     this.#updateHba = updateHba;
   }
 
-  async open({ id, by }: SuperuserLoginRequest): Promise<void> {
+  /** Handles one request at a time, because they change the same role and the same file. */
+  async open(request: SuperuserLoginRequest): Promise<void> {
+    const granted = this.#previous.then(async () => await this.#grant(request));
+    this.#previous = Promise.allSettled([granted]);
+    await granted;
+  }
+
+  async #grant({ id, by }: SuperuserLoginRequest): Promise<void> {
     const { address, secrets, log } = this.#options;
     const connection = new LocalConnection(address);
     const query = async (text: string): Promise<readonly object[]> =>
