@@ -28,6 +28,7 @@ create type mood as enum ('good');
 create domain positive as int check (value > 0);
 create type pair as (a int, b int);
 create view recent as select * from orders;
+create view grouped as select id, note from orders group by id;
 select lo_from_bytea(4242, 'large');
 grant select on orders to reader`;
 const CONTENTS = `select count(*), md5(string_agg(note, '' order by id)), md5(replace(trap(), chr(13), '')),
@@ -148,6 +149,8 @@ describe('loading a file', function () {
         directory: 'directory',
       },
       create: dump('pg_dump --create --clean shop'),
+      clean: dump('pg_dump --clean shop'),
+      cleanSchema: dump('pg_dump --clean --schema=public --blobs --quote-all-identifiers shop'),
     };
     for (const [name, file] of Object.entries(files)) {
       const session = await target.connect('app');

@@ -5,6 +5,7 @@
 import { SqlScanner, type ScriptPart } from '../../core/dump-file/sql-scanner';
 import {
   adaptRoleStatement,
+  classifyLeadingStatement,
   classifyStatement,
   parseConnectCommand,
   type DumpStatement,
@@ -54,6 +55,7 @@ export class ScriptLoader {
   /** The number of dumps that have begun and not yet ended. */
   #openDumps = 0;
   #hasStatement = false;
+  #hasContents = false;
   #hasReachedEnd = false;
 
   constructor(options: ScriptOptions) {
@@ -135,7 +137,7 @@ export class ScriptLoader {
     if (kind === 'raw') return text;
     if (kind === 'statement') {
       this.#hasStatement = true;
-      return this.#translateStatement(text);
+      return this.#isLeadingCleanup(text) ? '' : this.#translateStatement(text);
     }
     if (kind === 'comment') {
       const boundary = DUMP_BOUNDARY.exec(text);
@@ -150,6 +152,13 @@ export class ScriptLoader {
     throw createInputError(
       `it uses the psql command ${decode(text.split(' ', 1).join())}, which is not supported`,
     );
+  }
+
+  #isLeadingCleanup(text: string): boolean {
+    if (this.#hasContents) return false;
+    const kind = this.#openDumps > 0 ? classifyLeadingStatement(text) : 'contents';
+    this.#hasContents = kind === 'contents';
+    return kind === 'cleanup';
   }
 
   #translateStatement(text: string): string {

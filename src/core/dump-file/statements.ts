@@ -68,6 +68,23 @@ export function classifyStatement(text: string): DumpStatement {
   return { kind: OWNERSHIP.test(text) ? 'ownership' : 'other' };
 }
 
+const SESSION_SETUP = pattern(String.raw`(set\s|select pg_catalog\.set_config\()`);
+/** A new database has this schema, and a dump that drops it also creates it. */
+const DROP_PUBLIC_SCHEMA = pattern(String.raw`drop schema (if exists )?"?public"?[\s;]`);
+/** pg_dump replaces a view with a dummy to break a dependency loop before dropping it. */
+const CLEANUP = pattern(
+  String.raw`(drop\s|alter (foreign )?(table|domain|publication) [^]* drop (constraint|default|table)|create or replace view [^]* as select null::|select pg_catalog\.lo_unlink\()`,
+);
+
+/**
+ * Classifies a statement at the start of a dump. `pg_dump --clean` first drops all objects, which
+ * would fail in a new database.
+ */
+export function classifyLeadingStatement(text: string): 'setup' | 'cleanup' | 'contents' {
+  if (SESSION_SETUP.test(text) || DROP_PUBLIC_SCHEMA.test(text)) return 'setup';
+  return CLEANUP.test(text) ? 'cleanup' : 'contents';
+}
+
 /** Returns the database that a `\connect` command names, or null for any other command. */
 export function parseConnectCommand(command: string): string | null {
   const [, argument] = /^\\c(?:onnect)?\s+(?:-reuse-previous=on\s+)?(.+)$/.exec(command) ?? [];
