@@ -77,6 +77,7 @@ export interface PgRestoreOptions {
   readonly jobs?: number | undefined;
   /** Whether to put all objects into the default tablespace. */
   readonly omitsTablespaces?: boolean | undefined;
+  readonly omitsOwners?: boolean | undefined;
 }
 
 /** The number of parallel jobs, kept low to leave capacity for other work. */
@@ -84,7 +85,7 @@ export const DUMP_PARALLEL_JOBS = 2;
 
 export const buildPgRestoreArguments = (
   directory: string,
-  { section, create, database, list, jobs, omitsTablespaces }: PgRestoreOptions,
+  { section, create, database, list, jobs, omitsTablespaces, omitsOwners }: PgRestoreOptions,
 ): readonly string[] => [
   connectionArgument(database),
   `--section=${section}`,
@@ -92,6 +93,7 @@ export const buildPgRestoreArguments = (
   ...(list === undefined ? [] : [`--use-list=${list}`]),
   '--exit-on-error',
   ...(omitsTablespaces === true ? ['--no-tablespaces'] : []),
+  ...(omitsOwners === true ? ['--no-owner'] : []),
   `--jobs=${jobs ?? DUMP_PARALLEL_JOBS}`,
   directory,
 ];
@@ -101,6 +103,9 @@ const ENTRY = /^\d+; \d+ \d+ (.*)$/;
 
 /** Extracts the type, schema, name and owner from a line of `pg_restore --list` output. */
 export const parseTocEntry = (line: string): string | undefined => ENTRY.exec(line)?.[1];
+
+export const isEventTriggerTocEntry = (line: string): boolean =>
+  /^((COMMENT|SECURITY LABEL) - )?EVENT TRIGGER /.test(parseTocEntry(line) ?? '');
 
 /**
  * Splits `pg_restore --list` output into the entries that must be restored as a superuser and all

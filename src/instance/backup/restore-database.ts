@@ -20,6 +20,7 @@ import {
 } from '../../adapters/postgres/sql';
 import { type ProgramOptions } from '../../adapters/postgres/programs';
 import {
+  isEventTriggerTocEntry,
   parseTocEntry,
   buildPgRestoreArguments,
   partitionSuperuserTocEntries,
@@ -42,6 +43,8 @@ export interface RestoreDatabaseOptions
   readonly shouldCreate: boolean;
   /** Whether to restore table data. If false, only the schema is restored. */
   readonly withRows: boolean;
+  /** Gives event triggers to `postgres`, because only a superuser can own one. */
+  readonly reassignsEventTriggers?: boolean;
 }
 
 /** The timeout is long because a single statement may change the privileges of every table. */
@@ -61,8 +64,50 @@ export async function restoreDatabase(
   const hasTimescale = (await queryOnce(HAS_TIMESCALEDB_SQL, options)).length > 0;
   if (hasTimescale) await queryOnce(BEGIN_TIMESCALEDB_RESTORE_SQL, options);
   if (withRows) await restoreRows(directory, hasTimescale ? { ...options, jobs: 1 } : options);
-  await restore(directory, { section: 'post-data', create: false, database }, options);
+  await restorePostData(directory, options);
   if (hasTimescale) await queryOnce(END_TIMESCALEDB_RESTORE_SQL, options);
+}
+
+/** Creates event triggers last, because refreshing the materialized views would fire them. */
+async function restorePostData(directory: string, options: RestoreDatabaseOptions): Promise<void> {
+  const part = { section: 'post-data', create: false, database: options.database } as const;
+  const lines = (await listEntries(directory, part.section, options)).split('\n');
+  const triggers = lines.filter(isEventTriggerTocEntry);
+  if (triggers.length === 0) {
+    await restore(directory, part, options);
+    return;
+  }
+  const others = lines.filter((line) => !isEventTriggerTocEntry(line));
+  await restoreEntries(directory, others, part, options);
+  const omitsOwners = options.reassignsEventTriggers;
+  await restoreEntries(directory, triggers, { ...part, omitsOwners }, { ...options, jobs: 1 });
+}
+
+const listEntries = async (
+  directory: string,
+  section: PgRestoreSection,
+  { binDirectory, signal }: ProgramOptions,
+): Promise<string> =>
+  await runPostgresClient('pg_restore', ['--list', `--section=${section}`, directory], {
+    binDirectory,
+    ...(signal === undefined ? {} : { signal }),
+  });
+
+async function restoreEntries(
+  directory: string,
+  entries: readonly string[],
+  part: Part,
+  options: RestoreDatabaseOptions,
+): Promise<void> {
+  if (entries.length === 0) return;
+  const folder = await mkdtemp(join(options.address.socketDirectory, 'entries-'));
+  try {
+    const list = join(folder, 'list');
+    await writeFile(list, `${entries.join('\n')}\n`);
+    await restore(directory, { ...part, list }, options);
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
 }
 
 async function queryOnce(
@@ -77,7 +122,7 @@ async function queryOnce(
   }
 }
 
-interface Part {
+interface Part extends Pick<PgRestoreOptions, 'omitsOwners'> {
   readonly section: PgRestoreSection;
   readonly create: boolean;
   readonly database: string;
@@ -112,15 +157,11 @@ async function restore(
 }
 
 async function restoreRows(directory: string, options: RestoreDatabaseOptions): Promise<void> {
-  const { address, database, binDirectory, signal } = options;
+  const { address, database } = options;
   const connection = new LocalConnection({ ...address, database });
-  const folder = await mkdtemp(join(address.socketDirectory, 'rows-'));
   try {
     const [list, superusers] = await Promise.all([
-      runPostgresClient('pg_restore', ['--list', '--section=data', directory], {
-        binDirectory,
-        ...(signal === undefined ? {} : { signal }),
-      }),
+      listEntries(directory, 'data', options),
       connection.query<{ entry: string }>(SUPERUSER_OWNED_TOC_ENTRIES_SQL, {
         timeoutMs: TIMEOUT_MS,
       }),
@@ -129,20 +170,15 @@ async function restoreRows(directory: string, options: RestoreDatabaseOptions): 
       list,
       superusers.map(({ entry }) => entry),
     );
-    const write = async (name: string, entries: readonly string[], password?: string) => {
-      if (entries.length === 0) return;
-      const file = join(folder, name);
-      await writeFile(file, `${entries.join('\n')}\n`);
-      const part = { section: 'data', create: false, database, list: file } as const;
-      await restore(directory, password === undefined ? part : { ...part, password }, options);
-    };
-    await write('superusers', parts.superusers);
+    const part = { section: 'data', create: false, database } as const;
+    await restoreEntries(directory, parts.superusers, part, options);
     await withLoaderRole(connection, database, (password) =>
-      writeAsOwners(connection, parts.others, (lines) => write('others', lines, password)),
+      writeAsOwners(connection, parts.others, (lines) =>
+        restoreEntries(directory, lines, { ...part, password }, options),
+      ),
     );
   } finally {
     connection.close();
-    await rm(folder, { recursive: true, force: true });
   }
 }
 

@@ -48,6 +48,16 @@ interface Snapshot {
   readonly id: string;
 }
 
+const COPY_HINTS: readonly (readonly [RegExp, string])[] = [
+  [
+    /(function|type|relation) .* does not exist/,
+    '. If a function uses unqualified names, run ALTER FUNCTION … SET search_path on the source',
+  ],
+  [
+    /pg_restore: .*permission denied/,
+    ". If the object's owner relies on being a superuser, set postgres.networkSuperuser",
+  ],
+];
 const PROGRESS_INTERVAL_MS = 2000;
 const LOCK_WAIT_TIMEOUT_MS = 5 * 60_000;
 
@@ -72,9 +82,7 @@ export async function copyDatabase(
       throw error;
     }
     const cause = errorMessage(error);
-    const hint = /(function|type|relation) .* does not exist/.test(cause)
-      ? '. If a function uses unqualified names, run ALTER FUNCTION … SET search_path on the source'
-      : '';
+    const hint = COPY_HINTS.find(([pattern]) => pattern.test(cause))?.[1] ?? '';
     const message = `could not copy database ${database.name}: ${cause}${hint}`;
     throw new OperatingError('transient', 'ImportCopyFailed', message, error);
   } finally {
@@ -243,9 +251,12 @@ async function restore(
   };
   const options = { address, binDirectory, signal, jobs, database: name, omitsTablespaces: true };
   await Promise.all([
-    restoreDatabase(directory, { ...options, shouldCreate: false, withRows: true }).finally(() =>
-      restored.abort(),
-    ),
+    restoreDatabase(directory, {
+      ...options,
+      shouldCreate: false,
+      withRows: true,
+      reassignsEventTriggers: true,
+    }).finally(() => restored.abort()),
     showProgress(),
   ]);
 }
