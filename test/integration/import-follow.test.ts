@@ -3,6 +3,13 @@ import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import {
+  lockFenceForCutover,
+  terminateCutoverSession,
+} from '../../src/adapters/postgres/import/fence';
+import { replicationObjectName } from '../../src/adapters/postgres/import/replication';
+import { SessionFactory } from '../../src/adapters/postgres/import/session';
+import { parseSourceAddress } from '../../src/core/import/source-address';
 import { type ImportReport } from '../../src/core/import/task';
 import { quoteSqlLiteral } from '../../src/core/postgres/declared';
 import { eventually } from '../support/eventually';
@@ -229,6 +236,51 @@ describe('a followed import', function () {
     expect(await server.sql('select count(*), (select orders from total) from orders')).to.equal(
       '2|2',
     );
+  });
+
+  it('reopens the source although the primary of the abandoned cutover hangs', async () => {
+    await copyAndFollow();
+    expect(await cutOver()).to.include({ state: 'drained' });
+    const databases = DATABASES.map((database) => ({
+      database,
+      name: replicationObjectName('new-shop', database),
+    }));
+    const holders =
+      "select application_name from pg_locks join pg_stat_activity using (pid) where locktype = 'advisory'";
+    await SessionFactory.use(new AbortController().signal, async (sessions) => {
+      const hung = await sessions.openSource(parseSourceAddress(source.uri('shop')), 'template1');
+      await terminateCutoverSession(hung, databases, 'earlier');
+      expect(await source.sql(holders, 'template1')).to.equal(`pgswarm cutover c${attempts}`);
+      // Stand in for a hung primary, whose session outlives its term.
+      await terminateCutoverSession(hung, databases, `c${attempts}`);
+      await lockFenceForCutover(hung, databases, `c${attempts}`);
+      expect(await resume()).to.include({ isSourceOpen: true });
+      expect(await hung.query('select').catch(String)).to.include(
+        'lost the connection to the source',
+      );
+    });
+    await source.sql(WRITE, 'shop');
+    expect(await cutOver()).to.include({ state: 'drained' });
+    expect(await server.sql('select count(*) from orders')).to.equal('1');
+  });
+
+  it("does not fire the source's event triggers in the copy", async () => {
+    await source.sql(
+      `create table ddl_log (id serial primary key, tag text);
+       create materialized view answer as select 42;
+       create function log_ddl() returns event_trigger language plpgsql security definer
+         as 'begin insert into public.ddl_log (tag) values (tg_tag); end';
+       create event trigger log_ddl on ddl_command_end execute function log_ddl()`,
+      'shop',
+    );
+    await copyAndFollow('admin');
+    const log = 'select id, tag from ddl_log order by 1';
+    const expected = await source.sql(log, 'shop');
+    expect(await cutOver()).to.include({ state: 'drained' });
+    await server.order({ kind: 'finish' }, ['complete']);
+    expect(await server.sql(log)).to.equal(expected);
+    await server.sql('create table later ()');
+    expect(await server.sql(log)).to.match(/CREATE TABLE$/);
   });
 
   it('refuses a cutover after changes that were not replicated, and can be cancelled', async () => {

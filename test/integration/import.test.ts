@@ -185,7 +185,7 @@ describe('an import', function () {
     });
     expect(rows).to.deep.equal([1, { search_path: 'pg_catalog' }]);
     expect(await server.copy(source.uri('shop'), { databases: ['places'] })).to.match(
-      /retried at 20.*could not copy database places: .*earth\(\).*ALTER FUNCTION/s,
+      /retried after 20.*could not copy database places: .*earth\(\).*ALTER FUNCTION/s,
     );
     await source.sql('drop database places');
   });

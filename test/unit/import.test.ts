@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { buildAssignment } from '../../src/core/assignment';
 import { collectWarnings } from '../../src/core/conditions/warnings';
 import { decide } from '../../src/core/decide';
+import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { buildCreateDatabaseStatement } from '../../src/core/import/database-statements';
 import { findVersionObstacle } from '../../src/core/import/obstacles';
 import { buildImportedRoleStatements } from '../../src/core/import/role-statements';
@@ -19,13 +20,14 @@ import {
   empty,
   round,
   running,
+  spec as defaultSpec,
   withReport,
   withSpec,
   withState,
 } from '../support/world';
 
 const bootstrap = { import: { secret: 'old', follow: true, jobs: 2 } };
-const copied = running({ bootstrap });
+const copied = running({ bootstrap, failover: { ...defaultSpec().failover, mode: 'automatic' } });
 
 function assignmentOf(situation: ClusterSnapshot, server = 'pg1'): Assignment {
   const view = buildClusterView(situation, situation.state!);
@@ -91,6 +93,13 @@ describe("an import's rules", () => {
     expect(describeAccess(edited)).to.equal('closed closed');
   });
 
+  it("keep replication off the source's network", () => {
+    expect(assignmentOf(withTask(following, { network: 'apps' }), 'pg2').task).to.nested.include({
+      'upstream.server': 'pg1',
+      'upstream.host': 'pg1.pgswarm-orders',
+    });
+  });
+
   it('report a cluster that follows, or fails to', () => {
     expect(readiness(answer(following, { state: 'following' }))).to.equal('AwaitingCutover');
     expect(readiness(answer(following, { state: 'failed' }))).to.equal('ImportFailed');
@@ -122,6 +131,17 @@ describe("an import's rules", () => {
     expect(afterRecord(answer(opened, { state: 'complete' })).state?.import?.phase).to.equal(
       'done',
     );
+  });
+
+  it('do not promote a standby that lacks the cutover, however small its lag', () => {
+    const rejection = (drainedLsn: string): string | undefined => {
+      const opened = afterRecord(answer(cuttingOver, { state: 'drained', drainedLsn }));
+      const done = withReport(afterRecord(answer(opened, { state: 'complete' })), 'pg1', null);
+      return evaluateFailoverCandidates(buildClusterView(done, done.state!)).rejected[0]?.because;
+    };
+    // pg2 has received the WAL up to 0/3000000.
+    expect(rejection('0/3000008')).to.include("has not received the import's cutover");
+    expect(rejection('0/3000000')).to.equal(undefined);
   });
 
   it('are not ready until the primary admits clients', () => {

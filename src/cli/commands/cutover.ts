@@ -1,6 +1,7 @@
 /** `pgswarm cutover`: switches from the source of a followed import to the cluster, or cancels. */
 import { findCurrentImportReport, isOpeningAfterImport } from '../../core/import/status';
 import { setImportPhase, type ImportTask } from '../../core/import/task';
+import { isReplicatingAsConfigured } from '../../core/servers/following';
 import { type ClusterState } from '../../core/state';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
@@ -24,7 +25,9 @@ export async function run(
   options: CutoverOptions,
 ): Promise<ExitCode> {
   const isCancel = options.cancel === true;
-  requireFollowing((await loadCluster(ports, cluster)).view.state, isCancel);
+  const { view } = await loadCluster(ports, cluster);
+  requireFollowing(view.state, isCancel);
+  if (!isCancel) warnAboutStandbys(ports, view);
   if (options.yes !== true) {
     const warning = isCancel
       ? `Cluster ${cluster} will stop following its source, and can then only be deleted. The source keeps running.`
@@ -36,6 +39,16 @@ export async function run(
     return EXIT_SUCCESS;
   } catch (error) {
     throw addOperationInProgressHint(error, cluster);
+  }
+}
+
+function warnAboutStandbys({ output }: CliPorts, view: LoadedCluster['view']): void {
+  if (view.spec.sharedStorage !== undefined) return;
+  for (const server of view.servers) {
+    if (server === view.primary || isReplicatingAsConfigured(server, view)) continue;
+    output.note(
+      `warning: ${server.name} is not replicating, and cannot take over until it has received the cutover.`,
+    );
   }
 }
 

@@ -2,6 +2,7 @@
  * Determines which servers may be promoted if the primary fails, and why the others may not.
  * Failover, `pgswarm why` and the status all use this module.
  */
+import { isBeforeCutover } from '../import/task';
 import { compareLsn, maxLsn, lagBytes, type Lsn } from '../postgres/lsn';
 import {
   hasDelayedReplay,
@@ -311,6 +312,9 @@ const checkTimeline = (own: number, recorded: number | null): string | null =>
     ? null
     : `the standby is on timeline ${own}, but the primary's timeline is ${recorded ?? 'unknown'}`;
 
+const BEFORE_CUTOVER =
+  "the standby has not received the import's cutover, so it lacks the source's last rows and its sequence values";
+
 const BEHIND_SUBSCRIBERS =
   'the standby stopped streaming before the failover, so logical subscribers may be ahead of it and would miss changes if it were promoted';
 
@@ -331,6 +335,7 @@ function checkDataLoss(
       ? null
       : `a user requested the promotion of ${request.to} instead`;
   }
+  if (isBeforeCutover(view.state, receivedLsn)) return BEFORE_CUTOVER;
   const end = cleanShutdownLsn(view);
   if (end !== null && compareLsn(receivedLsn, end) >= 0) return null;
   if (sync.wanted === null && sync.guaranteed === null) {

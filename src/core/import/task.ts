@@ -6,6 +6,7 @@
  * all changes. The commit point is the operator's next write of the state record. Before that write,
  * any failure reopens the source. After it, the source is never reopened.
  */
+import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type ClusterState } from '../state';
 import { type Spec } from '../spec/spec';
 
@@ -38,6 +39,8 @@ export interface ImportTask extends Pick<ImportSpec, 'secret' | 'network'> {
   readonly notes: readonly string[];
   readonly cutover?: CutoverTask;
   readonly lastCutover?: CutoverResult;
+  /** A standby before this position lacks the source's last rows and all of its sequence values. */
+  readonly openedAt?: { readonly timeline: number; readonly lsn: Lsn };
 }
 
 export interface CutoverTask {
@@ -75,6 +78,8 @@ export interface ImportReport {
   readonly message: string;
   /** The WAL on the source that has not been applied yet; absent if unknown. */
   readonly lagBytes?: number;
+  /** In the state `drained`, the end of the cluster's WAL that contains the cutover. */
+  readonly drainedLsn?: Lsn;
   /** Set once the source is known to accept connections. */
   readonly isSourceOpen?: true;
 }
@@ -82,6 +87,10 @@ export interface ImportReport {
 /** Whether the cluster rejects clients because the source may still accept writes. */
 export const isClosedForImport = ({ import: task }: ClusterState): boolean =>
   task !== undefined && task.phase !== 'opened' && task.phase !== 'done';
+
+/** Whether a standby on the primary's timeline has not received the whole cutover. */
+export const isBeforeCutover = ({ import: task, timeline }: ClusterState, lsn: Lsn): boolean =>
+  task?.openedAt?.timeline === timeline && compareLsn(lsn, task.openedAt.lsn) < 0;
 
 /** Whether the servers need the source's secret and network. */
 const usesImportSource = ({ phase }: ImportTask): boolean =>

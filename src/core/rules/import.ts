@@ -9,6 +9,7 @@ import {
   setImportPhase,
   type CutoverTask,
   type ImportPhase,
+  type ImportReport,
   type ImportTask,
 } from '../import/task';
 import { type ClusterView } from '../situation';
@@ -66,11 +67,22 @@ function findCutoverResult(view: ClusterView): Transition | null {
   return report?.state === 'drained'
     ? moveTo(
         view,
-        task,
+        withCutoverPosition(task, report, view),
         'opened',
         'the source is closed, and the cluster is being opened to clients',
       )
     : null;
+}
+
+function withCutoverPosition(
+  task: ImportTask,
+  { drainedLsn: lsn }: ImportReport,
+  { primary }: ClusterView,
+): ImportTask {
+  const timeline = primary?.asPrimary?.timeline;
+  return lsn === undefined || timeline === undefined
+    ? task
+    : { ...task, openedAt: { timeline, lsn } };
 }
 
 /** A different primary may lack changes that the cutover has already verified. */

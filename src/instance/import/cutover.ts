@@ -13,7 +13,7 @@ import {
   type ComparedTable,
   type Fingerprint,
 } from '../../adapters/postgres/import/checksums';
-import { closeSource, lockFence } from '../../adapters/postgres/import/fence';
+import { closeSource, lockFenceForCutover } from '../../adapters/postgres/import/fence';
 import { readRoles, readServer } from '../../adapters/postgres/import/inspect';
 import { assertPrimary, waitUntilApplied } from '../../adapters/postgres/import/replication';
 import { type SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
@@ -28,7 +28,9 @@ import { listSome } from '../../core/import/obstacles';
 import { buildImportedPasswordStatements } from '../../core/import/role-statements';
 import { type SourceDatabase } from '../../core/import/source';
 import { type SourceAddress } from '../../core/import/source-address';
+import { type CutoverTask } from '../../core/import/task';
 import { quoteSqlLiteral } from '../../core/postgres/declared';
+import { type Lsn } from '../../core/postgres/lsn';
 import { type CopiedDatabase, type FollowedSource } from './manifest';
 import { type StagingAddress } from './staging-server';
 import { catchUp, verifyFollowedTable } from './verify-following';
@@ -54,6 +56,8 @@ const STANDBY_POLL_MS = 2;
 const LAGGING_STANDBYS_SQL = `
 select from pg_stat_replication join pg_replication_slots on active_pid = pid
  where slot_type = 'physical' and state in ('catchup', 'streaming') and flush_lsn < $1::pg_lsn`;
+export const DIFFERENCE_HINT =
+  'If you cannot undo the difference, cancel the import, delete the cluster with its volumes, and import again';
 export const RESTART_HINT =
   'Cancel the import, delete the cluster with its volumes, and import again';
 
@@ -139,35 +143,34 @@ async function syncGlobals({ sessions, address, machine, followed }: SourceConte
 
 /**
  * Closes the source and makes its final state durable on the target. `control` must stay open until
- * the cutover has been committed or abandoned.
+ * the cutover has been committed or abandoned. Returns the end of the target's WAL.
  */
 export async function closeAndDrain(
   control: SqlSession,
   databases: readonly ConnectedDatabase[],
-  timeoutMs: number,
-): Promise<void> {
+  { id, timeoutMs }: Pick<CutoverTask, 'id' | 'timeoutMs'>,
+): Promise<Lsn> {
   const pids: number[] = [];
   for (const { source } of databases) {
     pids.push((await source.one<{ pid: number }>('select pg_backend_pid() as pid')).pid);
   }
-  await lockFence(control, databases);
-  const run = async (): Promise<void> => {
+  await lockFenceForCutover(control, databases, id);
+  const run = async (): Promise<Lsn> => {
     await closeSource(control, databases, pids);
     await Promise.all(databases.map(drain));
-    if (databases[0] !== undefined) await waitForStandbys(databases[0].target);
+    return databases[0] === undefined ? '0/0' : await waitForStandbys(databases[0].target);
   };
-  await awaitWithTimeout(timeoutMs, run(), () => {
+  return await awaitWithTimeout(timeoutMs, run(), () => {
     const message = `the remaining changes were not applied and committed within ${timeoutMs / 1000} s`;
     return new OperatingError('transient', 'CutoverRefused', message);
   });
 }
 
 /** The source will not send its last changes again, so even asynchronous standbys must have them. */
-async function waitForStandbys(target: SqlSession): Promise<void> {
-  const { lsn } = await target.one<{ lsn: string }>(
-    'select pg_current_wal_flush_lsn()::text as lsn',
-  );
+async function waitForStandbys(target: SqlSession): Promise<Lsn> {
+  const { lsn } = await target.one<{ lsn: Lsn }>('select pg_current_wal_flush_lsn()::text as lsn');
   while ((await target.query(LAGGING_STANDBYS_SQL, [lsn])).length > 0) await sleep(STANDBY_POLL_MS);
+  return lsn;
 }
 
 async function drain(database: ConnectedDatabase): Promise<void> {

@@ -1,5 +1,10 @@
 /** Monitors the subscriptions of a followed import, and removes them when the import ends. */
-import { isSourceOpen, lockFence, reopenSource } from '../../adapters/postgres/import/fence';
+import {
+  isSourceOpen,
+  lockFence,
+  reopenSource,
+  terminateCutoverSession,
+} from '../../adapters/postgres/import/fence';
 import {
   assertPrimary,
   detachSubscription,
@@ -48,11 +53,13 @@ export async function hasSubscriptions({
 /** Starts the subscriptions if necessary, and reports whether they are replicating. */
 export async function checkFollowing(
   context: SourceContext,
-  options: { readonly reopens: boolean },
+  abandonedCutover: string | undefined,
 ): Promise<ImportProgress> {
   const { sessions, machine, followed } = context;
   const control = await openControlSession(context);
-  const isOpen = await (options.reopens ? reopenSource : isSourceOpen)(control, followed.databases);
+  const reopens = abandonedCutover !== undefined;
+  if (reopens) await terminateCutoverSession(control, followed.databases, abandonedCutover);
+  const isOpen = await (reopens ? reopenSource : isSourceOpen)(control, followed.databases);
   const open = isOpen ? { isSourceOpen: true as const } : {};
   const slots: (SlotState | undefined)[] = [];
   for (const { name } of followed.databases) slots.push(await readSlot(control, name));
@@ -68,7 +75,9 @@ export async function checkFollowing(
     }
     if (!subscription.isEnabled) await target.query(`alter subscription ${name} enable`);
     target.close();
-    problem ??= describeInactiveSlot(database, slot, context.getRecentError(name));
+    const error = context.getRecentError(name);
+    const isOutdated = isOpen && error?.includes('not currently accepting connections') === true;
+    problem ??= describeInactiveSlot(database, slot, isOutdated ? null : error);
   }
   const lagBytes = Math.max(...slots.map((slot) => slot?.lagBytes ?? 0));
   return { ...(problem ?? { state: 'following', message: '' }), lagBytes, ...open };
@@ -110,6 +119,7 @@ export async function removeSubscriptions(context: TargetContext): Promise<void>
 }
 
 export async function dropSlots(control: SqlSession, { followed }: TargetContext): Promise<void> {
+  await terminateCutoverSession(control, followed.databases, null);
   await lockFence(control, followed.databases);
   for (const { name } of followed.databases) await dropSlot(control, name, SLOT_RELEASE_TIMEOUT_MS);
 }
@@ -122,6 +132,7 @@ export async function cancelFollowing(context: SourceContext): Promise<void> {
   const { sessions, address, followed } = context;
   await detachSubscriptions(context);
   const control = await openControlSession(context);
+  await terminateCutoverSession(control, followed.databases, null);
   await reopenSource(control, followed.databases, true);
   await dropSlots(control, context);
   for (const { database, name } of followed.databases) {

@@ -16,7 +16,7 @@ import { dataDirectory } from '../volume/volume';
 import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
 import { type WorkerRunContext } from '../workers/worker';
 import { copySource } from './copy-source';
-import { closeAndDrain, prepareCutover, RESTART_HINT, type SourceContext } from './cutover';
+import { closeAndDrain, prepareCutover, DIFFERENCE_HINT, type SourceContext } from './cutover';
 import {
   cancelFollowing,
   checkFollowing,
@@ -67,6 +67,8 @@ export class Importer implements InstanceComponent {
     null;
   /** A cutover is attempted only once, because the operator may already know its result. */
   #attemptedCutover: string | null = null;
+  /** The last failed cutover after which the source was seen to accept connections. */
+  #reopenedAfter: string | undefined;
 
   constructor(options: ImporterOptions) {
     this.#options = options;
@@ -141,7 +143,7 @@ export class Importer implements InstanceComponent {
       const nowMs = performance.now();
       const waitMs = Math.max(MIN_COPY_RETRY_MS, (nowMs - copy.startedAtMs) * COPY_RETRY_FACTOR);
       const retryAt = new Date(Date.now() + waitMs).toISOString().replace(/\.\d+/, '');
-      const message = `the import will be retried at ${retryAt}, or as soon as bootstrap.import changes: ${errorMessage(error)}`;
+      const message = `the import will be retried after ${retryAt}, or as soon as bootstrap.import changes: ${errorMessage(error)}`;
       const explained = new OperatingError('transient', 'ImportCopyFailed', message, error);
       this.#failedCopy = { key, error: explained, untilMs: nowMs + waitMs };
       throw explained;
@@ -188,13 +190,22 @@ export class Importer implements InstanceComponent {
         async (sessions) => await this.#carryOut(order, sessions, superseded.signal),
       );
     } catch (error) {
-      const isFinal = error instanceof OperatingError && error.code === 'ImportDiffers';
-      const message = `${errorMessage(error)}${isFinal ? `. ${RESTART_HINT}` : ''}`;
-      this.#publish(order, { state: 'failed', message });
+      this.#publish(order, { state: 'failed', message: this.#describeFailure(order, error) });
       if (!superseded.signal.aborted) throw error;
     } finally {
       clearInterval(timer);
     }
+  }
+
+  #describeFailure(order: ImportOrder, error: unknown): string {
+    const cause = errorMessage(error);
+    if (error instanceof OperatingError && error.code === 'ImportDiffers') {
+      return `${cause}. ${DIFFERENCE_HINT}`;
+    }
+    const abandoned = order.kind === 'follow' ? order.reopensAfter : undefined;
+    return abandoned === undefined || abandoned === this.#reopenedAfter
+      ? cause
+      : `${cause}. The failed cutover may have left the source closed; it will be reopened once it is reachable`;
   }
 
   async #carryOut(
@@ -217,7 +228,7 @@ export class Importer implements InstanceComponent {
     const context = { ...local, address, getRecentError: this.#getRecentError };
     if (order.kind === 'cutover') await this.#cutOver(order, context, signal);
     else if (order.kind === 'follow') {
-      this.#publish(order, await this.#checkFollowing(context, order.reopensAfter !== undefined));
+      this.#publish(order, await this.#checkFollowing(context, order.reopensAfter));
     } else {
       if (order.kind === 'cancel') await cancelFollowing(context);
       else await dropSlots(await openControlSession(context), context);
@@ -232,8 +243,12 @@ export class Importer implements InstanceComponent {
     return error?.includes('no password supplied') === true ? null : error;
   };
 
-  async #checkFollowing(context: SourceContext, reopens: boolean): Promise<ImportProgress> {
-    const progress = await checkFollowing(context, { reopens });
+  async #checkFollowing(
+    context: SourceContext,
+    abandonedCutover: string | undefined,
+  ): Promise<ImportProgress> {
+    const progress = await checkFollowing(context, abandonedCutover);
+    if (progress.isSourceOpen === true) this.#reopenedAfter = abandonedCutover;
     if (progress.state !== 'following' || progress.isSourceOpen !== true) return progress;
     const message = await this.#schema.findProblem(context);
     return message === null ? progress : { ...progress, state: 'failed', message };
@@ -250,15 +265,15 @@ export class Importer implements InstanceComponent {
     const databases = await prepareCutover(context, onProgress);
     const control = await openControlSession(context);
     onProgress('closing the source and applying its last changes');
-    try {
-      await closeAndDrain(control, databases, order.timeoutMs);
-    } catch (error) {
-      for (const session of [control, ...databases.map(({ source }) => source)]) session.close();
-      // Do not keep the applications waiting for the operator, which may be unavailable.
-      if (!signal.aborted) await this.#tryToReopen(context);
-      throw error;
-    }
-    this.#publish(order, { state: 'drained', message: 'opening the cluster' });
+    const drainedLsn = await closeAndDrain(control, databases, order).catch(
+      async (error: unknown) => {
+        for (const session of [control, ...databases.map(({ source }) => source)]) session.close();
+        // Do not keep the applications waiting for the operator, which may be unavailable.
+        if (!signal.aborted) await this.#tryToReopen(context);
+        throw error;
+      },
+    );
+    this.#publish(order, { state: 'drained', message: 'opening the cluster', drainedLsn });
     log.info('Closed the import source and applied all of its changes');
     while (this.#order?.kind !== 'finish') await sleep(ORDER_POLL_MS, undefined, { signal });
     await removeSubscriptions(context);

@@ -1,6 +1,6 @@
 /** Detects schema changes on a followed source, so that they do not first appear at the cutover. */
 import { listChanges, readFingerprint } from '../../adapters/postgres/import/checksums';
-import { RESTART_HINT, type SourceContext } from './cutover';
+import { DIFFERENCE_HINT, type SourceContext } from './cutover';
 
 const MIN_INTERVAL_MS = 30_000;
 /** Limits the checks to 2% of the time, because the source is a production server. */
@@ -31,7 +31,7 @@ async function describeChanges({
     const changes = listChanges(fingerprint, await readFingerprint(source));
     source.close();
     if (changes.length === 0) continue;
-    return `database ${database} has changes that logical replication does not carry (${changes.join('; ')}). ${RESTART_HINT}`;
+    return `database ${database} has changes that logical replication does not carry (${changes.join('; ')}). ${DIFFERENCE_HINT}`;
   }
   return null;
 }

@@ -15,6 +15,7 @@ export interface FollowedDatabase {
 }
 
 const SESSION_POLL_MS = 3;
+const CUTOVER_SESSION_PREFIX = 'pgswarm cutover ';
 
 /**
  * Takes a lock for the rest of the session. It keeps a former primary from reopening the source
@@ -25,6 +26,35 @@ export async function lockFence(
   databases: readonly FollowedDatabase[],
 ): Promise<void> {
   await control.query('select pg_advisory_lock(hashtext($1))', [databases[0]?.name ?? '']);
+}
+
+/** Takes the lock for a cutover, under a name by which a later primary can find the session. */
+export async function lockFenceForCutover(
+  control: SqlSession,
+  databases: readonly FollowedDatabase[],
+  cutoverId: string,
+): Promise<void> {
+  await control.query("select set_config('application_name', $1, false)", [
+    CUTOVER_SESSION_PREFIX + cutoverId,
+  ]);
+  await lockFence(control, databases);
+}
+
+/**
+ * Terminates the session of a cutover that the operator has ended, or of any cutover if the ID
+ * is null. A hung primary still answers TCP keepalives, and would otherwise hold the lock forever.
+ */
+export async function terminateCutoverSession(
+  control: SqlSession,
+  databases: readonly FollowedDatabase[],
+  cutoverId: string | null,
+): Promise<void> {
+  await control.query(
+    `select pg_terminate_backend(pid) from pg_locks join pg_stat_activity using (pid)
+      where locktype = 'advisory' and objid = hashtext($1)::oid and pid <> pg_backend_pid()
+        and application_name like $2::text || coalesce($3::text, '%')`,
+    [databases[0]?.name ?? '', CUTOVER_SESSION_PREFIX, cutoverId],
+  );
 }
 
 /** Commits with the source's own durability, so that the change also survives its failover. */

@@ -3,7 +3,7 @@
  * reconnects, because it may hold a snapshot or a lock.
  */
 import { Socket } from 'node:net';
-import { Client, type ClientConfig } from 'pg';
+import { Client, DatabaseError, type ClientConfig } from 'pg';
 import { errorMessage, OperatingError } from '../../../core/errors';
 import { describeSourceAddress, type SourceAddress } from '../../../core/import/source-address';
 import { buildSessionOptions } from '../../../core/postgres/session';
@@ -97,10 +97,10 @@ export class SessionFactory {
       ...(isReplication ? { replication: 'database' } : {}),
     };
     try {
-      return await this.#connect({ ...config, ssl: tlsOptions(address) }).catch(
+      return await this.#connect('source', { ...config, ssl: tlsOptions(address) }).catch(
         async (error: unknown) => {
           if (!['allow', 'prefer'].includes(sslMode) || !mayNeedPlainText(error)) throw error;
-          return await this.#connect({ ...config, ssl: false });
+          return await this.#connect('source', { ...config, ssl: false });
         },
       );
     } catch (error) {
@@ -113,12 +113,15 @@ export class SessionFactory {
     { socketDirectory, port, majorVersion }: LocalPostgresAddress & { majorVersion: number },
     database: string,
   ): Promise<SqlSession> {
-    const options = buildSessionOptions('superuser', majorVersion);
+    // Before PostgreSQL 17, only this setting keeps the copied event triggers from firing.
+    const options = buildSessionOptions('superuser', majorVersion, {
+      session_replication_role: 'replica',
+    });
     const config = { host: socketDirectory, port, user: 'postgres', database, options };
-    return await configure(await this.#connect(config));
+    return await configure(await this.#connect('cluster', config));
   }
 
-  async #connect(config: ClientConfig): Promise<SqlSession> {
+  async #connect(side: 'source' | 'cluster', config: ClientConfig): Promise<SqlSession> {
     this.#signal.throwIfAborted();
     const socket = new Socket();
     this.#sockets.add(socket);
@@ -140,8 +143,14 @@ export class SessionFactory {
       throw error;
     });
     const query: SqlSession['query'] = async (text, values = []) => {
-      if (failure !== null) throw failure;
-      return (await client.query(text, [...values])).rows as never;
+      try {
+        if (failure !== null) throw failure;
+        return (await client.query(text, [...values])).rows as never;
+      } catch (error) {
+        if (error instanceof DatabaseError && error.severity !== 'FATAL') throw error;
+        const message = `lost the connection to the ${side}: ${errorMessage(error)}`;
+        throw new Error(message, { cause: error });
+      }
     };
     return {
       query,
