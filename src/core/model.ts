@@ -482,6 +482,10 @@ const downstreamStandbys = (
       replayedLsn: lsn,
     }));
 
+/** A promotion starts a timeline. Its number is unknown in advance, so the term stands in for it. */
+const predictTimeline = ({ state }: ClusterView): number =>
+  state.change?.phase === 'promoting' ? state.term : (state.timeline ?? state.term);
+
 function primaryReport(view: ClusterView, server: ServerView): PostgresReport {
   const lsn = lsnOf(server) ?? FIRST_LSN;
   const standbys = downstreamStandbys(view, server, lsn);
@@ -489,7 +493,7 @@ function primaryReport(view: ClusterView, server: ServerView): PostgresReport {
   return {
     state: 'primary',
     systemIdentifier,
-    timeline: view.state.term,
+    timeline: predictTimeline(view),
     lsn,
     standbys,
     syncNames: renderSynchronousStandbyNames(view.state.sync.wanted),
@@ -507,7 +511,7 @@ function standbyReport(view: ClusterView, server: ServerView): PostgresReport {
   return {
     state: 'standby',
     systemIdentifier: state.systemIdentifier ?? NEW_SYSTEM_IDENTIFIER,
-    timeline: state.term,
+    timeline: predictTimeline(view),
     receivedLsn: lsn,
     replayedLsn: lsn,
     upstreamLsn: lsn,

@@ -14,6 +14,7 @@ import { type Spec } from '../../src/core/spec/spec';
 import { recordBackupResult } from '../../src/core/transitions/backups';
 import {
   acceptMajorUpgrade,
+  commitUpgradeUndo,
   requestUpgradeBackup,
   requestUpgradeUndo,
   updateMajorUpgrade,
@@ -234,6 +235,12 @@ describe('an upgrade that has not been accepted', () => {
     expect(findAcceptanceBlocker(viewOf(finished))).to.include('no backup of PostgreSQL 18');
   });
 
+  it('does not invent a timeline in later plans', () => {
+    const situation = withState(running(), { term: 7 });
+    const plan = JSON.stringify(planReconciliation(withSpec(situation, { image: 'other' })));
+    expect(plan).to.include('other').and.not.include('record timeline 7');
+  });
+
   it('does not recommend a backup while its own is in progress', () => {
     const { record, state } = healthy();
     const scheduled = withSpec(withReports(upgraded(), { backups: [] }), {
@@ -293,6 +300,16 @@ describe('undoing an upgrade', () => {
   it('requires --primary-is-dead for an unreachable primary', () => {
     expect(decide(withReport(undoing(), 'pg1', null)).steps).to.deep.equal([]);
     expect(decide(withReport(undoing(true), 'pg1', null)).rule).to.equal('major-upgrade-undo');
+  });
+
+  it('names the new primary in an earlier override', () => {
+    const override = { number: 1, declared: 'pg3', from: 'pg3', to: 'pg1', reason: 'test', at: '' };
+    const state = commitUpgradeUndo(
+      { ...undoing().state!, override },
+      { primary: 'pg2', contract: null, sync: undoing().state!.sync },
+      { at: 'now', hasDumps: false },
+    );
+    expect(state.override).to.include({ declared: 'pg3', from: 'pg1', to: 'pg2', at: 'now' });
   });
 
   it('can be repeated without retiring the old data', () => {

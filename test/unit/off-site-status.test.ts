@@ -1,5 +1,6 @@
 /** Tests the status that the operator derives from the uploader's report. */
 import { expect } from 'chai';
+import { describeOffSiteProblem } from '../../src/core/major-upgrade/readiness';
 import { formatLsn } from '../../src/core/postgres/lsn';
 import { type Report } from '../../src/core/protocol';
 import { chooseOffSiteUploader, buildUploadContext } from '../../src/core/remote/uploader';
@@ -47,6 +48,14 @@ describe('the off-site status', () => {
     expect(formatOffSiteSummary(buildOffSiteStatus(view).offSite!)).to.equal(
       'restorable up to 2026-11-21T11:59:52Z (1 backup, uploader pg2); the old encryption key is no longer needed',
     );
+  });
+
+  it('delays a major upgrade as soon as an upload fails', () => {
+    const problem = { reason: 'RemoteUnreachable', message: 'connection refused', forMs: 1000 };
+    const view = viewWith({ workers: [], remote: { ...listed({}).remote!, problem } });
+    expect(findOffSiteProblem(view)).to.equal(null);
+    expect(describeOffSiteProblem(view)).to.equal('connection refused');
+    expect(describeOffSiteProblem(viewWith(listed({})))).to.equal(null);
   });
 
   it('shows the progress of the first upload instead of asking for a backup', () => {

@@ -2,6 +2,7 @@
 import {
   chooseUndoTarget,
   describeMissingUndoTarget,
+  describeOffSiteProblem,
   findAcceptanceBlocker,
   findUpgradeBlocker,
 } from '../../core/major-upgrade/readiness';
@@ -185,6 +186,10 @@ async function accept(invocation: Invocation, initial: ClusterView): Promise<voi
   const blocker = findAcceptanceBlocker(view);
   if (blocker !== null) {
     throw createCommandError('MajorUpgradeUnfinished', `Cannot accept the upgrade: ${blocker}.`);
+  }
+  const offSite = describeOffSiteProblem(view);
+  if (offSite !== null) {
+    ports.output.note(`warning: PostgreSQL ${to} may not be restorable from off site: ${offSite}`);
   }
   await confirm(
     invocation,

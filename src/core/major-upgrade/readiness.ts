@@ -9,7 +9,7 @@ import { isReplicatingAsConfigured } from '../servers/following';
 import { getServerVolumeTag, type ClusterView, type ServerView } from '../situation';
 import { findServiceDrifts } from '../swarm/drift';
 import { isPreparingMajorUpgrade, type MajorUpgradeTask, type UpgradeMethod } from './task';
-import { findOffSiteProblem } from '../remote/status';
+import { buildOffSiteStatus, findOffSiteProblem } from '../remote/status';
 import { formatMegabytes } from '../spec/quantities';
 
 export interface UpgradeBlocker {
@@ -46,9 +46,13 @@ export function findUpgradeBlocker(
     findMissingVersion(view, task) ?? findUnsupportedFeature(view) ?? findSpaceShortage(view, task);
   if (permanent !== null) return { because: permanent, isPermanent: true };
   // The old version's uploads end with the upgrade, so a backlog would never reach the store.
-  const offSite = task.rehearsal === undefined ? null : findOffSiteProblem(view);
-  return offSite === null ? null : { because: offSite.because, isPermanent: false };
+  const offSite = task.rehearsal === undefined ? null : describeOffSiteProblem(view);
+  return offSite === null ? null : { because: offSite, isPermanent: false };
 }
+
+/** Unlike the `OffSiteCopy` condition, this includes an error that has only just occurred. */
+export const describeOffSiteProblem = (view: ClusterView): string | null =>
+  findOffSiteProblem(view)?.because ?? buildOffSiteStatus(view).offSite?.problem ?? null;
 
 /** Every server needs space for a second copy: a standby for its clone, and the primary for an undo. */
 function findSpaceShortage(

@@ -82,7 +82,7 @@ export function chooseDatabaseSystemToRestore<Database extends RemoteDatabaseArc
     code: 'SourceAmbiguous',
     because:
       `the store holds backups of ${databases.length} databases: ${contents}. Specify a backup in ` +
-      "spec.bootstrap.restore.backup, or move the obsolete database's directory out of the store",
+      'spec.bootstrap.restore.backup. Each major upgrade, even an undone one, adds a database, as does recreating the cluster',
   };
 }
 

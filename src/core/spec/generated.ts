@@ -453,7 +453,7 @@ export interface PostgresCluster {
        */
       primary?: 'automatic' | 'supervised';
       /**
-       * Maintenance window in which the servers are automatically upgraded to the operator's image. A rollout in progress continues after the window closes. If omitted, the servers keep their image until you run `pgswarm upgrade CLUSTER`. Changes to the cluster file do not wait for the window.
+       * Maintenance window in which the servers are automatically upgraded to the operator's image, and in which a rehearsed major upgrade begins. A rollout in progress continues after the window closes. If omitted, the servers keep their image until you run `pgswarm upgrade CLUSTER`. Changes to the cluster file do not wait for the window.
        */
       window?: {
         /**

@@ -143,6 +143,17 @@ const isReverted = (state: ClusterState): boolean =>
 export const cancelUpgradeUndo = (state: ClusterState): ClusterState =>
   updateMajorUpgrade(state, { phase: isReverted(state) ? 'reverting' : 'upgraded' });
 
+/** An override must name the current primary, because the status and `failback: adopt` use it. */
+function redirectOverride(
+  { override }: ClusterState,
+  to: string,
+  at: string,
+): ClusterState['override'] {
+  if (override === null || override.to === to) return override;
+  const reason = 'the major upgrade was undone';
+  return { ...override, number: override.number + 1, from: override.to, to, reason, at };
+}
+
 export function commitUpgradeUndo(
   state: ClusterState,
   next: NewTermSettings & { readonly primary: string },
@@ -157,7 +168,10 @@ export function commitUpgradeUndo(
     : retire(state, { ...discarded, systemIdentifier: state.systemIdentifier });
   const { systemIdentifier } = original;
   return updateMajorUpgrade(
-    switchSystem(retired, { ...next, systemIdentifier, postgresVersion: from, timeline: null }),
+    switchSystem(
+      { ...retired, override: redirectOverride(state, next.primary, discarded.at) },
+      { ...next, systemIdentifier, postgresVersion: from, timeline: null },
+    ),
     { phase: 'reverting' },
   );
 }
