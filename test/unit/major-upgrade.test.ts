@@ -1,6 +1,5 @@
 import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
-import { checkBackupRecent } from '../../src/core/conditions/recovery';
 import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { planReconciliation } from '../../src/core/forecast';
@@ -11,6 +10,7 @@ import { buildInitdbOptions } from '../../src/core/major-upgrade/settings';
 import { type Assignment, type Report } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
+import { buildClusterStatus } from '../../src/core/status';
 import { recordBackupResult } from '../../src/core/transitions/backups';
 import {
   acceptMajorUpgrade,
@@ -247,9 +247,13 @@ describe('an upgrade that has not been accepted', () => {
       backup: record.spec.backup,
     });
     const situation = withState(scheduled, { lastBackup: state!.lastBackup });
-    expect(checkBackupRecent(viewOf(situation)).message).to.include('a backup is in progress');
+    const advice = (each: ClusterSnapshot): string | undefined =>
+      buildClusterStatus(viewOf(each), decide(each)).conditions.find(
+        ({ type }) => type === 'BackupRecent',
+      )?.message;
+    expect(advice(situation)).to.include('a backup is in progress');
     const idle = withState(situation, { backup: null });
-    expect(checkBackupRecent(viewOf(idle)).message).to.include('run pgswarm backup orders');
+    expect(advice(idle)).to.include('run pgswarm backup orders');
   });
 
   it('is not discarded by `resolve` after a rollback of the state record', () => {

@@ -1,0 +1,43 @@
+import { expect } from 'chai';
+import { type StandbyReport } from '../../src/core/protocol';
+import { MissedSwitchDetector } from '../../src/instance/postgres/missed-switch';
+import { running } from '../support/world';
+
+const STANDBY = running().observation.reports['pg2']!.report.postgres as StandbyReport;
+
+type Sample = readonly [requested: number, replayedLsn: string, replayTimeline: number];
+
+/** Takes one sample per second. Timeline 2 begins at 0/100. */
+async function observe(...samples: readonly Sample[]): Promise<readonly string[]> {
+  const results: string[] = [];
+  const detector = new MissedSwitchDetector({
+    readStart: async () => await Promise.resolve('0/100'),
+    findReplayTimeline: async () => await Promise.resolve(samples[results.length]![2]),
+  });
+  for (const [timeline, replayedLsn] of samples) {
+    const report = await detector.correct(
+      { ...STANDBY, timeline, replayedLsn },
+      results.length * 1000,
+    );
+    results.push(`${report.timeline}${detector.problem === null ? '' : ' diverged'}`);
+  }
+  return results;
+}
+
+describe('a standby that requests a new timeline', () => {
+  it('may still be replaying the WAL before the switch', async () => {
+    expect(await observe([2, '0/80', 1], [2, '0/100', 1], [2, '0/200', 2])).to.deep.equal([
+      '2',
+      '2',
+      '2',
+    ]);
+  });
+
+  it('may briefly replay records that precede the switch record', async () => {
+    expect(await observe([2, '0/128', 1], [2, '0/200', 2])).to.deep.equal(['1', '2']);
+  });
+
+  it('has diverged if it stays on the old timeline, even if replay advances', async () => {
+    expect(await observe([2, '0/200', 1], [1, '0/300', 1])).to.deep.equal(['1', '1 diverged']);
+  });
+});
