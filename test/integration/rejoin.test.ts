@@ -257,7 +257,7 @@ describe('a rejoining server', function () {
     await sameRows('pg3');
   });
 
-  for (const primaryIs of ['behind', 'ahead']) {
+  for (const primaryIs of ['behind', 'ahead', 'two timelines ahead']) {
     it(`rejoins if it replays past the fork at startup, with the primary ${primaryIs}`, async () => {
       const [old, next] = [primary, other(primary)];
       const controlFile = join(dataOf('pg3'), 'global/pg_control');
@@ -266,7 +266,7 @@ describe('a rejoining server', function () {
       await untilReplayed(next, old);
       await cutOff(next);
       await write(old, 3);
-      await servers[old].sql('select pg_switch_wal()');
+      if (primaryIs !== 'two timelines ahead') await servers[old].sql('select pg_switch_wal()');
       await write(old, 1);
       await untilReplayed('pg3', old);
       await crash('pg3');
@@ -278,6 +278,12 @@ describe('a rejoining server', function () {
         await write(next, 1);
         await servers[next].sql('select pg_switch_wal()');
       }
+      if (primaryIs === 'two timelines ahead') {
+        await fill(next, 1);
+        await comesBack(old, null);
+        await leader.stopFor(old, next, PATIENCE_MS);
+        await promote(old, [next, 'pg3']);
+      }
       const timeline = await supplyHistory('pg3');
       const timelines: number[] = [];
       assignStandby('pg3');
@@ -286,10 +292,10 @@ describe('a rejoining server', function () {
         return /^rewinding/.test(busy ?? '') || timelines.includes(timeline);
       });
       expect(timelines).not.to.include(timeline);
-      await comesBack(old, null);
+      await comesBack(other(primary), null);
       await streams('pg3');
       // If the records of both timelines line up, PostgreSQL crashes, and the server is recloned.
-      if (primaryIs === 'behind') expect(actionsOf('pg3')).not.to.include('reclone');
+      if (primaryIs !== 'ahead') expect(actionsOf('pg3')).not.to.include('reclone');
       expectLoss('pg3', divergenceOf('pg3'), 4);
       await sameRows('pg3');
     });

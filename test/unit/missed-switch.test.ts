@@ -33,6 +33,25 @@ describe('a standby that requests a new timeline', () => {
     ]);
   });
 
+  it("is compared with the upstream's history if its request was never seen", async () => {
+    const detector = new MissedSwitchDetector({
+      readStart: async () => await Promise.resolve(null),
+      findReplayTimeline: async () => await Promise.resolve(6),
+    });
+    const problemAt = async (replayedLsn: string): Promise<string | null> => {
+      const report = { ...STANDBY, timeline: 6, receiver: null, replayedLsn };
+      for (const nowMs of [0, 1000]) await detector.correct(report, nowMs);
+      return detector.problem;
+    };
+    detector.setUpstreamForks(
+      [5, 6, 7].map((timeline) => ({ timeline, endLsn: `0/${timeline}00` })),
+    );
+    expect(await problemAt('0/600')).to.equal(null);
+    expect(await problemAt('0/680')).to.include('forked off at 0/600');
+    detector.setUpstreamForks([]);
+    expect(await problemAt('0/680')).to.equal(null);
+  });
+
   it('may briefly replay records that precede the switch record', async () => {
     expect(await observe([2, '0/128', 1], [2, '0/200', 2])).to.deep.equal(['1', '2']);
   });

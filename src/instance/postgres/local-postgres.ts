@@ -26,6 +26,7 @@ import { type Log } from '../../adapters/log';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type ControlData, type PostgresReport, type ServerProblem } from '../../core/protocol';
+import { type ForkPoint } from '../../core/replication/timelines';
 import { type CheckpointMonitor } from './checkpoint-progress';
 import {
   hasPostgresData,
@@ -450,8 +451,14 @@ export class LocalPostgres {
     await terminateWalReceiver(this.#options.directory, abort);
   }
 
+  /** Records where the upstream left each earlier timeline. */
+  setUpstreamForks(forks: readonly ForkPoint[]): void {
+    this.#observer.missedSwitch.setUpstreamForks(forks);
+  }
+
   /** Discards streaming failures that refer to a previous upstream. */
   forgetStreamFailures(): void {
+    this.setUpstreamForks([]);
     this.#streamFailures.clear();
   }
 

@@ -5,17 +5,13 @@
  */
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type StandbyReport } from '../../core/protocol';
+import { type ForkPoint } from '../../core/replication/timelines';
 
 export interface TimelineQueries {
   /** Returns the LSN at which a timeline begins, or null if it has no history file. */
   readonly readStart: (timeline: number) => Promise<Lsn | null>;
   /** Returns null if the query fails. */
   readonly findReplayTimeline: (replayedLsn: Lsn) => Promise<number | null>;
-}
-
-interface MissedSwitch {
-  readonly timeline: number;
-  readonly sinceMs: number;
 }
 
 /** A timeline's first records can precede its switch record, so a brief mismatch is normal. */
@@ -25,7 +21,10 @@ export class MissedSwitchDetector {
   readonly #queries: TimelineQueries;
   /** The latest timeline that replay is known to have reached. */
   #reached = 1;
-  #missed: MissedSwitch | null = null;
+  /** The latest timeline that the WAL receiver was seen to request. */
+  #requested = 1;
+  #upstreamForks: readonly ForkPoint[] = [];
+  #missedSinceMs: number | null = null;
   #problem: string | null = null;
 
   constructor(queries: TimelineQueries) {
@@ -39,29 +38,58 @@ export class MissedSwitchDetector {
   /** Call this whenever PostgreSQL starts. */
   reset(): void {
     this.#reached = 1;
-    this.#missed = null;
+    this.#requested = 1;
+    this.#upstreamForks = [];
+    this.#missedSinceMs = null;
     this.#problem = null;
+  }
+
+  /** The upstream's history reveals a missed switch even if the WAL receiver exits too fast to be seen. */
+  setUpstreamForks(forks: readonly ForkPoint[]): void {
+    this.#upstreamForks = forks;
   }
 
   /** Removes the WAL receiver's timeline and position from a report if replay cannot reach them. */
   async correct(report: StandbyReport, nowMs: number): Promise<StandbyReport> {
-    const { replayedLsn } = report;
-    // The requested timeline is visible only while the WAL receiver is running.
-    const requested = Math.max(report.timeline, this.#missed?.timeline ?? 0);
-    if (requested <= this.#reached) return report;
-    const startLsn = await this.#queries.readStart(requested);
-    if (startLsn === null || compareLsn(replayedLsn, startLsn) <= 0) return report;
-    const timeline = await this.#queries.findReplayTimeline(replayedLsn);
-    if (timeline === null) return report;
-    if (timeline >= requested) {
-      this.reset();
-      this.#reached = timeline;
+    const fork = (await this.#checkRequested(report)) ?? (await this.#checkUpstream(report));
+    if (fork === null) {
+      this.#missedSinceMs = null;
+      this.#problem = null;
       return report;
     }
-    this.#missed ??= { timeline: requested, sinceMs: nowMs };
-    if (nowMs - this.#missed.sinceMs >= CONFIRMED_AFTER_MS) {
-      this.#problem = `timeline ${requested} forked off at ${startLsn}, but this server has replayed timeline ${timeline} beyond that point`;
+    const { timeline, endLsn } = fork;
+    this.#missedSinceMs ??= nowMs;
+    if (nowMs - this.#missedSinceMs >= CONFIRMED_AFTER_MS) {
+      this.#problem = `a later timeline forked off at ${endLsn}, but this server has replayed timeline ${timeline} beyond that point`;
     }
-    return { ...report, timeline, receiver: null, receivedLsn: replayedLsn, upstreamLsn: null };
+    return {
+      ...report,
+      timeline,
+      receiver: null,
+      receivedLsn: report.replayedLsn,
+      upstreamLsn: null,
+    };
+  }
+
+  async #checkRequested(report: StandbyReport): Promise<ForkPoint | null> {
+    const requested = Math.max(this.#requested, report.timeline);
+    this.#requested = requested;
+    if (requested <= this.#reached) return null;
+    const endLsn = await this.#queries.readStart(requested);
+    if (endLsn === null || compareLsn(report.replayedLsn, endLsn) <= 0) return null;
+    const timeline = await this.#queries.findReplayTimeline(report.replayedLsn);
+    if (timeline === null) return null;
+    this.#reached = Math.max(this.#reached, timeline);
+    return timeline < requested ? { timeline, endLsn } : null;
+  }
+
+  async #checkUpstream({ replayedLsn }: StandbyReport): Promise<ForkPoint | null> {
+    const passed = this.#upstreamForks.filter(
+      ({ timeline, endLsn }) => timeline >= this.#reached && compareLsn(replayedLsn, endLsn) > 0,
+    );
+    if (passed.length === 0) return null;
+    const timeline = await this.#queries.findReplayTimeline(replayedLsn);
+    this.#reached = Math.max(this.#reached, timeline ?? 0);
+    return passed.find((fork) => fork.timeline === timeline) ?? null;
   }
 }

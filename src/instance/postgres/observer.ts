@@ -68,7 +68,7 @@ export class PostgresObserver {
   readonly #provision: () => InitialDatabaseInfo | null;
   readonly #slotCopies: SlotSyncTrigger;
   readonly #replayTimeline: ReplayTimelineTracker;
-  readonly #missedSwitch: MissedSwitchDetector;
+  readonly missedSwitch: MissedSwitchDetector;
   /** Samples are numbered, so that a slow poll cannot overwrite the result of a later one. */
   #samples = 0;
   #publishedSample = 0;
@@ -110,7 +110,7 @@ export class PostgresObserver {
       options.log,
     );
     const wal = { path: join(options.directory, 'pg_wal') };
-    this.#missedSwitch = new MissedSwitchDetector({
+    this.missedSwitch = new MissedSwitchDetector({
       readStart: async (timeline) => await readTimelineStart(wal, timeline),
       findReplayTimeline: async (lsn) => await this.#replayTimeline.findAt(lsn),
     });
@@ -140,7 +140,7 @@ export class PostgresObserver {
 
   /** Describes a divergence from the upstream that PostgreSQL itself does not report. */
   get divergence(): string | null {
-    return this.#running?.state === 'standby' ? this.#missedSwitch.problem : null;
+    return this.#running?.state === 'standby' ? this.missedSwitch.problem : null;
   }
 
   get isStreaming(): boolean {
@@ -161,7 +161,7 @@ export class PostgresObserver {
     this.#detailsDueAtMs = 0;
     this.#timeline = 0;
     this.#replayTimeline.reset();
-    this.#missedSwitch.reset();
+    this.missedSwitch.reset();
     this.#receivedLsn = null;
     this.#upstreamLsn = null;
     await this.observe();
@@ -225,7 +225,7 @@ export class PostgresObserver {
     const sample = this.#samples;
     const running =
       sampled.state === 'standby'
-        ? await this.#missedSwitch.correct(sampled, performance.now())
+        ? await this.missedSwitch.correct(sampled, performance.now())
         : sampled;
     const timeline = await this.#replayTimeline.resolve(running);
     if (sample <= this.#publishedSample) return null;

@@ -30,7 +30,7 @@ import { type Worker } from '../workers/worker';
 export interface WalConsistencyMonitorOptions {
   readonly environment: Pick<InstanceEnvironment, 'dataVolume' | 'binDirectory'>;
   readonly secrets: Pick<ServerSecrets, 'replication'>;
-  readonly postgres: Pick<LocalPostgres, 'report'>;
+  readonly postgres: Pick<LocalPostgres, 'report' | 'setUpstreamForks'>;
   readonly state: Pick<LocalState, 'values' | 'set'>;
   readonly log: Log;
 }
@@ -133,6 +133,7 @@ export class WalConsistencyMonitor implements Worker {
     );
     const own = { wal: { path, segmentBytes: Number(segmentBytes) }, timeline, history };
     const upstreamContext = await loadUpstreamContext(upstream, secrets.replication);
+    this.#options.postgres.setUpstreamForks(upstreamContext.timelineInfo.history);
     const strayLsn =
       (await this.#strayAtStart(upstreamContext)) ??
       (await findWalMismatchBeforeLsn(replayedLsn, own, upstreamContext));
