@@ -297,7 +297,8 @@ export class Pooler implements EndpointProgram {
       this.#isDrained = false;
       if (!wasDrained) await this.#reopenPauseConnection();
     }
-    await this.#closeStaleSessions(to.map(({ address }) => address));
+    // PgBouncer shows every socket directory as `unix`.
+    await this.#closeStaleSessions(to.map(({ address }) => address.replace(/^\/.*/, 'unix')));
   }
 
   /** Replaces the PAUSE connection, which is still blocked on the cancelled command. */

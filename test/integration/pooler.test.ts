@@ -169,6 +169,7 @@ describe('a pooling endpoint', () => {
     await untilLoad(pooler, { waiting: 2, connections: 2 });
     await route(pooler, { pooling: 'transaction' });
     await Promise.all(begun);
+    await untilLoad(pooler, { waiting: 0, connections: 4 });
   });
 
   it('forwards a cancel request to the endpoint that has the session', async () => {
