@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Client, DatabaseError, escapeIdentifier, escapeLiteral } from 'pg';
+import { detectPostgresMajorVersion } from '../../src/adapters/postgres/new-data-directory';
 import {
   checkParameterValues,
   type ParameterDefinitions,
@@ -13,7 +14,6 @@ import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 
 const FILE = join(__dirname, '../../crds/postgresql-parameters.json');
-const VERSION = 17;
 const NUMBERS = [
   ...['0', '1', '-1', '+5', '16', '0x10', '1.5', '.5', '1e3', '99999999999', '', 'abc', '1,000'],
   ...[
@@ -38,6 +38,8 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
   bool: ['on', 'OFF', 'o', 'of', 't', 'fa', 'y', 'No', '1', '0', '2', 'maybe', '', 'truer'],
   enum: ['on', 'true', '0', 'debug', 'archive', 'nothing like it', ''],
 };
+/** PostgreSQL 18 offers these values only if it was built with support for them. */
+const BUILD_DEPENDENT: readonly string[] = ['clone', 'io_uring'];
 /** Matches errors about the value itself. Errors that depend on server state include a DETAIL. */
 const REFUSED =
   /^invalid value for parameter|outside the valid range|requires a (Boolean|numeric) value/;
@@ -75,15 +77,16 @@ describe('parameter values', () => {
   }
 
   it('are validated in the same way as by PostgreSQL', async () => {
+    const version = await detectPostgresMajorVersion(binDirectory!);
     const differences: string[] = [];
     let count = 0;
     for (const [name, all] of Object.entries(forms)) {
-      const form = all.find(({ versions }) => versions.includes(VERSION));
+      const form = all.find(({ versions }) => versions.includes(version));
       const own = (form?.values ?? []).flatMap((value) => [value, value.toUpperCase()]);
       for (const value of [...(VALUES[form?.type ?? ''] ?? []), ...own]) {
+        if (BUILD_DEPENDENT.includes(value.toLowerCase())) continue;
         const isTaken = await takes(name, value);
-        const isFine =
-          checkParameterValues('', { [name]: value }, { version: VERSION, forms }).length === 0;
+        const isFine = checkParameterValues('', { [name]: value }, { version, forms }).length === 0;
         count += 1;
         if (isTaken !== null && isTaken !== isFine) {
           differences.push(
