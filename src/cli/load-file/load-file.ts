@@ -44,6 +44,7 @@ export async function loadFile(
   }
   // A script may name its own databases, so its targets are known only at the end.
   if (input.format !== 'sql' || options.isDatabaseChosen) await staging.checkTarget(database);
+  let hasSwapBegun = false;
   try {
     const initial = await staging.create(database);
     const targets =
@@ -51,10 +52,12 @@ export async function loadFile(
         ? await loadScript(input.bytes, { staging, initial }, options)
         : await loadArchive(input, { staging, initial }, options);
     if (targets.has(initial)) await staging.copyProperties(initial, database);
+    hasSwapBegun = true;
     await staging.commit(targets);
     for (const name of targets.values()) await restartJobs(name, options);
     return [...targets.values()];
   } finally {
+    if (!hasSwapBegun) note('The existing databases were not changed.');
     await staging.cleanUp().catch((error: unknown) => {
       note(
         `Could not drop the temporary databases, whose names start with pgswarm_load_: ${errorMessage(error)}`,

@@ -88,6 +88,10 @@ function describeInactiveSlot(
   { isActive }: SlotState,
   error: string | null,
 ): ImportProgress | null {
+  if (error?.includes('is active for PID') === true) {
+    const message = `waiting for the source to end an earlier replication session of database ${database}`;
+    return { state: 'working', message };
+  }
   if (error !== null) {
     return { state: 'failed', message: `could not replicate database ${database}: ${error}` };
   }
