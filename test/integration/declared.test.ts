@@ -154,7 +154,7 @@ describe('declared roles and databases', () => {
     expect(verifierMatchesPassword(passwordOf('clerk_2'), 'clerk 1')).to.equal(true);
     // A session of the second login assumes the original role and its settings.
     const login =
-      "select rolcanlogin, pg_has_role('clerk_2', 'clerk', 'set'), rolconfig from pg_roles";
+      "select rolcanlogin, pg_has_role('clerk_2', 'clerk', case when current_setting('server_version_num')::int < 160000 then 'member' else 'set' end), rolconfig from pg_roles";
     expect(server.sql(`${login} where rolname = 'clerk_2'`)).to.match(
       /^t\|t\|\{.*"search_path=sales, \\"\$user\\"".*role=clerk/,
     );
