@@ -30,6 +30,8 @@ export const stateDir =
 const socket = join(stateDir, 'docker.sock');
 const pidFile = join(stateDir, 'docker.pid');
 const runDir = join(stateDir, 'run');
+const containerdDir = join(runDir, 'containerd');
+const containerdPidFile = join(containerdDir, 'containerd.pid');
 const logFile = join(stateDir, 'dockerd.log');
 const privateDocker: Docker = { host: `unix://${socket}` };
 
@@ -142,7 +144,12 @@ async function startPrivateDaemon(): Promise<void> {
   await setLabCpuWeight(SHARE).catch((error: unknown) =>
     note(`could not set the lab's CPU weight: ${String(error)}`),
   );
+  // A killed daemon leaves its PID files behind. If another process has since received one of the
+  // PIDs, dockerd mistakes it for a running daemon and fails to start.
   if ((await privatePid()) === null) await rm(pidFile, { force: true });
+  if ((await runningPid(containerdPidFile, 'containerd', containerdDir)) === null) {
+    await rm(containerdPidFile, { force: true });
+  }
   const log = openSync(logFile, 'a');
   const child = spawn(
     'dockerd',
@@ -175,12 +182,16 @@ async function startPrivateDaemon(): Promise<void> {
   });
 }
 
-/** Returns the private daemon's PID after verifying that the PID has not been reused. */
-async function privatePid(): Promise<number | null> {
-  const pid = Number(await readFile(pidFile, 'utf8').catch(() => ''));
+function privatePid(): Promise<number | null> {
+  return runningPid(pidFile, 'dockerd', pidFile);
+}
+
+/** Returns the PID in `file` if that process is still `program` and has `path` as an argument. */
+async function runningPid(file: string, program: string, path: string): Promise<number | null> {
+  const pid = Number(await readFile(file, 'utf8').catch(() => ''));
   if (!(pid > 0)) return null;
   const command = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
-  return command.includes('dockerd') && command.includes(pidFile) ? pid : null;
+  return command.includes(program) && command.includes(path) ? pid : null;
 }
 
 /** Returns null if the daemon responds, or the error message. */
