@@ -5,7 +5,7 @@
 # `npm test -- PART...` runs only some of the parts that are listed below.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-. test/bootstrap.sh
+bash test/bootstrap.sh
 
 PARTS='check page simulation integration versions life swarm'
 selected=${*:-$PARTS}
