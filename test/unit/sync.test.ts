@@ -79,25 +79,25 @@ describe('the quorum of a failover', () => {
       guaranteed: set('1 of pg2'),
       answered: ['pg3'],
       missing:
-        'every commit is replicated to pg2, so failover requires a response from pg2 (no response from pg2)',
+        'every commit is replicated to pg2, so failover requires a response from pg2 (no usable WAL position from pg2)',
     },
     {
       guaranteed: set('1 of pg2 pg3'),
       answered: ['pg3'],
       missing:
-        'commits are only guaranteed to reach 1 of pg2, pg3, so failover requires a response from pg2 and pg3 (no response from pg2)',
+        'commits are only guaranteed to reach 1 of pg2, pg3, so failover requires a response from pg2 and pg3 (no usable WAL position from pg2)',
     },
     {
       guaranteed: set('2 of pg2 pg3 pg4'),
       answered: ['pg3', 'pg5'],
       missing:
-        'commits are only guaranteed to reach 2 of pg2, pg3, pg4, so failover requires a response from 2 of pg2, pg3, pg4 (no response from pg2, pg4)',
+        'commits are only guaranteed to reach 2 of pg2, pg3, pg4, so failover requires a response from 2 of pg2, pg3, pg4 (no usable WAL position from pg2, pg4)',
     },
     {
       guaranteed: set('2 of pg2 pg3'),
       answered: [],
       missing:
-        'every commit is replicated to pg2 and pg3, so failover requires a response from 1 of pg2, pg3 (no response from pg2, pg3)',
+        'every commit is replicated to pg2 and pg3, so failover requires a response from 1 of pg2, pg3 (no usable WAL position from pg2, pg3)',
     },
   ];
   for (const { guaranteed, answered, missing } of CASES) {

@@ -233,7 +233,7 @@ const rows: readonly Row[] = [
     in: withTask(synchronous('required')),
     lose: 'pg1,pg2',
     outcome: 'waits',
-    because: /failover requires a response from .* \(no response from pg2/,
+    because: /failover requires a response from .* \(no usable WAL position from pg2/,
   },
 ];
 

@@ -100,7 +100,7 @@ export function checkFailoverQuorum(
       : `commits are only guaranteed to reach ${describeSyncSet(guaranteed)}`;
   return {
     isMet: false,
-    missing: `${where}, so failover requires a response from ${who} (no response from ${unresponsive.join(', ')})`,
+    missing: `${where}, so failover requires a response from ${who} (no usable WAL position from ${unresponsive.join(', ')})`,
   };
 }
 
