@@ -1,4 +1,5 @@
 /** Follows a source that is being written to, and cuts over to the copy. */
+import { spawn } from 'node:child_process';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -129,6 +130,41 @@ describe('a followed import', function () {
     expect(Number(await server.sql('select * from counted'))).to.be.above(
       Number(await source.sql('select * from counted', 'shop')),
     );
+  });
+
+  it('completes only after the standbys have received the removal of its subscriptions', async () => {
+    await copyAndFollow('admin');
+    const { home, port } = server.instance;
+    const directory = mkdtempSync(join(root, 'wal-'));
+    chmodSync(directory, 0o777);
+    await server.sql("select pg_create_physical_replication_slot('standby', true)");
+    const standby = spawn(
+      join(binDirectory!, 'pg_receivewal'),
+      ['-h', join(home, 'run'), '-p', `${port}`, '-D', directory, '-S', 'standby', '--synchronous'],
+      { ...runAs(), cwd: '/', stdio: 'inherit' },
+    );
+    const hasFlushed = async (lsn: string): Promise<string> =>
+      await server.sql(
+        `select restart_lsn >= '${lsn}' from pg_replication_slots where slot_name = 'standby'`,
+      );
+    try {
+      const { drainedLsn } = await cutOver();
+      await eventually(async () => expect(await hasFlushed(drainedLsn!)).to.equal('t'));
+      standby.kill('SIGSTOP');
+      const completed = server.order({ kind: 'finish' }, ['complete']).then(() => 'complete');
+      const waiting = eventually(async () => {
+        const sessions = await server.sql(`select count(*) from pg_stat_activity
+          where application_name = 'pgswarm import' and datname = 'template1' and query ~ 'flush_lsn <'`);
+        expect(sessions).to.equal('1');
+        return 'waiting';
+      });
+      expect(await Promise.race([completed, waiting])).to.equal('waiting');
+      expect(await server.sql('select count(*) from pg_subscription')).to.equal('0');
+      standby.kill('SIGCONT');
+      await completed;
+    } finally {
+      standby.kill('SIGKILL');
+    }
   });
 
   it('follows a database whose name has a different encoding than its contents', async () => {

@@ -2,7 +2,6 @@
  * Runs a cutover on the primary. The slow steps come first, while the source still serves clients.
  * See `core/import/task.ts` for the commit point.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { awaitWithTimeout } from '../../adapters/timeout';
 import {
   chooseRowHash,
@@ -23,6 +22,7 @@ import {
   SEQUENCES_SQL,
   TABLES_SQL,
 } from '../../adapters/postgres/import/sql';
+import { waitForStandbys } from '../../adapters/postgres/import/standbys';
 import { OperatingError } from '../../core/errors';
 import { listSome } from '../../core/import/obstacles';
 import { buildImportedPasswordStatements } from '../../core/import/role-statements';
@@ -52,10 +52,6 @@ export interface ConnectedDatabase extends CopiedDatabase {
 }
 
 const SEQUENCES_PER_QUERY = 500;
-const STANDBY_POLL_MS = 2;
-const LAGGING_STANDBYS_SQL = `
-select from pg_stat_replication join pg_replication_slots on active_pid = pid
- where slot_type = 'physical' and state in ('catchup', 'streaming') and flush_lsn < $1::pg_lsn`;
 export const DIFFERENCE_HINT =
   'If you cannot undo the difference, cancel the import, delete the cluster with its volumes, and import again';
 export const RESTART_HINT =
@@ -158,19 +154,13 @@ export async function closeAndDrain(
   const run = async (): Promise<Lsn> => {
     await closeSource(control, databases, pids);
     await Promise.all(databases.map(drain));
+    // The source will not send its last changes again, so even asynchronous standbys must have them.
     return databases[0] === undefined ? '0/0' : await waitForStandbys(databases[0].target);
   };
   return await awaitWithTimeout(timeoutMs, run(), () => {
     const message = `the remaining changes were not applied and committed within ${timeoutMs / 1000} s`;
     return new OperatingError('transient', 'CutoverRefused', message);
   });
-}
-
-/** The source will not send its last changes again, so even asynchronous standbys must have them. */
-async function waitForStandbys(target: SqlSession): Promise<Lsn> {
-  const { lsn } = await target.one<{ lsn: Lsn }>('select pg_current_wal_flush_lsn()::text as lsn');
-  while ((await target.query(LAGGING_STANDBYS_SQL, [lsn])).length > 0) await sleep(STANDBY_POLL_MS);
-  return lsn;
 }
 
 async function drain(database: ConnectedDatabase): Promise<void> {

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Log } from '../../adapters/log';
 import { dropPublication } from '../../adapters/postgres/import/replication';
 import { SessionFactory } from '../../adapters/postgres/import/session';
+import { waitForStandbys } from '../../adapters/postgres/import/standbys';
 import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type ImportOrder, type ImportReport, type ImportSpec } from '../../core/import/task';
@@ -232,6 +233,8 @@ export class Importer implements InstanceComponent {
     } else {
       if (order.kind === 'cancel') await cancelFollowing(context);
       else await dropSlots(await openControlSession(context), context);
+      // A new primary does not repeat a completed cleanup, so it would keep the subscriptions.
+      await waitForStandbys(await sessions.openTarget(machine, 'template1'));
       await removeSourceCredentials(environment);
       this.#publish(order, COMPLETE);
     }
