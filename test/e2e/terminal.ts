@@ -22,7 +22,7 @@ const REFUSALS: Readonly<Record<string, RegExp>> = {
 };
 /** Temporary errors while a dump is copied, the operators restart or a server is cloned. */
 const TEMPORARY_ERRORS =
-  /but not on the primary|currently no operator leader|the web UI is disabled|has no data yet/;
+  /but not on the primary|has not received a backup list|currently no operator leader|the web UI is disabled|has no data yet/;
 /** Shell functions that stand in for the programs used in the documentation. */
 const SHELL = `
   pgswarm() { node "${ROOT}/dist/main.js" "$@"; }

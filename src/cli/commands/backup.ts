@@ -7,8 +7,10 @@ import { type BackupRequest, type BackupResult } from '../../core/backup/task';
 import { type BackupStatus, type ScheduleStatus, type ClusterStatus } from '../../core/status';
 import { type ClusterState } from '../../core/state';
 import { recordBackupResult, recordBackupRequest } from '../../core/transitions/backups';
-import { loadCluster, readSpec } from '../cluster';
+import { readSpec } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { loadClusterWithReports } from '../operator/leader';
+import { describeUnlistedBackups } from '../text/unlisted-backups';
 import { wrapText, serializeOutput, formatTable, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatAge, formatByteCount } from '../text/quantity-text';
@@ -144,21 +146,25 @@ export async function runBackups(
   cluster: string,
   { output: format }: ListBackupsOptions,
 ): Promise<ExitCode> {
-  const { status } = await loadCluster(ports, cluster);
+  const { status, view } = await loadClusterWithReports(ports, cluster);
   const { output } = ports;
+  const unlisted = describeUnlistedBackups(view);
+  if (unlisted !== null) output.note(`warning: the list may be incomplete, because ${unlisted}.`);
   if (format !== undefined) output.print(serializeOutput(status.backups, format));
-  else output.print(formatBackups(status, ports.now()));
+  else output.print(formatBackups(status, ports.now(), unlisted === null));
   return EXIT_SUCCESS;
 }
 
-export function formatBackups(status: ClusterStatus, now: Date): string {
+export function formatBackups(status: ClusterStatus, now: Date, isComplete = true): string {
   const { cluster, backups: known, backupUnderWay, schedules } = status;
   const below = [
     ...(schedules.length === 0 ? [] : ['', formatSchedules(schedules)]),
     ...(backupUnderWay === null ? [] : ['', wrapText(backupUnderWay, 0)]),
   ];
   if (known.length === 0) {
-    const text = `Cluster ${cluster} has no backups. Take one with: pgswarm backup ${cluster}`;
+    const text = isComplete
+      ? `Cluster ${cluster} has no backups. Take one with: pgswarm backup ${cluster}`
+      : `No backups of cluster ${cluster} have been reported.`;
     return [text, ...below].join('\n');
   }
   const rows = known.map((each) => [

@@ -12,9 +12,11 @@ import { type Spec } from '../../core/spec/spec';
 import { type BackupStatus, type ClusterStatus } from '../../core/status';
 import { type ClusterState } from '../../core/state';
 import { recordDumpLoadRequest } from '../../core/transitions/backups';
-import { loadCluster, readSpec } from '../cluster';
+import { readSpec } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { loadClusterWithReports } from '../operator/leader';
+import { describeUnlistedBackups } from '../text/unlisted-backups';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { loadLocalFile } from './load-file';
@@ -38,7 +40,7 @@ export async function run(
 ): Promise<ExitCode> {
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   const database = options.database ?? spec.postgres.database;
-  const { status, view } = await loadCluster(ports, cluster);
+  const { status, view } = await loadClusterWithReports(ports, cluster);
   if (status.backups.every(({ id }) => id !== backup) && (backup === '-' || existsSync(backup))) {
     assertCanLoad(view.state);
     assertImportComplete(view.state);
@@ -47,7 +49,7 @@ export async function run(
   if (options.owner === false) {
     throw createCommandError('MethodUnsuitable', '--no-owner applies only to files.');
   }
-  const dump = requireDump(status, backup);
+  const dump = requireDump(status, backup, describeUnlistedBackups(view));
   assertNoSubscriptions(spec, database);
   const replace = options.replace ?? false;
   const unloggedLoss = describeUnloggedDataLoss(dump, { database, replace });
@@ -76,11 +78,16 @@ export async function run(
   return EXIT_SUCCESS;
 }
 
-function requireDump({ cluster, backups, primary }: ClusterStatus, id: string): BackupStatus {
+function requireDump(
+  { cluster, backups, primary }: ClusterStatus,
+  id: string,
+  unlisted: string | null,
+): BackupStatus {
   const found = backups.find((each) => each.id === id);
   if (found === undefined) {
+    const missing = unlisted === null ? 'does not exist' : `was not found, but ${unlisted}`;
     const text = isBackupId(id)
-      ? `Backup ${id} does not exist. See: pgswarm backups ${cluster}`
+      ? `Backup ${id} ${missing}. See: pgswarm backups ${cluster}`
       : `File ${id} does not exist.`;
     throw createCommandError('BackupUnknown', text);
   }

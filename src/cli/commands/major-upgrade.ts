@@ -21,9 +21,9 @@ import {
   requestUpgradeUndo,
   updateMajorUpgrade,
 } from '../../core/transitions/major-upgrade';
-import { loadCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { loadClusterWithReports } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { addOperationInProgressHint, waitForCluster } from '../wait';
@@ -52,7 +52,7 @@ export async function run(
     throw createCommandError('OptionsInvalid', '--primary-is-dead requires --undo.');
   }
   const invocation = { ports, cluster, options };
-  const { view } = await loadCluster(ports, cluster);
+  const { view } = await loadClusterWithReports(ports, cluster);
   try {
     if (options.accept === true) await accept(invocation, view);
     else if (options.undo === true) await undo(invocation, view);

@@ -9,6 +9,7 @@ import { recordRestoreDecision, recordRestoreRequest } from '../../core/transiti
 import { loadCluster, readSpec, type LoadedCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { loadClusterWithReports } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { parseRecoveryTargetOptions } from '../restore-target';
@@ -119,7 +120,7 @@ async function accept(
     const warning = `The data that ${cluster} contained before the restore will be deleted from all servers. Archived WAL and backups will be kept.`;
     await requireConfirmation(ports, { warning, expectedInput: cluster });
   }
-  const { view } = await loadCluster(ports, cluster);
+  const { view } = await loadClusterWithReports(ports, cluster);
   const server = view.servers.find(({ name }) => name === view.state.restore?.server);
   const progress = server?.report?.restored ?? null;
   await submitRequest(ports, cluster, {
