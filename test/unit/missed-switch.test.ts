@@ -1,6 +1,8 @@
 import { expect } from 'chai';
+import sinon from 'sinon';
 import { type StandbyReport } from '../../src/core/protocol';
 import { MissedSwitchDetector } from '../../src/instance/postgres/missed-switch';
+import { ReplayTimelineTracker } from '../../src/instance/postgres/replay-timeline';
 import { running } from '../support/world';
 
 const STANDBY = running().observation.reports['pg2']!.report.postgres as StandbyReport;
@@ -50,6 +52,26 @@ describe('a standby that requests a new timeline', () => {
     expect(await problemAt('0/680')).to.include('forked off at 0/600');
     detector.setUpstreamForks([]);
     expect(await problemAt('0/680')).to.equal(null);
+  });
+
+  it('reports no position, and stays diverged, while its replay timeline is unknown', async () => {
+    const failure = new Error('too many WAL senders');
+    const query = sinon.stub<[], Promise<number>>().rejects(failure);
+    const tracker = new ReplayTimelineTracker(query, { warn: sinon.stub() });
+    const detector = new MissedSwitchDetector({
+      readStart: async () => await Promise.resolve('0/100'),
+      findReplayTimeline: async (lsn) => await tracker.findAt(lsn),
+    });
+    const sample = async (second: number): Promise<unknown> =>
+      await detector
+        .correct({ ...STANDBY, timeline: 2, replayedLsn: `0/20${second}` }, second * 1000)
+        .catch((error: unknown) => error);
+    expect(await sample(0)).to.equal(failure);
+    query.resolves(1);
+    for (const second of [1, 2]) expect(await sample(second)).to.include({ timeline: 1 });
+    query.rejects(failure);
+    expect(await sample(3)).to.equal(failure);
+    expect(detector.problem).to.include('forked off at 0/100');
   });
 
   it('may briefly replay records that precede the switch record', async () => {

@@ -10,8 +10,7 @@ import { type ForkPoint } from '../../core/replication/timelines';
 export interface TimelineQueries {
   /** Returns the LSN at which a timeline begins, or null if it has no history file. */
   readonly readStart: (timeline: number) => Promise<Lsn | null>;
-  /** Returns null if the query fails. */
-  readonly findReplayTimeline: (replayedLsn: Lsn) => Promise<number | null>;
+  readonly findReplayTimeline: (replayedLsn: Lsn) => Promise<number>;
 }
 
 /** A timeline's first records can precede its switch record, so a brief mismatch is normal. */
@@ -49,7 +48,10 @@ export class MissedSwitchDetector {
     this.#upstreamForks = forks;
   }
 
-  /** Removes the WAL receiver's timeline and position from a report if replay cannot reach them. */
+  /**
+   * Removes the WAL receiver's timeline and position from a report if replay cannot reach them.
+   * Throws if that cannot be determined, because an unverified position must not justify a promotion.
+   */
   async correct(report: StandbyReport, nowMs: number): Promise<StandbyReport> {
     const fork = (await this.#checkRequested(report)) ?? (await this.#checkUpstream(report));
     if (fork === null) {
@@ -78,7 +80,6 @@ export class MissedSwitchDetector {
     const endLsn = await this.#queries.readStart(requested);
     if (endLsn === null || compareLsn(report.replayedLsn, endLsn) <= 0) return null;
     const timeline = await this.#queries.findReplayTimeline(report.replayedLsn);
-    if (timeline === null) return null;
     this.#reached = Math.max(this.#reached, timeline);
     return timeline < requested ? { timeline, endLsn } : null;
   }
@@ -89,7 +90,7 @@ export class MissedSwitchDetector {
     );
     if (passed.length === 0) return null;
     const timeline = await this.#queries.findReplayTimeline(replayedLsn);
-    this.#reached = Math.max(this.#reached, timeline ?? 0);
+    this.#reached = Math.max(this.#reached, timeline);
     return passed.find((fork) => fork.timeline === timeline) ?? null;
   }
 }

@@ -30,17 +30,8 @@ export class ReplayTimelineTracker {
    */
   async resolve(running: RunningServerReport): Promise<number> {
     if (running.state !== 'standby' || running.receiver !== null) return running.timeline;
-    return Math.max(running.timeline, (await this.findAt(running.replayedLsn)) ?? 0);
-  }
-
-  /** Returns the timeline that is being replayed, or null if the query fails. */
-  async findAt(replayedLsn: Lsn): Promise<number | null> {
     try {
-      if (this.#known?.replayedLsn !== replayedLsn) {
-        this.#known = { replayedLsn, timeline: await this.#query() };
-      }
-      this.#lastError = null;
-      return this.#known.timeline;
+      return Math.max(running.timeline, await this.findAt(running.replayedLsn));
     } catch (cause) {
       const error = errorMessage(cause);
       if (error !== this.#lastError) {
@@ -50,7 +41,16 @@ export class ReplayTimelineTracker {
         );
       }
       this.#lastError = error;
-      return null;
+      return running.timeline;
     }
+  }
+
+  /** Returns the timeline that is being replayed. */
+  async findAt(replayedLsn: Lsn): Promise<number> {
+    if (this.#known?.replayedLsn !== replayedLsn) {
+      this.#known = { replayedLsn, timeline: await this.#query() };
+    }
+    this.#lastError = null;
+    return this.#known.timeline;
   }
 }
