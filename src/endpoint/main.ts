@@ -66,7 +66,7 @@ async function startPooler(
   const pooler = await Pooler.begin({ directory, port, tls, login, log, onDrained });
   const renew = async (): Promise<void> => {
     await prepareCertificate(environment, key, log);
-    await pooler.reload();
+    await pooler.reloadCertificate();
   };
   const renewing = setInterval(() => void renew(), RENEW_EVERY_MS);
   void pooler.exited.then(() => clearInterval(renewing));

@@ -4,7 +4,7 @@
  */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { randomBytes, randomInt } from 'node:crypto';
-import { chmod, mkdir, rename, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client } from 'pg';
@@ -12,10 +12,10 @@ import { type EndpointLogin } from '../adapters/keys';
 import { type Log } from '../adapters/log';
 import { type TlsFiles } from '../adapters/tls/certificates';
 import {
+  isRoutineReloadMessage,
   isVersionAtLeast,
   MAX_PEER_ID,
   MIN_PGBOUNCER_VERSION,
-  renderPgBouncerConfig,
   parsePgBouncerVersion,
   type PoolerEnvironment,
 } from '../core/endpoint/pgbouncer';
@@ -25,6 +25,7 @@ import { type EndpointLoad, type EndpointNeighbors } from '../core/endpoint/stat
 import { errorMessage, OperatingError } from '../core/errors';
 import { LookupFailures } from './lookup-failures';
 import { PoolLimits } from './pool-limits';
+import { PoolerConfig, writeInitialConfig } from './pooler-config';
 import { openAdminConsole } from './console';
 import { forwardOutput, retryUntilListening, waitForExit, type EndpointProgram } from './program';
 import { RouteApplier } from './route-applier';
@@ -47,6 +48,8 @@ export interface PoolerOptions {
 /** The path of the PgBouncer executable on Debian and Ubuntu. */
 const PROGRAM = '/usr/sbin/pgbouncer';
 const DRAIN_POLL_MS = 2;
+/** How long a change of the TLS settings waits for server logins to finish. */
+const LOGINS_TIMEOUT_MS = 1000;
 /** Grace period for open transactions at shutdown. */
 const SHUTDOWN_GRACE_MS = 8000;
 
@@ -56,8 +59,7 @@ export class Pooler implements EndpointProgram {
   readonly measureEveryMs = 200;
   readonly peer: { readonly id: number; readonly port: number };
   readonly #limits = new PoolLimits();
-  /** The configuration that PgBouncer last loaded. */
-  #loaded = '';
+  readonly #config: PoolerConfig;
   /** Serializes changes to the configuration. */
   #changes: Promise<unknown> = Promise.resolve();
   readonly #options: PoolerOptions;
@@ -92,15 +94,13 @@ export class Pooler implements EndpointProgram {
       peerId: randomInt(MAX_PEER_ID) + 1,
     };
     await writeFile(files.users, `"${login.role}" "${login.password}"\n`, { mode: 0o600 });
-    await writeAtomically(settingsFile(machine), renderPgBouncerConfig([], machine));
-    const child = spawn(PROGRAM, [settingsFile(machine)], {
+    const child = spawn(PROGRAM, [await writeInitialConfig(machine)], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     const lookups = new LookupFailures(machine.lookupDatabase);
     forwardOutput(child, (output) => {
       lookups.readLogLine(output);
-      // Limits change with the load, so reloads are routine.
-      if (output.endsWith('RELOAD command issued')) return;
+      if (isRoutineReloadMessage(output)) return;
       const line = output.replaceAll(machine.lookupDatabase, 'password lookup');
       options.log.info('PgBouncer', { line });
     });
@@ -137,6 +137,11 @@ export class Pooler implements EndpointProgram {
     });
     this.#console = started.first;
     this.#pauseConnection = started.second;
+    this.#config = new PoolerConfig(
+      machine,
+      started.first,
+      async (work) => await this.#withoutHandshakes(work),
+    );
     this.#routes = new RouteApplier({
       name: this.name,
       log: options.log,
@@ -188,7 +193,7 @@ export class Pooler implements EndpointProgram {
         const hasClients = (name: string): boolean =>
           rows.some((row) => row.database === name && row.cl_active > 0);
         // After a failed reload, the measurement does not reflect the limits that were computed.
-        if (this.#loaded !== '') this.#limits.update(server, usage, hasClients);
+        if (this.#config.isLoaded) this.#limits.update(server, usage, hasClients);
         await this.#load([server]);
       }
       return { ...load, connectionsMax: this.#limits.budget(server) };
@@ -201,30 +206,49 @@ export class Pooler implements EndpointProgram {
     return await result;
   }
 
-  /** Writes and loads the configuration, unless it is unchanged. */
   async #load(to: readonly ServerRoutingReport[]): Promise<void> {
-    const hba = to[0]?.settings.hba?.join('\n');
-    const settings = renderPgBouncerConfig(to, this.#machine, this.#limits.forServer(to[0]));
-    const text = `${settings}${hba ?? ''}`;
-    if (text === this.#loaded) return;
-    this.#loaded = '';
-    if (hba !== undefined) await writeAtomically(this.#machine.files.hba, `${hba}\n`);
-    // PgBouncer stops reading at the first invalid line, but versions up to 1.24 still report
-    // success. An unused setting on the last line shows whether the whole file was read.
-    const marker = `pgswarm-${randomBytes(8).toString('hex')}`;
-    await writeAtomically(settingsFile(this.#machine), `${settings}syslog_ident = ${marker}\n`);
-    await this.#console.query('RELOAD');
-    const { rows } = await this.#console.query<{ value: string | null }>('SHOW CONFIG');
-    if (!rows.some(({ value }) => value === marker)) {
-      const message = 'PgBouncer rejected the configuration; its log shows the invalid line';
-      throw new OperatingError('transient', 'ProgramFailed', message);
-    }
-    this.#loaded = text;
+    await this.#config.load(to, this.#limits.forServer(to[0]));
   }
 
-  /** Reloads PgBouncer's configuration so that it picks up a renewed certificate. */
-  async reload(): Promise<void> {
-    await this.#console.query('RELOAD');
+  /** Loads a renewed certificate with the next measurement or route. */
+  async reloadCertificate(): Promise<void> {
+    await this.#exclusively(() => Promise.resolve(this.#config.invalidateCertificate()));
+  }
+
+  /**
+   * Runs `work` while PgBouncer is paused, because it then has no TLS handshake with a server.
+   * Open transactions and sessions continue.
+   */
+  async #withoutHandshakes(work: () => Promise<void>): Promise<void> {
+    const wasPaused = this.#isPaused;
+    if (!wasPaused) {
+      // PAUSE aborts logins, and PgBouncer rejects clients for a moment after an aborted login.
+      await pollUntil(async () => !(await this.#hasServerLogin()));
+      // Transactions resume immediately, so this pause must not be reported as a drain.
+      this.#pause(() => undefined);
+    }
+    try {
+      const isIdle = await pollUntil(
+        async () => (await this.#isPauseInEffect()) && !(await this.#hasServerLogin()),
+      );
+      if (!isIdle) {
+        const message = 'could not pause PgBouncer to reload its TLS settings';
+        throw new OperatingError('transient', 'ProgramFailed', message);
+      }
+      await work();
+    } finally {
+      if (!wasPaused) await this.#resume();
+    }
+  }
+
+  async #hasServerLogin(): Promise<boolean> {
+    const { rows } = await this.#console.query<PoolRow>('SHOW POOLS');
+    return rows.some((row) => row.sv_login > 0);
+  }
+
+  async #isPauseInEffect(): Promise<boolean> {
+    const { rows } = await this.#console.query<{ key: string; value: string }>('SHOW STATE');
+    return rows.some(({ key, value }) => key === 'paused' && value === 'yes');
   }
 
   /**
@@ -247,7 +271,7 @@ export class Pooler implements EndpointProgram {
   }
 
   async #hold(closesSessions: boolean): Promise<void> {
-    if (!this.#isPaused) this.#pause();
+    if (!this.#isPaused) this.#pause((pausing) => this.#markDrained(pausing));
     if (!closesSessions) return;
     // With session pooling, a client holds its server connection until it disconnects, which would
     // block the pause. Close the server connections that are not in a transaction.
@@ -255,11 +279,11 @@ export class Pooler implements EndpointProgram {
     void this.#waitUntilDrained();
   }
 
-  #pause(): void {
+  #pause(onComplete: (pausing: Client) => void): void {
     this.#isPaused = true;
     const pausing = this.#pauseConnection;
     void pausing.query('PAUSE').then(
-      () => this.#markDrained(pausing),
+      () => onComplete(pausing),
       (error: unknown) => {
         // Ignore the error if the pause was cancelled, because cancelling closes the PAUSE
         // connection and opens a new one.
@@ -290,15 +314,17 @@ export class Pooler implements EndpointProgram {
 
   async #open(to: readonly ServerRoutingReport[]): Promise<void> {
     await this.#load(to);
-    if (this.#isPaused) {
-      await this.#console.query('RESUME');
-      const wasDrained = this.#isDrained;
-      this.#isPaused = false;
-      this.#isDrained = false;
-      if (!wasDrained) await this.#reopenPauseConnection();
-    }
+    if (this.#isPaused) await this.#resume();
     // PgBouncer shows every socket directory as `unix`.
     await this.#closeStaleSessions(to.map(({ address }) => address.replace(/^\/.*/, 'unix')));
+  }
+
+  async #resume(): Promise<void> {
+    await this.#console.query('RESUME');
+    const wasDrained = this.#isDrained;
+    this.#isPaused = false;
+    this.#isDrained = false;
+    if (!wasDrained) await this.#reopenPauseConnection();
   }
 
   /** Replaces the PAUSE connection, which is still blocked on the cancelled command. */
@@ -358,9 +384,6 @@ interface ClientRow {
   readonly id?: string;
 }
 
-const settingsFile = ({ files }: PoolerEnvironment): string =>
-  join(files.directory, 'pgbouncer.ini');
-
 function requireSupportedVersion(): PoolerEnvironment['version'] {
   const version = parsePgBouncerVersion(execFileSync(PROGRAM, ['--version'], { encoding: 'utf8' }));
   if (isVersionAtLeast(version, MIN_PGBOUNCER_VERSION)) return version;
@@ -368,7 +391,12 @@ function requireSupportedVersion(): PoolerEnvironment['version'] {
   throw new OperatingError('fatal', 'ProgramFailed', message);
 }
 
-async function writeAtomically(path: string, text: string): Promise<void> {
-  await writeFile(`${path}.new`, text, { mode: 0o600 });
-  await rename(`${path}.new`, path);
+/** Returns false if the condition is still false after `LOGINS_TIMEOUT_MS`. */
+async function pollUntil(condition: () => Promise<boolean>): Promise<boolean> {
+  const deadlineMs = performance.now() + LOGINS_TIMEOUT_MS;
+  while (!(await condition())) {
+    if (performance.now() > deadlineMs) return false;
+    await sleep(DRAIN_POLL_MS);
+  }
+  return true;
 }

@@ -142,6 +142,27 @@ export function renderPgBouncerConfig(
   ].join('\n');
 }
 
+const KEEP_TLS = 'keep_loaded_settings';
+
+/**
+ * Adds an invalid TLS setting to a configuration. PgBouncer then keeps its loaded TLS settings and
+ * applies all others. The line comes first, so that it is read even if a later line is invalid.
+ */
+export const keepTlsSettings = (config: string): string =>
+  config.replace('\n[pgbouncer]\n', `$&server_tls_protocols = ${KEEP_TLS}\n`);
+
+/** If a reload really fails, PgBouncer logs the cause in an additional line. */
+const ROUTINE_RELOAD_MESSAGES = [
+  'RELOAD command issued',
+  `invalid server_tls_protocols: ${KEEP_TLS}`,
+  'TLS configuration could not be reloaded, keeping old configuration',
+  'RELOAD failed, see logs for additional details',
+];
+
+/** Whether PgBouncer logs this line for every change of the limits. */
+export const isRoutineReloadMessage = (line: string): boolean =>
+  ROUTINE_RELOAD_MESSAGES.some((message) => line.endsWith(message));
+
 function tlsSettings({ tls }: PoolerFiles, isRequired: boolean): Readonly<Record<string, string>> {
   if (tls === null) return isRequired ? { client_tls_sslmode: 'require' } : {};
   return {

@@ -7,6 +7,7 @@ import { StatusMonitor } from '../../../src/endpoint/status-monitor';
 
 export interface PoolerCommand {
   readonly route?: EndpointRoute;
+  readonly reloadsCertificate?: true;
   readonly neighbors?: EndpointNeighbors;
 }
 
@@ -16,7 +17,8 @@ async function main(): Promise<void> {
   const pooler = await Pooler.begin({ ...options, log, onDrained: () => undefined });
   const monitor = new StatusMonitor(pooler, log);
   const ended = new AbortController();
-  process.on('message', ({ route, neighbors }: PoolerCommand) => {
+  process.on('message', ({ route, neighbors, reloadsCertificate }: PoolerCommand) => {
+    if (reloadsCertificate === true) void pooler.reloadCertificate();
     if (route !== undefined) pooler.send(route);
     if (neighbors !== undefined) pooler.setNeighbors(neighbors);
     process.send?.({ ...monitor.status(), peer: pooler.peer });

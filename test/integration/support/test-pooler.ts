@@ -28,6 +28,8 @@ export async function startPooler(tls: TlsFiles): Promise<TestPooler> {
   const options = { directory, port, tls, login: { role: 'postgres', password: 'secret' } };
   const child = fork(join(__dirname, 'pooler-main.ts'), [JSON.stringify(options)], {
     ...identity,
+    // glibc overwrites freed memory, so that a use after free in PgBouncer fails every time.
+    env: { ...process.env, GLIBC_TUNABLES: 'glibc.malloc.perturb=85:glibc.malloc.tcache_count=0' },
     execArgv: [...LOADER],
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   });
