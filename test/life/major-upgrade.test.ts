@@ -25,5 +25,6 @@ describeInTurn(3, 'a major upgrade of a single server', () => {
 describeInFullRun('a major upgrade with standbys', () => {
   itPasses('is undone, repeated, failed over and restored from off site', 'undo-and-repeat');
   itPasses('loses no commit if a server is killed in any phase', 'crashes');
+  itPasses('is completed and undone if the only standby is delayed', 'delayed-standby');
   itPasses('can be undone if the primary is lost before a standby is cloned', 'lost-primary');
 });

@@ -83,6 +83,15 @@ describe("an import's rules", () => {
     expect(done.state?.inheritedPasswords).not.to.equal(undefined);
   });
 
+  it("keep pg_cron's jobs off until the cluster opens", () => {
+    const parameters = { shared_preload_libraries: 'pg_cron' };
+    const closed = withSpec(copied, { postgres: { ...copied.record.spec.postgres, parameters } });
+    const launchesJobs = (situation: ClusterSnapshot): string | undefined =>
+      assignmentOf(situation).settings.parameters['cron.launch_active_jobs'];
+    expect(launchesJobs(closed)).to.equal('off');
+    expect(launchesJobs(withTask(closed, { phase: 'done' }))).to.equal(undefined);
+  });
+
   it('keep the secret mounted if the import is removed from the file', () => {
     const { bootstrap: _, ...spec } = following.record.spec;
     const edited = { ...following, record: { ...following.record, spec } };

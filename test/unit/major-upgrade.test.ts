@@ -3,6 +3,7 @@ import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { planReconciliation } from '../../src/core/forecast';
+import { checkVersionChange } from '../../src/core/major-upgrade/checks';
 import { hasRetiredArchiveExpired } from '../../src/core/major-upgrade/expiry';
 import { type MajorUpgradeReport } from '../../src/core/major-upgrade/protocol';
 import { findAcceptanceBlocker, hasPhysicalBackup } from '../../src/core/major-upgrade/readiness';
@@ -114,6 +115,13 @@ describe('a declared major upgrade', () => {
       to: 18,
       method: 'link',
     });
+  });
+
+  it('is refused on shared storage', () => {
+    const spec = { ...declared().record.spec, image: 'both', sharedStorage: { path: '/mnt' } };
+    expect(checkVersionChange(spec, 17).map(({ message }) => message)).to.deep.equal([
+      'a cluster on shared storage cannot be upgraded in place',
+    ]);
   });
 
   it('waits for a confirmation outside the update window', () => {

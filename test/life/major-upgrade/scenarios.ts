@@ -225,6 +225,24 @@ async function lostPrimary(life: UpgradeLife): Promise<void> {
   await life.expectData(17);
 }
 
+/** A delayed standby lacks the latest rows, so the primary must keep the old data itself. */
+async function delayedStandby(life: UpgradeLife): Promise<void> {
+  await life.declare();
+  await upgradeWhileWriting(life);
+  expect(life.hasFile('pg1', 'pgdata.before-upgrade/global/pg_control')).to.equal(true);
+  expect(
+    await life.place.sessions.query('pg2', 'app', 'show recovery_min_apply_delay'),
+  ).to.deep.equal([{ recovery_min_apply_delay: '5s' }]);
+  await undo(life);
+  await life.expectData(17);
+  expect(life.primary).to.equal('pg1');
+}
+
+const WITH_DELAYED_STANDBY = [
+  { name: 'pg1', node: { hostname: 'n1' } },
+  { name: 'pg2', node: { hostname: 'n2' }, applyDelay: '5s' },
+];
+
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'undo-and-repeat': { wanted: { ...PAIR, keys: [1] }, run: undoAndRepeat },
   obstacles: { wanted: { ...PAIR, servers: ['pg1'] }, run: obstacles },
@@ -234,6 +252,10 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
       more: { replication: { synchronous: { number: 1, durability: 'required' } } },
     },
     run: crashes,
+  },
+  'delayed-standby': {
+    wanted: { ...PAIR, more: { servers: WITH_DELAYED_STANDBY } },
+    run: delayedStandby,
   },
   'lost-primary': { wanted: { ...PAIR, servers: ['pg1', 'pg2', 'pg3'] }, run: lostPrimary },
 };
