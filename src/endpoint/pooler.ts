@@ -48,8 +48,9 @@ export interface PoolerOptions {
 /** The path of the PgBouncer executable on Debian and Ubuntu. */
 const PROGRAM = '/usr/sbin/pgbouncer';
 const DRAIN_POLL_MS = 2;
-/** How long a change of the TLS settings waits for server logins to finish. */
-const LOGINS_TIMEOUT_MS = 1000;
+/** Leaves most of the second that a stopping server waits for open transactions. */
+const LOGINS_TIMEOUT_MS = 250;
+const PAUSE_TIMEOUT_MS = 1000;
 /** Grace period for open transactions at shutdown. */
 const SHUTDOWN_GRACE_MS = 8000;
 
@@ -200,7 +201,7 @@ export class Pooler implements EndpointProgram {
     });
   }
 
-  async #exclusively<T>(work: () => Promise<T>): Promise<T> {
+  async #exclusively<T>(work: () => T | Promise<T>): Promise<T> {
     const result = this.#changes.then(work);
     this.#changes = Promise.allSettled([result]);
     return await result;
@@ -212,7 +213,7 @@ export class Pooler implements EndpointProgram {
 
   /** Loads a renewed certificate with the next measurement or route. */
   async reloadCertificate(): Promise<void> {
-    await this.#exclusively(() => Promise.resolve(this.#config.invalidateCertificate()));
+    await this.#exclusively(() => this.#config.invalidateCertificate());
   }
 
   /**
@@ -222,14 +223,14 @@ export class Pooler implements EndpointProgram {
   async #withoutHandshakes(work: () => Promise<void>): Promise<void> {
     const wasPaused = this.#isPaused;
     if (!wasPaused) {
-      // PAUSE aborts logins, and PgBouncer rejects clients for a moment after an aborted login.
-      await pollUntil(async () => !(await this.#hasServerLogin()));
+      await this.#waitForLogins();
       // Transactions resume immediately, so this pause must not be reported as a drain.
       this.#pause(() => undefined);
     }
     try {
       const isIdle = await pollUntil(
         async () => (await this.#isPauseInEffect()) && !(await this.#hasServerLogin()),
+        PAUSE_TIMEOUT_MS,
       );
       if (!isIdle) {
         const message = 'could not pause PgBouncer to reload its TLS settings';
@@ -239,6 +240,11 @@ export class Pooler implements EndpointProgram {
     } finally {
       if (!wasPaused) await this.#resume();
     }
+  }
+
+  /** PAUSE aborts server logins, after which PgBouncer rejects new queries until a login succeeds. */
+  async #waitForLogins(): Promise<void> {
+    await pollUntil(async () => !(await this.#hasServerLogin()), LOGINS_TIMEOUT_MS);
   }
 
   async #hasServerLogin(): Promise<boolean> {
@@ -266,11 +272,14 @@ export class Pooler implements EndpointProgram {
   }
 
   async #apply(route: EndpointRoute): Promise<void> {
-    if (route.kind === 'held') await this.#hold(route.closesSessions === true);
+    if (route.kind === 'held') await this.#hold(route);
     else await this.#open(route.to);
   }
 
-  async #hold(closesSessions: boolean): Promise<void> {
+  async #hold(route: Extract<EndpointRoute, { kind: 'held' }>): Promise<void> {
+    const closesSessions = route.closesSessions === true;
+    // Only a planned stop can wait. A failed or replaced server must receive no more transactions.
+    if (closesSessions && route.isDeposed !== true) await this.#waitForLogins();
     if (!this.#isPaused) this.#pause((pausing) => this.#markDrained(pausing));
     if (!closesSessions) return;
     // With session pooling, a client holds its server connection until it disconnects, which would
@@ -391,9 +400,9 @@ function requireSupportedVersion(): PoolerEnvironment['version'] {
   throw new OperatingError('fatal', 'ProgramFailed', message);
 }
 
-/** Returns false if the condition is still false after `LOGINS_TIMEOUT_MS`. */
-async function pollUntil(condition: () => Promise<boolean>): Promise<boolean> {
-  const deadlineMs = performance.now() + LOGINS_TIMEOUT_MS;
+/** Returns false if the condition is still false after the timeout. */
+async function pollUntil(condition: () => Promise<boolean>, timeoutMs: number): Promise<boolean> {
+  const deadlineMs = performance.now() + timeoutMs;
   while (!(await condition())) {
     if (performance.now() > deadlineMs) return false;
     await sleep(DRAIN_POLL_MS);

@@ -1,11 +1,12 @@
 /** Reloads real PgBouncer while it has a TLS handshake with PostgreSQL in progress. */
+import assert from 'node:assert';
 import { randomBytes, X509Certificate } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
 import { chownSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect as connectSocket, createServer, type AddressInfo, type Server } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
-import { type TLSSocket } from 'node:tls';
+import { TLSSocket } from 'node:tls';
 import { expect } from 'chai';
 import { Client } from 'pg';
 import { generateKeyAndCertificate } from '../../src/adapters/tls/certificates';
@@ -131,9 +132,27 @@ describe('reloading a pooling endpoint', () => {
       await pooler.send({ reloadsCertificate: true });
       await route({});
     });
-    const socket = (await connect()).connection.stream as TLSSocket;
+    const socket = (await connect()).connection.stream;
+    assert(socket instanceof TLSSocket);
     const { fingerprint256 } = new X509Certificate(readFileSync(certificate));
     expect(socket.getPeerCertificate().fingerprint256).to.equal(fingerprint256);
+  });
+
+  it('serves the first client after a planned hold that began during a server login', async function () {
+    // On a busy machine, the login can take longer than the endpoint waits for it.
+    this.retries(2);
+    const [open, waiting] = [await connect(), await connect()];
+    await open.query('begin');
+    const suspended = once(handshakes, 'begin');
+    const inserted = waiting.query("insert into notes values ('before')");
+    const [resume] = (await suspended) as [() => void];
+    await Promise.all([open.query('commit'), inserted]);
+    await pooler.send({ route: { kind: 'held', because: 'switchover', closesSessions: true } });
+    await pooler.send();
+    resume();
+    await eventually(async () => expect((await pooler.send()).servers).to.deep.equal([]));
+    await route({});
+    expect((await open.query('table notes')).rows).to.deep.equal([{ note: 'before' }]);
   });
 
   it('keeps sessions open in session pooling when the TLS settings change', async () => {

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import sinon from 'sinon';
+import { createLogger } from 'winston';
 import { type StandbyReport } from '../../src/core/protocol';
 import { MissedSwitchDetector } from '../../src/instance/postgres/missed-switch';
 import { ReplayTimelineTracker } from '../../src/instance/postgres/replay-timeline';
@@ -57,7 +58,7 @@ describe('a standby that requests a new timeline', () => {
   it('reports no position, and stays diverged, while its replay timeline is unknown', async () => {
     const failure = new Error('too many WAL senders');
     const query = sinon.stub<[], Promise<number>>().rejects(failure);
-    const tracker = new ReplayTimelineTracker(query, { warn: sinon.stub() });
+    const tracker = new ReplayTimelineTracker(query, createLogger({ silent: true }));
     const detector = new MissedSwitchDetector({
       readStart: async () => await Promise.resolve('0/100'),
       findReplayTimeline: async (lsn) => await tracker.findAt(lsn),
