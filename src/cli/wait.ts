@@ -253,6 +253,7 @@ const BLOCKING_REASONS: ReadonlySet<string> = new Set([
   'HbaRefused',
   'ImportCancelled',
   'ImportFailed',
+  'ImportUnverified',
   'KeptVolumesRefused',
   'MajorUpgradeBlocked',
   'NetworkDiffers',

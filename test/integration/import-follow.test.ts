@@ -248,7 +248,8 @@ describe('a followed import', function () {
     expect(await resume()).to.include({ isSourceOpen: true });
     await source.sql(WRITE, 'shop');
 
-    // The synchronous standby does not exist, so the last commit cannot be acknowledged.
+    // The synchronous standby does not exist, so the source's clients must not be disconnected.
+    const application = await source.connect('shop', 'shop');
     const sync = { number: 1, names: ['absent'] };
     await server.order({ kind: 'follow' }, ['following'], sync);
     await eventually(async () =>
@@ -259,8 +260,17 @@ describe('a followed import', function () {
       ['drained', 'failed'],
       sync,
     );
-    expect(timedOut.message).to.include('not applied and committed within 1 s');
+    expect(timedOut.message).to.include('did not confirm a commit within 1 s');
+    expect((await application.query('table total')).rows).to.deep.equal([{ orders: 1 }]);
+    await resume();
+
+    const locking = server.sql('alter sequence unused cache 2; select pg_sleep(200)').catch(String);
+    const locker = "from pg_stat_activity where wait_event = 'PgSleep'";
+    await eventually(async () => expect(await server.sql(`select 1 ${locker}`)).to.equal('1'));
+    expect((await cutOver(3000)).message).to.include('not applied and committed within 3 s');
     expect(await isSourceOpen()).to.equal('true true');
+    await server.sql(`select pg_cancel_backend(pid) ${locker}`);
+    await locking;
     await resume();
 
     await source.sql("begin; select txid_current(); prepare transaction 'pending'", 'shop');
@@ -323,7 +333,9 @@ describe('a followed import', function () {
     await source.sql(WRITE, 'shop');
     await copyAndFollow();
     await server.sql('update orders set price = 5');
-    expect((await cutOver()).message).to.include('public.orders in shop: its rows differ');
+    const compared = await cutOver();
+    expect(compared.message).to.include('public.orders in shop: its rows differ');
+    expect(compared.isDifferent).to.equal(true);
     for (const [change, undo, kind] of [
       ['create table later (n int)', 'drop table later', 'tables, views or indexes'],
       ['select lo_create(7)', 'select lo_unlink(7)', 'large objects'],

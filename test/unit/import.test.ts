@@ -14,6 +14,8 @@ import { type Assignment } from '../../src/core/protocol';
 import { isRecoverySourceMissing } from '../../src/core/recovery/identity';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterStatus } from '../../src/core/status';
+import { type RoleChange } from '../../src/core/state';
+import { finishRoleChange } from '../../src/core/transitions/roles';
 import { createClosureTracker } from '../../src/instance/endpoint-report';
 import {
   afterRecord,
@@ -183,6 +185,30 @@ describe("an import's rules", () => {
     expect(describeClosedImport(buildClusterView(situation, situation.state!)).message).to.equal(
       'the cluster follows the source, but the cutover failed: rows differ. To retry, run: pgswarm cutover orders',
     );
+  });
+
+  const describeFollowing = (situation: ClusterSnapshot): readonly unknown[] => {
+    const current = answer(situation, { state: 'following', lagBytes: 0 });
+    const status = buildImportStatus(buildClusterView(current, current.state!));
+    return [readiness(current), status.import?.lagBytes];
+  };
+
+  it('report a failure for as long as the last cutover found a difference', () => {
+    const failed = afterRecord(answer(cuttingOver, { state: 'failed', isDifferent: true }));
+    expect(describeFollowing(failed)).to.deep.equal(['ImportFailed', undefined]);
+  });
+
+  it('distrust the copy after a failover, until a cutover has verified it', () => {
+    const after = (kind: RoleChange['kind'], situation: ClusterSnapshot): ClusterSnapshot => {
+      const change = { kind, from: 'pg2', to: 'pg1', shutdownLsn: null } as RoleChange;
+      const result = { timeline: 1, writeGapMs: null, at: situation.now };
+      return withState(situation, finishRoleChange(situation.state!, change, result));
+    };
+    expect(describeFollowing(after('switchover', following))).to.deep.equal(['AwaitingCutover', 0]);
+    const doubtful = after('switchover', after('failover', following));
+    expect(describeFollowing(doubtful)).to.deep.equal(['ImportUnverified', undefined]);
+    const begun = afterRecord(withTask(doubtful, { cutover: { id: 'c1', timeoutMs: 9 } }));
+    expect(readiness(afterRecord(answer(begun, { state: 'drained' })))).to.equal('ready');
   });
 
   it('ignore the result of an earlier cutover', () => {

@@ -118,7 +118,11 @@ describe('a declared major upgrade', () => {
   });
 
   it('is refused on shared storage', () => {
-    const spec = { ...declared().record.spec, image: 'both', sharedStorage: { path: '/mnt' } };
+    const spec = {
+      postgres: { version: 18 as const },
+      image: 'both',
+      sharedStorage: { path: '/mnt' },
+    };
     expect(checkVersionChange(spec, 17).map(({ message }) => message)).to.deep.equal([
       'a cluster on shared storage cannot be upgraded in place',
     ]);

@@ -1,6 +1,12 @@
 /** Describes an import to users. */
 import { type ClusterView } from '../situation';
-import { buildImportOrder, isClosedForImport, type ImportPhase, type ImportReport } from './task';
+import {
+  buildImportOrder,
+  isClosedForImport,
+  type ImportPhase,
+  type ImportReport,
+  type ImportTask,
+} from './task';
 
 export interface ImportStatus {
   /** `failed` means that the last attempt to copy the source failed. It is retried. */
@@ -32,7 +38,9 @@ export function buildImportStatus(view: ClusterView): { readonly import?: Import
   const { phase, notes } = state.import;
   if (phase === 'done' && !isDeclared) return {};
   const report = findCurrentImportReport(view);
-  const lagBytes = report?.state === 'failed' ? undefined : report?.lagBytes;
+  const isIntact =
+    report?.state !== 'failed' && describeDoubt(state.import, state.cluster) === null;
+  const lagBytes = isIntact ? report?.lagBytes : undefined;
   return { import: { phase, notes, ...(lagBytes === undefined ? {} : { lagBytes }) } };
 }
 
@@ -45,11 +53,27 @@ export const isExpectedDuringImport = ({ reason }: { readonly reason: string }):
   // The source may still hold the endpoint's alias.
   ['Importing', 'AwaitingCutover', 'AliasInUse'].includes(reason);
 
-/** Explains why a cluster with an import does not accept clients. */
-export function describeClosedImport(view: ClusterView): {
+interface Explanation {
   readonly reason: string;
   readonly message: string;
-} {
+}
+
+/** Explains why a copy may be incomplete although replication works. */
+function describeDoubt(
+  { lastCutover, differedIn, mayLackRows }: ImportTask,
+  cluster: string,
+): Explanation | null {
+  if (lastCutover?.problem != null && lastCutover.id === differedIn) {
+    const message = `${lastCutover.problem}. Otherwise, undo it and run: pgswarm cutover ${cluster}`;
+    return { reason: 'ImportFailed', message };
+  }
+  if (mayLackRows !== true) return null;
+  const message = `the copy may lack rows, because the cluster failed over while it followed the source. The source is not affected. Import again, or run pgswarm cutover ${cluster}, which compares all rows before it closes the source`;
+  return { reason: 'ImportUnverified', message };
+}
+
+/** Explains why a cluster with an import does not accept clients. */
+export function describeClosedImport(view: ClusterView): Explanation {
   const { cluster, import: task } = view.state;
   const report = findCurrentImportReport(view);
   if (isOpeningAfterImport(view)) {
@@ -66,7 +90,7 @@ export function describeClosedImport(view: ClusterView): {
       problem === null
         ? `the cluster follows the source and does not accept clients yet. To switch, run: pgswarm cutover ${cluster}`
         : `the cluster follows the source, but ${problem}. To retry, run: pgswarm cutover ${cluster}`;
-    return { reason: 'AwaitingCutover', message };
+    return describeDoubt(task, cluster) ?? { reason: 'AwaitingCutover', message };
   }
   const isWorking = report?.state === 'working' || report?.state === 'drained';
   return {

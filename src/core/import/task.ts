@@ -39,6 +39,10 @@ export interface ImportTask extends Pick<ImportSpec, 'secret' | 'network'> {
   readonly notes: readonly string[];
   readonly cutover?: CutoverTask;
   readonly lastCutover?: CutoverResult;
+  /** The ID of the latest cutover that found a difference between the copy and the source. */
+  readonly differedIn?: string;
+  /** Set by a failover. The source does not resend changes that only the old primary had. */
+  readonly mayLackRows?: true;
   /** A standby before this position lacks the source's last rows and all of its sequence values. */
   readonly openedAt?: { readonly timeline: number; readonly lsn: Lsn };
 }
@@ -82,6 +86,8 @@ export interface ImportReport {
   readonly drainedLsn?: Lsn;
   /** Set once the source is known to accept connections. */
   readonly isSourceOpen?: true;
+  /** Set if the order failed because the copy differs from the source. */
+  readonly isDifferent?: true;
 }
 
 /** Whether the cluster rejects clients because the source may still accept writes. */
@@ -122,6 +128,12 @@ export function withImportTask(state: ClusterState, spec: ImportSpec, at: string
   const source = { secret, ...(network === undefined ? {} : { network }) };
   return { ...state, import: { ...source, phase: 'copied', since: at, notes: [] } };
 }
+
+/** Subscriptions commit asynchronously, so even a synchronous standby can lack their changes. */
+export const markImportAfterFailover = (state: ClusterState): ClusterState =>
+  state.import !== undefined && isClosedForImport(state)
+    ? { ...state, import: { ...state.import, mayLackRows: true } }
+    : state;
 
 /** Ends any cutover. A cutover has succeeded only if the new phase is `opened`. */
 export function setImportPhase(

@@ -54,15 +54,16 @@ function findCopyResult(view: ClusterView): Transition | null {
 
 function findCutoverResult(view: ClusterView): Transition | null {
   const task = view.state.import;
-  const begun = task?.cutover?.begun;
-  if (task === undefined || begun === undefined) return null;
+  if (task?.cutover?.begun === undefined) return null;
+  const { id, begun } = task.cutover;
   const interruption = findInterruption(begun, view);
   if (interruption !== null) {
     return moveTo(view, task, 'following', `the cutover was interrupted: ${interruption}`);
   }
   const report = findCurrentImportReport(view);
   if (report?.state === 'failed') {
-    return moveTo(view, task, 'following', `the cutover failed: ${report.message}`);
+    const failed = report.isDifferent === true ? { ...task, differedIn: id } : task;
+    return moveTo(view, failed, 'following', `the cutover failed: ${report.message}`);
   }
   return report?.state === 'drained'
     ? moveTo(

@@ -5,6 +5,7 @@
  * This directory contains all transitions of the state record. Rules decide when a transition
  * happens, and the functions here compute the new record.
  */
+import { markImportAfterFailover } from '../import/task';
 import { type LeaseContract, type VolumeTag } from '../protocol';
 import {
   MAX_STORED_EVENTS,
@@ -293,7 +294,7 @@ export function finishRoleChange(
       ? { terms, ...summarizeDataLossForTerms(state.losses, terms) }
       : { lostBytes: 0, ...(kind === 'restore' ? { loss: 'unknown' as const } : {}) };
   return {
-    ...state,
+    ...(kind === 'failover' ? markImportAfterFailover(state) : state),
     timeline,
     change: null,
     refusal: null,

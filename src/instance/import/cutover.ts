@@ -150,6 +150,7 @@ export async function closeAndDrain(
   for (const { source } of databases) {
     pids.push((await source.one<{ pid: number }>('select pg_backend_pid() as pid')).pid);
   }
+  if (databases[0] !== undefined) await assertCanCommit(databases[0].target, timeoutMs);
   await lockFenceForCutover(control, databases, id);
   const run = async (): Promise<Lsn> => {
     await closeSource(control, databases, pids);
@@ -159,6 +160,21 @@ export async function closeAndDrain(
   };
   return await awaitWithTimeout(timeoutMs, run(), () => {
     const message = `the remaining changes were not applied and committed within ${timeoutMs / 1000} s`;
+    return new OperatingError('transient', 'CutoverRefused', message);
+  });
+}
+
+/** Performs the cutover's final waits beforehand, so that a missing standby causes no downtime. */
+async function assertCanCommit(target: SqlSession, timeoutMs: number): Promise<void> {
+  const commit = async (): Promise<void> => {
+    // Unlike an update, a message holds no lock that could block the subscription.
+    await target.query(
+      "set local synchronous_commit = on; select pg_logical_emit_message(true, 'pgswarm', '')",
+    );
+    await waitForStandbys(target);
+  };
+  await awaitWithTimeout(timeoutMs, commit(), () => {
+    const message = `the standbys did not confirm a commit within ${timeoutMs / 1000} s, so the source was not closed`;
     return new OperatingError('transient', 'CutoverRefused', message);
   });
 }

@@ -191,22 +191,24 @@ export class Importer implements InstanceComponent {
         async (sessions) => await this.#carryOut(order, sessions, superseded.signal),
       );
     } catch (error) {
-      this.#publish(order, { state: 'failed', message: this.#describeFailure(order, error) });
+      this.#publish(order, this.#describeFailure(order, error));
       if (!superseded.signal.aborted) throw error;
     } finally {
       clearInterval(timer);
     }
   }
 
-  #describeFailure(order: ImportOrder, error: unknown): string {
+  #describeFailure(order: ImportOrder, error: unknown): ImportProgress {
     const cause = errorMessage(error);
     if (error instanceof OperatingError && error.code === 'ImportDiffers') {
-      return `${cause}. ${DIFFERENCE_HINT}`;
+      return { state: 'failed', message: `${cause}. ${DIFFERENCE_HINT}`, isDifferent: true };
     }
     const abandoned = order.kind === 'follow' ? order.reopensAfter : undefined;
-    return abandoned === undefined || abandoned === this.#reopenedAfter
-      ? cause
-      : `${cause}. The failed cutover may have left the source closed; it will be reopened once it is reachable`;
+    const message =
+      abandoned === undefined || abandoned === this.#reopenedAfter
+        ? cause
+        : `${cause}. The failed cutover may have left the source closed; it will be reopened once it is reachable`;
+    return { state: 'failed', message };
   }
 
   async #carryOut(
