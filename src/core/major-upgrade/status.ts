@@ -101,7 +101,7 @@ export function describeUpgrade(task: MajorUpgradeTask, view: ClusterView): stri
         : `${primary} is stopping, so that the upgrade can be undone`,
     reverting: () =>
       view.primary?.report == null || view.state.fenced.includes(primary)
-        ? `${primary} has the old data, but is down or fenced. Recover it, or make sure that it cannot return and run: ${commandOf(view)} --undo --primary-is-dead`
+        ? `${primary} has the old data, but is down or fenced. Recover it and keep its data volume, which may be the only copy. If that server is permanently lost, run: ${commandOf(view)} --undo --primary-is-dead`
         : `${primary} is starting PostgreSQL ${from} with the old data${detail}`,
   };
   return texts[task.phase]();
