@@ -150,7 +150,6 @@ export async function closeAndDrain(
   for (const { source } of databases) {
     pids.push((await source.one<{ pid: number }>('select pg_backend_pid() as pid')).pid);
   }
-  if (databases[0] !== undefined) await assertCanCommit(databases[0].target, timeoutMs);
   await lockFenceForCutover(control, databases, id);
   const run = async (): Promise<Lsn> => {
     await closeSource(control, databases, pids);
@@ -165,7 +164,7 @@ export async function closeAndDrain(
 }
 
 /** Performs the cutover's final waits beforehand, so that a missing standby causes no downtime. */
-async function assertCanCommit(target: SqlSession, timeoutMs: number): Promise<void> {
+export async function assertCanCommit(target: SqlSession, timeoutMs: number): Promise<void> {
   const commit = async (): Promise<void> => {
     // Unlike an update, a message holds no lock that could block the subscription.
     await target.query(

@@ -17,7 +17,13 @@ import { dataDirectory } from '../volume/volume';
 import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
 import { type WorkerRunContext } from '../workers/worker';
 import { copySource } from './copy-source';
-import { closeAndDrain, prepareCutover, DIFFERENCE_HINT, type SourceContext } from './cutover';
+import {
+  assertCanCommit,
+  closeAndDrain,
+  prepareCutover,
+  DIFFERENCE_HINT,
+  type SourceContext,
+} from './cutover';
 import {
   cancelFollowing,
   checkFollowing,
@@ -268,6 +274,8 @@ export class Importer implements InstanceComponent {
     const onProgress = (message: string): void =>
       this.#publish(order, { state: 'working', message });
     const databases = await prepareCutover(context, onProgress);
+    onProgress('waiting for the standbys to confirm a commit');
+    if (databases[0] !== undefined) await assertCanCommit(databases[0].target, order.timeoutMs);
     const control = await openControlSession(context);
     onProgress('closing the source and applying its last changes');
     const drainedLsn = await closeAndDrain(control, databases, order).catch(
