@@ -66,6 +66,24 @@ describeInFullRun('a major upgrade on a real Swarm', function () {
     await untilRunning(17);
   });
 
+  it('is refused until indexes from a different collation library have been rebuilt', async () => {
+    await deployment.asSuperuser(
+      CLUSTER,
+      'pg1',
+      `create table sorted (name text collate "de-x-icu" primary key);
+       update pg_collation set collversion = '1.2' where collname = 'de-x-icu'`,
+    );
+    expect(await command().catch(String)).to.include('public.sorted_pkey');
+    expect(await command('--rehearse').catch(String)).to.include('public.sorted_pkey');
+    await untilRunning(17);
+    await deployment.asSuperuser(
+      CLUSTER,
+      'pg1',
+      'reindex table sorted; alter collation "de-x-icu" refresh version',
+    );
+    await command('--rehearse');
+  });
+
   it('causes no client error and loses no row', async () => await upgradeWhileWriting('first'));
 
   it('returns to the rows from before the upgrade when it is undone', async () => {

@@ -18,6 +18,12 @@ const OBSTACLES = [
     "select pg_create_logical_replication_slot('audit', 'pgoutput')",
     "select pg_drop_replication_slot('audit')",
   ],
+  [
+    'index public.item_pkey in database app',
+    `create table item (name text collate "de-x-icu" primary key);
+     update pg_collation set collversion = '1.2' where collname in ('de-x-icu', 'fr-x-icu')`,
+    'reindex table item; alter collation "de-x-icu" refresh version',
+  ],
 ] as const;
 
 describe('the check before a major upgrade', () => {
@@ -43,7 +49,7 @@ describe('the check before a major upgrade', () => {
   });
 
   for (const [name, create, drop] of OBSTACLES) {
-    it(`refuses ${name} until it is dropped`, async () => {
+    it(`refuses ${name} until it is dropped or repaired`, async () => {
       server!.sql(create, 'app');
       expect(await check()).to.include(name);
       server!.sql(drop, 'app');

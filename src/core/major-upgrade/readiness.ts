@@ -2,6 +2,7 @@
 import { listUsableBackups } from '../conditions/recovery';
 import { failoverPriority } from '../failover/priority';
 import { isClosedForImport } from '../import/task';
+import { buildCollationRepairSql, type CollationMismatch } from '../postgres/contents';
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { hasDelayedReplay } from '../replication/delayed';
 import { pendingRestartParameters } from '../restarts/pending';
@@ -128,6 +129,17 @@ function findUnsupportedFeature({ primary, spec }: ClusterView): string | null {
 
 export const describeLogicalSlotObstacle = (name: string): string =>
   `logical replication slot ${name} would not survive the upgrade or its undo. Remove its subscriber and drop the slot`;
+
+/**
+ * pg_upgrade recreates the predefined collations with their current versions, which would clear the
+ * warning about outdated indexes without rebuilding them.
+ */
+export function findCollationObstacle(mismatches: readonly CollationMismatch[]): string | null {
+  const mismatch = mismatches.find(({ indexes }) => indexes.count > 0);
+  if (mismatch === undefined) return null;
+  const { database, indexes } = mismatch;
+  return `index ${indexes.names[0] ?? ''} in database ${database} was built with a different collation version. In that database, run: ${buildCollationRepairSql(mismatch).replace(/;$/, '')}`;
+}
 
 /** Lists the standbys that have all of the old primary's WAL. */
 export const listCompleteStandbys = (view: ClusterView, endLsn: Lsn): readonly string[] =>

@@ -1,11 +1,15 @@
 /** The SQL work before and after pg_upgrade. */
 import { runPostgresClient } from '../../adapters/postgres/clients';
+import { inspectDatabases } from '../../adapters/postgres/contents';
 import {
   LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { describeLogicalSlotObstacle } from '../../core/major-upgrade/readiness';
+import {
+  describeLogicalSlotObstacle,
+  findCollationObstacle,
+} from '../../core/major-upgrade/readiness';
 import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { type InstanceSettings } from '../../core/protocol';
 import { truncate } from '../../core/truncate';
@@ -56,6 +60,8 @@ export async function rejectUnsupportedObjects(address: LocalPostgresAddress): P
     const [name] = await queryNames(address, query);
     if (name !== undefined) throw new OperatingError('refused', 'UpgradeFailed', describe(name));
   }
+  const obstacle = findCollationObstacle((await inspectDatabases(address)).collations);
+  if (obstacle !== null) throw new OperatingError('refused', 'UpgradeFailed', obstacle);
 }
 
 /** Updates the extensions whose version the spec does not fix. Returns the failures. */
