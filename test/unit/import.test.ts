@@ -4,9 +4,13 @@ import { collectWarnings } from '../../src/core/conditions/warnings';
 import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { buildCreateDatabaseStatement } from '../../src/core/import/database-statements';
-import { findVersionObstacle } from '../../src/core/import/obstacles';
+import { findCopyObstacles, findVersionObstacle } from '../../src/core/import/obstacles';
 import { buildImportedRoleStatements } from '../../src/core/import/role-statements';
-import { type SourceDatabase, type SourceRole } from '../../src/core/import/source';
+import {
+  type InspectedSource,
+  type SourceDatabase,
+  type SourceRole,
+} from '../../src/core/import/source';
 import { parseSourceAddress } from '../../src/core/import/source-address';
 import { buildImportStatus, describeClosedImport } from '../../src/core/import/status';
 import { setImportPhase, type ImportReport, type ImportTask } from '../../src/core/import/task';
@@ -190,12 +194,21 @@ describe("an import's rules", () => {
   const describeFollowing = (situation: ClusterSnapshot): readonly unknown[] => {
     const current = answer(situation, { state: 'following', lagBytes: 0 });
     const status = buildImportStatus(buildClusterView(current, current.state!));
-    return [readiness(current), status.import?.lagBytes];
+    return [readiness(current), status.import?.phase, status.import?.lagBytes];
   };
 
   it('report a failure for as long as the last cutover found a difference', () => {
     const failed = afterRecord(answer(cuttingOver, { state: 'failed', isDifferent: true }));
-    expect(describeFollowing(failed)).to.deep.equal(['ImportFailed', undefined]);
+    expect(describeFollowing(failed)).to.deep.equal(['ImportFailed', 'failed', undefined]);
+  });
+
+  it('report an unknown phase while the importing server does not respond', () => {
+    let copying = empty({ bootstrap });
+    while (decide(copying).rule !== 'initialise') copying = round(copying).situation;
+    for (const situation of [afterRecord(copying), following]) {
+      const view = buildClusterView(withReport(situation, 'pg1', null), situation.state!);
+      expect(buildImportStatus(view).import?.phase).to.equal('unknown');
+    }
   });
 
   it('distrust the copy after a failover, until a cutover has verified it', () => {
@@ -204,9 +217,17 @@ describe("an import's rules", () => {
       const result = { timeline: 1, writeGapMs: null, at: situation.now };
       return withState(situation, finishRoleChange(situation.state!, change, result));
     };
-    expect(describeFollowing(after('switchover', following))).to.deep.equal(['AwaitingCutover', 0]);
+    expect(describeFollowing(after('switchover', following))).to.deep.equal([
+      'AwaitingCutover',
+      'following',
+      0,
+    ]);
     const doubtful = after('switchover', after('failover', following));
-    expect(describeFollowing(doubtful)).to.deep.equal(['ImportUnverified', undefined]);
+    expect(describeFollowing(doubtful)).to.deep.equal([
+      'ImportUnverified',
+      'unverified',
+      undefined,
+    ]);
     const begun = afterRecord(withTask(doubtful, { cutover: { id: 'c1', timeoutMs: 9 } }));
     expect(readiness(afterRecord(answer(begun, { state: 'drained' })))).to.equal('ready');
   });
@@ -323,6 +344,16 @@ describe("an import's source", () => {
       (each) => findVersionObstacle(each, 17) === null,
     );
     expect(isAccepted).to.deep.equal([false, true, true, false]);
+  });
+
+  it('refuses only the databases that use TimescaleDB', () => {
+    const databases = [
+      { name: 'maps', tables: [], extensions: ['postgis'] },
+      { name: 'metrics', tables: [], extensions: ['timescaledb'] },
+    ];
+    const obstacles = findCopyObstacles({ server: {}, databases } as unknown as InspectedSource);
+    expect(obstacles).to.have.lengthOf(1);
+    expect(obstacles[0]).to.match(/^database metrics uses TimescaleDB.*pgswarm load$/);
   });
 
   it('keeps the sort order of an Alpine database', () => {

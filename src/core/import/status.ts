@@ -1,5 +1,5 @@
 /** Describes an import to users. */
-import { type ClusterView } from '../situation';
+import { type ClusterView, type ServerView } from '../situation';
 import {
   buildImportOrder,
   isClosedForImport,
@@ -9,8 +9,12 @@ import {
 } from './task';
 
 export interface ImportStatus {
-  /** `failed` means that the last attempt to copy the source failed. It is retried. */
-  readonly phase: 'copying' | 'failed' | ImportPhase;
+  /**
+   * - `failed`: the source could not be copied or followed, or the copy differs from it.
+   * - `unverified`: the copy may lack rows because of a failover.
+   * - `unknown`: the server that copies or follows the source has not reported.
+   */
+  readonly phase: 'copying' | 'failed' | 'unverified' | 'unknown' | ImportPhase;
   /** What was found on the source, and what was changed or left out. */
   readonly notes: readonly string[];
   /** The source's WAL that has not been applied yet; absent if unknown. */
@@ -31,17 +35,33 @@ export function buildImportStatus(view: ClusterView): { readonly import?: Import
   const isDeclared = spec.bootstrap?.import !== undefined;
   if (state.import === undefined) {
     const copying = servers.find(({ name }) => name === state.initialising);
-    const notes = copying?.report?.import?.notes ?? [];
-    const phase = copying?.report?.problem == null ? 'copying' : 'failed';
-    return isDeclared && copying !== undefined ? { import: { phase, notes } } : {};
+    return isDeclared && copying !== undefined ? { import: buildCopyStatus(copying) } : {};
   }
   const { phase, notes } = state.import;
   if (phase === 'done' && !isDeclared) return {};
+  if (phase !== 'following') return { import: { phase, notes } };
+  return { import: buildFollowingStatus(view, state.import) };
+}
+
+function buildCopyStatus({ report }: ServerView): ImportStatus {
+  if (report === null) return { phase: 'unknown', notes: [] };
+  return {
+    phase: report.problem === null ? 'copying' : 'failed',
+    notes: report.import?.notes ?? [],
+  };
+}
+
+function buildFollowingStatus(view: ClusterView, task: ImportTask): ImportStatus {
+  const { notes } = task;
   const report = findCurrentImportReport(view);
-  const isIntact =
-    report?.state !== 'failed' && describeDoubt(state.import, state.cluster) === null;
-  const lagBytes = isIntact ? report?.lagBytes : undefined;
-  return { import: { phase, notes, ...(lagBytes === undefined ? {} : { lagBytes }) } };
+  const doubt = describeDoubt(task, view.state.cluster);
+  if (report?.state === 'failed' || doubt?.reason === 'ImportFailed') {
+    return { phase: 'failed', notes };
+  }
+  if (doubt !== null) return { phase: 'unverified', notes };
+  if (report === null) return { phase: 'unknown', notes };
+  const { lagBytes } = report;
+  return { phase: 'following', notes, ...(lagBytes === undefined ? {} : { lagBytes }) };
 }
 
 /** Whether the import is over, but the primary has not yet started to admit clients. */
