@@ -66,6 +66,8 @@ export class Terminal {
       )
       .replace('20261121T050000Z', this.known.dump)
       .replace('/tmp/orders.tar.gz', 'orders.tar.gz')
+      // An incomplete bundle is requested again, and the command never overwrites a file.
+      .replace(/^pgswarm report .* -o (\S+)/, 'rm -f $1; $&')
       .replace(/^(pgswarm completion .*) > .*/, '$1');
     const env = {
       ...process.env,
