@@ -51,7 +51,12 @@ import { findUnsynchronizedSlots, type UnsynchronizedSlot } from './replication/
 import { findDiskFault, type DiskHealth } from './servers/disk-health';
 import { listEndpointStatuses } from './endpoint/health';
 import { type EndpointStatus } from './endpoint/status';
-import { buildImportStatus, isExpectedDuringImport, type ImportStatus } from './import/status';
+import {
+  buildImportStatus,
+  getReportedLastChange,
+  isExpectedDuringImport,
+  type ImportStatus,
+} from './import/status';
 import { isClosedForImport } from './import/task';
 import { buildMajorUpgradeStatus, type MajorUpgradeStatus } from './major-upgrade/status';
 
@@ -271,7 +276,7 @@ export function buildClusterStatus(
     warnings: collectWarnings(view),
     endpoints: endpointsOf(view),
     ...endpointStatusesOf(view),
-    lastChange: state.lastChange,
+    lastChange: getReportedLastChange(state),
     backupUnderWay: findingMessage('backup-waits', decision),
     lastBackup: state.lastBackup,
     rehearsalUnderWay: findingMessage('rehearsal-waits', decision),

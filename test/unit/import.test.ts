@@ -232,6 +232,16 @@ describe("an import's rules", () => {
     expect(readiness(afterRecord(answer(begun, { state: 'drained' })))).to.equal('ready');
   });
 
+  it('do not call a failover lossless until a cutover has verified the copy', () => {
+    const lastChange = { ...following.state!.lastChange!, kind: 'failover', loss: 'none' } as const;
+    const losses = [following, afterRecord(drained)].map((situation) => {
+      const current = withState(withTask(situation, { mayLackRows: true }), { lastChange });
+      const view = buildClusterView(current, current.state!);
+      return buildClusterStatus(view, decide(current)).lastChange?.loss;
+    });
+    expect(losses).to.deep.equal(['unknown', 'none']);
+  });
+
   it('ignore the result of an earlier cutover', () => {
     const order = { kind: 'cutover', id: 'c0', timeoutMs: 9 } as const;
     expect(decide(answer(cuttingOver, { state: 'drained', order })).steps).to.deep.equal([]);

@@ -1,5 +1,6 @@
 /** Describes an import to users. */
 import { type ClusterView, type ServerView } from '../situation';
+import { type ClusterState, type LastRoleChange } from '../state';
 import {
   buildImportOrder,
   isClosedForImport,
@@ -62,6 +63,18 @@ function buildFollowingStatus(view: ClusterView, task: ImportTask): ImportStatus
   if (report === null) return { phase: 'unknown', notes };
   const { lagBytes } = report;
   return { phase: 'following', notes, ...(lagBytes === undefined ? {} : { lagBytes }) };
+}
+
+/**
+ * Returns the last change of primary as users should see it. The proof that a failover lost nothing
+ * covers the commits of clients, but not the rows that were replicated from the source.
+ */
+export function getReportedLastChange(state: ClusterState): LastRoleChange | null {
+  const { lastChange } = state;
+  const isUnverified = state.import?.mayLackRows === true && isClosedForImport(state);
+  return isUnverified && lastChange?.kind === 'failover' && lastChange.loss === 'none'
+    ? { ...lastChange, loss: 'unknown' }
+    : lastChange;
 }
 
 /** Whether the import is over, but the primary has not yet started to admit clients. */
