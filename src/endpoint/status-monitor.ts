@@ -19,6 +19,7 @@ export class StatusMonitor {
   #openAtMs = performance.now();
   #failure: string | null = null;
   #isWaitLogged = false;
+  #isWaitFromPause = false;
 
   constructor(program: MonitoredProgram, log: Log) {
     this.#program = program;
@@ -33,7 +34,7 @@ export class StatusMonitor {
   }
 
   async measure(): Promise<void> {
-    const { name } = this.#program;
+    const { name, appliedRoute: routeBefore } = this.#program;
     try {
       this.#load = await this.#program.measure();
       this.#measuredAtMs = performance.now();
@@ -44,6 +45,7 @@ export class StatusMonitor {
         this.#log.warn('Clients are waiting for a server connection', { ...this.#load });
       }
       this.#isWaitLogged = isWaiting;
+      this.#isWaitFromPause = isWaiting && routeBefore?.kind !== 'open';
     } catch (thrown) {
       const error = errorMessage(thrown);
       if (error !== this.#failure) this.#log.error(`Could not query ${name}; retrying`, { error });
@@ -58,7 +60,9 @@ export class StatusMonitor {
     if (nowMs - this.#measuredAtMs > ENDPOINT_GRACE_MS) {
       return { servers, problem: `${name} is not responding` };
     }
-    const load = this.#load === null ? {} : { load: this.#load };
+    // After a pause, the old measurement would suggest that the pool is too small.
+    const isOutdated = this.#isWaitFromPause && route?.kind === 'open';
+    const load = this.#load === null || isOutdated ? {} : { load: this.#load };
     if (servers.length > 0 && loginProblem !== null) {
       return { servers, problem: loginProblem, ...load };
     }

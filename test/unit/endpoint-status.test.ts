@@ -55,6 +55,21 @@ describe('endpoint status', () => {
       });
     });
 
+    it('does not attribute a wait during a pause to the reopened route', async () => {
+      const load = { ...LOAD, waitedMs: 6000 };
+      const program = {
+        ...{ name: 'PgBouncer' as const, measureEveryMs: 1, measure: () => Promise.resolve(load) },
+        appliedRoute: { kind: 'held', because: 'no server is accepting writes' } as EndpointRoute,
+      };
+      const monitor = new StatusMonitor(program, log);
+      await monitor.measure();
+      expect(monitor.status()).to.deep.equal({ servers: [], load });
+      program.appliedRoute = { kind: 'open', to: [REPORT] };
+      expect(monitor.status()).to.deep.equal({ servers: ['pg1'] });
+      await monitor.measure();
+      expect(monitor.status()).to.deep.equal({ servers: ['pg1'], load });
+    });
+
     it('reports a pause only after five seconds', async () => {
       const monitor = monitorOf({ kind: 'held', because: 'no server is accepting writes' });
       expect(monitor.status()).not.to.have.property('problem');
