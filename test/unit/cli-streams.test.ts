@@ -1,5 +1,6 @@
 import { createServer, type Server } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
+import { Duplex } from 'node:stream';
 import { expect } from 'chai';
 import { createDockerStreamDemuxer } from '../../src/cli/operator/frames';
 import { formatLogLine, createLineSplitter } from '../../src/cli/text/log-lines';
@@ -79,6 +80,23 @@ describe('operator client', () => {
   it('reports a response that is not JSON', async () => {
     answer = { status: 502, text: '<html>' };
     expect((await failureOf(ask())).message).to.match(/invalid JSON \(HTTP status 502\)/);
+  });
+
+  it('explains a socket that is not listening, and passes on other tunnel errors', async () => {
+    const failWith = async (cause: string): Promise<string> => {
+      const text = `2026/12/28 15:15:50 socat[13] E connect(, AF=1 "/run/a.sock", 28): ${cause}`;
+      const tunnel = new Duplex({
+        read: () => undefined,
+        write: (_chunk, _encoding, done) => done(new Error(text)),
+      });
+      return (await failureOf(getJson(tunnel, '/'))).message;
+    };
+    for (const cause of ['No such file or directory', 'Connection refused']) {
+      expect(await failWith(cause)).to.include(
+        'operator: it is not listening and may be restarting.',
+      );
+    }
+    expect(await failWith('Permission denied')).to.include('Permission denied');
   });
 
   it('reports a connection failure with a hint', async () => {

@@ -110,10 +110,16 @@ async function readBody(response: IncomingMessage): Promise<string> {
   return Buffer.concat(chunks).toString();
 }
 
-const describeRequestError = (error: unknown): string =>
-  error instanceof Error && error.name === 'AbortError'
-    ? `timed out after ${RESPONSE_TIMEOUT_MS / 1000} s`
-    : errorMessage(error);
+const NOT_LISTENING =
+  /socat\[\d+\] E connect\(.*\): (No such file or directory|Connection refused)/;
+
+function describeRequestError(error: unknown): string {
+  if (error instanceof Error && error.name === 'AbortError') {
+    return `timed out after ${RESPONSE_TIMEOUT_MS / 1000} s`;
+  }
+  const message = errorMessage(error);
+  return NOT_LISTENING.test(message) ? 'it is not listening and may be restarting' : message;
+}
 
 function parseResponse(status: number, text: string): unknown {
   const isSuccess = status >= 200 && status < 300;
