@@ -11,6 +11,7 @@ import {
 import { findBinDirectory, runAs } from './support/instance-process';
 import { Pair } from './support/pair';
 import { settingsWith } from './support/assignments';
+import { POSTGRES_VERSION } from './support/postgres-version';
 import { describeInTurn } from '../support/turns';
 
 describeInTurn(2, 'database inspection', function () {
@@ -118,7 +119,8 @@ describeInTurn(2, 'database inspection', function () {
     ).to.equal('0');
     const rows = 'select (select count(*) from session), (select count(*) from kept)';
     expect(await standby.sql(rows)).to.equal('0|52');
-    // Unconsumed changes can still be read from the old primary.
+    // Unconsumed changes can still be read from the old primary, if a standby can decode them.
+    if (POSTGRES_VERSION < 16) return;
     const changes = "select count(*) from pg_logical_slot_peek_changes('feed', null, null)";
     expect(await primary.sql(`${changes} where data like '%INSERT%'`)).to.equal('2');
   });

@@ -8,6 +8,7 @@ import { type ClusterStatus } from '../../src/core/status';
 import { LoopDisk } from '../lab/loop-disk';
 import { CLUSTER, Place } from '../life/place/place';
 import { eventually } from '../support/eventually';
+import { POSTGRES_VERSION } from './support/postgres-version';
 import { describeInTurn } from '../support/turns';
 
 const SERVERS = ['pg1', 'pg2'];
@@ -16,7 +17,10 @@ const DOCUMENT = {
   kind: 'PostgresCluster',
   metadata: { name: CLUSTER },
   spec: {
-    postgres: { version: 17, parameters: { shared_buffers: '16MB', max_connections: 40 } },
+    postgres: {
+      version: POSTGRES_VERSION,
+      parameters: { shared_buffers: '16MB', max_connections: 40 },
+    },
     replication: { synchronous: { number: 1, durability: 'preferred' } },
     network: { subnet: '10.0.200.0/24' },
     primary: 'pg1',

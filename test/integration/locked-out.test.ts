@@ -18,6 +18,7 @@ import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';
 import { primaryWith, settingsWith } from './support/assignments';
+import { POSTGRES_VERSION } from './support/postgres-version';
 import { describeInTurn } from '../support/turns';
 
 const CLUSTER = 'orders';
@@ -74,14 +75,14 @@ const STEPS: readonly Step[] = [
   {
     what: 'works with a trigger that rejects all logins, and per-role and per-database settings',
     sql: [
-      LOGIN_TRIGGER,
+      ...(POSTGRES_VERSION >= 17 ? [LOGIN_TRIGGER] : []),
       "alter database postgres set session_preload_libraries = 'no_such_library'",
       "alter role all set session_preload_libraries = 'no_such_library'",
       "alter role postgres set role = 'app'",
       "alter role postgres set search_path = 'nowhere'",
       'alter role all set default_transaction_read_only = on',
     ],
-    undo: ['drop event trigger deny_login', 'alter role all reset all'],
+    undo: ['drop event trigger if exists deny_login', 'alter role all reset all'],
   },
   {
     what: 'works if the postgres database does not allow connections',

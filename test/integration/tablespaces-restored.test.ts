@@ -18,11 +18,12 @@ import { findBinDirectory } from './support/instance-process';
 import { isPrimary } from './support/reports';
 import { LocalCluster } from './support/local-cluster';
 import { primaryWith, settingsWith } from './support/assignments';
+import { POSTGRES_VERSION } from './support/postgres-version';
 import { describeInTurn } from '../support/turns';
 
 const SETTINGS = settingsWith({
   ...{ hba: [], database: 'postgres', owner: 'postgres' },
-  parameters: { shared_buffers: '32MB', summarize_wal: 'on' },
+  parameters: { shared_buffers: '32MB', ...(POSTGRES_VERSION >= 17 && { summarize_wal: 'on' }) },
 });
 type Name = 'pg1' | 'fresh';
 
@@ -43,6 +44,7 @@ describeInTurn(4, 'restored tablespaces', function () {
     end = async () => await servers.end();
     await createTablespace('old');
     await sql('create table numbers_old tablespace old as select generate_series(1, 5000) n');
+    await backUp('tar', null);
   });
 
   after(async () => {
@@ -78,7 +80,8 @@ describeInTurn(4, 'restored tablespaces', function () {
   };
 
   for (const format of ['tar', 'plain'] as const) {
-    it(`are complete in an incremental backup (${format})`, async () => {
+    it(`are complete in an incremental backup (${format})`, async function () {
+      if (POSTGRES_VERSION < 17) this.skip();
       const full = await backUp(format, null);
       await createTablespace(`new_${format}`);
       await sql(`create table t_${format} tablespace new_${format} as select 7 as n`);
