@@ -38,8 +38,11 @@ describeInTurn(3, 'a standby that was offline for too long', function () {
     const [primary, standby] = [servers.at('pg1'), servers.at('pg2')];
     await servers.write(10);
     await standby.die();
-    const slotState = "select wal_status from pg_replication_slots where slot_name = 'pgswarm_pg2'";
-    for (let round = 1; (await primary.sql(slotState)) !== 'lost'; round += 1) {
+    const segment = await primary.sql('select pg_walfile_name(pg_current_wal_insert_lsn())');
+    // The WAL of a lost slot remains until it is archived, and would let the standby catch up.
+    const isWalGone = `select wal_status = 'lost' and '${segment}' not in (select name from pg_ls_waldir())
+      from pg_replication_slots where slot_name = 'pgswarm_pg2'`;
+    for (let round = 1; (await primary.sql(isWalGone)) !== 't'; round += 1) {
       expect(round).to.be.lessThan(20);
       await servers.write(1000);
       await primary.sql('select pg_switch_wal()');

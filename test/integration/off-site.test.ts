@@ -229,8 +229,14 @@ describeInTurn(2, 'an off-site copy', function () {
 
   it('restores the data, including the open segment, after all nodes are lost', async () => {
     await restorable('first');
+    const { primary: outdated } = orders.offSite!;
+    await source.sql('create table filler ()');
+    await restorable('first');
+    // A new uid makes the server compare the stored WAL with its own. Uploads stop while the store
+    // is ahead of the primary's reported position, and resume when that position is refreshed.
+    orders.offSite = { clusterUid: 'recreated', primary: outdated };
+    await orders.until('pg1', ({ remote }) => remote?.problem?.reason === 'HistoryConflict');
     await source.sql('insert into numbers values (5)');
-    // A new uid makes the server compare the stored WAL with its own before it continues.
     await restorable('recreated');
     await source.die();
     rmSync(source.home, { recursive: true });
