@@ -5,7 +5,6 @@ import { expect } from 'chai';
 import { Client } from 'pg';
 import { productImage } from '../lab/images';
 import { eventually } from '../support/eventually';
-import { describeInTurn } from '../support/turns';
 import { queryOnce } from './clients-writing';
 import { Deployment } from './deployment';
 
@@ -14,7 +13,7 @@ const NETWORK = 'shop-backend';
 const OLD_SERVICE = 'shop-postgres';
 const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
 
-describeInTurn(5, 'an application that moves to pgswarm', function () {
+describe('an application that moves to pgswarm', function () {
   this.timeout(600_000);
   let deployment: Deployment;
   let uri: string;

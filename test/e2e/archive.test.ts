@@ -6,7 +6,6 @@ import { expect } from 'chai';
 import { type BackupStatus, type ClusterStatus } from '../../src/core/status';
 import { eventually } from '../support/eventually';
 import { Deployment } from './deployment';
-import { describeInTurn } from '../support/turns';
 
 const CLUSTER = 'vault';
 const ARCHIVE = '/var/lib/pgswarm/archive';
@@ -36,7 +35,7 @@ spec:
     - { name: pg2, node: { hostname: n2 }, port: 5451 }
 `;
 
-describeInTurn(1, 'the archives of a pair', function () {
+describe('the archives of a pair', function () {
   this.timeout(300_000);
   let deployment: Deployment;
 

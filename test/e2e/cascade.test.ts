@@ -7,7 +7,6 @@ import { eventually } from '../support/eventually';
 import { Writer } from '../support/writer';
 import { missingIds } from '../support/writes';
 import { Deployment } from './deployment';
-import { describeInTurn } from '../support/turns';
 
 const CLUSTER = 'cascade';
 
@@ -26,7 +25,7 @@ spec:
     - { name: pg3, node: { hostname: n3 }, port: 5452, upstream: pg2 }
 `;
 
-describeInTurn(2, 'a cascading standby', function () {
+describe('a cascading standby', function () {
   this.timeout(300_000);
   let deployment: Deployment;
   let writer: Writer;

@@ -4,7 +4,6 @@ import { eventually } from '../support/eventually';
 import { PAGES, readPage, shellLines } from '../support/doc-pages';
 import { Deployment } from './deployment';
 import { CLUSTER, Terminal } from './terminal';
-import { describeInTurn, type Turn } from '../support/turns';
 
 /** The documented commands, ordered so that the preconditions of each command are met. */
 export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = {
@@ -179,8 +178,8 @@ const APPLICATION = `  endpoint: {}
 `;
 
 /** Defines a suite that runs the given chapters on a new cluster. */
-export function describeChapters(turn: Turn, ...chapters: readonly string[]): void {
-  describeInTurn(turn, `documented commands: ${chapters.join(', ')}`, function () {
+export function describeChapters(...chapters: readonly string[]): void {
+  describe(`documented commands: ${chapters.join(', ')}`, function () {
     this.timeout(900_000);
     let deployment: Deployment;
     let terminal: Terminal;

@@ -5,9 +5,8 @@ import { productImage } from '../lab/images';
 import { resourceName } from '../lab/nodes';
 import { WritingClient } from '../support/client';
 import { Deployment } from './deployment';
-import { describeInTurn } from '../support/turns';
 
-describeInTurn(3, 'the client of the fault matrix', function () {
+describe('the client of the fault matrix', function () {
   this.timeout(60_000);
   let pair: UnmanagedPair;
   let daemon: Deployment['lab']['hostDocker'];

@@ -7,7 +7,6 @@ import { productImage } from '../lab/images';
 import { waitFor } from '../lab/shell';
 import { Writer } from '../support/writer';
 import { Deployment } from './deployment';
-import { describeInTurn } from '../support/turns';
 
 const CLUSTER = 'settings';
 const SERVERS = ['pg1', 'pg2', 'pg3'];
@@ -28,7 +27,7 @@ ${more}  primary: pg1
 ${SERVERS.map((name) => `    - { name: ${name}, node: { hostname: n${name.slice(2)} }, port: 5457 }`).join('\n')}
 `;
 
-describeInTurn(4, 'settings of three servers', function () {
+describe('settings of three servers', function () {
   this.timeout(300_000);
   let deployment: Deployment;
   let writer: Writer;

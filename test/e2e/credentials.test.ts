@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { errorMessage } from '../../src/core/errors';
 import { eventually } from '../support/eventually';
-import { describeInTurn } from '../support/turns';
 import { queryOnce, whileClientsWrite } from './clients-writing';
 import { Deployment } from './deployment';
 
@@ -14,7 +13,7 @@ const CLUSTER = 'orders';
 const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
 const ENDPOINT = '  endpoint: { pooling: transaction }\n';
 
-describeInTurn(3, 'the credentials of a cluster', function () {
+describe('the credentials of a cluster', function () {
   this.timeout(400_000);
   let deployment: Deployment;
   let uri: string;

@@ -17,13 +17,12 @@ import {
   type Bucket,
 } from '../support/bucket';
 import { eventually } from '../support/eventually';
-import { describeInFullRun } from '../support/turns';
 import { Deployment } from './deployment';
 
 const CLUSTER = 'orders';
 const SECRET = 'orders-off-site';
 
-describeInFullRun('disaster recovery', function () {
+describe('disaster recovery', function () {
   this.timeout(600_000);
   let deployment: Deployment;
   let bucket: Bucket;

@@ -7,14 +7,13 @@ import { saveEvidence } from '../matrix/evidence';
 import { line } from '../matrix/report';
 import { violations } from '../matrix/result';
 import { runCell } from '../matrix/run-cell';
-import { describeInTurn } from '../support/turns';
 import { Deployment, ROOT } from './deployment';
 
 const LOGS = join(ROOT, '.build/e2e/disks');
 const SHAPE = { servers: 3, sync: 'required', hasLoopDisks: true } as const;
 const PATIENCE = { connectTimeoutMs: 3000, answerTimeoutMs: 5000 };
 
-describeInTurn(5, 'disk faults on a real Swarm', function () {
+describe('disk faults on a real Swarm', function () {
   this.timeout(300_000);
   let deployment: Deployment;
   let cluster: MatrixCluster;

@@ -1,5 +1,5 @@
 /** Runs the documented commands for backups, restores, key rotation and deletion. */
 import { describeChapters } from './chapters';
 
-describeChapters(5, 'backups', 'restores');
-describeChapters(1, 'the root key', 'deletion');
+describeChapters('backups', 'restores');
+describeChapters('the root key', 'deletion');

@@ -5,7 +5,6 @@ import { expect } from 'chai';
 import { Client } from 'pg';
 import { eventually } from '../support/eventually';
 import { type PlainClient } from '../support/plain-client';
-import { describeInTurn } from '../support/turns';
 import { Deployment } from './deployment';
 import { queryOnce, whileClientsWrite, type Writing } from './clients-writing';
 
@@ -18,7 +17,7 @@ const ENDPOINT = 'pgswarm-orders-pg1_rw';
 const CLIENTS = 16;
 const SWITCHOVERS = 4;
 
-describeInTurn(2, 'the endpoint of a pair', function () {
+describe('the endpoint of a pair', function () {
   this.timeout(300_000);
   let deployment: Deployment;
   let uri: string;

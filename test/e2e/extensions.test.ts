@@ -5,7 +5,6 @@ import { expect } from 'chai';
 import { buildProductImage } from '../lab/images';
 import { run } from '../lab/shell';
 import { eventually } from '../support/eventually';
-import { describeInFullRun } from '../support/turns';
 import { Deployment, ROOT } from './deployment';
 
 const CLUSTER = 'orders';
@@ -36,7 +35,7 @@ const EXPECTED = '100|5|41|3';
 const ROUTED_INSERT = `begin; insert into readings (at) values ('2030-01-01');
   select count(*) from only readings; rollback`;
 
-describeInFullRun('extensions on a real Swarm', function () {
+describe('extensions on a real Swarm', function () {
   this.timeout(900_000);
   let deployment: Deployment;
 

@@ -10,14 +10,9 @@ import { saveEvidence } from '../matrix/evidence';
 import { line } from '../matrix/report';
 import { violations } from '../matrix/result';
 import { runCell } from '../matrix/run-cell';
-import { isNow } from '../support/turns';
 import { Deployment, ROOT } from './deployment';
 
-const CHOSEN = [
-  'node-kill',
-  ...(isNow(1) ? ['manager-freeze'] : []),
-  ...(isNow(3) ? ['node-cut'] : []),
-];
+const CHOSEN = ['node-kill', 'manager-freeze', 'node-cut'];
 const LOGS = join(ROOT, '.build/e2e-failover');
 const REST_MS = 2000;
 /** The client timeouts are generous because write downtime is measured by the benchmark. */

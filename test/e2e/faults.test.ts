@@ -7,7 +7,6 @@ import { attempt, waitFor } from '../lab/shell';
 import { eventually } from '../support/eventually';
 import { Deployment, ROOT } from './deployment';
 import { join } from 'node:path';
-import { itInTurn } from '../support/turns';
 
 const CLUSTER = 'faults';
 
@@ -101,7 +100,7 @@ describe('infrastructure faults', function () {
   describe('before a server runs', () => {
     afterEach(remove);
 
-    itInTurn(1, 'reports the node that lacks the image', async () => {
+    it('reports the node that lacks the image', async () => {
       await apply({ image: 'pgswarm:none' });
       await waitForFailedCondition(
         /pg1 on n1 is not running: .*pgswarm:none.*copy the image to n1/,
@@ -110,7 +109,7 @@ describe('infrastructure faults', function () {
       await deployment.ready(CLUSTER);
     });
 
-    itInTurn(2, 'reports a label that matches no node or several nodes', async () => {
+    it('reports a label that matches no node or several nodes', async () => {
       await apply({ node: '{ labels: { rack: z } }' });
       await waitForFailedCondition(/NodeUnresolved: pg2: .*rack/);
       await deployment.docker(['node', 'update', '--label-add', 'rack=z', 'n2']);
@@ -123,7 +122,7 @@ describe('infrastructure faults', function () {
       await apply();
     });
 
-    itInTurn(3, 'reports that the port is in use', async () => {
+    it('reports that the port is in use', async () => {
       const listen = [
         'docker',
         'run',
@@ -147,7 +146,7 @@ describe('infrastructure faults', function () {
       await deployment.ready(CLUSTER);
     });
 
-    itInTurn(4, 'rejects a volume that contains unrelated files', async () => {
+    it('rejects a volume that contains unrelated files', async () => {
       await onVolume('touch /v/precious && chown 999:999 /v');
       await apply();
       await waitForFailedCondition(/VolumeForeign: .*could not use .*pg2 on n2: .*precious/);
@@ -155,7 +154,7 @@ describe('infrastructure faults', function () {
       await deployment.ready(CLUSTER);
     });
 
-    itInTurn(5, 'reports a volume with the wrong owner', async () => {
+    it('reports a volume with the wrong owner', async () => {
       // The volume must not be empty, or Docker would change its owner to the image's user.
       await onVolume('mkdir /v/lost+found && chown 0:0 /v && chmod 700 /v');
       await apply();
@@ -164,7 +163,7 @@ describe('infrastructure faults', function () {
       await deployment.ready(CLUSTER);
     });
 
-    itInTurn(5, 'reports that the data volume is full', async () => {
+    it('reports that the data volume is full', async () => {
       const tmpfs = [
         '--opt',
         'type=tmpfs',
@@ -208,7 +207,7 @@ describe('infrastructure faults', function () {
     const VOLUME = `pgswarm.${CLUSTER}.pg2.data`;
   });
 
-  itInTurn(4, 'recreates deleted services and secrets with the same passwords', async () => {
+  it('recreates deleted services and secrets with the same passwords', async () => {
     const NOWHERE = 'node.labels.nowhere==true';
     const names = ['pg1', 'pg2'].map((server) => `pgswarm-${CLUSTER}-${server}`);
     await apply();

@@ -11,7 +11,6 @@ import {
   type GitServer,
 } from '../integration/support/git-server';
 import { Deployment } from './deployment';
-import { describeInTurn } from '../support/turns';
 
 const CLUSTER = 'pushed';
 const FILE = 'clusters/pushed.yaml';
@@ -29,7 +28,7 @@ spec:
     - { name: pg2, node: { hostname: n2 }, port: 5458 }
 `;
 
-describeInTurn(4, 'an operator that follows a Git repository', function () {
+describe('an operator that follows a Git repository', function () {
   this.timeout(300_000);
   let deployment: Deployment;
   let folder: string;

@@ -6,7 +6,6 @@ import { expect } from 'chai';
 import { productImage } from '../lab/images';
 import { eventually } from '../support/eventually';
 import { PlainClient } from '../support/plain-client';
-import { describeInTurn } from '../support/turns';
 import { queryOnce } from './clients-writing';
 import { Deployment } from './deployment';
 import { SHOP, startShopDatabase, stopShopDatabase } from './shop-database';
@@ -15,7 +14,7 @@ const CLUSTER = 'shop';
 const { network: NETWORK, service: OLD_SERVICE, sourcePort: SOURCE_PORT } = SHOP;
 const FILE = join(__dirname, '../../examples/import.yaml');
 
-describeInTurn(3, 'an import on a real Swarm', function () {
+describe('an import on a real Swarm', function () {
   this.timeout(600_000);
   let deployment: Deployment;
   let uri: (port: number, database?: string) => string;

@@ -6,7 +6,6 @@ import { expect } from 'chai';
 import { eventually } from '../support/eventually';
 import { Writer } from '../support/writer';
 import { Deployment } from './deployment';
-import { describeInTurn } from '../support/turns';
 
 const CLUSTER = 'upkeep';
 
@@ -38,7 +37,7 @@ ${more}  primary: ${primary}
 ${servers.map((name) => server(name, late)).join('\n')}
 `;
 
-describeInTurn(3, 'maintenance of three servers', function () {
+describe('maintenance of three servers', function () {
   this.timeout(300_000);
   let deployment: Deployment;
   let writer: Writer;

@@ -9,14 +9,13 @@ import {
   openBucket,
   type Bucket,
 } from '../support/bucket';
-import { describeInTurn } from '../support/turns';
 import { Deployment } from './deployment';
 
 const CLUSTER = 'far';
 const SECRET = 'far-off-site';
 const ROWS = 'select array_agg(n order by n) from numbers';
 
-describeInTurn(4, 'off-site copies on a real Swarm', function () {
+describe('off-site copies on a real Swarm', function () {
   this.timeout(300_000);
   let deployment: Deployment;
   let bucket: Bucket;

@@ -12,7 +12,6 @@ import { Writer } from '../support/writer';
 import { Deployment } from './deployment';
 import { openPage } from './page-visitor';
 import { deployPrometheus } from './deploy-prometheus';
-import { describeInTurn, itInTurn } from '../support/turns';
 
 const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
 const CLUSTER = 'orders';
@@ -154,7 +153,7 @@ describe('a pair on a real Swarm', function () {
     });
   });
 
-  describeInTurn(1, 'with a target that lags', () => {
+  describe('with a target that lags', () => {
     const LITTLE = '  switchover: { maxLag: 1MB, timeout: 5s }\n';
 
     it('blocks the switchover with a reason until the standby catches up', async () => {
@@ -193,7 +192,7 @@ describe('a pair on a real Swarm', function () {
     });
   });
 
-  describeInTurn(4, 'with operator failures', () => {
+  describe('with operator failures', () => {
     const PATIENT = '  switchover: { timeout: 2m }\n';
 
     // The simulation covers operator failures in the other phases.
@@ -254,7 +253,7 @@ describe('a pair on a real Swarm', function () {
       });
     });
 
-    itInTurn(2, 'restarts without crash recovery after an orderly stop', async () => {
+    it('restarts without crash recovery after an orderly stop', async () => {
       await deployment.replacing('pgswarm-orders-pg1', async () => {
         await deployment.docker(['service', 'update', '--force', '-q', '-d', 'pgswarm-orders-pg1']);
       });
@@ -278,7 +277,7 @@ describe('a pair on a real Swarm', function () {
       expect(await rows()).to.equal(before);
     });
 
-    itInTurn(5, 'reverts a manual change to a service', async () => {
+    it('reverts a manual change to a service', async () => {
       const edit = 'service update -d -q --env-add PGSWARM_SERVER=pg9 pgswarm-orders-pg2';
       await deployment.docker(edit.split(' '));
       await deployment.untilLogged(
@@ -309,7 +308,7 @@ describe('a pair on a real Swarm', function () {
       await deployment.ready(CLUSTER, 'pg1');
     });
 
-    itInTurn(3, 'can be deleted and recreated on the retained volumes', async () => {
+    it('can be deleted and recreated on the retained volumes', async () => {
       const before = await rows();
       const said = await deployment.pgswarm('delete', CLUSTER, '--yes');
       expect(said.code, said.stderr).to.equal(0);

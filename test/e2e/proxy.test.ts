@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { eventually } from '../support/eventually';
-import { describeInTurn } from '../support/turns';
 import { queryOnce, whileClientsWrite } from './clients-writing';
 import { Deployment } from './deployment';
 
@@ -11,7 +10,7 @@ const CLUSTER = 'orders';
 const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
 const ADMIT_ALL = 'host all all all scram-sha-256';
 
-describeInTurn(4, 'a transparent endpoint', function () {
+describe('a transparent endpoint', function () {
   this.timeout(600_000);
   let deployment: Deployment;
   let uri: string;

@@ -4,7 +4,6 @@
  */
 import { expect } from 'chai';
 import { Deployment } from './deployment';
-import { describeInTurn } from '../support/turns';
 
 const CLUSTER = 'past';
 
@@ -21,7 +20,7 @@ spec:
     - { name: pg2, node: { hostname: n2 }, port: 5452 }
 `;
 
-describeInTurn(2, 'a restore in place on a real Swarm', function () {
+describe('a restore in place on a real Swarm', function () {
   this.timeout(300_000);
   let deployment: Deployment;
   let beforeDrop = '';

@@ -4,7 +4,6 @@
  */
 import { expect } from 'chai';
 import { eventually } from '../support/eventually';
-import { describeInTurn } from '../support/turns';
 import { Writer } from '../support/writer';
 import { missingIds } from '../support/writes';
 import { Deployment } from './deployment';
@@ -27,7 +26,7 @@ spec:
     - { name: pg3, node: { hostname: n3 }, port: 5453 }
 `;
 
-describeInTurn(3, 'a cluster on shared storage', function () {
+describe('a cluster on shared storage', function () {
   this.timeout(400_000);
   let deployment: Deployment;
   let disk: SharedDisk | null = null;

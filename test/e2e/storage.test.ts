@@ -1,6 +1,5 @@
 /** Moves a standby from Docker volumes to a disk that is initially not mounted. */
 import { expect } from 'chai';
-import { describeInTurn } from '../support/turns';
 import { Deployment } from './deployment';
 
 const CLUSTER = 'pinned';
@@ -25,7 +24,7 @@ spec:
     - { name: pg2, node: { hostname: n2 }, port: 5479, storage: { ${storage} } }
 `;
 
-describeInTurn(5, 'a server on a host path', function () {
+describe('a server on a host path', function () {
   this.timeout(400_000);
   let deployment: Deployment;
 

@@ -6,7 +6,6 @@ import { expect } from 'chai';
 import { type ClusterStatus } from '../../src/core/status';
 import { isSettled } from '../matrix/cluster';
 import { eventually } from '../support/eventually';
-import { describeInTurn } from '../support/turns';
 import { Writer } from '../support/writer';
 import { Deployment } from './deployment';
 
@@ -48,7 +47,7 @@ spec:
 const ROWS = `select count(*) || ' rows, ' || count(distinct (run, id)) || ' different, '
   || coalesce(sum(hashtext(run || id)), 0) from ${TABLE}`;
 
-describeInTurn(1, 'a subscriber on a real Swarm', function () {
+describe('a subscriber on a real Swarm', function () {
   this.timeout(400_000);
   let deployment: Deployment;
   let writers: readonly Writer[] = [];

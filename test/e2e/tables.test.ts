@@ -6,7 +6,6 @@ import { expect } from 'chai';
 import { type ClusterStatus } from '../../src/core/status';
 import { waitFor } from '../lab/shell';
 import { inNode } from '../matrix/faults';
-import { describeInTurn } from '../support/turns';
 import { Writer } from '../support/writer';
 import { Deployment } from './deployment';
 
@@ -20,7 +19,7 @@ const TABLE =
   'create table orders (run text, id integer, at timestamptz not null default clock_timestamp(), primary key (run, id))';
 const CONTENTS = "select count(*), md5(string_agg(o::text, ' ' order by run, id)) from orders o";
 
-describeInTurn(3, 'a logically replicated table', function () {
+describe('a logically replicated table', function () {
   this.timeout(300_000);
   let deployment: Deployment;
   let writer: Writer;

@@ -9,16 +9,13 @@ import { productImage } from '../lab/images';
 import { run, waitFor } from '../lab/shell';
 import { BUCKET, BUCKET_KEYS, hasStore, openBucket, type Bucket } from '../support/bucket';
 import { eventually } from '../support/eventually';
-import { RELEASES, type Release, type ReleaseVersion } from '../support/releases';
-import { describeInTurn, type Turn } from '../support/turns';
+import { RELEASES, type Release } from '../support/releases';
 import { Writer } from '../support/writer';
 import { queryOnce } from './clients-writing';
 import { Deployment } from './deployment';
 import { buildRelease, deployRelease } from './earlier-release';
 
 /** A run of `npm test` includes at most one upgrade. */
-const TURNS: Readonly<Record<ReleaseVersion, Turn>> = { '0.1.0': 1, '0.2.0': 5 };
-
 const SECRET = 'veteran-off-site';
 const CLUSTER = 'veteran';
 const SERVERS = ['pg1', 'pg2', 'pg3'];
@@ -37,7 +34,7 @@ ${SERVERS.map((name) => `    - { name: ${name}, node: { hostname: n${name.slice(
 `;
 
 for (const release of RELEASES) {
-  describeInTurn(TURNS[release.version], `an upgrade from ${release.version}`, function () {
+  describe(`an upgrade from ${release.version}`, function () {
     this.timeout(400_000);
     testUpgrade(release);
   });

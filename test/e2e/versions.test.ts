@@ -3,14 +3,13 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { buildVersionImage } from '../lab/version-images';
-import { describeInFullRun } from '../support/turns';
 import { whileClientsWrite } from './clients-writing';
 import { Deployment, ROOT } from './deployment';
 
 const CLUSTER = 'orders';
 const PAIR = readFileSync(join(ROOT, 'examples/pair.yaml'), 'utf8');
 
-describeInFullRun('other PostgreSQL versions on a real Swarm', function () {
+describe('other PostgreSQL versions on a real Swarm', function () {
   this.timeout(900_000);
   let deployment: Deployment;
 

@@ -1,7 +1,6 @@
 /** Tests that the operator watches a directory and switches over when a cluster file is saved. */
 import { expect } from 'chai';
 import { Deployment } from './deployment';
-import { describeInTurn } from '../support/turns';
 
 const CLUSTER = 'watched';
 const FOLDER = '/etc/pgswarm/clusters';
@@ -20,7 +19,7 @@ spec:
     - { name: pg2, node: { hostname: n2 }, port: 5450 }
 `;
 
-describeInTurn(2, 'an operator that watches a folder', function () {
+describe('an operator that watches a folder', function () {
   this.timeout(300_000);
   let deployment: Deployment;
 

@@ -37,7 +37,6 @@ import { BackupServer } from './support/backup-server';
 import { until } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { itInTurn } from '../support/turns';
 
 const SLOW = 256 * 1024;
 const SEGMENT_BYTES = 16n * 1024n ** 2n;
@@ -343,38 +342,34 @@ describe('base backups', function () {
       });
     });
 
-    itInTurn(
-      3,
-      `are complete or absent after the instance manager is killed: ${method}`,
-      async () => {
-        const outcomes: string[] = [];
-        for (const afterMs of KILLED_AFTER_MS[method]) {
-          const backups = await manager(primary);
-          const ordered = order({ method, format: 'tar', compression: 'lz4' });
-          const taking = backups.begin({ kind: 'take', order: ordered });
-          await Promise.race([sleep(afterMs), taking.done]);
-          await backups.end();
-          await taking.done.catch(() => undefined);
-          const next = await manager(primary);
-          nothingIsLeft(primary);
-          // A leftover slot would retain WAL indefinitely.
-          await until(() => primary.sql('select count(*) from pg_replication_slots') === '0');
-          const { backups: listed, broken } = await next.run<BackupListing>({ kind: 'list' });
-          expect(broken).to.deep.equal([]);
-          for (const { id } of listed) {
-            expect((await next.run<BackupVerification>({ kind: 'verify', id })).problem).to.equal(
-              null,
-            );
-            await next.run({ kind: 'remove', id });
-          }
-          outcomes.push(listed.length === 0 ? 'none' : 'whole');
-          await next.end();
+    it(`are complete or absent after the instance manager is killed: ${method}`, async () => {
+      const outcomes: string[] = [];
+      for (const afterMs of KILLED_AFTER_MS[method]) {
+        const backups = await manager(primary);
+        const ordered = order({ method, format: 'tar', compression: 'lz4' });
+        const taking = backups.begin({ kind: 'take', order: ordered });
+        await Promise.race([sleep(afterMs), taking.done]);
+        await backups.end();
+        await taking.done.catch(() => undefined);
+        const next = await manager(primary);
+        nothingIsLeft(primary);
+        // A leftover slot would retain WAL indefinitely.
+        await until(() => primary.sql('select count(*) from pg_replication_slots') === '0');
+        const { backups: listed, broken } = await next.run<BackupListing>({ kind: 'list' });
+        expect(broken).to.deep.equal([]);
+        for (const { id } of listed) {
+          expect((await next.run<BackupVerification>({ kind: 'verify', id })).problem).to.equal(
+            null,
+          );
+          await next.run({ kind: 'remove', id });
         }
-        const moments = KILLED_AFTER_MS[method].join(', ');
-        console.log(`      killed after ${moments} ms: ${outcomes.join(', ')}`);
-        expect(outcomes).to.include('none');
-      },
-    );
+        outcomes.push(listed.length === 0 ? 'none' : 'whole');
+        await next.end();
+      }
+      const moments = KILLED_AFTER_MS[method].join(', ');
+      console.log(`      killed after ${moments} ms: ${outcomes.join(', ')}`);
+      expect(outcomes).to.include('none');
+    });
 
     it(`do not start without enough disk space, and abort when it runs out: ${method}`, async () => {
       const room = join(root, 'room');

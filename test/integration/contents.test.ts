@@ -12,9 +12,8 @@ import { findBinDirectory, runAs } from './support/instance-process';
 import { Pair } from './support/pair';
 import { settingsWith } from './support/assignments';
 import { POSTGRES_VERSION } from './support/postgres-version';
-import { describeInTurn } from '../support/turns';
 
-describeInTurn(2, 'database inspection', function () {
+describe('database inspection', function () {
   this.timeout(400_000);
 
   let pair: Pair | null = null;

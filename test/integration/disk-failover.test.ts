@@ -9,7 +9,6 @@ import { LoopDisk } from '../lab/loop-disk';
 import { CLUSTER, Place } from '../life/place/place';
 import { eventually } from '../support/eventually';
 import { POSTGRES_VERSION } from './support/postgres-version';
-import { describeInTurn } from '../support/turns';
 
 const SERVERS = ['pg1', 'pg2'];
 const DOCUMENT = {
@@ -28,7 +27,7 @@ const DOCUMENT = {
   },
 };
 
-describeInTurn(2, 'a cluster with a faulty data disk', function () {
+describe('a cluster with a faulty data disk', function () {
   this.timeout(240_000);
 
   const disks = new Map<string, LoopDisk>();

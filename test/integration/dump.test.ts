@@ -22,7 +22,6 @@ import { BackupProcess } from './support/backup-process';
 import { BackupServer } from './support/backup-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { errorMessage } from '../../src/core/errors';
-import { describeInTurn } from '../support/turns';
 
 /** Summarizes everything that must survive a restore as one string. */
 const CONTENTS = `set role none;
@@ -43,7 +42,7 @@ select string_agg(line, E'\\n' order by line) from (
   union all select 'sequence ' || last_value from item_id_seq
   union all select 'summary ' || total from summary) lines`;
 
-describeInTurn(1, 'dumps', function () {
+describe('dumps', function () {
   this.timeout(300_000);
 
   const binDirectory = findBinDirectory();

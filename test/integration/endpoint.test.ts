@@ -9,7 +9,6 @@ import { renderPgBouncerConfig } from '../../src/core/endpoint/pgbouncer';
 import { buildEndpointSettings } from '../../src/core/endpoint/settings';
 import { eventually } from '../support/eventually';
 import { freePort } from '../support/free-port';
-import { itInTurn } from '../support/turns';
 import { spec } from '../support/world';
 import { BareServer, signal, until } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
@@ -156,7 +155,7 @@ describe('PgBouncer in front of PostgreSQL', () => {
     });
   }
 
-  itInTurn(3, 'delivers every row to a client that stops reading for 15 seconds', async () => {
+  it('delivers every row to a client that stops reading for 15 seconds', async () => {
     await configure([ALLOW]);
     const client = await connect({ port, user: 'web' });
     client.connection.stream.pause();

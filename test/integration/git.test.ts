@@ -29,7 +29,6 @@ import {
   startHttp,
   type GitServer,
 } from './support/git-server';
-import { itInTurn } from '../support/turns';
 
 const file = (primary: string, more = ''): string => `# Notify the team before changing this file.
 apiVersion: pgswarm.dev/v1
@@ -243,30 +242,26 @@ describe('syncing with a Git repository', () => {
     await world.until(async () => (await world.spec())?.spec.primary === 'pg2');
   });
 
-  itInTurn(
-    4,
-    'finds one cluster among 10,000 files and searches only the configured path',
-    async () => {
-      for (let index = 0; index < 10_000; index += 1) {
-        jane.write(
-          `apps/${index % 100}/${index}.yaml`,
-          `kind: Deployment\nmetadata: { name: app${index} }\n`,
-        );
-      }
-      jane
-        .write('db/orders.yaml', file('pg1'))
-        .write('elsewhere/sales.yaml', file('pg1').replace('orders', 'sales'))
-        .push('Many');
-      world.follow({ path: 'db' });
-      await world.until(async () => (await world.spec())?.generation === 1);
-      expect(await world.spec('sales')).to.equal(undefined);
-      world.follow({ path: '' });
-      // The two clusters use the same subnet, so only one is accepted.
-      await world.until(async () => (await world.spec())?.followed?.path === 'db/orders.yaml');
-      const delay = await longestDelay(() => world.untilTroubled('FileRefused', /sales\.yaml/));
-      expect(delay).to.be.lessThan(2_000);
-    },
-  );
+  it('finds one cluster among 10,000 files and searches only the configured path', async () => {
+    for (let index = 0; index < 10_000; index += 1) {
+      jane.write(
+        `apps/${index % 100}/${index}.yaml`,
+        `kind: Deployment\nmetadata: { name: app${index} }\n`,
+      );
+    }
+    jane
+      .write('db/orders.yaml', file('pg1'))
+      .write('elsewhere/sales.yaml', file('pg1').replace('orders', 'sales'))
+      .push('Many');
+    world.follow({ path: 'db' });
+    await world.until(async () => (await world.spec())?.generation === 1);
+    expect(await world.spec('sales')).to.equal(undefined);
+    world.follow({ path: '' });
+    // The two clusters use the same subnet, so only one is accepted.
+    await world.until(async () => (await world.spec())?.followed?.path === 'db/orders.yaml');
+    const delay = await longestDelay(() => world.untilTroubled('FileRefused', /sales\.yaml/));
+    expect(delay).to.be.lessThan(2_000);
+  });
 
   it('keeps a manually applied spec until the file changes', async () => {
     jane.write('orders.yaml', file('pg1')).push('Begin');

@@ -19,7 +19,6 @@ import { findBinDirectory, InstanceProcess, runAs } from './support/instance-pro
 import { isPrimary, isStreaming } from './support/reports';
 import { primaryWith, settingsWith } from './support/assignments';
 import { POSTGRES_VERSION } from './support/postgres-version';
-import { describeInTurn } from '../support/turns';
 
 const CLUSTER = 'orders';
 /** The timeout allows for running initdb on a busy machine. */
@@ -97,7 +96,7 @@ const STEPS: readonly Step[] = [
   },
 ];
 
-describeInTurn(4, 'a cluster with restrictive settings', function () {
+describe('a cluster with restrictive settings', function () {
   this.timeout(240_000);
 
   const binDirectory = findBinDirectory();

@@ -6,7 +6,6 @@ import { expect } from 'chai';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { LocalCluster } from './support/local-cluster';
 import { settingsWith } from './support/assignments';
-import { describeInTurn } from '../support/turns';
 
 /** These settings make PostgreSQL remove WAL early. */
 const SETTINGS = settingsWith({
@@ -19,7 +18,7 @@ const SETTINGS = settingsWith({
   },
 });
 
-describeInTurn(3, 'a standby that was offline for too long', function () {
+describe('a standby that was offline for too long', function () {
   this.timeout(300_000);
 
   const binDirectory = findBinDirectory();

@@ -26,7 +26,6 @@ import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary } from './support/reports';
-import { describeInTurn } from '../support/turns';
 
 const VOLUME = 'pgswarm.orders.pg1.archive';
 const FIRST = '20261121T010000Z';
@@ -61,7 +60,7 @@ const TIMES = `'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'`;
 
 const isFilled = ({ volume }: Report): boolean => volume.kind === 'tagged';
 
-describeInTurn(4, "a new cluster restored from another cluster's archive", function () {
+describe("a new cluster restored from another cluster's archive", function () {
   this.timeout(180_000);
 
   const binDirectory = findBinDirectory();

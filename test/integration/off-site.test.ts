@@ -17,7 +17,6 @@ import {
 } from '../../src/core/restore/scratch-restore';
 import { BUCKET, BUCKET_KEYS, needsBucket, openBucket, type Bucket } from '../support/bucket';
 import { eventually } from '../support/eventually';
-import { describeInTurn } from '../support/turns';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary } from './support/reports';
@@ -42,7 +41,7 @@ const TIME = `select to_char(now() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.
 const isFilled = ({ volume }: Report): boolean => volume.kind === 'tagged';
 const isCopied = ({ remote }: Report): boolean => remote?.waiting === 0 && remote.behindMs === null;
 
-describeInTurn(2, 'an off-site copy', function () {
+describe('an off-site copy', function () {
   const binDirectory = findBinDirectory();
   const key = `encryption-key = ${randomBytes(32).toString('base64')}\n`;
   const leaders: FakeLeader[] = [];

@@ -15,7 +15,6 @@ import {
   writeSynchronizedSlots,
 } from '../../src/instance/postgres/data-directory';
 import { LoopDisk } from '../lab/loop-disk';
-import { itInTurn } from '../support/turns';
 import { BackupProcess } from './support/backup-process';
 import { BackupServer } from './support/backup-server';
 import { findBinDirectory } from './support/instance-process';
@@ -112,7 +111,7 @@ describe('a power loss', () => {
     await expectArchived();
   });
 
-  itInTurn(5, 'preserves every kind of backup, and the rows restored from it', async function () {
+  it('preserves every kind of backup, and the rows restored from it', async function () {
     this.timeout(300_000);
     const primary = await BackupServer.create(root, 'pg1', binDirectory);
     primary.initialise();

@@ -33,7 +33,6 @@ import { FakeLeader, type TimedReport } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';
 import { settingsWith } from './support/assignments';
-import { itInTurn } from '../support/turns';
 
 const CLUSTER = 'orders';
 /** Autovacuum is off because its commits would count as lost transactions. WAL is removed early. */
@@ -301,41 +300,37 @@ describe('a rejoining server', function () {
     });
   }
 
-  itInTurn(
-    5,
-    'recovers if its rewind source is replaced before it becomes consistent',
-    async () => {
-      const [old, next] = [primary, other(primary)];
-      // Cut off pg3 first, so that it cannot receive WAL that the next primary lacks.
-      await cutOff('pg3');
-      await untilReplayed(next, old);
-      await cutOff(next);
-      await write(old, 2);
-      await crash(old);
-      // The old primary gets no slot, so it cannot receive the WAL written during its rewind.
-      await promote(next, ['pg3']);
-      assignStandby('pg3');
-      // A WAL receiver that is between two timelines can keep its connection across a reload.
-      await write(next, 1);
-      await untilReplayed('pg3', next);
-      await cutOff('pg3');
-      assignStandby(old);
-      await until(old, ({ busy }) => /rewind/.test(busy ?? ''));
-      while (/rewind/.test(leader.last(old)?.busy ?? '')) await fill(next, 20);
-      await until(old, ({ postgres }) => postgres.state === 'starting');
-      await crash(next);
+  it('recovers if its rewind source is replaced before it becomes consistent', async () => {
+    const [old, next] = [primary, other(primary)];
+    // Cut off pg3 first, so that it cannot receive WAL that the next primary lacks.
+    await cutOff('pg3');
+    await untilReplayed(next, old);
+    await cutOff(next);
+    await write(old, 2);
+    await crash(old);
+    // The old primary gets no slot, so it cannot receive the WAL written during its rewind.
+    await promote(next, ['pg3']);
+    assignStandby('pg3');
+    // A WAL receiver that is between two timelines can keep its connection across a reload.
+    await write(next, 1);
+    await untilReplayed('pg3', next);
+    await cutOff('pg3');
+    assignStandby(old);
+    await until(old, ({ busy }) => /rewind/.test(busy ?? ''));
+    while (/rewind/.test(leader.last(old)?.busy ?? '')) await fill(next, 20);
+    await until(old, ({ postgres }) => postgres.state === 'starting');
+    await crash(next);
 
-      await promote('pg3', [old, next]);
-      await comesBack(old, 'after a rewind to a server that was lost');
-      expect(actionsOf(old).filter((action) => action === 'rewind')).to.have.length(2);
-      await comesBack(next, null);
-      // If it had to be recloned, promoting it now would leave the old copy behind for later tests.
-      await eventually(() => !existsSync(join(servers[next].volume, 'pgdata.old')));
-      await stop('pg3');
-      await promote(next, [old, 'pg3']);
-      for (const name of [old, 'pg3'] as const) await comesBack(name, null);
-    },
-  );
+    await promote('pg3', [old, next]);
+    await comesBack(old, 'after a rewind to a server that was lost');
+    expect(actionsOf(old).filter((action) => action === 'rewind')).to.have.length(2);
+    await comesBack(next, null);
+    // If it had to be recloned, promoting it now would leave the old copy behind for later tests.
+    await eventually(() => !existsSync(join(servers[next].volume, 'pgdata.old')));
+    await stop('pg3');
+    await promote(next, [old, 'pg3']);
+    for (const name of [old, 'pg3'] as const) await comesBack(name, null);
+  });
 
   it('is recloned if its slot and WAL are lost', async () => {
     const name = 'pg3';
@@ -381,7 +376,7 @@ describe('a rejoining server', function () {
     await eventually(() => !existsSync(join(servers[old].volume, 'pgdata.old')));
   });
 
-  itInTurn(1, 'recovers after being killed at any stage of a rewind', async () => {
+  it('recovers after being killed at any stage of a rewind', async () => {
     await fill(primary, 60);
     for (const moment of [
       (name: Name) => existsSync(join(servers[name].volume, 'diverged/unfinished')),
@@ -398,7 +393,7 @@ describe('a rejoining server', function () {
     }
   });
 
-  itInTurn(3, 'recovers after being killed at any stage of a reclone', async () => {
+  it('recovers after being killed at any stage of a reclone', async () => {
     for (const name of ['pgdata.new/base', 'pgdata.new/pg_wal/archive_status', 'pgdata.old']) {
       const old = await crashWithLosses(2);
       await servers[old].die();

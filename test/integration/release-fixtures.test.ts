@@ -3,7 +3,6 @@ import { expect } from 'chai';
 import { type AssignedTask } from '../../src/core/protocol';
 import { type BootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { BACKUP_ID, PRIMARY, Site, type Server } from '../contract/stored/site';
-import { itInTurn } from '../support/turns';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { isPrimary } from './support/reports';
 
@@ -64,7 +63,7 @@ describe('volumes written by 0.2.0', () => {
     expect(await offSiteRows()).to.deep.equal(ROWS);
   });
 
-  itInTurn(3, 'restore every row from the archive volume', async () => {
+  it('restore every row from the archive volume', async () => {
     const server = await site.start('copy', 'pg2', { PGSWARM_SOURCE_DIR: site.path('archive') });
     expect(await rowsAfter(server, restoreFrom({ volume: 'archive' }))).to.deep.equal(ROWS);
   });
@@ -78,7 +77,7 @@ describe('volumes written by 0.2.0', () => {
     expect(rows).to.deep.equal(ROWS);
   });
 
-  itInTurn(4, 'let the upgraded primary extend the same off-site copy', async () => {
+  it('let the upgraded primary extend the same off-site copy', async () => {
     const { leader, instance } = await site.startShared('pg1');
     leader.assign('pg1', PRIMARY, { copiesOffSite: true });
     await leader.until('pg1', (report) => isPrimary(report) && report.backups[0]?.id === BACKUP_ID);

@@ -2,12 +2,11 @@
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { describeInTurn } from '../support/turns';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { RestoringServer } from './support/restoring-server';
 import { primaryWith } from './support/assignments';
 
-describeInTurn(2, 'an in-place restore with damaged backups', function () {
+describe('an in-place restore with damaged backups', function () {
   let server: RestoringServer | undefined;
 
   after(async () => await server?.end());

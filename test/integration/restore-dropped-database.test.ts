@@ -8,11 +8,10 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { CLOCK, RestoringServer } from './support/restoring-server';
-import { describeInTurn } from '../support/turns';
 
 const COUNT = 'select count(*) from goods';
 
-describeInTurn(1, 'a restore to just before DROP DATABASE', function () {
+describe('a restore to just before DROP DATABASE', function () {
   const binDirectory = findBinDirectory() ?? '';
   let server: RestoringServer;
   const cleanUp: (() => Promise<void>)[] = [];

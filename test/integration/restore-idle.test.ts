@@ -6,11 +6,10 @@
 import { expect } from 'chai';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { CLOCK, RestoringServer } from './support/restoring-server';
-import { describeInTurn } from '../support/turns';
 
 const ROWS = 'select n from numbers order by n';
 
-describeInTurn(4, 'a restore of an idle database', function () {
+describe('a restore of an idle database', function () {
   const binDirectory = findBinDirectory();
   let server: RestoringServer;
   const cleanUp: (() => Promise<void>)[] = [];

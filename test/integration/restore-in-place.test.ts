@@ -15,13 +15,12 @@ import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary } from './support/reports';
 import { primaryWith, settingsWith } from './support/assignments';
-import { describeInTurn } from '../support/turns';
 
 const CLUSTER = 'orders';
 const SETTINGS = settingsWith();
 const ISOLATED = { settings: { ...SETTINGS, isIsolated: true } } as const;
 
-describeInTurn(2, 'an in-place restore with PostgreSQL', function () {
+describe('an in-place restore with PostgreSQL', function () {
   const binDirectory = findBinDirectory();
   const identity = runAs();
   let root: string | undefined;

@@ -8,7 +8,6 @@ import { expect } from 'chai';
 import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
 import { eventually } from '../support/eventually';
-import { describeInTurn } from '../support/turns';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary } from './support/reports';
@@ -45,7 +44,7 @@ function reopen(archive: string, name: string, pages: number): void {
   rmSync(path);
 }
 
-describeInTurn(3, 'a restore to latest', function () {
+describe('a restore to latest', function () {
   const binDirectory = findBinDirectory() ?? '';
   const cleanUp: (() => Promise<void>)[] = [];
   let server: RestoringServer;

@@ -8,7 +8,6 @@ import { expect } from 'chai';
 import { until } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { CLOCK, RestoringServer } from './support/restoring-server';
-import { describeInTurn } from '../support/turns';
 
 const PARAMETERS = { shared_buffers: '32MB', wal_level: 'logical' };
 const HIGH = {
@@ -22,7 +21,7 @@ const HIGH = {
 const LIBRARY = { shared_preload_libraries: 'pg_prewarm' };
 const WORKERS = ['autoprewarm leader', 'logical replication launcher'];
 
-describeInTurn(1, 'an in-place restore to a time with different settings', function () {
+describe('an in-place restore to a time with different settings', function () {
   this.timeout(180_000);
 
   const binDirectory = findBinDirectory();

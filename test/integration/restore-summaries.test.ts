@@ -7,7 +7,6 @@ import { expect } from 'chai';
 import { detectPostgresMajorVersion } from '../../src/adapters/postgres/new-data-directory';
 import { WAL_SUMMARIZER_STATE_SQL } from '../../src/adapters/postgres/sql';
 import { eventually } from '../support/eventually';
-import { describeInTurn } from '../support/turns';
 import { primaryWith, settingsWith } from './support/assignments';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
@@ -15,7 +14,7 @@ import { isPrimary } from './support/reports';
 
 const SETTINGS = settingsWith({ parameters: { shared_buffers: '32MB', summarize_wal: 'on' } });
 
-describeInTurn(4, 'an in-place restore to a point before the last promotion', function () {
+describe('an in-place restore to a point before the last promotion', function () {
   // Backups are unpacked at the lowest CPU priority, which is slow on a busy machine.
   this.timeout(300_000);
   const leader = new FakeLeader('orders', randomBytes(32), SETTINGS);

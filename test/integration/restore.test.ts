@@ -27,7 +27,6 @@ import { failureOf } from '../support/failure';
 import { until } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { Restorer, type Copy } from './support/restorer';
-import { describeInTurn } from '../support/turns';
 
 const CONNECTIONS = 20;
 const CONNECTIONS_LATER = 40;
@@ -357,7 +356,7 @@ describe('recovery on a temporary server', () => {
     });
   });
 
-  describeInTurn(1, 'that cannot succeed', () => {
+  describe('that cannot succeed', () => {
     afterEach(async () => {
       await restorer.remove();
       expectNothingLeft();
@@ -525,7 +524,7 @@ describe('recovery on a temporary server', () => {
     });
   });
 
-  describeInTurn(2, 'that is interrupted', () => {
+  describe('that is interrupted', () => {
     const hangs = (): string =>
       `if test %f = ${story.segments[1]!}; then touch ${copy.scratch}/copy/asked; exec sleep 1000; fi; ${from(original.archive)}`;
     const isAsked = (): boolean => existsSync(join(copy.scratch, 'copy', 'asked'));
@@ -585,7 +584,7 @@ describe('recovery on a temporary server', () => {
     });
   });
 
-  describeInTurn(4, 'as a drill', () => {
+  describe('as a drill', () => {
     const order = (
       changes: {
         readonly archive?: string;

@@ -19,7 +19,6 @@ import { FakeLeader } from './support/fake-leader';
 import { freePort } from '../support/free-port';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { primaryWith, settingsWith } from './support/assignments';
-import { describeInTurn } from '../support/turns';
 
 const SETTINGS = settingsWith();
 
@@ -42,7 +41,7 @@ const NUMBERS = "select string_agg(n::text, ' ' order by n) from numbers";
 /** Scratch restores run at the lowest CPU priority, so concurrent tests can delay them. */
 const RESTORE_TIMEOUT_MS = 240_000;
 
-describeInTurn(2, 'a scratch restore', function () {
+describe('a scratch restore', function () {
   this.timeout(2 * RESTORE_TIMEOUT_MS);
   const binDirectory = findBinDirectory() ?? '';
   let root: string;

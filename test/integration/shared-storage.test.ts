@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { type Report } from '../../src/core/protocol';
 import { eventually } from '../support/eventually';
-import { describeInTurn } from '../support/turns';
 import { primaryWith, settingsWith } from './support/assignments';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
@@ -17,7 +16,7 @@ import { isPrimary } from './support/reports';
 
 const BACKUP_ID = '20260101T000000Z';
 
-describeInTurn(3, 'a former primary on shared storage', () => {
+describe('a former primary on shared storage', () => {
   const binDirectory = findBinDirectory();
   const leader = new FakeLeader('orders', randomBytes(32), settingsWith());
   let root: string | undefined;

@@ -16,14 +16,13 @@ import { isPrimary, isStreaming } from './support/reports';
 import { LocalCluster } from './support/local-cluster';
 import { forgedRecord } from './support/forged-record';
 import { settingsWith } from './support/assignments';
-import { describeInTurn } from '../support/turns';
 
 /** These settings disable background activity that would write WAL. */
 const SETTINGS = settingsWith({
   parameters: { shared_buffers: '32MB', autovacuum: 'off', checkpoint_timeout: '1h' },
 });
 
-describeInTurn(3, 'a standby with WAL that its upstream never wrote', function () {
+describe('a standby with WAL that its upstream never wrote', function () {
   this.timeout(300_000);
 
   const binDirectory = findBinDirectory();

@@ -19,7 +19,6 @@ import { isPrimary } from './support/reports';
 import { LocalCluster } from './support/local-cluster';
 import { primaryWith, settingsWith } from './support/assignments';
 import { POSTGRES_VERSION } from './support/postgres-version';
-import { describeInTurn } from '../support/turns';
 
 const SETTINGS = settingsWith({
   ...{ hba: [], database: 'postgres', owner: 'postgres' },
@@ -27,7 +26,7 @@ const SETTINGS = settingsWith({
 });
 type Name = 'pg1' | 'fresh';
 
-describeInTurn(4, 'restored tablespaces', function () {
+describe('restored tablespaces', function () {
   this.timeout(300_000);
 
   const binDirectory = findBinDirectory();

@@ -21,12 +21,11 @@ import { findBinDirectory } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';
 import { eventually, LocalCluster } from './support/local-cluster';
 import { settingsWith } from './support/assignments';
-import { describeInTurn } from '../support/turns';
 
 const SETTINGS = settingsWith({ hba: [], database: 'postgres', owner: 'postgres' });
 type Name = 'pg1' | 'pg2';
 
-describeInTurn(3, 'tablespaces with PostgreSQL', function () {
+describe('tablespaces with PostgreSQL', function () {
   this.timeout(300_000);
 
   const binDirectory = findBinDirectory();

@@ -3,25 +3,22 @@ import { execFile } from 'node:child_process';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { isNow, type Turn } from '../support/turns';
 
-const ALL: readonly (readonly [name: string, options: readonly string[], turn?: Turn])[] = [
+const LIVES: readonly (readonly [name: string, options: readonly string[]])[] = [
   // Without a third server, the standby can only repair its archive from the replaced primary.
   ['a rolling update of two servers', ['--steps', 'scale.1 roll.1']],
   ['a bucket that refuses uploads', ['--steps', 'refuse-put.1']],
-  ['a bucket that refuses uploads for over a minute', ['--steps', 'alarm.1'], 1],
-  ['a state record that missed a failover', ['--steps', 'stale-record.1'], 2],
-  ['a primary restored from a snapshot', ['--steps', 'stale-primary.1'], 4],
-  ['a key change followed by expired objects', ['--steps', 'rekey.1 expire.1'], 3],
+  ['a bucket that refuses uploads for over a minute', ['--steps', 'alarm.1']],
+  ['a state record that missed a failover', ['--steps', 'stale-record.1']],
+  ['a primary restored from a snapshot', ['--steps', 'stale-primary.1']],
+  ['a key change followed by expired objects', ['--steps', 'rekey.1 expire.1']],
   [
     'a new password, a failover that loses a commit, and delete followed by apply',
     ['--steps', 'password.7 lossy-failover.1 recreate.1 publish.1'],
-    5,
   ],
   [
     'a preview on an idle cluster, followed by an accepted restore and a restart',
     ['--steps', 'switch.9850 preview.1167 write.3 restore.11 accept.1 switch.1 restart.5 write.4'],
-    4,
   ],
   [
     'data saved by the first release in the middle of a restore',
@@ -33,13 +30,11 @@ const ALL: readonly (readonly [name: string, options: readonly string[], turn?: 
   [
     'a transaction prepared just after the recovery target time',
     ['--steps', 'remember.7250 prepare.8930 restore.6344 accept.956 finish.1 write.5'],
-    2,
   ],
-  ...([1, 2, 3, 4, 5] as const).map(
-    (turn) => [`random steps from seed ${turn + 2}`, ['--seed', String(turn + 2)], turn] as const,
+  ...['3', '4', '5', '6', '7'].map(
+    (seed) => [`random steps from seed ${seed}`, ['--seed', seed]] as const,
   ),
 ];
-const LIVES = ALL.filter(([, , turn]) => turn === undefined || isNow(turn));
 
 /** More concurrent clusters than this starve each other on two CPUs and fail over spontaneously. */
 const CONCURRENT_LIVES = 3;

@@ -3,7 +3,6 @@ import { execFile } from 'node:child_process';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { describeInFullRun, describeInTurn } from '../support/turns';
 
 const COMMAND = ['run.sh', 'main.ts'].map((name) => resolve(__dirname, 'major-upgrade', name));
 
@@ -18,11 +17,11 @@ function itPasses(title: string, scenario: string): void {
   });
 }
 
-describeInTurn(3, 'a major upgrade of a single server', () => {
+describe('a major upgrade of a single server', () => {
   itPasses('reports obstacles, keeps the data after failures, and can be undone', 'obstacles');
 });
 
-describeInFullRun('a major upgrade with standbys', () => {
+describe('a major upgrade with standbys', () => {
   itPasses('is undone, repeated, failed over and restored from off site', 'undo-and-repeat');
   itPasses('loses no commit if a server is killed in any phase', 'crashes');
   itPasses('is completed and undone if the only standby is delayed', 'delayed-standby');

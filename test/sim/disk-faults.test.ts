@@ -8,7 +8,6 @@ import { type Spec } from '../../src/core/spec/spec';
 import { runSeed, type RunOptions } from './run';
 import { type SimDisk } from './world/disk';
 import { type World } from './world/world';
-import { describeInTurn } from '../support/turns';
 
 interface Scenario {
   readonly options?: Partial<RunOptions>;
@@ -232,7 +231,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof SCENARIOS, string, () =>
   ],
 ];
 
-describeInTurn(3, 'mutated handling of disk faults', function () {
+describe('mutated handling of disk faults', function () {
   this.timeout(1_800_000);
 
   afterEach(() => sinon.restore());
