@@ -20,13 +20,14 @@ import {
   type PoolerEnvironment,
 } from '../core/endpoint/pgbouncer';
 import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
-import { hasServerConnection, summarizePools, type PoolRow } from '../core/endpoint/pools';
+import { hasServerConnection, summarizePools } from '../core/endpoint/pools';
 import { type EndpointLoad, type EndpointNeighbors } from '../core/endpoint/status';
 import { errorMessage, OperatingError } from '../core/errors';
 import { LookupFailures } from './lookup-failures';
 import { PoolLimits } from './pool-limits';
 import { PoolerConfig, writeInitialConfig } from './pooler-config';
-import { openAdminConsole } from './console';
+import { ServerLogins } from './pooler-logins';
+import { openAdminConsole, pollUntil, showPools } from './console';
 import { forwardOutput, retryUntilListening, waitForExit, type EndpointProgram } from './program';
 import { RouteApplier } from './route-applier';
 
@@ -48,8 +49,6 @@ export interface PoolerOptions {
 /** The path of the PgBouncer executable on Debian and Ubuntu. */
 const PROGRAM = '/usr/sbin/pgbouncer';
 const DRAIN_POLL_MS = 2;
-/** Leaves most of the second that a stopping server waits for open transactions. */
-const LOGINS_TIMEOUT_MS = 250;
 const PAUSE_TIMEOUT_MS = 1000;
 /** Grace period for open transactions at shutdown. */
 const SHUTDOWN_GRACE_MS = 8000;
@@ -67,6 +66,7 @@ export class Pooler implements EndpointProgram {
   readonly #machine: PoolerEnvironment;
   readonly #child: ChildProcess;
   readonly #lookups: LookupFailures;
+  readonly #logins: ServerLogins;
   readonly exited: Promise<string>;
   #console: Client;
   /** A separate connection for PAUSE, which blocks while any transaction is open. */
@@ -138,6 +138,7 @@ export class Pooler implements EndpointProgram {
     });
     this.#console = started.first;
     this.#pauseConnection = started.second;
+    this.#logins = new ServerLogins(started.first, options);
     this.#config = new PoolerConfig(
       machine,
       started.first,
@@ -184,7 +185,8 @@ export class Pooler implements EndpointProgram {
 
   async measure(): Promise<EndpointLoad> {
     return await this.#exclusively(async () => {
-      const { rows } = await this.#console.query<PoolRow>('SHOW POOLS');
+      const rows = await showPools(this.#console);
+      if (!this.#isPaused) await this.#logins.resumeDatabasesInDemand(rows);
       const { usage, load } = summarizePools(rows, this.#machine.lookupDatabase);
       if (hasServerConnection(rows, this.#machine.lookupDatabase)) this.#lookups.clear();
       const route = this.#routes.applied;
@@ -223,13 +225,13 @@ export class Pooler implements EndpointProgram {
   async #withoutHandshakes(work: () => Promise<void>): Promise<void> {
     const wasPaused = this.#isPaused;
     if (!wasPaused) {
-      await this.#waitForLogins();
+      await this.#logins.prepareForPause();
       // Transactions resume immediately, so this pause must not be reported as a drain.
       this.#pause(() => undefined);
     }
     try {
       const isIdle = await pollUntil(
-        async () => (await this.#isPauseInEffect()) && !(await this.#hasServerLogin()),
+        async () => (await this.#isPauseInEffect()) && (await this.#logins.areFinished()),
         PAUSE_TIMEOUT_MS,
       );
       if (!isIdle) {
@@ -240,16 +242,6 @@ export class Pooler implements EndpointProgram {
     } finally {
       if (!wasPaused) await this.#resume();
     }
-  }
-
-  /** PAUSE aborts server logins, after which PgBouncer rejects new queries until a login succeeds. */
-  async #waitForLogins(): Promise<void> {
-    await pollUntil(async () => !(await this.#hasServerLogin()), LOGINS_TIMEOUT_MS);
-  }
-
-  async #hasServerLogin(): Promise<boolean> {
-    const { rows } = await this.#console.query<PoolRow>('SHOW POOLS');
-    return rows.some((row) => row.sv_login > 0);
   }
 
   async #isPauseInEffect(): Promise<boolean> {
@@ -279,7 +271,8 @@ export class Pooler implements EndpointProgram {
   async #hold(route: Extract<EndpointRoute, { kind: 'held' }>): Promise<void> {
     const closesSessions = route.closesSessions === true;
     // Only a planned stop can wait. A failed or replaced server must receive no more transactions.
-    if (closesSessions && route.isDeposed !== true) await this.#waitForLogins();
+    const mayWait = closesSessions && route.isDeposed !== true;
+    if (mayWait && !this.#isPaused) await this.#logins.prepareForPause();
     if (!this.#isPaused) this.#pause((pausing) => this.#markDrained(pausing));
     if (!closesSessions) return;
     // With session pooling, a client holds its server connection until it disconnects, which would
@@ -329,6 +322,7 @@ export class Pooler implements EndpointProgram {
   }
 
   async #resume(): Promise<void> {
+    await this.#logins.resumeDatabasesInDemand(await showPools(this.#console));
     await this.#console.query('RESUME');
     const wasDrained = this.#isDrained;
     this.#isPaused = false;
@@ -398,14 +392,4 @@ function requireSupportedVersion(): PoolerEnvironment['version'] {
   if (isVersionAtLeast(version, MIN_PGBOUNCER_VERSION)) return version;
   const message = `found PgBouncer ${version.join('.')}, but connection pooling requires ${MIN_PGBOUNCER_VERSION.join('.')} or later; rebuild the image from a newer base image, or use pooling: none`;
   throw new OperatingError('fatal', 'ProgramFailed', message);
-}
-
-/** Returns false if the condition is still false after the timeout. */
-async function pollUntil(condition: () => Promise<boolean>, timeoutMs: number): Promise<boolean> {
-  const deadlineMs = performance.now() + timeoutMs;
-  while (!(await condition())) {
-    if (performance.now() > deadlineMs) return false;
-    await sleep(DRAIN_POLL_MS);
-  }
-  return true;
 }

@@ -138,21 +138,36 @@ describe('reloading a pooling endpoint', () => {
     expect(socket.getPeerCertificate().fingerprint256).to.equal(fingerprint256);
   });
 
-  it('serves the first client after a planned hold that began during a server login', async function () {
-    // On a busy machine, the login can take longer than the endpoint waits for it.
-    this.retries(2);
-    const [open, waiting] = [await connect(), await connect()];
-    await open.query('begin');
+  /** Leaves two idle clients, and a suspended server login that neither of them needs any longer. */
+  async function suspendLogin(): Promise<{ readonly client: Client; readonly resume: () => void }> {
+    const [client, waiting] = [await connect(), await connect()];
+    await client.query('begin');
     const suspended = once(handshakes, 'begin');
     const inserted = waiting.query("insert into notes values ('before')");
     const [resume] = (await suspended) as [() => void];
-    await Promise.all([open.query('commit'), inserted]);
-    await pooler.send({ route: { kind: 'held', because: 'switchover', closesSessions: true } });
-    await pooler.send();
-    resume();
-    await eventually(async () => expect((await pooler.send()).servers).to.deep.equal([]));
-    await route({});
-    expect((await open.query('table notes')).rows).to.deep.equal([{ note: 'before' }]);
+    await Promise.all([client.query('commit'), inserted]);
+    return { client, resume };
+  }
+
+  for (const outcome of ['finishes', 'hangs']) {
+    it(`serves the first client after a planned hold during a server login that ${outcome}`, async () => {
+      const { client, resume } = await suspendLogin();
+      await pooler.send({ route: { kind: 'held', because: 'switchover', closesSessions: true } });
+      await pooler.send();
+      if (outcome === 'finishes') resume();
+      await eventually(async () => expect((await pooler.send()).servers).to.deep.equal([]));
+      await route({});
+      expect((await client.query('table notes')).rows).to.deep.equal([{ note: 'before' }]);
+    });
+  }
+
+  it('serves existing and new clients after a TLS change during a server login that hangs', async () => {
+    const { client } = await suspendLogin();
+    await route({ isTlsRequired: true });
+    const added = await connect();
+    for (const each of [client, added]) {
+      expect((await each.query('table notes')).rows).to.deep.equal([{ note: 'before' }]);
+    }
   });
 
   it('keeps sessions open in session pooling when the TLS settings change', async () => {

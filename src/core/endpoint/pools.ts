@@ -6,6 +6,7 @@ export interface PoolRow {
   readonly database: string;
   readonly cl_active: number;
   readonly cl_waiting: number;
+  readonly cl_waiting_cancel_req: number;
   readonly sv_active: number;
   readonly sv_being_canceled: number;
   readonly sv_idle: number;
@@ -38,6 +39,18 @@ export function summarizePools(
   }
   return { usage, load: { clients, waiting, waitedMs, connections } };
 }
+
+/** The databases with a server connection that has not finished logging in. */
+export const databasesWithLogins = (rows: readonly PoolRow[]): ReadonlySet<string> =>
+  new Set(rows.filter((row) => row.sv_login > 0).map(({ database }) => database));
+
+/** The databases in which a query or a cancel request is waiting for a server connection. */
+export const databasesInDemand = (rows: readonly PoolRow[]): ReadonlySet<string> =>
+  new Set(
+    rows
+      .filter((row) => row.cl_waiting + row.cl_waiting_cancel_req > 0)
+      .map(({ database }) => database),
+  );
 
 /** Whether a database's pool has a server connection that has logged in. */
 export const hasServerConnection = (rows: readonly PoolRow[], database: string): boolean =>
