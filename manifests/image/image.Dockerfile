@@ -19,11 +19,13 @@ RUN [ "$(id -u postgres):$(id -g postgres)" = 999:999 ] \
  || { groupmod --gid 999 postgres && usermod --uid 999 --gid 999 postgres; }
 
 # Ignore unavailable package repositories, such as that of an old PostgreSQL version. The packages
-# installed here do not come from them.
+# installed here do not come from them. Since Debian 13 and Ubuntu 24.04, time zone names such as
+# US/Eastern and Asia/Calcutta are in tzdata-legacy.
 RUN export DEBIAN_FRONTEND=noninteractive \
  && { apt-get update || true; } \
  && apt-get install -y --no-install-recommends \
       tini socat pgbouncer haproxy zstd lz4 git openssh-client ca-certificates \
+      $(apt-cache pkgnames tzdata-legacy) \
  && apt-get clean \
  && rm -rf /var/lib/apt/lists/*
 

@@ -17,6 +17,7 @@ RUN groupadd --system --gid 999 postgres \
 # - Documentation and translations, because users and programs expect the logs in English.
 # Perl and the locale sources are kept so that derived images can add extensions and locales. The
 # available collations are C.UTF-8, ICU, and en_US.UTF-8 for adopted databases.
+# Since Debian 13, time zone names such as US/Eastern and Asia/Calcutta are in tzdata-legacy.
 # Each Debian release ships one PostgreSQL version. Other versions come from the PGDG repository.
 RUN export DEBIAN_FRONTEND=noninteractive \
  && mkdir -p /etc/postgresql-common /etc/dpkg/dpkg.cfg.d \
@@ -34,6 +35,7 @@ RUN export DEBIAN_FRONTEND=noninteractive \
  && apt-get install -y --no-install-recommends \
       postgresql-${PG_MAJOR} postgresql-client-${PG_MAJOR} tini socat pgbouncer haproxy zstd lz4 \
       git openssh-client ca-certificates $(command -v node > /dev/null || echo nodejs) \
+      $(apt-cache pkgnames tzdata-legacy) \
  && localedef -i en_US -f UTF-8 en_US.UTF-8 \
  && apt-get clean \
  && rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old /var/cache/ldconfig/* /var/log/*.log \
