@@ -106,13 +106,24 @@ export class Lab {
     if (image !== 'none') await this.load();
   }
 
+  /** Stops the private daemon unless it hosts a lab. */
+  static async stopDaemonIfUnused(): Promise<void> {
+    const daemon = await findDaemon();
+    if (daemon !== null && (await listLabs(daemon)).length === 0) await stopPrivateDaemon();
+  }
+
   /** Removes the lab, and stops the private daemon if no other lab remains. */
   async down(): Promise<void> {
+    await this.remove();
+    await Lab.stopDaemonIfUnused();
+  }
+
+  /** Removes the lab with its data. */
+  async remove(): Promise<void> {
     await this.disks.thaw();
     await step(`removing the lab ${this.name}`, () => removeAll(this.#daemon, this.name));
     await this.disks.release();
     this.#nodes = [];
-    if ((await listLabs(this.#daemon)).length === 0) await stopPrivateDaemon();
   }
 
   /** Loads the image into every running node and returns the nodes that did not already have it. */

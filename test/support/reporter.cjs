@@ -1,32 +1,23 @@
-/**
- * Extends Mocha's spec reporter to write each suite's totals, failures and failed file names to
- * `.build`. `npm test` repeats the failures at the end of its output.
- */
-const { mkdirSync, writeFileSync } = require('node:fs');
-const { relative } = require('node:path');
+/** Extends Mocha's spec reporter to write the results to the file that test/runner reads. */
+const { writeFileSync } = require('node:fs');
 const { reporters } = require('mocha');
 
 module.exports = class extends reporters.Spec {
   constructor(runner, options) {
     super(runner, options);
-    const failed = [];
-    const files = new Set();
-    runner.on('fail', (test, error) => {
-      failed.push(`${test.fullTitle()}\n${error.stack ?? error}\n`);
-      files.add(relative('.', test.file ?? test.parent?.file ?? ''));
-    });
+    const path = process.env.PGSWARM_TEST_REPORT;
+    if (path === undefined) return;
+    const failures = [];
+    const skipped = [];
+    // Inheriting the variable would let a nested Mocha process overwrite the file.
+    delete process.env.PGSWARM_TEST_REPORT;
+    runner.on('fail', (test, error) =>
+      failures.push(`${test.fullTitle()}\n${error.stack ?? error}`),
+    );
+    runner.on('pending', (test) => skipped.push(test.fullTitle()));
+    runner.on('retry', (test) => failures.push(`${test.fullTitle()}\nRetries are not allowed.`));
     runner.once('end', () => {
-      const { passes, failures, pending, duration } = this.stats;
-      const suite = process.env.PGSWARM_SUITE ?? 'tests';
-      const figures = `${passes} passed, ${failures} failed, ${pending} skipped, ${Math.round(duration / 1000)} s\n`;
-      for (const [folder, text] of [
-        ['summaries', figures],
-        ['failures', failed.join('\n')],
-        ['failed-files', [...files].map((file) => `${file}\n`).join('')],
-      ]) {
-        mkdirSync(`.build/${folder}`, { recursive: true });
-        writeFileSync(`.build/${folder}/${suite}`, text);
-      }
+      writeFileSync(path, JSON.stringify({ passed: this.stats.passes, failures, skipped }));
     });
   }
 };

@@ -1,0 +1,210 @@
+/** The contents and the order of each suite. They depend only on the names of the test files. */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { LabError } from '../lab/shell';
+import { repository } from '../lab/stage';
+import { fastTestsJob, hostJob, integrationJob, linterJob, nameOf, type Job } from './jobs';
+import { simulationJob, swarmJob } from './jobs';
+import { type Need } from './prepare';
+import { type Queue } from './schedule';
+
+/** A part runs alone. Its queues run at the same time. */
+export interface Part {
+  readonly name: string;
+  readonly queues: readonly Queue[];
+}
+
+const words = (text: string): readonly string[] => text.trim().split(/\s+/);
+
+const filesIn = (folder: string): readonly string[] =>
+  readdirSync(join(repository, 'test', folder))
+    .filter((name) => name.endsWith('.test.ts'))
+    .map(nameOf)
+    .toSorted();
+
+/** Integration tests spend much of their time waiting, so four files can share two CPUs. */
+const INTEGRATION_WIDTH = 4;
+
+/** The integration files of `npm test`, slowest first. They need only Debian's packages. */
+const CORE = words(`
+  instance restore-in-place archive watchdog load-file standby-timeline diverged-wal time-zones
+`);
+
+/** These start first, so that no long file is left running alone at the end. */
+const SLOWEST = words(`
+  rejoin restore backup import-follow instance dump new-cluster off-site restore-idle contents
+`);
+
+/** These use the Docker API of a Swarm. */
+const SWARM_ADAPTERS = words('root-key store swarm');
+
+/** These depend on catalogs, parameters, WAL formats or programs that differ between versions. */
+const VERSION_SENSITIVE = words(`
+  rejoin backup instance
+`);
+
+const NEEDS: Readonly<Record<string, readonly Need[]>> = {
+  'integration/alerts': ['prometheus'],
+  'integration/monitoring': ['prometheus'],
+  'integration/object-stores': ['object-stores'],
+  'integration/off-site': ['object-stores'],
+  'e2e/disaster-recovery': ['object-stores'],
+  'e2e/major-upgrade': ['upgrade-programs'],
+  'e2e/off-site': ['object-stores'],
+  'e2e/pair': ['prometheus'],
+  'e2e/upgrade': ['object-stores'],
+  'e2e/versions': ['postgres-15', 'postgres-18'],
+};
+
+const integration = (names: readonly string[], version?: 15 | 18): readonly Job[] =>
+  names.map((name) =>
+    integrationJob(name, {
+      needs: NEEDS[`integration/${name}`] ?? [],
+      ...(version === undefined ? {} : { version }),
+    }),
+  );
+
+const e2e = (names: string): readonly Job[] =>
+  words(names).map((name) => swarmJob(name, NEEDS[`e2e/${name}`]));
+
+const LINTERS: Queue = {
+  jobs: [
+    linterJob('oxlint', '--format', 'unix'),
+    linterJob('tsc', '-p', 'src/page'),
+    linterJob(
+      'prettier',
+      '--check',
+      '--cache',
+      '--cache-strategy',
+      'content',
+      '--cache-location',
+      '.build/prettier',
+      '.',
+    ),
+    linterJob(
+      'eslint',
+      '--cache',
+      '--cache-strategy',
+      'content',
+      '--cache-location',
+      '.build/eslint',
+      '.',
+    ),
+  ],
+};
+
+const checks = (): Part => ({ name: 'check', queues: [LINTERS, { jobs: [fastTestsJob()] }] });
+
+const simulation = (): Queue => ({ jobs: filesIn('sim').map((name) => simulationJob(name, 100)) });
+
+/** Each lab runs its files in a fixed order, so a file always has the same predecessor. */
+const swarms = (name: string, first: string, second: string): Part => ({
+  name,
+  queues: [
+    { lab: 'test', jobs: e2e(first) },
+    { lab: 'test2', jobs: e2e(second) },
+  ],
+});
+
+function everything(): readonly Part[] {
+  const others = filesIn('integration').filter(
+    (name) => !SLOWEST.includes(name) && !SWARM_ADAPTERS.includes(name),
+  );
+  return [
+    checks(),
+    {
+      name: 'page',
+      queues: [{ jobs: filesIn('page').map((name) => hostJob('page', name, ['browser'])) }],
+    },
+    {
+      name: 'integration',
+      queues: [
+        { jobs: integration([...SLOWEST, ...others]), width: INTEGRATION_WIDTH },
+        simulation(),
+      ],
+    },
+    {
+      name: 'versions',
+      queues: [
+        {
+          jobs: [...integration(VERSION_SENSITIVE, 15), ...integration(VERSION_SENSITIVE, 18)],
+          width: INTEGRATION_WIDTH,
+        },
+      ],
+    },
+    {
+      name: 'life',
+      queues: [
+        {
+          jobs: [
+            hostJob('life', 'life', ['image']),
+            hostJob('life', 'major-upgrade', ['image', 'upgrade-programs']),
+          ],
+        },
+      ],
+    },
+    swarms(
+      'swarm-1',
+      'story pair failover faults cascade client disks storage watch',
+      'documented-operations archive endpoint proxy configuration credentials maintenance tutorial',
+    ),
+    swarms(
+      'swarm-2',
+      'documented-recovery restore off-site import applications subscriber tables disaster-recovery',
+      'upgrade gitops shared-storage extensions versions major-upgrade',
+    ),
+    {
+      name: 'adapters',
+      queues: [
+        {
+          lab: 'test',
+          jobs: SWARM_ADAPTERS.map((name) => integrationJob(name, { hasSwarm: true })),
+        },
+      ],
+    },
+  ];
+}
+
+export const SUITES = {
+  check: (): readonly Part[] => [checks()],
+  core: (): readonly Part[] => [
+    checks(),
+    { name: 'integration', queues: [{ jobs: integration(CORE), width: INTEGRATION_WIDTH }] },
+    { name: 'swarm', queues: [{ lab: 'test', jobs: e2e('story') }, simulation()] },
+  ],
+  all: everything,
+} as const;
+
+export type Suite = keyof typeof SUITES;
+
+export const jobsOf = (parts: readonly Part[]): readonly Job[] =>
+  parts.flatMap(({ queues }) => queues.flatMap(({ jobs }) => jobs));
+
+/** Keeps the parts, jobs and test files with these names, or everything if no name is given. */
+export function select(parts: readonly Part[], names: readonly string[]): readonly Part[] {
+  if (names.length === 0) return parts;
+  const namesOf = (part: Part, job: Job): readonly (string | undefined)[] => [
+    part.name,
+    job.name,
+    job.file,
+  ];
+  const known = parts.flatMap((part) => jobsOf([part]).flatMap((job) => namesOf(part, job)));
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown !== undefined) {
+    const choices = parts.map(({ name }) => name).join(', ');
+    throw new LabError(
+      `"${unknown}" is not a part, job or test file of this suite. The parts are: ${choices}.`,
+    );
+  }
+  return parts
+    .map((part) => ({
+      ...part,
+      queues: part.queues
+        .map((queue) => ({
+          ...queue,
+          jobs: queue.jobs.filter((job) => names.some((name) => namesOf(part, job).includes(name))),
+        }))
+        .filter(({ jobs }) => jobs.length > 0),
+    }))
+    .filter(({ queues }) => queues.length > 0);
+}
