@@ -122,6 +122,16 @@ export default defineConfig(
     },
   },
   {
+    files: ['test/**'],
+    ignores: ['test/support/properties.ts'],
+    rules: {
+      'no-restricted-imports': [
+        'error',
+        { name: 'fast-check', message: 'Import test/support/properties, which fixes the seed.' },
+      ],
+    },
+  },
+  {
     files: ['**/*.{cjs,mjs}'],
     rules: { '@typescript-eslint/no-require-imports': 'off' },
     languageOptions: {

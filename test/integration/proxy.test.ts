@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { Client } from 'pg';
 import { deriveProxyAccess } from '../../src/core/endpoint/proxy-access';
 import { type ServerRoutingReport } from '../../src/core/endpoint/route';
@@ -11,6 +10,7 @@ import { REPLICATION_ROLE } from '../../src/core/names';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { ALLOW_ALL, ProxiedServer, PROXY_ADDRESS } from './support/proxied-server';
 import { HAPROXY, startProxy, type TestProxy } from './support/test-proxy';
+import fc from '../support/properties';
 
 interface Login {
   readonly port: number;
@@ -194,7 +194,7 @@ describe('a transparent endpoint', () => {
         expect(proxied, JSON.stringify(attempt)).to.equal(direct);
       }
     });
-    await fc.assert(property, { seed: 32, numRuns: 30, endOnFailure: true });
+    await fc.assert(property, { numRuns: 30, endOnFailure: true });
     expect(outcomes.size).to.equal(2);
   });
 

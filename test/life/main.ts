@@ -17,7 +17,7 @@ const ATTEMPTS = 15;
 const LOAD_POLL_MS = 30_000;
 
 const OPTIONS = {
-  seed: { type: 'string' },
+  seed: { type: 'string', default: '1' },
   lives: { type: 'string', default: '1' },
   jobs: { type: 'string', default: '1' },
   'max-load': { type: 'string', default: 'Infinity' },
@@ -32,7 +32,7 @@ const OPTIONS = {
 
 async function main(): Promise<number> {
   const { values } = parseArgs({ options: OPTIONS });
-  const first = Number(values.seed ?? Math.floor(Math.random() * 1e6));
+  const first = Number(values.seed);
   const steps = values.steps === undefined ? null : parseSteps(values.steps);
   const courses = Array.from({ length: Number(values.lives) }, (_, index) => ({
     ...{ seed: first + index, length: Number(values.length), steps },

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import {
   containsSegment,
   countSegments,
@@ -14,6 +13,7 @@ import {
   type SegmentRange,
 } from '../../src/core/archive/inventory';
 import { DEFAULT_WAL_SEGMENT_BYTES, type WalSegment } from '../../src/core/archive/wal-files';
+import fc from '../support/properties';
 
 const range = (timeline: number, from: number, to: number): SegmentRange => ({
   timeline,

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { type SegmentInventory } from '../../src/core/archive/inventory';
 import {
   isSegmentInTimelineHistory,
@@ -19,6 +18,7 @@ import {
 } from '../../src/core/replication/timelines';
 import { lsnToBytes } from '../../src/core/postgres/lsn';
 import { timelineEnd, position } from './archive-world';
+import fc from '../support/properties';
 
 const LAST = maxSegmentNumber(SIZE);
 

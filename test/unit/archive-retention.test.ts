@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import {
   computeReplayRanges,
   type BackupReplayRange,
@@ -18,6 +17,7 @@ import {
   type TimelineHistoryFiles,
 } from '../../src/core/replication/timelines';
 import { archive, backup, HOUR_MS, timelineEnd, MORNING_MS } from './archive-world';
+import fc from '../support/properties';
 
 interface World {
   readonly inventory: SegmentInventory;

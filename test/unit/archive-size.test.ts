@@ -3,7 +3,6 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import fc from 'fast-check';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
 import { createSegmentInventory } from '../../src/core/archive/inventory';
@@ -16,6 +15,7 @@ import { formatSegmentName, parseWalSegmentName } from '../../src/core/archive/w
 import { Archive } from '../../src/instance/archive/archive';
 import { WalCatalogue } from '../../src/instance/archive/catalogue';
 import { archive as ranges } from './archive-world';
+import fc from '../support/properties';
 
 const DATABASE = { systemIdentifier: '7575', segmentBytes: 16 * 1024 ** 2 };
 const { segmentBytes } = DATABASE;
@@ -56,7 +56,7 @@ describe('the segment inventory of a catalogue', () => {
       );
       expect(catalogue.inventory).to.deep.equal(createSegmentInventory(segments));
     });
-    fc.assert(property, { seed: 1 });
+    fc.assert(property);
   });
 });
 

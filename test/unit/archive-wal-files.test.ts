@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import {
   isValidWalSegmentSize,
   maxSegmentNumber,
@@ -16,6 +15,7 @@ import {
   type WalFile,
 } from '../../src/core/archive/wal-files';
 import { compareLsn } from '../../src/core/postgres/lsn';
+import fc from '../support/properties';
 
 const MB = 1024 ** 2;
 

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { type BackupReplayRange, type BaseBackup } from '../../src/core/archive/backups';
 import { type SegmentInventory } from '../../src/core/archive/inventory';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
@@ -7,6 +6,7 @@ import { computeRecoveryWindow, type RecoveryWindow } from '../../src/core/archi
 import { lsnToBytes, type Lsn } from '../../src/core/postgres/lsn';
 import { type TimelineHistoryFiles } from '../../src/core/replication/timelines';
 import { archive, backup, timelineEnd, position } from './archive-world';
+import fc from '../support/properties';
 
 interface World {
   readonly inventory: SegmentInventory;

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { compactHistories, expandHistories } from '../../src/core/archive/compact-histories';
 import { timelineEnd } from './archive-world';
+import fc from '../support/properties';
 
 describe('compact timeline histories', () => {
   it('expand to the original, even if the histories are incomplete or contradict each other', () => {
@@ -20,7 +20,7 @@ describe('compact timeline histories', () => {
       // Older servers send their histories without compacting them.
       expect(expandHistories(original)).to.deep.equal(original);
     });
-    fc.assert(property, { seed: 1, numRuns: 2000 });
+    fc.assert(property, { numRuns: 2000 });
   });
 
   it('are rejected if a parent timeline is missing', () => {

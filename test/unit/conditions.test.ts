@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { formatClusterStatus } from '../../src/cli/text/status-text';
 import { findPrimaryMismatch } from '../../src/cli/wait';
 import {
@@ -37,6 +36,7 @@ import {
   withState,
   withSwarm,
 } from '../support/world';
+import fc from '../support/properties';
 
 const HEALTHY = healthy();
 const SILENT_STANDBY = withReport(HEALTHY, 'pg2', null);
@@ -198,7 +198,7 @@ describe('conditions', () => {
         expect(summary(late, type), type).to.match(/^False (?!EvaluationFailed)/);
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 150 });
+    fc.assert(property, { numRuns: 150 });
   });
 
   it('name the server whose archive has a lasting gap', () => {

@@ -4,7 +4,6 @@
  * try every partition of the peers.
  */
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { decide } from '../../src/core/decide';
 import { assignedLeaseContract, maxUnreachablePeers } from '../../src/core/failover/contract';
 import { simulateStep } from '../../src/core/model';
@@ -16,6 +15,7 @@ import {
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type ServerSpec } from '../../src/core/spec/spec';
 import { running, spec, withReport, withSpec } from '../support/world';
+import fc from '../support/properties';
 
 const NAMES = ['pg1', 'pg2', 'pg3', 'pg4'];
 /** pg4 shares a node with pg3, because there are only three nodes. */

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { rebalance, type DatabaseLimits, type DatabaseUsage } from '../../src/core/endpoint/budget';
+import fc from '../support/properties';
 
 const NAMES = ['a', 'b', 'c', 'd'];
 const total = (values: Iterable<number>): number => [...values].reduce((a, b) => a + b, 0);
@@ -77,7 +77,7 @@ describe("an endpoint's connection budget", () => {
           expect(total(steps.at(-1)!)).to.equal(Math.min(total(servable), budget - unused));
         },
       ),
-      { seed: 32, numRuns: 500 },
+      { numRuns: 500 },
     );
   });
 });

@@ -1,8 +1,8 @@
 import { BlockList } from 'node:net';
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { translateHbaForPgBouncer } from '../../src/core/endpoint/hba';
 import { normalizeAddressRange } from '../../src/core/endpoint/hba-address';
+import fc from '../support/properties';
 
 describe('hba lines translated for PgBouncer', () => {
   for (const [range, expected] of [

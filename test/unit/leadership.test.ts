@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import {
   decideLeadership,
   LEADERSHIP_TIMING,
@@ -11,6 +10,7 @@ import {
   type LeadershipView,
   type LeadershipPeriod,
 } from '../../src/core/failover/leadership';
+import fc from '../support/properties';
 
 const byB: LeaderRecord = {
   holder: 'b',

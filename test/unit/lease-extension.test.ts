@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { MAX_LEASE_TTL_MS } from '../../src/core/failover/lease';
 import {
   answerLeaseExtensionRequest,
@@ -8,6 +7,7 @@ import {
   type LeaseExtensionContext,
 } from '../../src/core/failover/lease-extension';
 import { type LeaseExtensionRequest } from '../../src/core/protocol';
+import fc from '../support/properties';
 
 const request: LeaseExtensionRequest = {
   cluster: 'orders',

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import {
   HEARTBEAT_LATENCY_ALLOWANCE_MS,
   checkLeaseTtl,
@@ -11,6 +10,7 @@ import {
   requiredLeaseTtlMs,
 } from '../../src/core/failover/lease';
 import { HEARTBEAT_INTERVAL_MS } from '../../src/core/protocol';
+import fc from '../support/properties';
 
 describe('lease', () => {
   it('lists the required margins if it is too short', () => {

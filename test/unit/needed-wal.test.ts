@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { describeTimelineMismatch, type BaseBackup } from '../../src/core/archive/backups';
 import { filterSegmentsFrom } from '../../src/core/archive/inventory';
 import { filterSegmentsByTimelineHistory } from '../../src/core/archive/lineage-segments';
@@ -11,6 +10,7 @@ import {
   type TimelineHistoryFiles,
 } from '../../src/core/replication/timelines';
 import { findNeededWal } from '../../src/core/retention/needed-wal';
+import fc from '../support/properties';
 
 const segmentBytes = 1024 ** 2;
 const TIMELINES = [1, 2, 3, 4, 5, 6, 7, 8];
@@ -84,6 +84,6 @@ describe('the WAL that backups need', () => {
         expect(found).to.deep.equal(bruteForce(backups, histories));
       },
     );
-    fc.assert(property, { seed: 1, numRuns: 3000 });
+    fc.assert(property, { numRuns: 3000 });
   });
 });

@@ -1,11 +1,11 @@
 /** The compact structures that hold the names of a million segments. */
 import { expect } from 'chai';
-import fc from 'fast-check';
 import { SegmentTable } from '../../src/core/archive/segment-table';
 import { formatSegmentName } from '../../src/core/archive/wal-files';
 import { WalNameSet } from '../../src/core/archive/wal-name-set';
 import { OffSiteStoreIndex } from '../../src/core/remote/store-index';
 import { UploadTable, type FileUpload } from '../../src/core/remote/upload-table';
+import fc from '../support/properties';
 
 const SEGMENT_BYTES = 16 * 1024 ** 2;
 const segmentName = (number: number, timeline = 1): string =>
@@ -55,7 +55,7 @@ describe('the table of off-site uploads', () => {
         expected.toSorted(([a], [b]) => (a < b ? -1 : 1)),
       );
     });
-    fc.assert(property, { seed: 1, numRuns: 300 });
+    fc.assert(property, { numRuns: 300 });
   });
 });
 
@@ -92,7 +92,7 @@ describe('a set of WAL names', () => {
         ]);
       },
     );
-    fc.assert(property, { seed: 1 });
+    fc.assert(property);
   });
 });
 

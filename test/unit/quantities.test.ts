@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import {
   formatDuration,
   formatSize,
@@ -7,6 +6,7 @@ import {
   parseSize,
   type ParsedQuantity,
 } from '../../src/core/spec/quantities';
+import fc from '../support/properties';
 
 const valueOf = (parsed: ParsedQuantity): number | null =>
   parsed.kind === 'value' ? parsed.value : null;

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import {
   subnetContainsAddress,
   containsSubnet,
@@ -9,6 +8,7 @@ import {
   subnetSize,
   type Subnet,
 } from '../../src/core/spec/subnet';
+import fc from '../support/properties';
 
 function subnet(text: string): Subnet {
   const parsed = parseSubnet(text);

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
 import {
   countOf,
   gapsIn,
@@ -8,6 +7,7 @@ import {
   type Attempt,
   type Outcome,
 } from '../support/writes';
+import fc from '../support/properties';
 
 /** Builds write attempts from rows of [end time, outcome, server]. */
 const history = (...rows: readonly (readonly [number, Outcome, string?])[]): Attempt[] =>
