@@ -1,4 +1,4 @@
-// Runs the fast suites unless files are specified. test/run.sh runs the suites that need real
+// Runs the fast suites unless files are specified. test/runner runs the suites that need real
 // servers.
 const isNamed = process.argv.some((argument) => argument.endsWith('.test.ts'));
 

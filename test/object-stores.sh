@@ -5,8 +5,7 @@ cd "$(dirname "$0")/.."
 
 obtain() { # FOLDER PROGRAM PACKAGE
   [ -x ".build/$1/bin/$2" ] ||
-    micromamba create -y -q -p "$PWD/.build/$1" -c conda-forge "$3" > /dev/null ||
-    echo "Could not install $3 with micromamba. Tests that cannot find $2 are skipped." >&2
+    micromamba create -y -q -p "$PWD/.build/$1" -c conda-forge "$3" > /dev/null
 }
 
 obtain minio minio minio-server

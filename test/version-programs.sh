@@ -4,13 +4,20 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# conda-forge builds PostgreSQL 15 without zstd and lz4, so unpack Debian 12's packages instead.
+# conda-forge builds PostgreSQL 15 without zstd and lz4, so unpack Debian 12's packages instead. They
+# come from the mirror of this system, which can be any Debian release, such as the product image.
 unpack_debian_15() { # PREFIX
-  local work
+  local work release apt
   work=$(mktemp -d)
+  release=$(. /etc/os-release && echo "$VERSION_CODENAME")
+  apt=(apt-get -qq -o "Dir::Etc=$work/apt" -o "Dir::State::lists=$work/lists" -o APT::Sandbox::User=root)
   (
     cd "$work"
-    apt-get download -qq postgresql-15 postgresql-client-15 libicu72 libldap-2.5-0
+    cp -r /etc/apt apt
+    mkdir -p lists/partial
+    find apt -type f -path '*sources.list*' -exec sed -i "s/$release/bookworm/g" {} +
+    "${apt[@]}" update
+    "${apt[@]}" download postgresql-15 postgresql-client-15 libicu72 libldap-2.5-0
     for package in *.deb; do dpkg -x "$package" root; done
     # Without this module, PostgreSQL disables JIT compilation and does not need LLVM.
     rm root/usr/lib/postgresql/15/lib/llvmjit.so

@@ -1,6 +1,6 @@
-# Pushing a tag such as v0.3.0 runs the checks, publishes an amd64 and arm64 image for each
-# PostgreSQL version, and then publishes the npm package. Images are pushed with GITHUB_TOKEN. The
-# package must name this workflow as its trusted publisher in the npm registry.
+# Pushing a tag such as v0.3.0 runs every part of `npm run test:all`, publishes an amd64 and arm64
+# image for each PostgreSQL version, and then publishes the npm package. Images are pushed with
+# GITHUB_TOKEN. The package must name this workflow as its trusted publisher in the npm registry.
 name: release
 
 on:
@@ -11,11 +11,46 @@ permissions:
   contents: read
 
 jobs:
-  check:
-    uses: ./.github/workflows/check.yml
+  parts:
+    runs-on: ubuntu-24.04
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - run: test "v$(node -p 'require("./package.json").version')" = "$GITHUB_REF_NAME"
+      - id: list
+        run: |
+          names=$(npm run --silent test:all -- --list)
+          echo "names=$names" >> "$GITHUB_OUTPUT"
+
+  test:
+    needs: parts
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade tests build earlier releases from the history.
+          fetch-depth: 0
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - uses: mamba-org/setup-micromamba@v2
+      # The tests install packages and mount file systems, which requires root.
+      - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - run: sudo env "PATH=$PATH" npm run test:all -- "$PART"
+        env:
+          PART: ${{ matrix.part }}
 
   image:
-    needs: check
+    needs: test
     runs-on: ${{ matrix.architecture == 'arm64' && 'ubuntu-24.04-arm' || 'ubuntu-24.04' }}
     permissions:
       contents: read
@@ -29,7 +64,6 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 24
-      - run: test "v$(node -p 'require("./package.json").version')" = "$GITHUB_REF_NAME"
       - run: npm ci
       - uses: docker/login-action@v3
         with:
@@ -72,4 +106,6 @@ jobs:
         with:
           node-version: 24
       - run: npm ci
+      # The registry rejects a provenance statement unless the package names this repository.
+      - run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm publish --access public

@@ -15,7 +15,6 @@ import { queryOnce } from './clients-writing';
 import { Deployment } from './deployment';
 import { buildRelease, deployRelease } from './earlier-release';
 
-/** A run of `npm test` includes at most one upgrade. */
 const SECRET = 'veteran-off-site';
 const CLUSTER = 'veteran';
 const SERVERS = ['pg1', 'pg2', 'pg3'];

@@ -2,8 +2,9 @@
 import { join } from 'node:path';
 import { docker, type Docker } from './docker';
 import { productImage } from './images';
+import { runInImage } from './in-image';
 import { step } from './progress';
-import { run } from './shell';
+import { LabError, run } from './shell';
 import { repository } from './stage';
 
 const PROGRAMS = join(repository, '.build/postgresql');
@@ -37,9 +38,18 @@ export async function buildVersionImage(
     'USER postgres',
   ].join('\n');
   await step(`building the image ${tag}`, async () => {
-    await run(['bash', join(repository, 'test/version-programs.sh'), ...versions, ...node]);
+    for (const name of [...versions, ...node]) await installPrograms(daemon, name);
     const build = ['build', '--quiet', '--tag', tag, '--file', '-', PROGRAMS];
     await docker(daemon, build, { input: dockerfile });
   });
   return tag;
+}
+
+/** Debian's packages are downloaded in the product image, because the host may not run Debian. */
+async function installPrograms(daemon: Docker, name: string): Promise<void> {
+  const command = ['bash', join(repository, 'test/version-programs.sh'), name];
+  if (name !== DEBIAN_VERSION) await run(command);
+  else if ((await runInImage(daemon, productImage, command)) !== 0) {
+    throw new LabError(`Could not download the packages of PostgreSQL ${name}.`);
+  }
 }

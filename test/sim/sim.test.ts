@@ -1,7 +1,7 @@
 /**
  * Uses deterministic simulation to check that the invariants hold under faults and that the cluster
  * converges afterward. PGSWARM_SIM_SEEDS sets the number of seeds and PGSWARM_SIM_FROM the first
- * seed. `npm test` runs 100 seeds, which differ between runs.
+ * seed. `npm test` runs seeds 1 to 100.
  */
 import { expect } from 'chai';
 import { matchesRecordedDecision, replayDecisions } from '../../src/core/memory/recording';

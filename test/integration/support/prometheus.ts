@@ -1,4 +1,4 @@
-/** Runs Debian's Prometheus as unpacked by test/run.sh, or an installed Prometheus. */
+/** Runs Debian's Prometheus as unpacked by test/runner, or an installed Prometheus. */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
