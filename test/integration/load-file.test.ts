@@ -1,7 +1,14 @@
 /** Loads the output of pg_dump and pg_dumpall in every format, complete and truncated. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs';
+import {
+  chmodSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -208,6 +215,41 @@ describe('loading a file', function () {
     const escaping = '\\set x 1 \\connect app\ndrop table precious;\n';
     expect(await load(Buffer.from(escaping))).to.include('a second command');
     expect(await target.sql('table precious', 'app')).to.equal('1');
+  });
+
+  it('refuses a psql command inside a statement', async () => {
+    const script = "select 'select 1'\\gexec\n\\c app\ndrop table precious;\n";
+    expect(await load(Buffer.from(script), { replace: false })).to.include(
+      'the psql command \\gexec inside a statement',
+    );
+    expect(await target.sql('table precious', 'app')).to.equal('1');
+  });
+
+  it('lets psql refuse the commands that only psql can see', async () => {
+    for (const script of [
+      "\\set leave '\\\\connect app'\n:leave\ndrop table precious;\n",
+      "select set_config('standard_conforming_strings', 'off', false);\nselect 'a\\'';\n\\c app\ndrop table precious; -- ';\n",
+    ]) {
+      expect(await load(Buffer.from(script), { replace: false })).to.include('are restricted');
+      expect(await target.sql('table precious', 'app')).to.equal('1');
+    }
+  });
+
+  it('runs the accepted psql commands, with and without restricted mode', async () => {
+    const olderPsql: ClientRunner = async (command) => {
+      const input = await text(command.input);
+      if (/\\(un)?restrict/.test(command.script + input)) throw new Error('invalid command');
+      const result = await runner({ ...command, input: Readable.from([input]) });
+      return { ...result, stdout: result.stdout.replaceAll(/^.*restrict.*$/gm, '') };
+    };
+    for (const [n, each] of [runner, olderPsql].entries()) {
+      const script = `\\restrict a\n\\set n ${n}\n\\echo a\ncreate table t as select :n;\n\\unrestrict a\n`;
+      expect(await load(Buffer.from(script), { runner: each, database: 'other' })).to.equal(
+        'other',
+      );
+      expect(await target.sql('table t', 'other')).to.equal(String(n));
+    }
+    await target.sql('drop database other');
   });
 
   it('keeps the previous database if the result of the swap is unknown', async () => {

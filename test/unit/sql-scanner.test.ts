@@ -55,6 +55,33 @@ describe('the SQL scanner', () => {
     }
   });
 
+  it('finds a psql command at every unquoted backslash', () => {
+    const scripts = {
+      'select 1\\gexec\n': ['\\gexec'],
+      'select 1\n\\c app\n;': ['\\c'],
+      "select 'a\\'\\! ls\n;": ['\\!'],
+      'select 1 -- a\r\\c app\n;': ['\\c'],
+      'copy t from stdin; \\c app\n': ['\\c'],
+      'copy (select * from stdin) to stdout;\nselect \\g\n': ['\\g'],
+      "set standard_conforming_strings = off;\nselect 'a\\'' \\g\n": ['\\g'],
+      "SET standard_conforming_strings TO 'off';\nselect 'a\\'b\\n';": [],
+      "set standard_conforming_strings = off;\n\\c app\nselect 'a\\' \\g\n": ['\\g'],
+      "set standard_conforming_strings = off;\nreset all;\nselect 'a\\' \\g\n": ['\\g'],
+      'copy t from stdin; -- C:\\data\n\\N\n\\.\n': [],
+      'select a[1\\:2]\\; select 2;': [],
+    };
+    for (const [script, expected] of Object.entries(scripts)) {
+      for (const size of [1, 7, 1000]) {
+        const { parts } = scan(script + ' '.repeat(200), size);
+        expect(textsOf(parts, 'embedded'), script).to.deep.equal(expected);
+      }
+    }
+  });
+
+  it('ends a comment at a carriage return', () => {
+    expect(textsOf(scan('-- a\rselect 1;\r', 3).parts, 'statement')).to.deep.equal(['select 1;']);
+  });
+
   it('passes a long statement on in pieces', () => {
     const text = `insert into t values ('${'x'.repeat(3_000_000)}');`;
     const { parts } = scan(text, 65_536);

@@ -18,7 +18,9 @@ export interface ClientResult {
 
 export type ClientRunner = (command: ClientCommand) => Promise<ClientResult>;
 
-export const PSQL = 'psql -X -q -At -v ON_ERROR_STOP=1 -f -';
+/** Runs standard input. With a key, psql starts in restricted mode. */
+export const buildPsqlCommand = (restrictKey: string | null = null): string =>
+  `psql -X -q -At -v ON_ERROR_STOP=1${restrictKey === null ? '' : ` -c '\\restrict ${restrictKey}'`} -f -`;
 
 /** Returns the standard output. If reading `input` fails, that error takes precedence. */
 export async function runClient(
@@ -49,7 +51,7 @@ export const runSql = async (
   database: string,
   sql: string,
 ): Promise<string> =>
-  await runClient(runner, { script: `PGCLIENTENCODING=UTF8 ${PSQL}`, database }, [
+  await runClient(runner, { script: `PGCLIENTENCODING=UTF8 ${buildPsqlCommand()}`, database }, [
     Buffer.from(`set search_path = pg_catalog; set client_min_messages = warning;\n${sql};\n`),
   ]);
 

@@ -2,6 +2,7 @@
  * Runs a plain SQL dump. Every database that it names is redirected to a temporary one, and roles
  * that already exist are left unchanged.
  */
+import { randomBytes } from 'node:crypto';
 import { SqlScanner, type ScriptPart } from '../../core/dump-file/sql-scanner';
 import {
   adaptRoleStatement,
@@ -11,7 +12,7 @@ import {
   type DumpStatement,
 } from '../../core/dump-file/statements';
 import { quoteSqlIdentifier } from '../../core/postgres/declared';
-import { PSQL, runClient, type ClientRunner } from './client';
+import { buildPsqlCommand, runClient, type ClientRunner } from './client';
 import { createInputError } from './input';
 import { RESERVED_DATABASES, type Staging } from './staging';
 
@@ -48,6 +49,15 @@ const hasNestedCommand = (command: string): boolean =>
   /[\\`]/.test(command.slice(1).replaceAll(/'(?:[^'\\]|\\.)*'|"[^"]*"/g, ''));
 const decode = (bytes: string): string => Buffer.from(bytes, 'latin1').toString();
 
+/**
+ * In restricted mode, psql refuses the commands that the scanner cannot see, such as one in the value
+ * of a variable. The mode was added in the minor releases of August 2025.
+ */
+async function chooseRestrictKey(runner: ClientRunner, database: string): Promise<string | null> {
+  const help = await runClient(runner, { script: 'psql --help=commands', database }, []);
+  return help.includes('\\restrict') ? randomBytes(16).toString('hex') : null;
+}
+
 export class ScriptLoader {
   readonly #options: ScriptOptions;
   readonly #databases = new Map<string, string>();
@@ -57,6 +67,8 @@ export class ScriptLoader {
   #hasStatement = false;
   #hasContents = false;
   #hasReachedEnd = false;
+  /** The key of psql's restricted mode, or null if psql does not have that mode. */
+  #restrictKey: string | null = null;
 
   constructor(options: ScriptOptions) {
     this.#options = options;
@@ -64,6 +76,8 @@ export class ScriptLoader {
 
   /** Starts a new psql for each `\connect`, because the login of the first one may have expired. */
   async run(bytes: AsyncIterable<Buffer>): Promise<ScriptResult> {
+    this.#restrictKey = await chooseRestrictKey(this.#options.runner, this.#options.initial);
+    const script = `${buildPsqlCommand(this.#restrictKey)} -o /dev/null`;
     const pieces = this.#translate(bytes);
     const next = { database: this.#options.initial as string | null };
     async function* untilConnect(): AsyncIterable<Buffer> {
@@ -80,11 +94,7 @@ export class ScriptLoader {
       const { database } = next;
       next.database = null;
       await this.#options.staging.beginRestore(database);
-      await runClient(
-        this.#options.runner,
-        { script: `${PSQL} -o /dev/null`, database },
-        untilConnect(),
-      );
+      await runClient(this.#options.runner, { script, database }, untilConnect());
     }
     if (!this.#hasReachedEnd) throw createInputError('psql exited before the end of the input');
     return { databases: this.#databases, notes: [...this.#notes] };
@@ -135,6 +145,11 @@ export class ScriptLoader {
 
   #translatePart({ kind, text }: ScriptPart): string {
     if (kind === 'raw') return text;
+    if (kind === 'embedded') {
+      throw createInputError(
+        `it uses the psql command ${decode(text)} inside a statement, which is not supported`,
+      );
+    }
     if (kind === 'statement') {
       this.#hasStatement = true;
       return this.#isLeadingCleanup(text) ? '' : this.#translateStatement(text);
@@ -144,11 +159,18 @@ export class ScriptLoader {
       if (boundary !== null) this.#openDumps += boundary[1] === undefined ? 1 : -1;
       return '';
     }
+    return this.#translateCommand(text);
+  }
+
+  #translateCommand(text: string): string {
     if (/^\\(un)?restrict\b/.test(text) || ERROR_HANDLING_COMMAND.test(text)) return '';
     if (hasNestedCommand(text)) {
       throw createInputError('it has a psql command that contains a backtick or a second command');
     }
-    if (HARMLESS_COMMAND.test(text)) return text;
+    if (HARMLESS_COMMAND.test(text)) {
+      const key = this.#restrictKey;
+      return key === null ? text : `\\unrestrict ${key}\n${text}\n\\restrict ${key}`;
+    }
     throw createInputError(
       `it uses the psql command ${decode(text.split(' ', 1).join())}, which is not supported`,
     );
