@@ -8,6 +8,7 @@ import {
   readFileSync,
   rmSync,
   truncateSync,
+  writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -249,6 +250,40 @@ describe('loading a file', function () {
       );
       expect(await target.sql('table t', 'other')).to.equal(String(n));
     }
+    await target.sql('drop database other');
+  });
+
+  it('changes nothing if an archive is damaged, but loads that of an empty database', async () => {
+    const throughTerminal = (file: Buffer): Buffer =>
+      Buffer.from(file.toString('latin1').replaceAll('\n', '\r\n'), 'latin1');
+    await source.sql('create database production');
+    const empty = dump('pg_dump -Fc production');
+    // The number of entries follows the two version strings, and precedes the first entry.
+    const withoutEntries = (file: Buffer): Buffer => {
+      const skip = (at: number): number => at + 5 + file.readUInt32LE(at + 1);
+      const countAt = skip(skip(file.indexOf('shop') + 'shop'.length));
+      return Buffer.from(file).fill(0, countAt, countAt + 5);
+    };
+    dump('pg_dump -Fd -f damaged shop');
+    const toc = join(root, 'damaged/toc.dat');
+    writeFileSync(toc, withoutEntries(readFileSync(toc)));
+    for (const [file, message] of [
+      [withoutEntries(dump('pg_dump -Fc shop')), 'damaged'],
+      [withoutEntries(dump('pg_dump -Ft shop')), 'damaged'],
+      ['damaged', 'damaged'],
+      [throughTerminal(dump('pg_dump -Fc shop')), 'terminal'],
+      [gzipSync(throughTerminal(dump('pg_dump -Ft shop'))), 'terminal'],
+      // The length of this database's name is a line feed.
+      [throughTerminal(empty), 'terminal'],
+    ] as const) {
+      expect(await load(file, { keepsOwners: false })).to.include(message);
+      expect(await target.sql('table precious', 'app')).to.equal('1');
+    }
+    await source.sql('drop database production');
+    await target.sql('create database other');
+    await target.sql('create table t (n int)', 'other');
+    expect(await load(empty, { database: 'other' })).to.equal('other');
+    expect(await target.sql("select to_regclass('t') is null", 'other')).to.equal('t');
     await target.sql('drop database other');
   });
 

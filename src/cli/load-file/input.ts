@@ -2,9 +2,15 @@
 import { createReadStream } from 'node:fs';
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { buffer as readAll } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import { pack } from 'tar-stream';
+import {
+  ARCHIVE_HEAD_BYTES,
+  findArchiveDamage,
+  isArchive,
+} from '../../core/dump-file/archive-header';
 import { errorMessage } from '../../core/errors';
 import { createCommandError } from '../exit';
 
@@ -14,7 +20,10 @@ export type DumpInput =
   /** `bytes` is a tar archive of the directory, whose files have `size` bytes in all. */
   | { readonly format: 'directory'; readonly bytes: AsyncIterable<Buffer>; readonly size: number };
 
-const HEAD_BYTES = 512;
+const TAR_HEADER_BYTES = 512;
+const HEAD_BYTES = TAR_HEADER_BYTES + ARCHIVE_HEAD_BYTES;
+/** SQL has no zero byte this close to its start. */
+const TEXT_BYTES = 512;
 const OTHER_COMPRESSION: Readonly<Record<string, RegExp>> = {
   zstd: /^28b52ffd/,
   xz: /^fd377a585a00/,
@@ -32,6 +41,7 @@ export async function openDumpPath(path: string): Promise<DumpInput> {
   if (!names.includes('toc.dat')) {
     throw createInputError('the directory is not a dump, because it has no toc.dat');
   }
+  assertIntactHeader(await readAll(createReadStream(join(path, 'toc.dat'), { end: HEAD_BYTES })));
   const files: { readonly name: string; readonly size: number }[] = [];
   for (const name of names) {
     const stats = await stat(join(path, name));
@@ -40,6 +50,11 @@ export async function openDumpPath(path: string): Promise<DumpInput> {
   }
   const size = files.reduce((sum, file) => sum + file.size, 0);
   return { format: 'directory', size, bytes: packFiles(path, files) };
+}
+
+function assertIntactHeader(head: Buffer): void {
+  const damage = isArchive(head) ? findArchiveDamage(head) : null;
+  if (damage !== null) throw createInputError(damage);
 }
 
 /** pg_restore accepts an uncompressed data file that is cut off at the end of a row. */
@@ -76,11 +91,20 @@ export async function openDumpStream(stream: AsyncIterable<Buffer>): Promise<Dum
       `it is compressed with ${program}; pipe the output of ${program} -dc into pgswarm load, with - as the file name`,
     );
   }
-  if (head.toString('latin1', 0, 5) === 'PGDMP') return { format: 'custom', bytes };
-  if (head.toString('latin1', 257, 262) === 'ustar') return { format: 'tar', bytes };
+  if (isArchive(head)) {
+    assertIntactHeader(head);
+    return { format: 'custom', bytes };
+  }
+  if (head.toString('latin1', 257, 262) === 'ustar') {
+    // pg_dump writes the table of contents first.
+    assertIntactHeader(head.subarray(TAR_HEADER_BYTES));
+    return { format: 'tar', bytes };
+  }
   const encoding = UTF16_MARKS[hex.slice(0, 4)];
   if (encoding !== undefined) return { format: 'sql', bytes: transcode(bytes, encoding) };
-  if (head.includes(0)) throw createInputError('it is neither SQL nor an archive of pg_dump');
+  if (head.subarray(0, TEXT_BYTES).includes(0)) {
+    throw createInputError('it is neither SQL nor an archive of pg_dump');
+  }
   return { format: 'sql', bytes };
 }
 
