@@ -190,6 +190,33 @@ describe('an import', function () {
     await source.sql('drop database places');
   });
 
+  it("does not call the owner's functions, operators or aggregates in place of built-in ones", async () => {
+    await source.sql('create database traps owner managed');
+    const trap = (signature: string, result: string): string =>
+      `create function public.${signature} returns ${result} language plpgsql
+         as $$ begin raise '${signature} was called by %', current_user; end $$;`;
+    await source.sql(
+      `grant create on schema public to managed; set role managed;
+       create table t as select 7 as n;
+       ${trap('hashtextextended(text, int)', 'bigint')} ${trap('current_setting(text)', 'text')}
+       ${trap('md5(text)', 'text')} ${trap('add(bigint, bigint)', 'bigint')}
+       ${trap('compare(text, text)', 'bool')}
+       create aggregate public.sum(bigint) (sfunc = add, stype = bigint, initcond = 0);
+       create operator public.= (leftarg = text, rightarg = text, function = compare);
+       alter database traps set search_path = public, pg_catalog`,
+      'traps',
+    );
+    const uri = source.uri('shop').replace(/postgres$/, 'traps');
+    try {
+      expect(await server.copy(uri, { databases: ['traps'] })).to.equal('copied');
+      const { notes } = await server.order({ kind: 'follow' }, ['complete']);
+      expect(notes.join('\n')).to.include('work_mem: "7MB"');
+      expect(await server.sql('table t', 'traps')).to.equal('7');
+    } finally {
+      await source.sql('drop database traps');
+    }
+  });
+
   it('explains what is wrong, leaves the volume empty, and then works without a superuser', async () => {
     const selected = { databases: [ODD] };
     const unreachable = source.uri('shop').replace(`:${source.port}`, `:${await freePort()}`);

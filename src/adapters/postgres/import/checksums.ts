@@ -24,7 +24,8 @@ export async function matchFloatFormat(session: SqlSession, sourceVersion: numbe
 
 /**
  * The planner inlines the SQL functions in a table's index expressions. Some of them, such as
- * earthdistance's, use unqualified names.
+ * earthdistance's, use unqualified names. Other roles can create objects in these schemas, so a query
+ * that runs with this path must qualify every function, aggregate, operator, type and collation.
  */
 const WIDEN_SEARCH_PATH_SQL = `
 select set_config('search_path', concat_ws(',', 'pg_catalog', 'public', string_agg(quote_ident(nspname), ',' order by nspname)), false)
@@ -32,7 +33,8 @@ select set_config('search_path', concat_ws(',', 'pg_catalog', 'public', string_a
 
 const ROW_HASHES = {
   md5: buildChecksumSql,
-  native: (text: string) => `coalesce(sum(hashtextextended(${text} collate "C", 0)), 0)::text`,
+  native: (text: string) =>
+    `coalesce(pg_catalog.sum(pg_catalog.hashtextextended(${text} collate pg_catalog."C", 0::bigint)), 0)::pg_catalog.text`,
 };
 
 export type RowHash = keyof typeof ROW_HASHES;
@@ -59,7 +61,7 @@ export async function computeTableChecksum(
 ): Promise<TableChecksum> {
   await session.query(WIDEN_SEARCH_PATH_SQL);
   const checksum = await session.one<TableChecksum>(
-    `select count(*) as rows, ${ROW_HASHES[hash](`row(${columns})::text`)} as checksum from only ${name}`,
+    `select pg_catalog.count(*) as rows, ${ROW_HASHES[hash](`row(${columns})::pg_catalog.text`)} as checksum from only ${name}`,
   );
   await session.query('set search_path = pg_catalog');
   return checksum;

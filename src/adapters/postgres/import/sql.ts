@@ -42,9 +42,14 @@ select (select rolname::text from pg_roles where oid = setrole) as role,
        split_part(setting, '=', 1) as name, substr(setting, strpos(setting, '=') + 1) as value
   from pg_db_role_setting, unnest(setconfig) as setting`;
 
+/**
+ * Runs with the `search_path` that the database's owner chose. `IN` and `IS DISTINCT FROM` would look
+ * up their operator in that path.
+ */
 export const PARAMETERS_SQL = `
-select name, current_setting(name) as value from pg_catalog.pg_settings
- where source in ('configuration file', 'command line') and setting is distinct from boot_val
+select name, pg_catalog.current_setting(name) as value from pg_catalog.pg_settings
+ where source operator(pg_catalog.=) any (array['configuration file', 'command line'])
+   and coalesce(setting operator(pg_catalog.<>) boot_val, coalesce(setting, boot_val) is not null)
  order by name`;
 
 export const DATABASES_SQL = `
@@ -204,7 +209,7 @@ const DEFINITIONS: Readonly<Record<string, string>> = {
 
 /** An aggregate over a text expression that does not depend on the order of the rows. */
 export const buildChecksumSql = (text: string): string =>
-  `coalesce(sum(('x' || left(md5(${text}), 15))::bit(60)::bigint), 0)::text`;
+  `coalesce(pg_catalog.sum(('x' operator(pg_catalog.||) pg_catalog.left(pg_catalog.md5(${text}), 15))::bit(60)::bigint), 0)::pg_catalog.text`;
 
 /** Returns one row with a checksum for each kind of definition. */
 export const FINGERPRINT_SQL = `select ${Object.entries(DEFINITIONS)
