@@ -1,5 +1,5 @@
 /** Imports a running PostgreSQL server without following it. */
-import { chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -12,6 +12,7 @@ import { freePort } from '../support/free-port';
 import { ImportSource, SOURCE_PASSWORD } from './support/import-source';
 import { ImportingServer } from './support/importing-server';
 import { findBinDirectory, runAs } from './support/instance-process';
+import { PGBOUNCER, SourcePooler } from './support/source-pooler';
 
 const ODD = `o'dd "db"=x`;
 const ROLES = `
@@ -215,6 +216,61 @@ describe('an import', function () {
     } finally {
       await source.sql('drop database traps');
     }
+  });
+
+  describe('through a pooler', () => {
+    const SESSION_STATE = `select pg_backend_pid() as pid, (select count(*) from pg_prepared_statements) as statements,
+      (select json_object_agg(name, setting) from pg_settings) as settings`;
+    let pooler: SourcePooler | undefined;
+
+    before(async function () {
+      if (!existsSync(PGBOUNCER)) this.skip();
+      await source.sql('create database pooled');
+      await source.sql('create table t as select 7 as n', 'pooled');
+    });
+    afterEach(async () => await pooler?.stop());
+    after(async () => await source.sql('drop database if exists pooled'));
+
+    it('refuses transaction pooling, and leaves the pooled connection unchanged', async () => {
+      pooler = await SourcePooler.start(root, source, {
+        pool_mode: 'transaction',
+        default_pool_size: 1,
+      });
+      const application = await pooler.connect('pooled');
+      const before = (await application.query(SESSION_STATE)).rows;
+      expect(await server.copy(pooler.uri('pooled'), { databases: ['pooled'] })).to.include(
+        'direct address',
+      );
+      expect((await application.query(SESSION_STATE)).rows).to.deep.equal(before);
+      expect((await application.query('table t')).rows).to.deep.equal([{ n: 7 }]);
+    });
+
+    it('recognizes every way of sharing connections', async () => {
+      for (const settings of [
+        { pool_mode: 'transaction', server_round_robin: 0 },
+        { pool_mode: 'transaction', server_round_robin: 1 },
+        { pool_mode: 'statement' },
+      ]) {
+        await pooler?.stop();
+        pooler = await SourcePooler.start(root, source, settings);
+        const address = parseSourceAddress(pooler.uri('pooled'));
+        for (const size of settings.pool_mode === 'statement' ? [1] : [1, 2, 3, 4]) {
+          await pooler.fill('pooled', size);
+          const result = await SessionFactory.use(
+            new AbortController().signal,
+            async (sessions) => await sessions.openSource(address, 'pooled'),
+          ).then(() => 'accepted', String);
+          expect(result, `${JSON.stringify(settings)}, ${size}`).to.include('direct address');
+        }
+      }
+    });
+
+    it('works with session pooling', async () => {
+      pooler = await SourcePooler.start(root, source, { pool_mode: 'session' });
+      expect(await server.copy(pooler.uri('pooled'), { databases: ['pooled'] })).to.equal('copied');
+      await server.order({ kind: 'follow' }, ['complete']);
+      expect(await server.sql('table t', 'pooled')).to.equal('7');
+    });
   });
 
   it('explains what is wrong, leaves the volume empty, and then works without a superuser', async () => {

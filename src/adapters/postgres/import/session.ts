@@ -5,6 +5,7 @@
 import { Socket } from 'node:net';
 import { Client, DatabaseError, type ClientConfig } from 'pg';
 import { errorMessage, OperatingError } from '../../../core/errors';
+import { hasDedicatedSessions, POOLING_PROBES } from '../../../core/import/pooling';
 import { describeSourceAddress, type SourceAddress } from '../../../core/import/source-address';
 import { buildSessionOptions } from '../../../core/postgres/session';
 import { COLUMN_TYPE_PARSERS } from '../column-types';
@@ -15,6 +16,11 @@ export interface SqlSession {
   /** Runs a query that returns exactly one row. */
   one<Row extends object>(text: string, values?: readonly unknown[]): Promise<Row>;
   close(): void;
+}
+
+interface Connection extends SqlSession {
+  /** The process ID that the other end announced at login. A pooler announces an arbitrary one. */
+  readonly announcedPid: unknown;
 }
 
 const CONNECT_TIMEOUT_MS = 15_000;
@@ -53,6 +59,8 @@ select pg_catalog.set_config(key, value, false) from pg_catalog.json_each_text($
 export class SessionFactory {
   readonly #signal: AbortSignal;
   readonly #sockets = new Set<Socket>();
+  /** The source's databases that are known not to be behind a transaction pooler. */
+  readonly #checkedDatabases = new Set<string>();
   readonly #closeAll = (): void => {
     for (const socket of this.#sockets) socket.destroy();
   };
@@ -85,12 +93,43 @@ export class SessionFactory {
     return await configure(await this.connectToSource(address, database));
   }
 
-  /** Connects without changing any setting. */
+  /** Connects without changing any setting. A pooler can have a different mode for each database. */
   async connectToSource(
     address: SourceAddress,
     database: string,
     { isReplication = false } = {},
   ): Promise<SqlSession> {
+    const session = await this.#logInToSource(address, database, isReplication);
+    if (isReplication || this.#checkedDatabases.has(database)) return session;
+    if (!(await this.#isDedicated(session, address, database))) {
+      session.close();
+      const message = `could not use database ${database} on ${describeSourceAddress(address)}: the address belongs to a pooler in transaction or statement mode, which would apply the import's settings to other clients. Use the server's direct address in the import secret`;
+      throw new OperatingError('refused', 'ImportRefused', message);
+    }
+    this.#checkedDatabases.add(database);
+    return session;
+  }
+
+  /** Opens no transaction and changes no setting, so that nothing remains on a shared connection. */
+  async #isDedicated(
+    first: Connection,
+    address: SourceAddress,
+    database: string,
+  ): Promise<boolean> {
+    if ((await readBackendPid(first)) === first.announcedPid) return true;
+    const second = await this.#logInToSource(address, database, false);
+    const clients = [first, second] as const;
+    const pids: [number[], number[]] = [[], []];
+    for (const index of POOLING_PROBES) pids[index].push(await readBackendPid(clients[index]));
+    second.close();
+    return hasDedicatedSessions(pids);
+  }
+
+  async #logInToSource(
+    address: SourceAddress,
+    database: string,
+    isReplication: boolean,
+  ): Promise<Connection> {
     const { host, port, user, password, sslMode } = address;
     const config = {
       ...{ host, port, user, database, password: () => password },
@@ -121,7 +160,7 @@ export class SessionFactory {
     return await configure(await this.#connect('cluster', config));
   }
 
-  async #connect(side: 'source' | 'cluster', config: ClientConfig): Promise<SqlSession> {
+  async #connect(side: 'source' | 'cluster', config: ClientConfig): Promise<Connection> {
     this.#signal.throwIfAborted();
     const socket = new Socket();
     this.#sockets.add(socket);
@@ -153,6 +192,7 @@ export class SessionFactory {
       }
     };
     return {
+      announcedPid: 'processID' in client ? client.processID : null,
       query,
       one: async <Row extends object>(text: string, values?: readonly unknown[]): Promise<Row> => {
         const [row] = await query<Row>(text, values);
@@ -163,6 +203,9 @@ export class SessionFactory {
     };
   }
 }
+
+const readBackendPid = async (session: SqlSession): Promise<number> =>
+  (await session.one<{ pid: number }>('select pg_catalog.pg_backend_pid() as pid')).pid;
 
 async function configure(session: SqlSession): Promise<SqlSession> {
   await session.query(APPLY_SETTINGS_SQL, [JSON.stringify(SETTINGS)]);
