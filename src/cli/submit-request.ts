@@ -53,11 +53,11 @@ export async function submitRequest(
       );
     }
     const before = record.value;
-    const after = request.grant(before);
-    if (after !== before) {
-      const event = { at: ports.now().toISOString(), rule: request.verb, message: request.message };
-      await store.update(record, appendClusterEvent(after, event));
-    }
+    const changed = request.grant(before);
+    if (changed === before) return { before, after: before };
+    const event = { at: ports.now().toISOString(), rule: request.verb, message: request.message };
+    const after = appendClusterEvent(changed, event);
+    await store.update(record, after);
     return { before, after };
   });
   await wakeLeader(store, cluster);

@@ -7,6 +7,8 @@ import {
   type Condition,
   type ClusterStatus,
 } from '../core/status';
+import { type RequestStates } from '../core/request-outcome';
+import { type ClusterState } from '../core/state';
 import { isExpectedDuringImport } from '../core/import/status';
 import { loadCluster, type LoadedCluster } from './cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from './exit';
@@ -69,6 +71,42 @@ export async function waitForCluster(
     }
   }
 }
+
+export interface RequestWaitOptions extends ClusterWaitOptions {
+  /** The state that the command wrote. */
+  readonly submitted: ClusterState;
+  /** Whether the state still contains the command's request. */
+  readonly isPending: (state: ClusterState) => boolean;
+}
+
+/**
+ * Like `waitForCluster`, but also returns the states from which the outcome of a request can be
+ * determined. The goal is to see the request leave the state record, unless `isReached` is given.
+ */
+export async function waitForRequest(
+  ports: CliPorts,
+  goal: Omit<RequestWaitOptions, 'isReached' | 'refused'> & Partial<RequestWaitOptions>,
+): Promise<LoadedCluster & RequestStates> {
+  let pending = goal.submitted;
+  try {
+    const known = await waitForCluster(ports, {
+      refused: () => null,
+      ...goal,
+      isReached: (loaded) => {
+        const isPending = goal.isPending(loaded.view.state);
+        if (isPending) pending = loaded.view.state;
+        return goal.isReached?.(loaded) ?? !isPending;
+      },
+    });
+    return { ...known, pending, current: known.view.state };
+  } catch (error) {
+    throw addOperationInProgressHint(error, goal.cluster);
+  }
+}
+
+/** Explains why a request that has left the state record has no result. */
+export const describeDiscardedRequest = (cluster: string): string =>
+  `The request was cancelled, or was discarded by a major upgrade or a rollback. See: pgswarm events ${cluster}`;
 
 interface PollResult {
   /** The loaded cluster, or null if this poll failed. */

@@ -98,6 +98,19 @@ const becomes = (changes: (state: ClusterState) => Partial<ClusterState>) => ({
     withState(situation, changes(situation.state!)),
 });
 
+/** Like `becomes`, and records an event for each of the rules that made the changes. */
+const endsBy = (rules: readonly string[], changes: Partial<ClusterState>) =>
+  becomes(({ events, term }) => ({
+    ...changes,
+    events: [
+      ...events,
+      ...rules.map((rule) => ({ at: '2026-01-01T00:10:00.000Z', term, rule, message: '' })),
+    ],
+  }));
+
+const hasEvent = ({ state }: Ran, rule: string): boolean =>
+  state.events.some((event) => event.rule === rule);
+
 const lastEvent = ({ state }: Ran): string | undefined => state.events.at(-1)?.rule;
 
 interface Refused {
@@ -510,11 +523,11 @@ describe('commands', () => {
       durations: { unpackMs: 1000, recoverMs: 3000, checkMs: 1 },
     };
     const ended = (problem: RecoveryProblem | null): Partial<World> =>
-      becomes(() => ({ rehearsal: null, lastDrill: { ...result, ...outcome, problem } }));
+      endsBy(['rehearsal-end'], { rehearsal: null, lastDrill: { ...result, ...outcome, problem } });
 
     it('requests a drill, waits and prints the duration', async () => {
       const ran = await type('drill orders', pair, ended(null));
-      expect([ran.code, lastEvent(ran)]).to.deep.equal([0, 'drill']);
+      expect([ran.code, hasEvent(ran, 'drill')]).to.deep.equal([0, true]);
       expect(ran.text).to.include(
         'Restore drill passed: restored on pg2 in 4s from backup b1, up to LSN 0/4000000.',
       );
@@ -564,14 +577,14 @@ describe('commands', () => {
 
   describe('backup', () => {
     const ended = (problem: string | null): Partial<World> =>
-      becomes(() => ({
+      endsBy(['backup-end'], {
         backup: null,
         lastBackup: { id: 'b1', server: 'pg2', at: '2026-01-01T00:10:00.000Z', problem },
-      }));
+      });
 
     it('requests a backup, waits and reports completion', async () => {
       const ran = await type('backup orders', pair, ended(null));
-      expect([ran.code, lastEvent(ran)]).to.deep.equal([0, 'backup']);
+      expect([ran.code, hasEvent(ran, 'backup')]).to.deep.equal([0, true]);
       expect(ran.text).to.include('Backup b1 completed on pg2 and passed verification.');
     });
 
@@ -675,7 +688,7 @@ describe('commands', () => {
   });
 
   describe('restart', () => {
-    const done = becomes(() => ({ restart: null }));
+    const done = endsBy(['restart-next', 'restart-next', 'restart-next'], { restart: null });
 
     it('restarts the primary last and skips fenced servers', async () => {
       const trio = withState(
@@ -692,7 +705,7 @@ describe('commands', () => {
       const ran = await type('restart orders', trio, {
         acts: (situation) => {
           seen.push(situation.state?.restart?.servers ?? []);
-          return withState(situation, { restart: null });
+          return done.acts(situation);
         },
       });
       expect(seen[0]).to.deep.equal(['pg2', 'pg4', 'pg1']);
@@ -701,7 +714,7 @@ describe('commands', () => {
 
     it('restarts only the given server', async () => {
       const ran = await type('restart orders pg1', pair, done);
-      expect([ran.code, lastEvent(ran)]).to.deep.equal([0, 'restart']);
+      expect([ran.code, hasEvent(ran, 'restart')]).to.deep.equal([0, true]);
       expect(ran.text).to.include('PostgreSQL has been restarted on pg1.');
     });
 

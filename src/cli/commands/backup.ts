@@ -5,6 +5,7 @@ import { parseBackupWarnings } from '../../core/backup/warnings';
 import { buildBackupStatuses } from '../../core/backup/status';
 import { type BackupRequest, type BackupResult } from '../../core/backup/task';
 import { type BackupStatus, type ScheduleStatus, type ClusterStatus } from '../../core/status';
+import { findBackupResult } from '../../core/request-outcome';
 import { type ClusterState } from '../../core/state';
 import { recordBackupResult, recordBackupRequest } from '../../core/transitions/backups';
 import { readSpec } from '../cluster';
@@ -16,7 +17,7 @@ import { type CliPorts } from '../ports';
 import { formatAge, formatByteCount } from '../text/quantity-text';
 import { submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
-import { addOperationInProgressHint, waitForCluster } from '../wait';
+import { describeDiscardedRequest, waitForRequest } from '../wait';
 
 export interface BackupOptions {
   readonly server?: string;
@@ -50,7 +51,7 @@ export async function runBackup(
   if (request.incremental && request.method !== 'base') {
     throw createCommandError('MethodUnsuitable', 'Only base backups can be incremental.');
   }
-  await submitRequest(ports, cluster, {
+  const { after } = await submitRequest(ports, cluster, {
     verb: 'backup',
     message: `${ports.user} requested a ${request.method} backup`,
     grant: (state) => {
@@ -58,7 +59,7 @@ export async function runBackup(
       return recordBackupRequest(state, request);
     },
   });
-  const result = await waitForBackup(ports, cluster, request, options.wait);
+  const result = await waitForBackup(ports, after, request, options.wait);
   if (result.problem !== null) {
     throw createCommandError('BackupFailed', `Backup ${result.id} failed: ${result.problem}`);
   }
@@ -110,31 +111,26 @@ function assertCanBackUp({ cluster, primary, paused, backup: before }: ClusterSt
 
 async function waitForBackup(
   ports: CliPorts,
-  cluster: string,
+  submitted: ClusterState,
   { at }: BackupRequest,
   seconds: number,
 ): Promise<BackupResult & { readonly remarks: readonly string[] }> {
-  try {
-    const { view } = await waitForCluster(ports, {
-      cluster,
-      seconds,
-      goalDescription: 'the backup to complete',
-      progressRule: 'backup-waits',
-      isReached: ({ view: { state } }) => state.backup?.request.at !== at,
-      refused: () => null,
-    });
-    const { lastBackup } = view.state;
-    if (lastBackup !== null) {
-      const taken = buildBackupStatuses(view).filter(({ id }) => id === lastBackup.id);
-      return { ...lastBackup, remarks: taken.flatMap(backupRemarks) };
-    }
-    throw createCommandError(
-      'BackupUnknown',
-      'Could not find the backup result in the cluster state.',
-    );
-  } catch (error) {
-    throw addOperationInProgressHint(error, cluster);
+  const { cluster } = submitted;
+  const ended = await waitForRequest(ports, {
+    cluster,
+    seconds,
+    submitted,
+    goalDescription: 'the backup to complete',
+    progressRule: 'backup-waits',
+    isPending: ({ backup }) => backup?.request.at === at,
+  });
+  const result = findBackupResult(ended);
+  if (result === null) {
+    const text = `Could not find the result of the backup. ${describeDiscardedRequest(cluster)}`;
+    throw createCommandError('BackupUnknown', text);
   }
+  const taken = buildBackupStatuses(ended.view).filter(({ id }) => id === result.id);
+  return { ...result, remarks: taken.flatMap(backupRemarks) };
 }
 
 export interface ListBackupsOptions {

@@ -92,8 +92,9 @@ async function cutOver(ports: CliPorts, cluster: string, options: CutoverOptions
     { cluster, seconds: options.wait, goalDescription: 'the cutover' },
     ({ view: { state } }) => state.import?.cutover?.id !== cutover.id,
   );
-  const result = view.state.import?.lastCutover;
-  if (result?.id === cutover.id && result.problem === null) {
+  const last = view.state.import?.lastCutover;
+  const result = last?.id === cutover.id ? last : undefined;
+  if (result?.problem === null) {
     await waitFor(
       ports,
       { cluster, seconds: options.wait, goalDescription: `${cluster} to accept clients` },

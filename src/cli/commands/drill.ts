@@ -8,6 +8,7 @@ import {
   type ScratchRestoreRequest,
   type ScratchRestoreResult,
 } from '../../core/restore/scratch-restore';
+import { findScratchRestoreResult } from '../../core/request-outcome';
 import { type ClusterState } from '../../core/state';
 import { clearScratchRestore, recordScratchRestoreRequest } from '../../core/transitions/backups';
 import { readSpec } from '../cluster';
@@ -15,7 +16,7 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
-import { addOperationInProgressHint, waitForCluster } from '../wait';
+import { describeDiscardedRequest, waitForRequest } from '../wait';
 
 export interface DrillOptions {
   readonly server?: string;
@@ -48,7 +49,7 @@ export async function run(
     by: ports.user,
     at: ports.now().toISOString(),
   };
-  const { before } = await submitRequest(ports, cluster, {
+  const { after } = await submitRequest(ports, cluster, {
     verb: 'drill',
     message: `${ports.user} requested a restore drill`,
     grant: (state) => {
@@ -56,7 +57,7 @@ export async function run(
       return recordScratchRestoreRequest(state, request);
     },
   });
-  const result = await waitForDrill(ports, before, request, wait);
+  const result = await waitForDrill(ports, after, request, wait);
   return printResult(ports, result, isRemote);
 }
 
@@ -117,23 +118,21 @@ async function cancelDrill(ports: CliPorts, cluster: string): Promise<ExitCode> 
 
 async function waitForDrill(
   ports: CliPorts,
-  { cluster, lastDrill: before }: ClusterState,
+  submitted: ClusterState,
   { at }: ScratchRestoreRequest,
   seconds: number,
 ): Promise<ScratchRestoreResult> {
-  try {
-    const { view } = await waitForCluster(ports, {
-      cluster,
-      seconds,
-      goalDescription: 'the restore drill to complete',
-      progressRule: 'rehearsal-waits',
-      isReached: ({ view: { state } }) => state.rehearsal?.request.at !== at,
-      refused: () => null,
-    });
-    const { lastDrill } = view.state;
-    if (lastDrill !== null && lastDrill.id !== before?.id) return lastDrill;
-    throw createCommandError('DrillCalledOff', 'The restore drill was cancelled.');
-  } catch (error) {
-    throw addOperationInProgressHint(error, cluster);
-  }
+  const { cluster } = submitted;
+  const ended = await waitForRequest(ports, {
+    cluster,
+    seconds,
+    submitted,
+    goalDescription: 'the restore drill to complete',
+    progressRule: 'rehearsal-waits',
+    isPending: ({ rehearsal }) => rehearsal?.request.at === at,
+  });
+  const result = findScratchRestoreResult(ended);
+  if (result !== null) return result;
+  const text = `Could not find the result of the restore drill. ${describeDiscardedRequest(cluster)}`;
+  throw createCommandError('DrillCalledOff', text);
 }

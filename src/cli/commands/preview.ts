@@ -9,7 +9,9 @@ import {
   type ScratchRestoreProgress,
 } from '../../core/restore/scratch-restore';
 import { formatDuration } from '../../core/spec/quantities';
+import { findScratchRestoreResult } from '../../core/request-outcome';
 import { type ClusterView } from '../../core/situation';
+import { type ClusterState } from '../../core/state';
 import { clearScratchRestore, recordScratchRestoreRequest } from '../../core/transitions/backups';
 import { readSpec } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
@@ -17,7 +19,7 @@ import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { parseRecoveryTargetOptions, type RecoveryTargetOptions } from '../restore-target';
 import { requireServer } from '../servers';
-import { addOperationInProgressHint, waitForCluster } from '../wait';
+import { waitForRequest } from '../wait';
 import { assertCanStartScratchRestore } from './drill';
 
 export interface RestorePreviewCommandOptions extends RecoveryTargetOptions {
@@ -37,7 +39,7 @@ export async function startRestorePreview(
   const at = ports.now().toISOString();
   const by = ports.user;
   const request: ScratchRestoreRequest = { kind: 'preview', target, backup, server, by, at };
-  await submitRequest(ports, cluster, {
+  const { after } = await submitRequest(ports, cluster, {
     verb: 'restore',
     message: `${ports.user} requested ${describeScratchRestore(request)}`,
     grant: (state) => {
@@ -45,7 +47,7 @@ export async function startRestorePreview(
       return recordScratchRestoreRequest(state, request);
     },
   });
-  const { words } = await waitForPreview(ports, cluster, request, wait);
+  const { words } = await waitForPreview(ports, after, request, wait);
   const { output } = ports;
   output.print(`${words}. Cluster ${cluster} is unchanged.`);
   output.print(`Inspect: pgswarm psql ${cluster} --preview`);
@@ -73,34 +75,31 @@ export async function endRestorePreview(ports: CliPorts, cluster: string): Promi
 
 async function waitForPreview(
   ports: CliPorts,
-  cluster: string,
+  submitted: ClusterState,
   { at }: ScratchRestoreRequest,
   seconds: number,
 ): Promise<ScratchRestoreProgress> {
-  try {
-    const { view } = await waitForCluster(ports, {
-      cluster,
-      seconds,
-      goalDescription: 'the preview to become ready',
-      progressRule: 'rehearsal-waits',
-      isReached: (known) =>
-        known.view.state.rehearsal?.request.at !== at || findReadyPreview(known.view) !== null,
-      refused: () => null,
-    });
-    const { rehearsal, lastPreview } = view.state;
-    const ready = rehearsal?.request.at === at ? findReadyPreview(view) : null;
-    if (ready !== null) return ready;
-    const problem = lastPreview?.problem ?? null;
-    if (problem !== null) {
-      throw createCommandError(
-        problem.reason,
-        `Could not create a preview of ${cluster}: ${problem.message}`,
-      );
-    }
-    throw createCommandError('PreviewEnded', `The preview of ${cluster} was cancelled.`);
-  } catch (error) {
-    throw addOperationInProgressHint(error, cluster);
+  const { cluster } = submitted;
+  const isPending = ({ rehearsal }: ClusterState): boolean => rehearsal?.request.at === at;
+  const ended = await waitForRequest(ports, {
+    cluster,
+    seconds,
+    submitted,
+    goalDescription: 'the preview to become ready',
+    progressRule: 'rehearsal-waits',
+    isPending,
+    isReached: ({ view }) => !isPending(view.state) || findReadyPreview(view) !== null,
+  });
+  const ready = isPending(ended.current) ? findReadyPreview(ended.view) : null;
+  if (ready !== null) return ready;
+  const problem = findScratchRestoreResult(ended)?.problem ?? null;
+  if (problem !== null) {
+    throw createCommandError(
+      problem.reason,
+      `Could not create a preview of ${cluster}: ${problem.message}`,
+    );
   }
+  throw createCommandError('PreviewEnded', `The preview of ${cluster} was cancelled.`);
 }
 
 function findReadyPreview({ state, servers }: ClusterView): ScratchRestoreProgress | null {

@@ -1,5 +1,6 @@
 /** `pgswarm restart`: performs a rolling restart of PostgreSQL, with the primary last. */
 import { randomUUID } from 'node:crypto';
+import { hasRestartCompleted } from '../../core/request-outcome';
 import { type ClusterView } from '../../core/situation';
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState, type RollingRestart } from '../../core/state';
@@ -11,9 +12,9 @@ import { submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
 import {
   createGracePeriodFilter,
-  addOperationInProgressHint,
+  describeDiscardedRequest,
   getServerState,
-  waitForCluster,
+  waitForRequest,
   type BlockingProblem,
 } from '../wait';
 
@@ -44,7 +45,7 @@ export async function run(
   });
   const servers = after.restart?.servers ?? [];
   ports.output.note(`Restarting PostgreSQL on ${servers.join(', then ')}.`);
-  await waitUntilDone(ports, cluster, { id, servers, seconds: options.wait });
+  await waitUntilDone(ports, after, { id, servers, seconds: options.wait });
   ports.output.print(`PostgreSQL has been restarted on ${servers.join(', ')}.`);
   return EXIT_SUCCESS;
 }
@@ -82,9 +83,10 @@ function assertCanRestart(state: ClusterState, server: string | undefined): void
 
 async function waitUntilDone(
   ports: CliPorts,
-  cluster: string,
+  submitted: ClusterState,
   { id, servers, seconds }: RollingRestart & { readonly seconds: number },
 ): Promise<void> {
+  const { cluster } = submitted;
   const afterGracePeriod = createGracePeriodFilter(ports);
   const refused = ({ view, status }: LoadedCluster): BlockingProblem | null => {
     const { restart } = view.state;
@@ -99,18 +101,19 @@ async function waitUntilDone(
         : { ...problem, message: `${problem.message}; ${RESTART_BLOCKED_MESSAGE}` };
     return afterGracePeriod(why, current === undefined ? '' : getServerState(status, current.name));
   };
-  try {
-    await waitForCluster(ports, {
-      cluster,
-      seconds,
-      goalDescription: `${servers.join(', ')} to restart`,
-      isReached: ({ view }) =>
-        view.state.restart === null && findSettingsRollback(view, id) === null,
-      refused,
-    });
-  } catch (error) {
-    throw addOperationInProgressHint(error, cluster);
-  }
+  const ended = await waitForRequest(ports, {
+    cluster,
+    seconds,
+    submitted,
+    goalDescription: `${servers.join(', ')} to restart`,
+    isPending: ({ restart }) => restart?.id === id,
+    isReached: ({ view }) => view.state.restart === null && findSettingsRollback(view, id) === null,
+    refused,
+  });
+  if (hasRestartCompleted(ended)) return;
+  const remaining = ended.pending.restart?.servers ?? servers;
+  const text = `Could not confirm the restart of ${remaining.join(', ')}. ${describeDiscardedRequest(cluster)}`;
+  throw createCommandError('RestartDiscarded', text);
 }
 
 /** Detects a server that rolled back to its previous settings during this restart. */

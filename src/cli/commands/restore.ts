@@ -84,16 +84,7 @@ async function startRestore(
       const server = servers.find(({ name }) => name === state.restore?.server);
       return state.restore?.current?.id === id && server?.report?.restored?.state === 'reached';
     },
-    refused: ({ view: { state, servers } }) => {
-      const { lastRestore } = state;
-      if (lastRestore?.id === id && lastRestore?.outcome === 'refused') {
-        return { reason: 'TargetUnreachable', message: lastRestore.words };
-      }
-      const restored = servers.find(({ name }) => name === state.restore?.server)?.report?.restored;
-      if (restored?.id !== id || restored?.state !== 'ended') return null;
-      const message = `${describeMissedTarget(restored, target)}. Try a different recovery target, or undo the restore with: pgswarm restore ${cluster} --undo`;
-      return { reason: 'TargetMissed', message };
-    },
+    refused: ({ view }) => findRestoreFailure(view, id, target),
   });
   output.print(
     `Restored ${cluster} to ${describeRecoveryTarget(target)}. Applications cannot connect until you accept or undo the restore.`,
@@ -105,6 +96,24 @@ async function startRestore(
   output.print(`Accept:  pgswarm restore ${cluster} --accept`);
   output.print(`Undo:    pgswarm restore ${cluster} --undo`);
   return EXIT_SUCCESS;
+}
+
+function findRestoreFailure(
+  { state: { cluster, restore, lastRestore }, servers }: LoadedCluster['view'],
+  id: string | undefined,
+  target: RestoreTarget,
+): BlockingProblem | null {
+  if (lastRestore?.outcome === 'refused' && lastRestore.id === id) {
+    return { reason: 'TargetUnreachable', message: lastRestore.words };
+  }
+  if (restore === null || ![restore.wanted, restore.current].some((each) => each?.id === id)) {
+    const message = `the restore was undone, replaced or discarded. See: pgswarm events ${cluster}`;
+    return { reason: 'RestoreDiscarded', message };
+  }
+  const restored = servers.find(({ name }) => name === restore.server)?.report?.restored;
+  if (restored?.state !== 'ended' || restored.id !== id) return null;
+  const message = `${describeMissedTarget(restored, target)}. Try a different recovery target, or undo the restore with: pgswarm restore ${cluster} --undo`;
+  return { reason: 'TargetMissed', message };
 }
 
 const describeMissedTarget = ({ remark, lsn }: RestoreProgress, target: RestoreTarget): string =>
@@ -123,7 +132,7 @@ async function accept(
   const { view } = await loadClusterWithReports(ports, cluster);
   const server = view.servers.find(({ name }) => name === view.state.restore?.server);
   const progress = server?.report?.restored ?? null;
-  await submitRequest(ports, cluster, {
+  const { after } = await submitRequest(ports, cluster, {
     verb: 'restore',
     message: `${ports.user} accepted the restore`,
     grant: (state) => {
@@ -135,7 +144,7 @@ async function accept(
       return recordRestoreDecision(state, 'accept');
     },
   });
-  await waitForRestoreEnd(ports, cluster, wait);
+  await waitForRestoreEnd(ports, after, 'accepted', wait);
   ports.output.print(
     `Restore accepted: ${cluster} is running with the restored data. See: pgswarm status ${cluster}`,
   );
@@ -143,7 +152,7 @@ async function accept(
 }
 
 async function undo(ports: CliPorts, cluster: string, { wait }: RestoreOptions): Promise<ExitCode> {
-  const { before } = await submitRequest(ports, cluster, {
+  const { before, after } = await submitRequest(ports, cluster, {
     verb: 'restore',
     message: `${ports.user} undid the restore`,
     grant: (state) => {
@@ -160,23 +169,31 @@ async function undo(ports: CliPorts, cluster: string, { wait }: RestoreOptions):
     ports.output.print(`Cluster ${cluster} has no restore to undo.`);
     return EXIT_SUCCESS;
   }
-  await waitForRestoreEnd(ports, cluster, wait);
+  await waitForRestoreEnd(ports, after, 'undone', wait);
   ports.output.print(`Restore undone: ${cluster} is running with its previous data.`);
   return EXIT_SUCCESS;
 }
 
-/** Waits until the restore has ended and the primary accepts writes again. */
-const waitForRestoreEnd = async (
+/** Waits until the restore has ended with this outcome and the primary accepts writes again. */
+async function waitForRestoreEnd(
   ports: CliPorts,
-  cluster: string,
+  { cluster, restore }: ClusterState,
+  outcome: 'accepted' | 'undone',
   seconds: number,
-): Promise<void> =>
+): Promise<void> {
+  // A restore that had not begun is withdrawn immediately, and leaves no result.
+  const hasOutcome = ({ lastRestore }: ClusterState): boolean =>
+    restore === null ||
+    (lastRestore?.outcome === outcome && lastRestore.id === restore.current?.id);
+  const message = `the restore was not ${outcome}, because the decision was replaced or discarded. See: pgswarm events ${cluster}`;
   await waitForGoal(ports, cluster, seconds, {
     goalDescription: `${cluster} to accept writes`,
     isReached: ({ view: { state, primary } }) =>
-      state.restore === null && primary?.asPrimary != null,
-    refused: () => null,
+      state.restore === null && hasOutcome(state) && primary?.asPrimary != null,
+    refused: ({ view: { state } }) =>
+      state.restore === null && !hasOutcome(state) ? { reason: 'RestoreDiscarded', message } : null,
   });
+}
 
 interface RestoreGoal {
   readonly goalDescription: string;

@@ -31,6 +31,10 @@ export function cancelPendingWork(state: ClusterState): ClusterState {
   };
 }
 
+/** Whether `cancelPendingWork` was applied between two states. */
+export const hasCancelledPendingWork = (before: ClusterState, after: ClusterState): boolean =>
+  after.changes - before.changes >= SKIPPED_CHANGE_IDS;
+
 export const suspendAfterRollback = (
   state: ClusterState,
   rollback: DetectedRollback,
