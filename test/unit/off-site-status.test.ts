@@ -50,6 +50,18 @@ describe('the off-site status', () => {
     );
   });
 
+  it('does not release the old key on the word of a server that ignores retired systems', () => {
+    const retiredSystems = [{ systemIdentifier: '1', at: cluster.now, hasDumps: false }];
+    const isNeeded = (store: Partial<OffSiteStoreReport>): unknown => {
+      const situation = withReport(cluster, 'pg2', listed(store));
+      const view = buildClusterView(situation, { ...cluster.state!, retiredSystems });
+      return buildOffSiteStatus(view).offSite?.oldKeysNeeded;
+    };
+    expect(isNeeded({ oldKeyItems: 0 })).to.equal(null);
+    expect(isNeeded({ oldKeyItems: 1 })).to.equal(true);
+    expect(isNeeded({ oldKeyItems: 0, countsAllSystems: true })).to.equal(false);
+  });
+
   it('delays a major upgrade as soon as an upload fails', () => {
     const problem = { reason: 'RemoteUnreachable', message: 'connection refused', forMs: 1000 };
     const view = viewWith({ workers: [], remote: { ...listed({}).remote!, problem } });

@@ -10,6 +10,7 @@ import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository
 import { encryptPart, decryptPart } from '../../src/adapters/remote/encryption';
 import { formatWalFileName } from '../../src/core/archive/wal-files';
 import { errorMessage } from '../../src/core/errors';
+import { type OffSiteReport } from '../../src/core/protocol';
 import { buildCorruptionReport } from '../../src/core/remote/damage';
 import { parsePartName, UPLOAD_PART_SIZE_BYTES } from '../../src/core/remote/parts';
 import { WalCatalogue } from '../../src/instance/archive/catalogue';
@@ -32,18 +33,20 @@ describe('off-site uploads', () => {
   let other: Uploader;
 
   /** The decrypted content of every complete item, as a restore reads it. */
-  const contents = async (...keys: Buffer[]): Promise<Record<string, string>> => {
+  const contentsAt = async (base: string, ...keys: Buffer[]): Promise<Record<string, string>> => {
     const remote = new OffSiteRepository(store, keys);
     const found: Record<string, string> = {};
-    for (const [item, seen] of await remote.items(BASE, signal)) {
+    for (const [item, seen] of await remote.items(base, signal)) {
       if (seen.completeUpload === null || item.startsWith('owner/')) continue;
       const parts = listUploadParts(item, seen.completeUpload).map(
-        async (part) => await remote.getPart(BASE, part, signal),
+        async (part) => await remote.getPart(base, part, signal),
       );
       found[item] = Buffer.concat(await Promise.all(parts)).toString('latin1');
     }
     return found;
   };
+  const contents = async (...keys: Buffer[]): Promise<Record<string, string>> =>
+    await contentsAt(BASE, ...keys);
   const openWal = (key = KEY): string =>
     store
       .names(/\/open\//)
@@ -542,6 +545,91 @@ describe('off-site uploads', () => {
         expect(openWal(NEW_KEY)).to.equal('one');
       });
     }
+
+    describe('after a major upgrade', () => {
+      const RETIRED = 'orders/6';
+      /** Stores everything under a second system identifier too, as written by this cluster ID. */
+      const retire = (owner: string): void => {
+        server.stop();
+        for (const [name, sealed] of [...store.objects]) {
+          const copy = name.replace(BASE, RETIRED).replace('/owner/first/', `/owner/${owner}/`);
+          store.objects.set(copy, encryptPart(KEY, copy, decryptPart([KEY], name, sealed)));
+        }
+      };
+      const retiredNames = (): string[] => store.names(/^orders\/6\/(?!owner)/);
+      const retiredOpenWal = (key: Buffer): string[] => {
+        const remote = new OffSiteRepository(store, [key]);
+        return store
+          .names(/^orders\/6\/open\//)
+          .filter((name) => remote.keyOfRun(parsePartName(name)!.run) === 'current')
+          .map((name) => gunzipSync(decryptPart([key], name, store.objects.get(name)!)).toString());
+      };
+      const untilOldKeyIsUnused = async (): Promise<OffSiteReport> =>
+        await server.until((report) => report.store?.oldKeyItems === 0);
+
+      for (const uid of ['first', 'recreated']) {
+        it(`re-encrypts the old system's copy for the ${uid} cluster`, async () => {
+          retire('first');
+          const [before, names] = [await contentsAt(RETIRED, KEY), retiredNames()];
+          server.clusterUid = uid;
+          server.start(store, [NEW_KEY, KEY]);
+          await untilOldKeyIsUnused();
+          expect(await contentsAt(RETIRED, NEW_KEY)).to.deep.equal(before);
+          expect(retiredOpenWal(NEW_KEY)).to.deep.equal(['one']);
+          await server.until(() => names.every((name) => !store.objects.has(name)));
+          expect(await contentsAt(RETIRED, NEW_KEY)).to.deep.equal(before);
+          expect(retiredOpenWal(NEW_KEY)).to.deep.equal(['one']);
+        });
+      }
+
+      for (const [operation, pattern] of [
+        ['list', /^orders\/$/],
+        ['list', /^orders\/6/],
+        ['put', /^orders\/6\/backups/],
+        ['put', /^orders\/6\/open/],
+      ] as const) {
+        it(`does not release the key while the store refuses to ${operation} ${pattern.source}`, async () => {
+          retire('first');
+          store.refuse(operation, pattern);
+          const refusals = store.count(operation, pattern);
+          server.start(store, [NEW_KEY, KEY]);
+          await server.until((report) => {
+            expect(report.store?.oldKeyItems).not.to.equal(0);
+            return store.count(operation, pattern) > refusals + 2;
+          });
+          store.heal();
+          await untilOldKeyIsUnused();
+        });
+      }
+
+      it('deletes nothing that a different cluster with the same name has uploaded', async () => {
+        retire('stranger');
+        const before = await contentsAt(RETIRED, KEY);
+        server.start(store, [NEW_KEY, KEY]);
+        await untilOldKeyIsUnused();
+        await server.untilListed();
+        await server.untilListed();
+        expect(store.count('remove', /^orders\/6/)).to.equal(0);
+        expect(await contentsAt(RETIRED, KEY)).to.deep.equal(before);
+        expect(await contentsAt(RETIRED, NEW_KEY)).to.deep.equal(before);
+      });
+    });
+
+    it('re-encrypts the open segment of an abandoned timeline that cannot be deleted', async () => {
+      server.stop();
+      const [newest = ''] = store.names(/\/open\//);
+      const abandoned = newest.replace('/open/00000002', '/open/00000001');
+      const content = decryptPart([KEY], newest, store.objects.get(newest)!);
+      store.objects.set(abandoned, encryptPart(KEY, abandoned, content));
+      store.refuse('remove');
+      server.start(store, [NEW_KEY, KEY]);
+      await server.until((report) => report.store?.oldKeyItems === 0);
+      const [copy = ''] = store.names(/\/open\/00000001/).filter((name) => name !== abandoned);
+      expect(copy).not.to.equal('');
+      expect(
+        gunzipSync(decryptPart([NEW_KEY], copy, store.objects.get(copy)!)).toString(),
+      ).to.equal('one');
+    });
 
     it('reports a key that was removed too early, and uploads the local files again', async () => {
       const before = await contents(KEY);

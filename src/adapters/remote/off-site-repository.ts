@@ -109,10 +109,15 @@ export class OffSiteRepository {
   }
 
   /** Lists the system identifiers for which the cluster has off-site data. */
-  async databases(cluster: string, signal: AbortSignal): Promise<readonly string[]> {
+  async databases(
+    cluster: string,
+    signal: AbortSignal,
+    onPage?: () => void,
+  ): Promise<readonly string[]> {
     const folders = new Set<string>();
     for await (const page of this.#store.listPages(`${cluster}/`, signal)) {
       for (const { name } of page) folders.add(name.split('/')[1] ?? '');
+      onPage?.();
     }
     return [...folders].filter((name) => /^\d+$/.test(name));
   }

@@ -40,7 +40,7 @@ export function findSupersededUploads(index: OffSiteStoreIndex, entry: string): 
  * from a previous uploader is kept if it might contain more WAL than `own`.
  */
 export function findSupersededOpenSegments(
-  { index, segmentBytes, openBytes }: OffSiteStoreContents,
+  { index, segmentBytes, openBytes }: Omit<OffSiteStoreContents, 'backups' | 'described'>,
   entry: string,
   {
     own,

@@ -53,10 +53,12 @@ export interface OffSiteStoreReport {
   readonly restorableUntil: string | null;
   readonly obstacle: RestoreBlocker | null;
   /**
-   * The number of files and backups that can be decrypted only with an old key, or null if the
-   * secret contains a single key.
+   * The number of files and backups that can be decrypted only with an old key, or null if that is
+   * unknown or the secret contains a single key.
    */
   readonly oldKeyItems: number | null;
+  /** Absent if `oldKeyItems` covers only the current system identifier, as in version 0.3.0. */
+  readonly countsAllSystems?: true;
   readonly warnings: readonly string[];
   /** The ID of the last off-site restore drill whose results the uploader has checked. */
   readonly checkedDrill?: string | undefined;

@@ -91,13 +91,23 @@ function contentsOf(
   const ageMs = store.listingAgeMs + view.nowMs - (lastSeenMs ?? view.nowMs);
   const listedAt = new Date(Date.parse(view.situation.now) - ageMs).toISOString();
   if (isStale(store)) return { waiting, behindMs, listedAt };
-  const { oldKeyItems, warnings } = store;
+  const { warnings } = store;
   const restorableUntil = findDrillProblem(view) === null ? store.restorableUntil : null;
+  const oldKeysNeeded = areOldKeysNeeded(view, store);
+  return { waiting, behindMs, backups, restorableUntil, listedAt, oldKeysNeeded, warnings };
+}
+
+function areOldKeysNeeded(
+  view: ClusterView,
+  { oldKeyItems, countsAllSystems }: OffSiteStoreReport,
+): boolean | null {
+  if (oldKeyItems === null) return null;
   // A server that is still running with the previous secret could become the uploader and encrypt
   // new objects with the old key.
-  const isUpdating = (): boolean => view.servers.some((server) => hasServiceDrifted(server, view));
-  const oldKeysNeeded = oldKeyItems === null ? null : oldKeyItems > 0 || isUpdating();
-  return { waiting, behindMs, backups, restorableUntil, listedAt, oldKeysNeeded, warnings };
+  if (oldKeyItems > 0 || view.servers.some((each) => hasServiceDrifted(each, view))) return true;
+  const { retiredSystems, majorUpgrade } = view.state;
+  const hasOtherSystems = (retiredSystems ?? majorUpgrade?.original) !== undefined;
+  return hasOtherSystems && countsAllSystems !== true ? null : false;
 }
 
 /**

@@ -108,6 +108,17 @@ export class OffSiteLocation {
       .map(({ id }) => BACKUPS_PREFIX + id);
   }
 
+  /** Finds the locations of the other system identifiers that are stored under the cluster's name. */
+  async findOtherSystems({ signal, progress }: WorkerRunContext): Promise<OffSiteLocation[]> {
+    const { remote, segmentBytes } = this;
+    const shared = { remote, segmentBytes, spoolDirectory: this.#spoolDirectory };
+    const cluster = this.base.slice(0, this.base.lastIndexOf('/'));
+    return (await remote.databases(cluster, signal, progress))
+      .map((systemIdentifier) => `${cluster}/${systemIdentifier}`)
+      .filter((base) => base !== this.base)
+      .map((base) => new OffSiteLocation({ ...shared, base, throttle: this.#throttle }));
+  }
+
   async list(work: WorkerRunContext, drill?: DrillCorruptionReport): Promise<void> {
     const startedAtMs = performance.now();
     const index = new OffSiteStoreIndex(this.segmentBytes);

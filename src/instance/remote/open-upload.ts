@@ -129,24 +129,54 @@ export class OpenSegmentUploader {
       const isNeeded = index.open.has(item) && index.find(item, id) !== undefined;
       if (!isNeeded && id !== this.#current?.id) this.#ends.delete(id);
     }
-    for (const run of this.#newestRuns()) {
-      if (run.key !== 'unreadable' && this.bytesOf(run) === 0) await this.download(run, work);
-    }
+    await this.#measureEntry(this.newestEntry ?? '', work);
   }
 
-  /** Whether an old encryption key may still be needed to read the newest WAL in the store. */
-  get needsOldKey(): boolean {
-    const runs = this.#newestRuns();
-    const current = runs.filter(({ key }) => key === 'current');
-    const bytes = Math.max(0, ...current.map((run) => this.bytesOf(run)));
-    return runs
+  /** The index entry of the newest open segment. */
+  get newestEntry(): string | undefined {
+    return [...this.#location.index.open].toSorted().at(-1);
+  }
+
+  /** The open segments that may contain WAL that can be read only with an old key. */
+  get oldKeyEntries(): readonly string[] {
+    return [...this.#location.index.open].filter((entry) => this.#needsOldKey(entry));
+  }
+
+  /** Returns the upload of an open segment that is known to contain the most WAL. */
+  longestUpload(entry: string, key?: FileUpload['key']): FileUpload | undefined {
+    return this.#location.index
+      .runs(entry)
+      .filter((run) => this.bytesOf(run) > 0 && (key === undefined || run.key === key))
+      .toSorted((a, b) => this.bytesOf(b) - this.bytesOf(a))[0];
+  }
+
+  /** Uploads an open segment that no longer grows again, encrypted with the current key. */
+  async reencrypt(entry: string, work: WorkerRunContext): Promise<void> {
+    await this.#measureEntry(entry, work);
+    const longest = this.longestUpload(entry);
+    const current = this.longestUpload(entry, 'current');
+    if (longest === undefined) return;
+    if (current !== undefined && this.bytesOf(current) === this.bytesOf(longest)) return;
+    const content = await this.download(longest, work);
+    if (content === null) return;
+    const part = { item: entry, run: this.#location.remote.newRun(), index: 0, isLast: false };
+    await this.#location.put(part, await compress(content), work);
+    this.#ends.set(part.run, { item: entry, offsets: [content.length] });
+  }
+
+  #needsOldKey(entry: string): boolean {
+    const current = this.longestUpload(entry, 'current');
+    const bytes = current === undefined ? 0 : this.bytesOf(current);
+    return this.#location.index
+      .runs(entry)
       .filter(({ key, parts }) => parts > 0 && (key === 'old' || key === null))
       .some((run) => this.bytesOf(run) === 0 || this.bytesOf(run) > bytes);
   }
 
-  #newestRuns(): readonly FileUpload[] {
-    const { index } = this.#location;
-    return index.runs([...index.open].toSorted().at(-1) ?? '');
+  async #measureEntry(entry: string, work: WorkerRunContext): Promise<void> {
+    for (const run of this.#location.index.runs(entry)) {
+      if (run.key !== 'unreadable' && this.bytesOf(run) === 0) await this.download(run, work);
+    }
   }
 
   /**

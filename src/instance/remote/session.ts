@@ -38,13 +38,12 @@ import { type WorkerRunContext } from '../workers/worker';
 import { BackupUploader } from './backup-upload';
 import { OffSiteObjectDeleter } from './deletions';
 import { DumpScrubber } from './dump-scrub';
-import { MultipartUploader } from './item-writer';
+import { KeyRotation } from './key-rotation';
 import { type StoreListingStats, type OffSiteLocation } from './location';
 import { OpenSegmentRepairer } from './open-repair';
 import { OpenSegmentUploader } from './open-upload';
 import { assertSameWalHistory } from './ownership';
 import { LongRunningTransfer, yieldPeriodically, type TransferRunContext } from './pacing';
-import { reencryptWithCurrentKey } from './reencryption';
 import { applyOffSiteRetention, listUnreadableBackups } from './store-retention';
 import { WalUploader } from './wal-upload';
 
@@ -98,6 +97,7 @@ export class OffSiteSession {
   readonly #options: OffSiteSessionOptions;
   readonly #open: OpenSegmentUploader;
   readonly #openRepair: OpenSegmentRepairer;
+  readonly #rotation: KeyRotation;
   readonly #backups: BackupUploader;
   readonly #cleanup: OffSiteObjectDeleter;
   readonly #expiry: OffSiteObjectDeleter;
@@ -132,12 +132,10 @@ export class OffSiteSession {
       performance.now() - this.#facts.receivedAtMs < DELETION_PERMIT_MS;
     this.#cleanup = new OffSiteObjectDeleter(location, isPermitted);
     this.#expiry = new OffSiteObjectDeleter(location, isPermitted);
-    const writer = new MultipartUploader(location);
+    this.#rotation = new KeyRotation(location, this.#open, isPermitted);
     this.transfers = {
       backups: new LongRunningTransfer(async (work) => await this.#backups.run(work)),
-      reencryption: new LongRunningTransfer(
-        async (work) => await reencryptWithCurrentKey(location, writer, work),
-      ),
+      reencryption: new LongRunningTransfer(async (work) => await this.#rotation.run(work)),
       cleanup: new LongRunningTransfer(async (work) => await this.#cleanUp(work)),
       retention: new LongRunningTransfer(async (work) => await this.#retain(work)),
     };
@@ -238,16 +236,12 @@ export class OffSiteSession {
         ),
         restorableUntil: this.#covered()?.at ?? null,
         obstacle: this.#coverage()?.obstacle ?? null,
-        oldKeyItems: this.#oldKeyItems(),
+        oldKeyItems: this.#rotation.oldKeyItems,
+        countsAllSystems: true,
         warnings: this.#warnings(),
         checkedDrill: listing.checkedDrill,
       },
     };
-  }
-
-  #oldKeyItems(): number | null {
-    const { remote, index } = this.location;
-    return remote.hasOldKeys ? index.oldKey.size + Number(this.#open.needsOldKey) : null;
   }
 
   #warnings(): readonly string[] {
