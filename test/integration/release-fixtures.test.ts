@@ -1,8 +1,9 @@
-/** The current instance manager opens volumes that 0.2.0 wrote before its primary was killed. */
+/** The current instance manager opens volumes that a release wrote before its primary was killed. */
 import { expect } from 'chai';
 import { type AssignedTask } from '../../src/core/protocol';
 import { type BootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { BACKUP_ID, PRIMARY, Site, type Server } from '../contract/stored/site';
+import { versionsSince } from '../support/releases';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { isPrimary } from './support/reports';
 
@@ -46,7 +47,11 @@ async function rowsAfter(
   return (await instance.sql('select * from notes order by id')).split('\n');
 }
 
-describe('volumes written by 0.2.0', () => {
+for (const version of versionsSince('0.2.0')) {
+  describe(`volumes written by ${version}`, () => testVolumes(version));
+}
+
+function testVolumes(version: string): void {
   let site: Site;
   const offSiteRows = async (): Promise<readonly string[]> =>
     rowsAfter(await site.start('copy', 'pg2'), restoreFrom({ volume: '', remoteOf: 'orders' }));
@@ -55,7 +60,7 @@ describe('volumes written by 0.2.0', () => {
     if (findBinDirectory()?.includes('/17/') !== true || runAs() === null) this.skip();
   });
   beforeEach(() => {
-    site = new Site('0.2.0');
+    site = new Site(version);
   });
   afterEach(() => site.close());
 
@@ -87,4 +92,4 @@ describe('volumes written by 0.2.0', () => {
     await instance.die();
     expect(await offSiteRows()).to.deep.equal([...ROWS, '5|after the upgrade']);
   });
-});
+}

@@ -1,8 +1,9 @@
-/** Runs the scenarios in `major-upgrade/scenarios.ts`. */
+/** Runs the scenarios in `major-upgrade/scenarios.ts` and `major-upgrade/stored.ts`. */
 import { execFile } from 'node:child_process';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
+import { versionsSince } from '../support/releases';
 
 const COMMAND = ['run.sh', 'main.ts'].map((name) => resolve(__dirname, 'major-upgrade', name));
 
@@ -27,3 +28,14 @@ describe('a major upgrade with standbys', () => {
   itPasses('is completed and undone if the only standby is delayed', 'delayed-standby');
   itPasses('can be undone if the primary is lost before a standby is cloned', 'lost-primary');
 });
+
+for (const version of versionsSince('0.3.0')) {
+  describe(`a cluster stored by ${version}`, () => {
+    itPasses('returns to the old rows when its major upgrade is undone', `undo-${version}`);
+    itPasses(
+      'accepts its major upgrade, and restores and expires a retired archive',
+      `accept-${version}`,
+    );
+    itPasses('resumes following its import source, and cuts over', `cutover-${version}`);
+  });
+}

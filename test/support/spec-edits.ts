@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { load } from 'js-yaml';
 import { validateDocument } from '../../src/adapters/files/documents';
 import { recordFolder } from '../contract/recorded';
-import { document as pair, server } from './documents';
 import { RELEASES } from './releases';
 
 interface Schema {
@@ -29,20 +28,6 @@ const FOLDER = recordFolder(RELEASES.at(-1)!.version);
 const DOCUMENTS = readdirSync(FOLDER)
   .filter((name) => name.endsWith('.yaml'))
   .map((name) => load(readFileSync(join(FOLDER, name), 'utf8')));
-// The files of the last release lack these fields.
-const VOLUME = { driver: 'plugin', options: { size: '10' } };
-DOCUMENTS.push(
-  pair({ bootstrap: { import: { secret: 'old', databases: ['shop'] } } }),
-  pair({ servers: [{ ...server('pg1', 'n1'), storage: { data: VOLUME, archive: VOLUME } }] }),
-  pair({
-    roles: [{ name: 'web', attributes: ['createdb'] }],
-    tls: { names: ['db.example.com'] },
-    endpoint: {
-      readOnlyPort: 6433,
-      networks: [{ name: 'backend', aliases: ['db'], readOnlyAliases: ['db-ro'] }],
-    },
-  }),
-);
 
 /** Tried after the schema's own examples. */
 const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {

@@ -7,7 +7,7 @@ import { buildClusterStatus } from '../../src/core/status';
 import { recorded } from '../contract/recorded';
 import { sentences, takenAway } from '../contract/taken-away';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
-import { RELEASES } from '../support/releases';
+import { RELEASES, versionsSince } from '../support/releases';
 
 /** Removes messages and the decision, which may change between releases. */
 const withoutWords = (status: unknown): unknown =>
@@ -42,10 +42,12 @@ for (const { version } of RELEASES) {
         decide(situation),
       );
       // Releases before 0.3.0 gave the reason `AsDeclared` even if they had verified nothing.
-      const conditions = now.conditions.map((each) => ({
-        ...each,
-        reason: each.reason.replace(/^Not(Configured|Reported)$/, 'AsDeclared'),
-      }));
+      const conditions = versionsSince('0.3.0').includes(version)
+        ? now.conditions
+        : now.conditions.map((each) => ({
+            ...each,
+            reason: each.reason.replace(/^Not(Configured|Reported)$/, 'AsDeclared'),
+          }));
       const lost = takenAway(withoutWords(status), withoutWords({ ...now, conditions }), [
         'status',
       ]);

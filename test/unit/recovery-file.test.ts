@@ -3,23 +3,20 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { decryptRecoveryFile, parseRecoveryFile } from '../../src/adapters/files/recovery-file';
-import { Docker } from '../../src/adapters/swarm/docker';
-import { InstallationClient } from '../../src/adapters/swarm/installation';
+import { type InstallationClient } from '../../src/adapters/swarm/installation';
 import { validateClusterFile } from '../../src/cli/documents';
-import { runCli } from '../../src/cli/main';
-import { type SwarmConnection } from '../../src/cli/ports';
 import { readInstallationOptions } from '../../src/core/installation/options';
 import { getEnvVariable } from '../../src/core/installation/service-spec';
 import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../src/core/names';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
 import { createInitialClusterState } from '../../src/core/state';
-import { portsOf, recordingOutput } from '../support/cli-ports';
 import { DockerService } from '../support/docker-service';
 import { document } from '../support/documents';
+import { installationOn, readSecret, runOnSwarm } from '../support/fake-installation';
 import { MemoryStore } from '../support/memory-store';
 import { empty } from '../support/world';
 
-/** Format version 1. Never regenerate this file: every later release must be able to read it. */
+/** The first file in format version 1, written before 0.3.0 was released. Never regenerate it. */
 const FIXTURE = join(__dirname, '../contract/stored/version-1.recovery');
 const PASSPHRASE = 'correct horse battery';
 const ROOT_KEY = '0123456789abcdef'.repeat(4);
@@ -50,29 +47,18 @@ describe('the recovery file', function () {
     else process.env['DOCKER_CONFIG'] = config;
   });
 
-  const secret = (name: string): string => atob(docker.made.get(name)!.Data);
-  const client = (isPrivate = true) =>
-    new InstallationClient(new Docker({ address: docker.address, certificates: null }), isPrivate);
+  const secret = (name: string): string => readSecret(docker, name);
+  const client = (): InstallationClient => installationOn(docker);
 
   async function pgswarm(
     line: string,
     answer: string | null = PASSPHRASE,
     isPrivate = true,
   ): Promise<string> {
-    const output = recordingOutput(answer);
-    const ports = portsOf({ store, situation: null, images: { 'pgswarm:test': [] } }, output);
-    const connect = (): SwarmConnection => ({
-      ...ports.connect(),
-      installation: () => client(isPrivate),
-      execute: ({ command, streams }) => {
-        streams.stdout.write(secret(command.at(-1)!.replace('/run/secrets/', '')));
-        return Promise.resolve(0);
-      },
-    });
     const words = line
       .split(' ')
       .map((word) => word.replace('DIR', directory).replace('FIXTURE', FIXTURE));
-    return `${await runCli(words, { ...ports, connect })}: ${output.text()}`;
+    return await runOnSwarm({ docker, store }, words, { answer, isPrivate });
   }
 
   async function createSite(): Promise<void> {

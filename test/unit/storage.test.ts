@@ -149,6 +149,12 @@ describe('storage locations', () => {
         'older than 0.3.0',
       );
     });
+
+    it('accepts an operator of 0.3.0, although the CLI is newer', async () => {
+      const ports = portsOf(await world(running()), recordingOutput());
+      ports.connect().operator.version = () => Promise.resolve('0.3.0');
+      await assertOperatorSupports(ports, spec(placed(BOTH)));
+    });
   });
 
   describe('services', () => {

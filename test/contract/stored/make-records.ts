@@ -13,6 +13,11 @@ import { specsRead } from '../spec';
 import { recordsFile, storeOn, type Configs, type StoredRecords } from './records';
 
 const at = '2026-01-01T00:05:00.000Z';
+const FAILED_BACKUP = {
+  ...{ id: '20260101T000400Z', server: 'pg2', at, problem: 'the disk is full' },
+  schedule: 'nightly',
+  method: 'base',
+} as const;
 
 /** Values for the optional fields that a settled cluster lacks. Each group is one record. */
 const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
@@ -104,15 +109,128 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
     restoredTerms: [1],
     losses: [{ term: 1, server: 'pg2', at, estimatedBytes: 112, measured: null, isGivenUp: true }],
   },
+  recreated: {
+    incarnation: 'second',
+    predecessor: {
+      uid: 'first',
+      systemIdentifier: '7',
+      logins: { clerk: { number: 2, isOverlapping: false } },
+      recovery: { formerBootstrap: null },
+    },
+    inheritedPasswords: 'pending',
+  },
+  rollback: {
+    term: 3,
+    lineage: {
+      revision: 9,
+      terms: [
+        { term: 1, id: `pg1@${at}` },
+        { term: 3, id: `pg2@${at}`, afterRevision: 8 },
+      ],
+      discarded: [`pg3@${at}`],
+    },
+    rollback: { reason: 'StaleRecord', evidence: 'the cluster state is stale', forkAbove: 2 },
+    reclones: { pg3: { id: 'c2', by: 'ada', isRequired: true } },
+  },
+  storage: {
+    storage: [{ name: 'pg1', storage: { data: { path: '/mnt/fast' } } }],
+    storageMove: { server: 'pg2', to: { archive: { driver: 'plugin', options: { size: '50' } } } },
+  },
+  assessed: {
+    term: 4,
+    primaryPosition: { term: 4, lsn: '0/5000060', at },
+    subscribersAwait: { term: 4, slots: ['pgswarm_pg2'] },
+    restoredTimeline: 2,
+    synchronousTerms: [2],
+    change: {
+      id: '4.5',
+      kind: 'failover',
+      from: 'pg1',
+      to: 'pg2',
+      phase: 'promoting',
+      reason: 'its lease expired',
+      harmless: 'its lease expired',
+      knownLsn: '0/5000060',
+      generation: 1,
+      startedAt: at,
+      stoppedAt: at,
+      shutdownLsn: '0/5000000',
+      assessedTerm: 3,
+      earlierTerms: [2],
+    },
+    refusal: {
+      ...{ generation: 1, to: 'pg2', because: 'it did not catch up', at, attempts: 1 },
+      ...{ hasCausedDowntime: true, stoppedAt: at, writeGapMs: 900 },
+    },
+    lastChange: {
+      ...{ kind: 'failover', from: 'pg2', to: 'pg1', writeGapMs: null, at },
+      ...{ lostBytes: 0, loss: 'unknown', terms: [1, 2] },
+    },
+    losses: [
+      { term: 1, server: 'pg2', at, estimatedBytes: null, measured: null, isUnacknowledged: true },
+    ],
+  },
+  findings: {
+    backup: {
+      request: {
+        ...{ method: 'base', incremental: false, format: 'tar', bytesPerSecondMax: null },
+        ...{ server: null, by: 'ada', schedule: 'nightly', retries: 2, at },
+      },
+      begun: null,
+    },
+    lastBackup: FAILED_BACKUP,
+    scheduleFailures: [{ ...FAILED_BACKUP, incremental: false }],
+    offSiteFinding: {
+      id: 'd2',
+      at,
+      damage: { parts: ['0123abcd'], count: 1, message: 'one object is damaged' },
+      failure: 'the query returned false',
+    },
+  },
+  cutover: {
+    import: {
+      ...{ secret: 'old-shop', network: 'legacy', phase: 'following', since: at },
+      notes: ['the source has no superuser'],
+      cutover: { id: 'c2', timeoutMs: 30_000, begun: { server: 'pg1', bootId: 'b1', term: 1 } },
+      lastCutover: { id: 'c1', problem: 'the rows differ' },
+      differedIn: 'c1',
+      mayLackRows: true,
+    },
+  },
+  imported: {
+    import: {
+      ...{ secret: 'old-shop', phase: 'opened', since: at, notes: [] },
+      openedAt: { timeline: 1, lsn: '0/3000060' },
+    },
+  },
+  undoing: {
+    postgresVersion: 18,
+    majorUpgrade: {
+      ...{ from: 17, to: 18, phase: 'undoing', generation: 2, hasRequestedBackup: true },
+      rehearsal: { problem: null, downtimeMs: 4000, dataBytes: 30_000_000, warnings: [] },
+      confirmedBy: 'ada',
+      failure: 'the primary restarted',
+      attempt: {
+        ...{ id: 'u1', server: 'pg1', bootId: 'b1', method: 'link' },
+        ...{ startedAt: at, stoppedAt: at },
+      },
+      original: { systemIdentifier: '7', holders: ['pg2'], hasDumps: false },
+      downtimeMs: 5000,
+      warnings: ['could not update the extension hstore'],
+      undo: { id: 'u2', by: 'ada', primaryIsDead: false },
+    },
+    retiredSystems: [{ systemIdentifier: '6', at, hasDumps: true }],
+  },
 };
 
 /** Places the cluster on the three nodes of the model, with an empty database. */
 function inModel({ bootstrap: _, endpoint, servers, ...spec }: Spec): Spec {
   return {
     ...spec,
-    servers: servers
-      .slice(-3)
-      .map(({ name, port }, index) => ({ name, port, node: { hostname: `n${index + 1}` } })),
+    servers: servers.slice(-3).map(({ name, port, storage }, index) => ({
+      ...{ name, port, node: { hostname: `n${index + 1}` } },
+      ...(storage === undefined ? {} : { storage }),
+    })),
     ...(endpoint === undefined ? {} : { endpoint: { ...endpoint, nodes: [{ hostname: 'n1' }] } }),
   };
 }

@@ -1,24 +1,29 @@
 /** Runs the named major upgrade scenarios, or all of them, and prints their traces. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { keptPlace } from '../kept';
 import { Place } from '../place/place';
 import { UpgradeLife } from './upgrade-life';
 import { SCENARIOS } from './scenarios';
+import { STORED_SCENARIOS } from './stored';
 
 const repository = resolve(__dirname, '../../..');
+const ALL = { ...SCENARIOS, ...STORED_SCENARIOS };
 
 async function runScenario(name: string): Promise<boolean> {
-  const scenario = SCENARIOS[name];
+  const scenario = ALL[name];
   if (scenario === undefined) throw new Error(`unknown scenario: ${name}`);
   const logs = join(repository, '.build/life/major-upgrade', name);
   rmSync(logs, { recursive: true, force: true });
   mkdirSync(logs, { recursive: true });
+  const start = 'file' in scenario ? await keptPlace(scenario.file) : scenario;
   const place = await Place.open(
     resolve(repository, process.env['PGSWARM_DIST'] ?? 'dist', 'main.js'),
+    'template' in start ? { template: start.template } : {},
   );
-  const life = new UpgradeLife(place, scenario.wanted);
+  const life = new UpgradeLife(place, start.wanted);
   try {
-    await life.create();
+    if (!('template' in start)) await life.create();
     await scenario.run(life);
     console.log(`${name}: passed`);
     return true;
@@ -38,4 +43,4 @@ async function main(names: readonly string[]): Promise<void> {
   process.exit(hasFailed ? 1 : 0);
 }
 
-void main(process.argv.length > 2 ? process.argv.slice(2) : Object.keys(SCENARIOS));
+void main(process.argv.length > 2 ? process.argv.slice(2) : Object.keys(ALL));

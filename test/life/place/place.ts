@@ -15,6 +15,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { Client, DatabaseError } from 'pg';
 import { type ImageClient } from '../../../src/adapters/swarm/images';
+import { version } from '../../../src/adapters/version';
 import { runCli } from '../../../src/cli/main';
 import { type CliPorts } from '../../../src/cli/ports';
 import { errorMessage } from '../../../src/core/errors';
@@ -331,7 +332,7 @@ export class Place {
           superuser: never,
           authority: never,
           nextRootKey: never,
-          version: never,
+          version: () => Promise.resolve(version()),
           page: never,
         },
         installation: noDocker,

@@ -1,0 +1,19 @@
+/** The term histories of a cluster before and after a switchover, as a release stored them. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type ClusterState } from '../../../src/core/state';
+import { recordFolder } from '../recorded';
+
+export interface Moment {
+  readonly state: ClusterState;
+  /** The text of `pgswarm.json`, by server. */
+  readonly volumes: Readonly<Record<string, string>>;
+}
+
+export type StoredHistories = Readonly<Record<'before' | 'after', Moment>>;
+
+export const historiesFile = (version: string): string =>
+  join(recordFolder(version), 'histories.json');
+
+export const storedHistories = (version: string): StoredHistories =>
+  JSON.parse(readFileSync(historiesFile(version), 'utf8')) as StoredHistories;

@@ -1,0 +1,128 @@
+/** Writes the cluster fixtures with the code of this checkout. See ../README.md. */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { expect } from 'chai';
+import { format, resolveConfig } from 'prettier';
+import { dataVolumeName, stateRecordName } from '../../../src/core/names';
+import { type VolumeLedger } from '../../../src/core/rollback/ledger';
+import { type ClusterState } from '../../../src/core/state';
+import { keepPlace } from '../../life/kept';
+import { type Wanted } from '../../life/life';
+import { UpgradeLife } from '../../life/major-upgrade/upgrade-life';
+import { CLUSTER, Place } from '../../life/place/place';
+import { IMPORT_SECRET, PUBLISHER_PASSWORD } from '../../life/place/secrets';
+import { eventually } from '../../support/eventually';
+import {
+  addNote,
+  clusterFile,
+  NOTES,
+  untilNotes,
+  untilVersion,
+  type StoredCluster,
+} from './clusters';
+import { historiesFile, type Moment, type StoredHistories } from './histories';
+
+const ROOT = resolve(__dirname, '../../..');
+
+/** Uncompressed backups and zeroed WAL segments make the fixture as a whole compress best. */
+const SMALL: Wanted = {
+  primary: 'pg1',
+  servers: ['pg1', 'pg2'],
+  parameters: { shared_buffers: '16MB', autovacuum: 'off', wal_recycle: 'off' },
+  more: { archive: { compression: 'none' } },
+};
+
+async function followSource(life: UpgradeLife): Promise<void> {
+  const { place } = life;
+  const source = place.outside!.socket;
+  await eventually(() => place.sessions.query(source, 'postgres', 'select'));
+  for (const statement of [
+    `alter role postgres password '${PUBLISHER_PASSWORD}'`,
+    'create role app login',
+    'create database app owner app',
+  ]) {
+    await place.sessions.query(source, 'postgres', statement);
+  }
+  await place.sessions.query(source, 'app', NOTES);
+  await addNote(place, source, 'copied');
+  const bootstrap = { import: { secret: IMPORT_SECRET, databases: ['app'], follow: true } };
+  await life.apply({ primary: 'pg1', servers: ['pg1'], more: { ...SMALL.more, bootstrap } });
+  await life.until('the import to follow', (status) => status.import?.phase === 'following');
+  await addNote(place, source, 'followed');
+  await untilNotes(place, 'pg1', ['copied', 'followed']);
+}
+
+/** Waits until the primary has written, and the standby has stored, a progress mark of this term. */
+async function captureHistories({ place, primary, wanted }: UpgradeLife): Promise<Moment> {
+  return await eventually(async () => {
+    const { value: state } = (await place.store.read<ClusterState>(stateRecordName(CLUSTER)))!;
+    const volumes = wanted.servers.map((server) => {
+      const volume = place.swarm.volume(dataVolumeName(CLUSTER, server));
+      const text = readFileSync(join(volume, 'pgswarm.json'), 'utf8');
+      const { written, witnessed, lineage } = (JSON.parse(text) as { ledger: VolumeLedger }).ledger;
+      expect((server === primary ? written.at(-1) : witnessed)?.term).to.equal(state.term);
+      expect(lineage.revision).to.equal(state.lineage?.revision);
+      return [server, text] as const;
+    });
+    return { state, volumes: Object.fromEntries(volumes) };
+  });
+}
+
+async function switchOver(life: UpgradeLife, version: string): Promise<void> {
+  const before = await captureHistories(life);
+  await life.apply({ primary: 'pg2' });
+  const after = await captureHistories(life);
+  const text = JSON.stringify({ before, after } satisfies StoredHistories);
+  const style = await resolveConfig(__filename);
+  writeFileSync(historiesFile(version), await format(text, { ...style, parser: 'json' }));
+}
+
+/** Runs an upgrade or an undo, and adds a row after the backup that follows it. */
+async function changeVersion(life: UpgradeLife, to: number, note: string): Promise<void> {
+  await life.majorUpgrade(...(to === 17 ? ['--undo'] : []));
+  await untilVersion(life, to);
+  await life.until(
+    'the backup',
+    ({ backupUnderWay, backups }) =>
+      backupUnderWay === null && backups.length > 0 && backups.every(({ on }) => on.length === 2),
+  );
+  await addNote(life.place, life.primary, note);
+}
+
+/** The undo retires the first upgraded system. The second upgrade stays undecided. */
+async function upgradeTwice(life: UpgradeLife, version: string): Promise<void> {
+  const { place } = life;
+  await life.apply({ primary: 'pg1' });
+  await life.sql('app', NOTES);
+  await addNote(place, 'pg1', 'first term');
+  await switchOver(life, version);
+  await addNote(place, 'pg2', 'second term');
+  await life.declare();
+  await changeVersion(life, 18, 'first upgrade');
+  await changeVersion(life, 17, 'undo');
+  await changeVersion(life, 18, 'second upgrade');
+  for (const server of life.wanted.servers) {
+    await untilNotes(place, server, ['first term', 'second term', 'undo', 'second upgrade']);
+  }
+  await place.outside!.stop('SIGINT');
+  rmSync(place.swarm.volume('outside'), { recursive: true });
+}
+
+const STORIES: Readonly<Record<StoredCluster, typeof upgradeTwice>> = {
+  import: followSource,
+  'major-upgrade': upgradeTwice,
+};
+
+async function main(version: string, name: StoredCluster): Promise<void> {
+  const place = await Place.open(join(ROOT, 'dist/main.js'));
+  try {
+    const life = new UpgradeLife(place, SMALL);
+    await STORIES[name](life, version);
+    await keepPlace(life, clusterFile(version, name));
+  } finally {
+    await place.close(join(ROOT, '.build/life/stored', name));
+  }
+}
+
+// Pending long polls of the operator would keep the process alive.
+void main(process.argv[2]!, process.argv[3] as StoredCluster).then(() => process.exit());
