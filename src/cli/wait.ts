@@ -178,6 +178,9 @@ export async function waitUntilReady(
     for (const line of [...formatImport(status), ...formatMajorUpgrade(status)]) {
       ports.output.print(line);
     }
+    for (const { reason, message } of status.warnings ?? []) {
+      if (reason === 'SubscriptionDisabled') ports.output.note(`warning: ${message}`);
+    }
     if (!status.conditions.some(isAwaitingCutover)) return printReady(ports, status);
     ports.output.print(`${cluster} follows its source. To switch, run: pgswarm cutover ${cluster}`);
     return EXIT_SUCCESS;

@@ -361,7 +361,17 @@ export interface DeclaredObjectsReport {
   readonly loginsDone?: string;
 }
 
+/** A subscription that was disabled when the cluster was restored from another cluster. */
+export interface DisabledSubscription {
+  readonly name: string;
+  readonly database: string;
+  /** Whether the source cluster declared it, in which case this cluster lacks its password. */
+  readonly wasDeclared: boolean;
+}
+
 export interface LogicalReplicationReport {
+  /** The undeclared subscriptions that are still disabled; absent if there are none. */
+  readonly disabledByRestore?: readonly DisabledSubscription[];
   /**
    * Whether all publications and subscriptions in the current spec have been applied or rejected.
    */

@@ -360,7 +360,8 @@ export class LocalState {
     const { logical, assignment } = this.#values;
     const { publications = [], subscriptions = [] } = assignment?.settings.logical ?? {};
     const problem = logical?.problem ?? null;
-    if (publications.length + subscriptions.length === 0 && problem === null) return {};
+    const isSettled = problem === null && logical?.disabledByRestore === undefined;
+    if (publications.length + subscriptions.length === 0 && isSettled) return {};
     const isDone = this.isLogicalMade;
     const { settings: _, ...found } = logical ?? { settings: null, subscriptions: [] };
     return { logical: { ...found, isDone, problem } };

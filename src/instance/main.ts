@@ -378,7 +378,7 @@ function assemble(
       loadingDatabase,
     }),
     new LogicalReplicationReconciler({
-      ...{ cluster, machine, binDirectory, secretsDirectory, state, postgres, log },
+      ...{ cluster, machine, directory, binDirectory, secretsDirectory, state, postgres, log },
       isLoading: () => loadingDatabase() !== null,
     }),
   ]) {

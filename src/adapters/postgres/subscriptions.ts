@@ -15,6 +15,11 @@ import {
   type SubscriberTableState,
   describeSubscriptionDropFailure,
 } from '../../core/postgres/subscriptions';
+import { type DisabledSubscription } from '../../core/protocol';
+import {
+  listDisabledSubscriptions,
+  type InheritedSubscription,
+} from '../../core/restore/inherited-subscriptions';
 import { type SubscriptionSpec } from '../../core/spec/spec';
 import { queryRows } from './statement-runner';
 import { writeFileDurably } from './durable-files';
@@ -29,7 +34,8 @@ select s.oid, subname as name, datname as database, array_to_json(subpublication
                 where w.subid = s.oid and pid is not null and relid is null) as "hasWorker",
        coalesce((select apply_error_count + sync_error_count
                    from pg_stat_subscription_stats e where e.subid = s.oid), 0) as errors
-  from pg_subscription s join pg_database d on d.oid = subdbid`;
+  from pg_subscription s join pg_database d on d.oid = subdbid
+ order by datname, subname`;
 
 /** Compares the local tables of subscription $1 with the publisher's tables in $2. */
 const TABLES = `
@@ -78,7 +84,11 @@ export interface SubscriberContext {
   readonly systemIdentifier: string;
 }
 
+export type SubscriberIdentity = Omit<SubscriberContext, 'address' | 'binDirectory'>;
+
 export interface DesiredSubscriptions {
+  /** The subscriptions that came with data restored from another cluster. */
+  readonly inherited?: readonly InheritedSubscription[];
   readonly subscriptions: readonly SubscriptionSpec[];
   readonly isSynchronous: boolean;
   /** Returns the password in a Docker secret, or null if the secret is not mounted yet. */
@@ -97,7 +107,13 @@ export interface EnsureSubscriptionsResult {
   /** Error messages for subscriptions that were removed from the spec but could not be dropped. */
   readonly problems: readonly string[];
   readonly done: readonly string[];
+  readonly disabledByRestore: readonly DisabledSubscription[];
 }
+
+export const querySubscriptions = async (
+  connection: LocalConnection,
+): Promise<readonly ObservedSubscription[]> =>
+  await queryRows<ObservedSubscription>(connection, SUBSCRIPTIONS);
 
 export async function ensureSubscriptions(
   context: SubscriberContext,
@@ -107,7 +123,7 @@ export async function ensureSubscriptions(
   const done: string[] = [];
   try {
     await writeSubscriptionPassfiles(context, wanted);
-    const present = await queryRows<ObservedSubscription>(connection, SUBSCRIPTIONS);
+    const present = await querySubscriptions(connection);
     const subscriptions: SubscriptionCheckResult[] = [];
     for (const spec of wanted.subscriptions) {
       const observed = present.find((each) => isSameSubscription(each, spec));
@@ -120,13 +136,19 @@ export async function ensureSubscriptions(
       );
     }
     const problems: string[] = [];
-    for (const seen of present) {
-      const isOurs = seen.slot === subscriptionSlotName(context, seen);
-      if (!isOurs || wanted.subscriptions.some((spec) => isSameSubscription(seen, spec))) continue;
+    const { inherited = [] } = wanted;
+    const undeclared = present.filter(
+      (seen) => !wanted.subscriptions.some((spec) => isSameSubscription(seen, spec)),
+    );
+    for (const seen of undeclared) {
+      // A source cluster with the same name has the same slot names, and may still need the slot.
+      const isInherited = !seen.isEnabled && inherited.some(({ oid }) => oid === seen.oid);
+      if (isInherited || seen.slot !== subscriptionSlotName(context, seen)) continue;
       const problem = await drop(context, seen, done);
       if (problem !== null) problems.push(problem);
     }
-    return { subscriptions, problems, done };
+    const disabledByRestore = listDisabledSubscriptions(undeclared, inherited);
+    return { subscriptions, problems, done, disabledByRestore };
   } finally {
     connection.close();
   }
@@ -154,6 +176,17 @@ export function subscriptionSlotName(
     .update(JSON.stringify([cluster, systemIdentifier, database, name]))
     .digest('hex');
   return `${words.slice(0, SLOT_PREFIX_LENGTH_MAX)}_${digest.slice(0, SLOT_DIGITS)}`;
+}
+
+export function buildDesiredSubscription(
+  subscriber: SubscriberIdentity,
+  spec: SubscriptionSpec,
+): Omit<DesiredSubscription, 'isSynchronous'> {
+  const { name, database, publications, from } = spec;
+  const slot = subscriptionSlotName(subscriber, spec);
+  const passfile = passfilePath(subscriber, slot);
+  const connection = renderPublisherConninfo(from, { ...subscriber, passfile, slot });
+  return { name, database, publications, slot, connection };
 }
 
 /**
@@ -222,18 +255,15 @@ async function reconcileSubscription(
   { isSynchronous, passwordOf, getRecentError }: DesiredSubscriptions,
   { spec, observed, done }: ReconcileInput,
 ): Promise<ReconcileResult> {
-  const { name, database, publications, from } = spec;
-  const slot = subscriptionSlotName(context, spec);
-  const foreign = describeUnmanagedSubscription({ slot }, observed);
+  const { name, from } = spec;
+  const wanted = { ...buildDesiredSubscription(context, spec), isSynchronous };
+  const foreign = describeUnmanagedSubscription(wanted, observed);
   if (foreign !== null) return { problem: foreign };
   if (passwordOf(from.passwordSecret) === null) {
     return {
       problem: `the Docker secret ${from.passwordSecret} is not mounted in the container yet`,
     };
   }
-  const passfile = passfilePath(context, slot);
-  const connection = renderPublisherConninfo(from, { ...context, passfile, slot });
-  const wanted = { name, database, publications, slot, connection, isSynchronous };
   try {
     const publisher = await queryPublisher(wanted, context.binDirectory);
     return await applySubscriptionChange(context, wanted, {

@@ -4,6 +4,7 @@ import { checkBackupListStaleness, checkRunningServers } from './evidence';
 import { listUsableBackups } from './recovery';
 import { currentLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
+import { describeDisabledSubscription } from '../restore/inherited-subscriptions';
 import { listEndpointWarnings } from '../endpoint/health';
 
 export interface ClusterWarning {
@@ -17,6 +18,7 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   const quorum = buildQuorumWarning(currentLayout(spec, state, view.swarm?.nodes ?? []));
   return [
     ...checkDatabase(view),
+    ...checkSubscriptions(view),
     ...checkBackups(view),
     ...listEndpointWarnings(view),
     ...(quorum === null ? [] : [{ reason: 'TooFewManagers', message: quorum.message }]),
@@ -28,6 +30,12 @@ function checkDatabase({ primary, spec }: ClusterView): readonly ClusterWarning[
   const message = `Database ${spec.postgres.database} does not allow connections. If a cutover closed it, use the new cluster. Otherwise, run ALTER DATABASE … ALLOW_CONNECTIONS true.`;
   return [{ reason: 'DatabaseClosed', message }];
 }
+
+const checkSubscriptions = ({ primary }: ClusterView): readonly ClusterWarning[] =>
+  (primary?.report?.logical?.disabledByRestore ?? []).map((subscription) => ({
+    reason: 'SubscriptionDisabled',
+    message: describeDisabledSubscription(subscription),
+  }));
 
 function checkBackups(view: ClusterView): readonly ClusterWarning[] {
   const { spec } = view;

@@ -230,7 +230,7 @@ export function describeUnmanagedSubscription(
   observed: ObservedSubscription | undefined,
 ): string | null {
   if (observed === undefined || observed.slot === slot) return null;
-  return 'the existing subscription was created manually or restored from another cluster. Drop it, and pgswarm will recreate it';
+  return `the existing subscription was created manually or restored from another cluster. If another cluster uses its replication slot, a plain DROP SUBSCRIPTION would drop that slot. To replace the subscription and keep the slot, ${formatResyncHint(formatDropKeepingSlot(observed.name))}`;
 }
 
 /** Returns why replication is stalled, or null if changes are arriving. */
@@ -256,7 +256,7 @@ export function detectSubscriptionStall(
     const what = `replication slot ${observed.slot ?? ''} ${slot === null ? 'no longer exists' : 'was invalidated'} on the publisher`;
     const dropSql =
       slot === null
-        ? withoutSlot(observed.name)
+        ? formatDropKeepingSlot(observed.name)
         : `DROP SUBSCRIPTION ${quoteSqlIdentifier(observed.name)}`;
     return permanentStall(
       `${what}, so the subscriber has missed changes. To resynchronize it, ${formatResyncHint(dropSql)}`,
@@ -310,14 +310,14 @@ export function describeSubscriptionDropFailure(
   }: { readonly name: string; readonly database: string; readonly slot: string },
   because: string,
 ): string {
-  return `could not drop subscription ${name}: ${because}. pgswarm will retry. Meanwhile, replication slot ${slot} retains WAL on the publisher. If the publisher is permanently gone, run these statements in database ${database}: ${withoutSlot(name)}`;
+  return `could not drop subscription ${name}: ${because}. pgswarm will retry. Meanwhile, replication slot ${slot} retains WAL on the publisher. If the publisher is permanently gone, run these statements in database ${database}: ${formatDropKeepingSlot(name)}`;
 }
 
 /**
  * Returns SQL that detaches the slot and then drops the subscription. With the slot attached, DROP
  * SUBSCRIPTION fails if it cannot drop the slot on the publisher.
  */
-function withoutSlot(name: string): string {
+export function formatDropKeepingSlot(name: string): string {
   const alter = `ALTER SUBSCRIPTION ${quoteSqlIdentifier(name)}`;
   return `${alter} DISABLE; ${alter} SET (slot_name = NONE); DROP SUBSCRIPTION ${quoteSqlIdentifier(name)}`;
 }

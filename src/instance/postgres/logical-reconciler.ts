@@ -19,6 +19,7 @@ import {
   type LogicalReplicationReport,
   type LogicalReplicationSettings,
 } from '../../core/protocol';
+import { readInheritedSubscriptions } from '../restore/inherited-subscriptions';
 import { type LocalState } from '../local-state';
 import { normalizePasswordSecret } from './declared-objects-reconciler';
 import { type LocalPostgres } from './local-postgres';
@@ -38,6 +39,8 @@ const ERROR_REPORT_DELAY_MS = 15_000;
 export interface LogicalReplicationReconcilerOptions {
   readonly cluster: string;
   readonly machine: ServerEnvironment;
+  /** The data directory. */
+  readonly directory: string;
   readonly binDirectory: string;
   readonly secretsDirectory: string;
   readonly state: LocalState;
@@ -104,7 +107,8 @@ export class LogicalReplicationReconciler implements Worker {
    */
   #hasNothingToReconcile({ publications, subscriptions }: LogicalReplicationSettings): boolean {
     const { logical } = this.#options.state.values;
-    return publications.length + subscriptions.length === 0 && logical?.problem === null;
+    const isSettled = logical?.problem === null && logical.disabledByRestore === undefined;
+    return publications.length + subscriptions.length === 0 && isSettled;
   }
 
   /**
@@ -144,6 +148,7 @@ export class LogicalReplicationReconciler implements Worker {
       { ...this.#options, ...machine, address: machine, systemIdentifier },
       {
         subscriptions: desired.subscriptions,
+        inherited: await readInheritedSubscriptions(this.#options.directory),
         isSynchronous: desired.isSynchronous === true,
         passwordOf: (secret) => passwords.get(secret) ?? null,
         getRecentError: (name) =>
@@ -158,7 +163,11 @@ export class LogicalReplicationReconciler implements Worker {
     const subscriptions = this.#hideTransientProblems(subscribed.subscriptions);
     const tables = published.withoutIdentity;
     const withoutIdentity = { count: tables.length, names: tables.slice(0, MAX_LISTED_NAMES) };
-    state.set({ logical: { settings: desired, problem, subscriptions, withoutIdentity } });
+    const { disabledByRestore } = subscribed;
+    const disabled = disabledByRestore.length === 0 ? {} : { disabledByRestore };
+    state.set({
+      logical: { settings: desired, problem, subscriptions, withoutIdentity, ...disabled },
+    });
     return done.length > 0;
   }
 

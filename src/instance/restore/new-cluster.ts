@@ -22,6 +22,7 @@ import {
   UPSTREAM_CONFIG_FILE,
   userParameters,
 } from '../../core/postgres/settings';
+import { type SubscriptionSpec } from '../../core/spec/spec';
 import { BACKUP_MANIFEST_FILE } from '../backup/catalogue';
 import { unpackBackupChain } from '../backup/unpack';
 import { compareWithManifest } from '../backup/verify';
@@ -29,6 +30,7 @@ import { type ActionContext } from '../action-context';
 import { downloadOffSiteArchive, addCorruptionDetails } from '../remote/fetch-archive';
 import { spoolDirectoryPath } from '../volume/volume';
 import { removeDownload } from './download';
+import { disableInheritedSubscriptions } from './inherited-subscriptions';
 import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
 import { correctTimelineHistory } from './timeline-history';
 import { planRestore, type RestorePlan } from './plan';
@@ -44,6 +46,9 @@ interface NewClusterOptions extends NewDataDirectoryOptions {
   readonly spoolDirectory: string;
   /** PostgreSQL parameters that are required to read the data. */
   readonly parameters: Readonly<Record<string, string>>;
+  /** The new cluster's name, and the subscriptions that it declares. */
+  readonly cluster: string;
+  readonly subscriptions: readonly SubscriptionSpec[];
   readonly log: Log;
 }
 
@@ -71,13 +76,15 @@ export function createRestoreInitializer(
   { environment, state, log }: Pick<ActionContext, 'environment' | 'state' | 'log'>,
   order: BootstrapRestoreConfig,
 ): (options: NewDataDirectoryOptions) => Promise<void> {
-  const { parameters = {} } = state.values.assignment?.settings ?? {};
+  const { parameters = {}, logical } = state.values.assignment?.settings ?? {};
   const libraries = userParameters({ parameters })['shared_preload_libraries'];
   return async (options) => {
     const common = {
       ...options,
       spoolDirectory: join(spoolDirectoryPath(environment.dataVolume), 'restore'),
       parameters: libraries === undefined ? {} : { shared_preload_libraries: libraries },
+      cluster: environment.cluster,
+      subscriptions: logical?.subscriptions ?? [],
       log,
     };
     const directory = join(environment.archiveVolume, 'fetched');
@@ -193,13 +200,22 @@ async function restoreWith(
     const recovery = await archive.withWalServer({ socket, segments, prepare }, async () => {
       return await server.recover(recoveryOrder(plan, socket, attempt), signal);
     });
-    if (recovery.problem === null) await server.keep();
+    if (recovery.problem === null) await keep(server, options);
     else await server.remove();
     return recovery;
   } catch (error) {
     await server.remove();
     throw error;
   }
+}
+
+async function keep(server: ScratchServer, options: NewClusterOptions): Promise<void> {
+  const { directory, binDirectory, cluster, machine, subscriptions } = options;
+  const { systemIdentifier } = await readControlFields(directory, binDirectory);
+  const { passfile, majorVersion } = machine;
+  const subscriber = { cluster, systemIdentifier, passfile, majorVersion };
+  await disableInheritedSubscriptions(server.connection, directory, subscriber, subscriptions);
+  await server.keep();
 }
 
 async function unpack(id: string, { archive, order, options }: Attempt): Promise<void> {

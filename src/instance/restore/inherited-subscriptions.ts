@@ -1,0 +1,56 @@
+/**
+ * Disables the subscriptions that a new cluster inherits from its source, and records them in a
+ * file. The file is in the data directory, so standbys and backups have it too.
+ */
+import { join } from 'node:path';
+import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
+import { type LocalConnection } from '../../adapters/postgres/local-connection';
+import { queryRows } from '../../adapters/postgres/statement-runner';
+import {
+  buildDesiredSubscription,
+  querySubscriptions,
+  type SubscriberIdentity,
+} from '../../adapters/postgres/subscriptions';
+import {
+  selectInheritedSubscriptions,
+  type InheritedSubscription,
+} from '../../core/restore/inherited-subscriptions';
+import { type SubscriptionSpec } from '../../core/spec/spec';
+
+const INHERITED_SUBSCRIPTIONS_FILE = 'pgswarm-subscriptions.json';
+
+/**
+ * Makes the same change as `ALTER SUBSCRIPTION … DISABLE`. That command would have to run in each
+ * subscription's database, which may not allow connections.
+ */
+const DISABLE = 'update pg_subscription set subenabled = false where oid = any($1::oid[])';
+
+/**
+ * Must be called on the promoted temporary server, which has no logical replication workers. The
+ * data directory is used only after this has succeeded, so no server ever starts the subscriptions.
+ */
+export async function disableInheritedSubscriptions(
+  connection: LocalConnection,
+  directory: string,
+  subscriber: SubscriberIdentity,
+  declared: readonly SubscriptionSpec[],
+): Promise<void> {
+  const subscriptions = selectInheritedSubscriptions(
+    await querySubscriptions(connection),
+    declared.map((spec) => buildDesiredSubscription(subscriber, spec)),
+  );
+  if (subscriptions.length > 0) {
+    await queryRows(connection, DISABLE, [subscriptions.map(({ oid }) => oid)]);
+  }
+  // Always write the file, because the source's own file may have been restored.
+  const text = JSON.stringify({ subscriptions });
+  await writeFileDurably(join(directory, INHERITED_SUBSCRIPTIONS_FILE), text);
+}
+
+export async function readInheritedSubscriptions(
+  directory: string,
+): Promise<readonly InheritedSubscription[]> {
+  const text = await readTextFileIfExists(join(directory, INHERITED_SUBSCRIPTIONS_FILE));
+  if (text === null) return [];
+  return (JSON.parse(text) as { subscriptions: InheritedSubscription[] }).subscriptions;
+}

@@ -1,0 +1,53 @@
+/** Which subscriptions a restored cluster disables, and what it tells the user about them. */
+import { expect } from 'chai';
+import { collectWarnings } from '../../src/core/conditions/warnings';
+import { type ObservedSubscription } from '../../src/core/postgres/subscriptions';
+import {
+  listDisabledSubscriptions,
+  selectInheritedSubscriptions,
+} from '../../src/core/restore/inherited-subscriptions';
+import { buildClusterView } from '../../src/core/situation';
+import { running, withReport } from '../support/world';
+
+const SEEN: ObservedSubscription = {
+  ...{ oid: 7, name: 'sales', database: 'app', publications: ['sales'], slot: 'sales' },
+  ...{ connection: 'host=production', isEnabled: true, hasWorker: false },
+  ...{ synchronousCommit: 'off', errors: 0 },
+};
+const DECLARED = { ...SEEN, slot: 'sales' };
+const INHERITED = [{ oid: 7, wasEnabled: true }];
+
+describe('inherited subscriptions', () => {
+  it('stay enabled only if the new cluster declares them exactly as they are', () => {
+    expect(selectInheritedSubscriptions([SEEN], [DECLARED])).to.deep.equal([]);
+    for (const change of [{ slot: 'copy' }, { connection: 'host=test' }, { publications: ['a'] }]) {
+      const declared = [{ ...DECLARED, ...change }];
+      expect(selectInheritedSubscriptions([SEEN], declared)).to.deep.equal(INHERITED);
+    }
+  });
+
+  it('are reported until they are enabled, detached from their slot or recreated', () => {
+    const disabled = { ...SEEN, isEnabled: false };
+    expect(listDisabledSubscriptions([disabled], INHERITED)).to.have.length(1);
+    const handled = [SEEN, { ...disabled, slot: null }, { ...disabled, oid: 8 }];
+    expect(listDisabledSubscriptions(handled, INHERITED)).to.deep.equal([]);
+    expect(listDisabledSubscriptions([disabled], [{ oid: 7, wasEnabled: false }])).to.deep.equal(
+      [],
+    );
+  });
+
+  it('appear as warnings, with the statements that enable or remove them', () => {
+    const disabledByRestore = [
+      { name: 'manual', database: 'app', wasDeclared: false },
+      { name: 'declared', database: 'app', wasDeclared: true },
+    ];
+    const logical = { isDone: true, problem: null, subscriptions: [], disabledByRestore };
+    const situation = withReport(running(), 'pg1', { logical });
+    const [manual, declared] = collectWarnings(buildClusterView(situation, situation.state!))
+      .filter(({ reason }) => reason === 'SubscriptionDisabled')
+      .map(({ message }) => message);
+    expect(manual).to.include('ALTER SUBSCRIPTION "manual" ENABLE');
+    expect(manual).to.include('SET (slot_name = NONE); DROP SUBSCRIPTION "manual"');
+    expect(declared).to.include('declare it in spec.subscriptions').and.not.to.include('ENABLE');
+  });
+});
