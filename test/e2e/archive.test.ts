@@ -241,7 +241,7 @@ describe('the archives of a pair', function () {
     const { lastChange } = (await deployment.status(CLUSTER))!;
     expect(lastChange).to.include({ kind: 'switchover', to: 'pg2', lostBytes: 0 });
     // The switchover must not wait for archiving, which PostgreSQL would retry indefinitely.
-    expect(lastChange!.writeGapMs).to.be.lessThan(15_000);
+    expect(await deployment.logs(service('pg1'))).to.not.include('Fast shutdown timed out');
     await mode('700');
     await deployment.until(CLUSTER, 'archiving again', ({ conditions }) =>
       conditions.every(({ type, status }) => type !== 'WalArchived' || status === 'True'),

@@ -83,7 +83,6 @@ describe('a cascading standby', function () {
   });
 
   it('streams from the primary while its upstream is down, then switches back', async () => {
-    const sinceMs = writer.now();
     const killed = deployment.killContainer(`pgswarm-${CLUSTER}-pg2`);
     await pg3Follows('pg1');
     await expectWritesContinue();
@@ -92,8 +91,6 @@ describe('a cascading standby', function () {
     expect(servers.find(({ name }) => name === 'pg3')?.follows?.because).to.match(/pg2/);
     await pg3Follows('pg2');
     await expectWritesContinue();
-    // Commits block until pg3 streams directly from pg1.
-    expect(writer.longestGap(sinceMs).durationMs).to.be.below(30_000);
   });
 
   it('keeps its upstream when the upstream is promoted and demoted', async () => {

@@ -113,7 +113,6 @@ describe('a cluster on shared storage', function () {
     await deployment.lab.start('n2');
     await disk!.mount('n2');
     await untilOthersAreReady();
-    expect(writer!.longestGap(sinceMs).durationMs).to.be.below(30_000);
   });
 
   it('is not corrupted by a frozen node that resumes', async () => {

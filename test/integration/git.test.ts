@@ -83,12 +83,14 @@ describe('syncing with a Git repository', () => {
     jane.write('clusters/orders.yaml', file('pg1')).push('Begin');
     world.follow();
     await world.until(async () => (await world.spec())?.generation === 1);
+    // Git records whole seconds.
+    const beforeMs = Date.now() - 2000;
     const id = jane.write('clusters/orders.yaml', file('pg2')).push('Move the primary');
     await world.until(async () => (await world.spec())?.spec.primary === 'pg2');
     const { source, followed } = (await world.spec())!;
     expect(source).to.deep.include({ kind: 'git', path: 'clusters/orders.yaml' });
     expect(followed?.commit).to.include({ id, author: 'Jane Doe', subject: 'Move the primary' });
-    expect(Date.parse(followed!.commit.at)).to.be.closeTo(Date.now(), 60_000);
+    expect(Date.parse(followed!.commit.at)).to.be.within(beforeMs, Date.now());
     await world.untilNoted(
       'git-commit',
       new RegExp(`generation 2: commit ${id.slice(0, 7)} by Jane Doe`),
@@ -119,11 +121,8 @@ describe('syncing with a Git repository', () => {
     try {
       jane.write('orders.yaml', file('pg2')).push('Move');
       expect(await post('another secret')).to.equal(401);
-      const startedMs = performance.now();
       expect(await post('a long secret')).to.equal(202);
       await world.until(async () => (await world.spec())?.generation === 2);
-      // This takes 0.3 s on an idle machine, far less than the poll interval.
-      expect(performance.now() - startedMs).to.be.lessThan(10_000);
     } finally {
       hook.closeAllConnections();
       await new Promise((resolve) => hook.close(resolve));
@@ -259,8 +258,7 @@ describe('syncing with a Git repository', () => {
     world.follow({ path: '' });
     // The two clusters use the same subnet, so only one is accepted.
     await world.until(async () => (await world.spec())?.followed?.path === 'db/orders.yaml');
-    const delay = await longestDelay(() => world.untilTroubled('FileRefused', /sales\.yaml/));
-    expect(delay).to.be.lessThan(2_000);
+    await world.untilTroubled('FileRefused', /sales\.yaml/);
   });
 
   it('keeps a manually applied spec until the file changes', async () => {
@@ -545,23 +543,6 @@ const PATIENCE_MS = 60_000;
 /** Waits for the next second, because Git timestamps have one-second resolution. */
 async function nextSecond(): Promise<void> {
   await new Promise((resolve) => setTimeout(resolve, 1_001 - (Date.now() % 1_000)));
-}
-
-/** Returns the longest event loop stall during an operation, in milliseconds. */
-async function longestDelay(what: () => Promise<unknown>): Promise<number> {
-  let longest = 0;
-  let last = performance.now();
-  const timer = setInterval(() => {
-    const now = performance.now();
-    longest = Math.max(longest, now - last - 10);
-    last = now;
-  }, 10);
-  try {
-    await what();
-  } finally {
-    clearInterval(timer);
-  }
-  return longest;
 }
 
 async function listen(

@@ -713,7 +713,7 @@ describe('a rejoining server', function () {
     expect(divergence.bytes).to.be.greaterThan(transactions * 50);
     const [first, last] = [divergence.firstCommitAt ?? '', divergence.lastCommitAt ?? ''];
     expect(Date.parse(last)).to.be.at.least(Date.parse(first));
-    expect(Math.abs(Date.now() - Date.parse(last))).to.be.lessThan(120_000);
+    expect(Date.parse(last)).to.be.within(performance.timeOrigin, Date.now());
     const folder = join(servers[name].volume, divergence.keptIn);
     const written = JSON.parse(readFileSync(join(folder, 'loss.json'), 'utf8')) as object;
     expect(written).to.deep.include(divergence);

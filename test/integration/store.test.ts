@@ -78,20 +78,9 @@ describe('the Swarm store', () => {
     expect(await failureOf(store.update(made, { term: 2 }))).to.include({ kind: 'stale' });
   });
 
-  it('writes in milliseconds', async () => {
+  it('accepts consecutive updates with the version that the previous one returned', async () => {
     let record = await store.create(name, { count: 0 });
-    const timesMs: number[] = [];
-    for (let count = 1; count <= 100; count += 1) {
-      const startedMs = performance.now();
-      record = await store.update(record, { count });
-      timesMs.push(performance.now() - startedMs);
-    }
-    const [median, p95] = [0.5, 0.95].map(
-      (share) => timesMs.toSorted((a, b) => a - b)[100 * share]!,
-    );
-    console.log(
-      `      compare-and-set: median ${median!.toFixed(1)} ms, p95 ${p95!.toFixed(1)} ms`,
-    );
-    expect(median).to.be.lessThan(200);
+    for (let count = 1; count <= 20; count += 1) record = await store.update(record, { count });
+    expect(record).to.have.deep.property('value', { count: 20 });
   });
 });

@@ -3,9 +3,10 @@ import { existsSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'n
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
+import { MIN_CLOCK_DRIFT_ALLOWANCE_MS, SIGKILL_MARGIN_MS } from '../../src/core/failover/lease';
 import { lagBytes } from '../../src/core/postgres/lsn';
+import { WATCHDOG_DELAY_MS } from '../../src/instance/lease/lease-keeper';
 import { failureOf } from '../support/failure';
-import { expectQuick, msOf } from '../support/quick';
 import { type BareManager, type Call } from './support/bare-manager';
 import { BareServer, signal, until } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
@@ -13,8 +14,12 @@ import { findBinDirectory, runAs } from './support/instance-process';
 const SESSIONS = 20;
 /** How long to wait before concluding that an event did not happen. */
 const MARGIN_MS = 300;
-/** The limit allows for a busy machine. The measured times are printed. */
-const LATE_MAX_MS = 500;
+/** The shortest time from the watchdog's deadline until another server may be promoted. */
+const LEASE_LEFT_MS = SIGKILL_MARGIN_MS + MIN_CLOCK_DRIFT_ALLOWANCE_MS - WATCHDOG_DELAY_MS;
+/** A deadline that does not pass during a test. */
+const NEVER_MS = 3_600_000;
+const FAST_SHUTDOWN_FAILED = 'Fast shutdown timed out during fencing';
+const KILLED = 'Immediate shutdown timed out during fencing';
 
 describe('watchdog and fence', () => {
   const binDirectory = findBinDirectory();
@@ -44,42 +49,35 @@ describe('watchdog and fence', () => {
 
   describe('the watchdog', () => {
     it('kills all processes at the deadline, including a busy orphaned backend', async () => {
-      await expectOnTime('deadline until the orphan was gone', async () => {
-        await manager.call({ kind: 'start' });
-        const orphan = await bare().busyBackend();
-        const deadlineMs = await held(600);
-        // Freeze the instance manager, or it would clean up before the watchdog does.
-        manager.signal('SIGSTOP');
-        process.kill(bare().postmasterPid, 'SIGKILL');
-        await sleep(MARGIN_MS);
-        const left = bare().processes;
-        if (performance.now() < deadlineMs) expect(left).to.include(orphan);
-        return (await bare().gone()) - deadlineMs;
-      });
+      await manager.call({ kind: 'start' });
+      const orphan = await bare().busyBackend();
+      const deadlineMs = await held(600);
+      // Freeze the instance manager, or it would clean up before the watchdog does.
+      manager.signal('SIGSTOP');
+      process.kill(bare().postmasterPid, 'SIGKILL');
+      await sleep(MARGIN_MS);
+      const left = bare().processes;
+      if (performance.now() < deadlineMs) expect(left).to.include(orphan);
+      await expectGoneAfter(deadlineMs);
     });
 
-    it('also kills an unresponsive instance manager', async () => {
-      await expectOnTime('deadline until the last process was gone', async () => {
-        await manager.call({ kind: 'start' });
-        await bare().write(SESSIONS);
-        const deadlineMs = await held(300);
-        const watchdogPid = manager.watchdogPid;
-        manager.signal('SIGSTOP');
-        const goneAtMs = await bare().gone();
-        expect(await manager.ended()).to.equal('SIGKILL');
-        note('deadline until the manager was gone', performance.now() - deadlineMs);
-        await until(() => !existsSync(`/proc/${watchdogPid}`));
-        expect(manager.log).to.include('the instance manager was unresponsive');
-        return goneAtMs - deadlineMs;
-      });
+    it('kills PostgreSQL before the lease expires, and then an unresponsive instance manager', async () => {
+      await manager.call({ kind: 'start' });
+      await bare().write(SESSIONS);
+      const deadlineMs = await held(300);
+      const watchdogPid = manager.watchdogPid;
+      manager.signal('SIGSTOP');
+      const goneAtMs = await bare().gone();
+      expect(await manager.ended()).to.equal('SIGKILL');
+      await until(() => !existsSync(`/proc/${watchdogPid}`));
+      expect(manager.log).to.include('the instance manager was unresponsive');
+      expect(goneAtMs - deadlineMs, 'ms after the deadline').to.be.within(0, LEASE_LEFT_MS);
     });
 
     it('does not kill a responsive instance manager', async () => {
-      await expectOnTime('deadline until the last process was gone', async () => {
-        await manager.call({ kind: 'start' });
-        const deadlineMs = await held(100);
-        return (await bare().gone()) - deadlineMs;
-      });
+      await manager.call({ kind: 'start' });
+      const deadlineMs = await held(100);
+      await expectGoneAfter(deadlineMs);
       await manager.until(({ report }) => report.state === 'stopped');
       await sleep(1500);
       expect(manager.log).to.include('The watchdog killed PostgreSQL');
@@ -89,55 +87,46 @@ describe('watchdog and fence', () => {
       await bare().gone();
     });
 
-    for (const { name, first } of [
-      { name: 'a deadline that was moved', first: [{ kind: 'hold', inMs: 800 }] },
-      { name: 'a release', first: [{ kind: 'release' }] },
-    ] satisfies readonly { readonly name: string; readonly first: readonly Call[] }[]) {
+    for (const { name, change } of [
+      { name: 'a deadline that was moved', change: { kind: 'hold', inMs: NEVER_MS } },
+      { name: 'a release', change: { kind: 'release' } },
+    ] satisfies readonly { readonly name: string; readonly change: Call }[]) {
       it(`honours ${name}`, async () => {
-        await expectOnTime('deadline until the last process was gone', async () => {
-          await manager.call({ kind: 'start' });
-          await held(200);
-          for (const call of first) await manager.call(call);
-          await sleep(200 + MARGIN_MS);
-          // These processes would be gone if the watchdog had acted on the first deadline.
-          expect(bare().processes).not.to.be.empty;
-          const deadlineMs = await held(200);
-          return (await bare().gone()) - deadlineMs;
-        });
+        await manager.call({ kind: 'start' });
+        await Promise.all([held(200), manager.call(change)]);
+        await sleep(200 + MARGIN_MS);
+        // These processes would be gone if the watchdog had acted on the first deadline.
+        expect(bare().processes).not.to.be.empty;
+        const deadlineMs = await held(200);
+        await expectGoneAfter(deadlineMs);
       });
     }
 
     it('honours a deadline that was moved just before a freeze', async () => {
-      await expectOnTime('deadline until the last process was gone', async () => {
-        await manager.call({ kind: 'start' });
-        const watchdogPid = manager.watchdogPid;
-        await held(300);
-        process.kill(watchdogPid, 'SIGSTOP');
-        await held(2000);
-        await sleep(300 + MARGIN_MS);
-        process.kill(watchdogPid, 'SIGCONT');
-        await sleep(MARGIN_MS);
-        expect(bare().processes).not.to.be.empty;
-        const deadlineMs = await held(100);
-        return (await bare().gone()) - deadlineMs;
-      });
+      await manager.call({ kind: 'start' });
+      const watchdogPid = manager.watchdogPid;
+      await held(300);
+      process.kill(watchdogPid, 'SIGSTOP');
+      await held(NEVER_MS);
+      await sleep(300 + MARGIN_MS);
+      process.kill(watchdogPid, 'SIGCONT');
+      await sleep(MARGIN_MS);
+      expect(bare().processes).not.to.be.empty;
+      const deadlineMs = await held(100);
+      await expectGoneAfter(deadlineMs);
     });
 
     it('kills PostgreSQL but not the instance manager after a freeze that outlasts the deadline', async () => {
       for (let round = 1; round <= 3; round += 1) {
-        await expectOnTime('thaw until the last process was gone', async () => {
-          await manager.call({ kind: 'start' });
-          await bare().write(SESSIONS);
-          await held(300);
-          const frozen = [manager.pid, manager.watchdogPid, ...bare().processes];
-          for (const pid of frozen) signal(pid, 'SIGSTOP');
-          await sleep(2000);
-          const thawedAtMs = performance.now();
-          for (const pid of frozen.toReversed()) signal(pid, 'SIGCONT');
-          const goneAtMs = await bare().gone();
-          await manager.until(({ report }) => report.state === 'stopped');
-          return goneAtMs - thawedAtMs;
-        });
+        await manager.call({ kind: 'start' });
+        await bare().write(SESSIONS);
+        await held(300);
+        const frozen = [manager.pid, manager.watchdogPid, ...bare().processes];
+        for (const pid of frozen) signal(pid, 'SIGSTOP');
+        await sleep(2000);
+        for (const pid of frozen.toReversed()) signal(pid, 'SIGCONT');
+        await bare().gone();
+        await manager.until(({ report }) => report.state === 'stopped');
       }
     });
 
@@ -145,29 +134,25 @@ describe('watchdog and fence', () => {
       await manager.call({ kind: 'start' });
       await bare().write(SESSIONS);
       const watchdogPid = manager.watchdogPid;
-      const diedAtMs = performance.now();
       manager.signal('SIGKILL');
-      note('death until the last process was gone', (await bare().gone()) - diedAtMs);
+      await bare().gone();
       await until(() => !existsSync(`/proc/${watchdogPid}`));
     });
 
     it('keeps the deadline after being restarted', async () => {
-      await expectOnTime('deadline until the last process was gone', async () => {
-        await manager.call({ kind: 'start' });
-        const deadlineMs = await held(10_000);
-        process.kill(manager.watchdogPid, 'SIGKILL');
-        await manager.until(({ hasWatchdog }) => !hasWatchdog);
-        await manager.until(({ hasWatchdog }) => hasWatchdog);
-        expect(bare().processes).not.to.be.empty;
-        return (await bare().gone()) - deadlineMs;
-      });
+      await manager.call({ kind: 'start' });
+      const deadlineMs = await held(10_000);
+      process.kill(manager.watchdogPid, 'SIGKILL');
+      await manager.until(({ hasWatchdog }) => !hasWatchdog);
+      await manager.until(({ hasWatchdog }) => hasWatchdog);
+      expect(bare().processes).not.to.be.empty;
+      await expectGoneAfter(deadlineMs);
     });
 
     it('exits on request without killing PostgreSQL', async () => {
       await manager.call({ kind: 'start' });
       const watchdogPid = manager.watchdogPid;
-      await held(200);
-      await manager.call({ kind: 'leave' });
+      await Promise.all([held(200), manager.call({ kind: 'leave' })]);
       await until(() => !existsSync(`/proc/${watchdogPid}`));
       await sleep(200);
       const left = bare().processes;
@@ -204,37 +189,17 @@ describe('watchdog and fence', () => {
     return nowMs + inMs;
   }
 
-  /**
-   * Asserts that an action is never early and at most slightly late. Retries use a new instance
-   * manager.
-   */
-  async function expectOnTime(what: string, lateness: () => Promise<number>): Promise<void> {
-    await expectQuick(LATE_MAX_MS, async () => {
-      const lateMs = await lateness();
-      note(what, lateMs);
-      expect(lateMs).to.be.at.least(0);
-      if (lateMs >= LATE_MAX_MS) await afresh();
-      return lateMs;
-    });
-  }
-
-  async function afresh(): Promise<void> {
-    await bare().end(manager);
-    manager = await bare().manager();
-  }
-
-  function note(what: string, ms: number): void {
-    console.log(`      ${what}: ${ms.toFixed(0)} ms`);
+  async function expectGoneAfter(deadlineMs: number): Promise<void> {
+    expect(await bare().gone()).to.be.at.least(deadlineMs);
   }
 
   describe('fencing', () => {
-    it('stops a running server quickly and can be called twice', async () => {
+    it('shuts down a running server cleanly and can be called twice', async () => {
       await manager.call({ kind: 'start' });
       expect(manager.last?.mayWrite).to.equal(true);
       await bare().write(SESSIONS);
-      const beganAtMs = performance.now();
-      await Promise.all([manager.call(fence(5000, 6000)), manager.call(fence(5000, 6000))]);
-      note('until it was fenced', performance.now() - beganAtMs);
+      const call = fence(NEVER_MS, NEVER_MS);
+      await Promise.all([manager.call(call), manager.call(call)]);
       expectFenced();
       const { report } = await manager.until(({ report: { state } }) => state === 'stopped');
       expect(report).to.have.nested.property('control.clusterState', 'shut down');
@@ -242,31 +207,24 @@ describe('watchdog and fence', () => {
     });
 
     it('does not wait for an unresponsive standby', async () => {
-      await expectFencedWithin(600, 2000, async () => {
-        await manager.call({ kind: 'start' });
-        await bare().silentStandby();
-        return fence(600, 5000);
-      });
+      await manager.call({ kind: 'start' });
+      await bare().silentStandby();
+      await expectEscalation(fence(600, NEVER_MS), FAST_SHUTDOWN_FAILED);
     });
 
     it('interrupts a slow normal shutdown', async () => {
-      let stopped: Promise<void> | undefined;
-      await expectFencedWithin(300, 2000, async () => {
-        await manager.call({ kind: 'start' });
-        await bare().silentStandby();
-        stopped = manager.call({ kind: 'stop', fastMs: 50_000 });
-        await manager.until(({ report }) => report.state === 'stopping');
-        return fence(300, 5000);
-      });
+      await manager.call({ kind: 'start' });
+      await bare().silentStandby();
+      const stopped = manager.call({ kind: 'stop', fastMs: NEVER_MS });
+      await manager.until(({ report }) => report.state === 'stopping');
+      await expectEscalation(fence(300, NEVER_MS), FAST_SHUTDOWN_FAILED);
       await stopped;
     });
 
     it('kills a postmaster that does not respond to signals', async () => {
-      await expectFencedWithin(400, 1500, async () => {
-        await manager.call({ kind: 'start' });
-        signal(bare().postmasterPid, 'SIGSTOP');
-        return fence(200, 400);
-      });
+      await manager.call({ kind: 'start' });
+      signal(bare().postmasterPid, 'SIGSTOP');
+      await expectEscalation(fence(200, 400), KILLED);
     });
 
     it('kills immediately if the deadlines have passed', async () => {
@@ -333,19 +291,11 @@ describe('watchdog and fence', () => {
     killInMs,
   });
 
-  async function expectFencedWithin(
-    minMs: number,
-    maxMs: number,
-    prepare: () => Promise<Call>,
-  ): Promise<void> {
-    await expectQuick(maxMs, async () => {
-      const call = await prepare();
-      const tookMs = await msOf(async () => await manager.call(call));
-      expectFenced();
-      expect(tookMs).to.be.at.least(minMs);
-      if (tookMs >= maxMs) await afresh();
-      return tookMs;
-    });
+  /** `fencing-deadlines.test.ts` checks the time of each step. */
+  async function expectEscalation(call: Call, message: string): Promise<void> {
+    await manager.call(call);
+    expectFenced();
+    await until(() => manager.log.includes(message));
   }
 
   function expectFenced(): void {

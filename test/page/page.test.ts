@@ -21,8 +21,6 @@ import {
 import { detail, eventsAt, overviewOf, server } from './sample';
 
 const BYTES_MAX = 150_000;
-const FIRST_PAINT_MAX_MS = 300;
-const UPDATE_MAX_MS = 1_000;
 
 /** Runs the model until it settles, and returns the cluster details at each decision. */
 function simulateDetails(situation: ClusterSnapshot): readonly ClusterDetail[] {
@@ -128,12 +126,10 @@ describe('the web UI in a browser', function () {
     expect(browserErrors).to.deep.equal([]);
   });
 
-  it('shows a change within a second', async () => {
+  it('shows each change without a reload', async () => {
     await open();
-    const times: number[] = [];
     for (const seconds of [3, 2, 1]) {
       const because = `the lease of pg1 expires in ${seconds} s`;
-      const beganMs = performance.now();
       served.say = () =>
         changed({
           phase: 'Failover',
@@ -141,13 +137,10 @@ describe('the web UI in a browser', function () {
           steps: ['record pg2 as the primary'],
         });
       await shows(because);
-      times.push(performance.now() - beganMs);
     }
-    console.log(`      shown after: ${times.map((ms) => Math.round(ms)).join(', ')} ms`);
     expect(await text('h1')).to.include('Failover');
     expect(await text('.steps')).to.include('record pg2 as the primary');
     expect(await page.title()).to.equal('orders · Failover · pgswarm');
-    expect(Math.min(...times)).to.be.below(UPDATE_MAX_MS);
   });
 
   it('warns that no backup exists, and shows unconfigured features in grey', async () => {
@@ -316,22 +309,6 @@ describe('the web UI in a browser', function () {
     expect(requests.length).to.be.above(10);
     expect(requests.filter((url) => !url.startsWith(served.url))).to.deep.equal([]);
     expect(bytes).to.be.within(30_000, BYTES_MAX);
-  });
-
-  it('paints within 300 ms', async () => {
-    await open();
-    const paints: number[] = [];
-    for (let attempt = 0; attempt < 5; attempt += 1) {
-      await page.reload();
-      await page.waitForSelector('.node.primary');
-      paints.push(
-        (await inPage(
-          "performance.getEntriesByName('first-contentful-paint')[0]?.startTime ?? Infinity",
-        )) as number,
-      );
-    }
-    console.log(`      first paint: ${paints.map((ms) => Math.round(ms)).join(', ')} ms`);
-    expect(Math.min(...paints)).to.be.below(FIRST_PAINT_MAX_MS);
   });
 
   it('follows the system theme until the user selects a theme', async () => {

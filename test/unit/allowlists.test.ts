@@ -79,9 +79,7 @@ describe('allowlists for cluster files from a repository', () => {
     });
   }
 
-  it('match patterns in linear time', () => {
-    const began = performance.now();
+  it('match a pattern that a backtracking matcher would never finish', () => {
     expect(messages({ image: 'a'.repeat(100_000) }, `${'a*'.repeat(5000)}b`)).to.have.length(1);
-    expect(performance.now() - began).to.be.lessThan(1000);
   });
 });

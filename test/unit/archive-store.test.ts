@@ -18,7 +18,6 @@ import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { listAvailableCompressionMethods } from '../../src/instance/archive/filters';
 import { failureOf } from '../support/failure';
 import { FileSteps } from '../support/file-steps';
-import { expectQuick, msOf } from '../support/quick';
 
 const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 const SEGMENT_BYTES = 64 * 1024;
@@ -321,7 +320,7 @@ describe('the archive store', () => {
     }
   });
 
-  it('scans thousands of files quickly', async () => {
+  it('scans thousands of files without accessing each one', async () => {
     for (let folder = 0; folder < 20; folder += 1) {
       const name = `00000001${folder.toString(16).toUpperCase().padStart(8, '0')}`;
       await mkdir(inside('wal', name), { recursive: true });
@@ -329,16 +328,17 @@ describe('the archive store', () => {
       const names = low.map((each) => `${name}${each.padStart(8, '0')}-${'a'.repeat(32)}.zst`);
       await Promise.all(names.map(async (each) => await writeFile(inside('wal', name, each), '')));
     }
-    let store = newStore();
-    await expectQuick(1000, async () => {
-      store = newStore();
-      return await msOf(async () => await store.open());
-    });
-    expect([...store.files()]).to.have.length(5_000);
-    await expectQuick(50, async () =>
-      msOf(async () => {
-        expect(await store.get(file('0000000100000000000000FF'), join(place, 'x'))).to.equal(false);
-      }),
-    );
+    const store = newStore();
+    const disk = new FileSteps();
+    try {
+      await store.open();
+      expect([...store.files()]).to.have.length(5_000);
+      expect(disk.names).to.include('readdir').and.have.length.below(100);
+      disk.steps.length = 0;
+      expect(await store.get(file('0000000100000000000000FF'), join(place, 'x'))).to.equal(false);
+      expect(disk.names).to.not.include('readdir');
+    } finally {
+      await disk.restore();
+    }
   });
 });

@@ -195,10 +195,10 @@ describe('the control client', () => {
   });
 
   it('is not delayed by an unresponsive follower', async () => {
+    // No timeout can end the request to the follower during this test.
+    broadcastDelayMs = 3_600_000;
     const [, leader] = await among({ kind: 'silent' }, lead);
-    const beganAtMs = performance.now();
     expect(await answeredBy()).to.have.property('by', leader!.endpoint);
-    expect(performance.now() - beganAtMs).to.be.lessThan(broadcastDelayMs);
   });
 
   it('rejects a response signed with a different key', async () => {

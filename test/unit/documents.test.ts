@@ -5,7 +5,6 @@ import { expect } from 'chai';
 import { parseDocument, readDocument, validateDocument } from '../../src/adapters/files/documents';
 import { hasErrors, type ValidationFinding } from '../../src/core/spec/findings';
 import { findClosestMatch } from '../../src/core/spec/suggestions';
-import { expectQuick, msOf } from '../support/quick';
 
 const HEAD = 'apiVersion: pgswarm.dev/v1\nkind: PostgresCluster\nmetadata: { name: orders }\n';
 const SPEC = `spec:
@@ -486,16 +485,11 @@ describe('documents', () => {
       }
     });
 
-    it('refuses a large file without parsing it', async () => {
+    it('refuses a large file without parsing it', () => {
       const path = join(folder, 'large.yaml');
-      // These 10 MB of comments are slow to parse, and parsing them would report an empty file
-      // instead.
+      // Parsing these 10 MB of comments would report an empty file instead.
       writeFileSync(path, '#\n'.repeat(5 * 1024 * 1024));
-      await expectQuick(500, async () =>
-        msOf(() => {
-          expect(messages(path)).to.deep.equal(['the file is larger than 1 MB']);
-        }),
-      );
+      expect(messages(path)).to.deep.equal(['the file is larger than 1 MB']);
     });
 
     it('accepts a file of exactly 1 MB', () => {

@@ -106,11 +106,10 @@ describe('the endpoint coordinator', () => {
   });
 
   it('stops PostgreSQL immediately if there are no endpoints', async () => {
-    const beganAtMs = performance.now();
-    await desk.drainAndRun(async () => {
-      await Promise.resolve();
-    });
-    expect(performance.now() - beganAtMs).to.be.below(500);
+    const stop = spy(async () => await Promise.resolve());
+    const stopped = desk.drainAndRun(stop);
+    expect(stop.callCount).to.equal(1);
+    await stopped;
   });
 });
 

@@ -40,19 +40,24 @@ describe('reading cluster files from a repository', () => {
       .empty;
   });
 
-  it('yields to the event loop after parsing each file', async () => {
-    const contents = new Map(
-      Array.from({ length: 20 }, (_, index) => [`${index}.yaml`, `${MARK}a: ${index}`]),
-    );
-    let turns = 0;
-    let isOver = false;
-    const count = (): void => {
-      turns += 1;
-      if (!isOver) setImmediate(count);
-    };
-    setImmediate(count);
-    await new GitFileCache(repositoryOf(contents)).at('head', new Set(), signal);
-    isOver = true;
-    expect(turns).to.be.at.least(20);
-  });
+  for (const { what, files, text, minTurns } of [
+    { what: 'after parsing each file', files: 20, text: `${MARK}a: 1`, minTurns: 20 },
+    { what: 'while skipping unrelated files', files: 1000, text: 'a: 1', minTurns: 40 },
+  ]) {
+    it(`yields to the event loop ${what}`, async () => {
+      const contents = new Map(
+        Array.from({ length: files }, (_, index) => [`${index}.yaml`, text]),
+      );
+      let turns = 0;
+      let isOver = false;
+      const count = (): void => {
+        turns += 1;
+        if (!isOver) setImmediate(count);
+      };
+      setImmediate(count);
+      await new GitFileCache(repositoryOf(contents)).at('head', new Set(), signal);
+      isOver = true;
+      expect(turns).to.be.at.least(minTurns);
+    });
+  }
 });

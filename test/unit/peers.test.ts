@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type Server } from 'node:http';
 import { createServer as createTcpServer, type AddressInfo, type Server as Tcp } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { createSandbox } from 'sinon';
 import { createLogger } from 'winston';
 import {
   PEER_TIMEOUT_MS,
@@ -17,7 +18,7 @@ import {
 } from '../../src/adapters/control/peer-server';
 import { SignedHttpClient } from '../../src/adapters/control/signed-client';
 import { type LeaseExtensionResponse, type LeaseExtensionRequest } from '../../src/core/protocol';
-import { expectQuick, msOf } from '../support/quick';
+import { freezeTimeouts, resultAfter } from '../support/timers';
 
 const key = Buffer.alloc(32, 1);
 const otherKey = Buffer.alloc(32, 2);
@@ -48,6 +49,7 @@ describe('requesting promises from peers', () => {
   let names: Map<string, Promise<readonly string[]>>;
   let lookUps: string[];
   let asked: LeaseExtensionRequest[];
+  const sandbox = createSandbox();
 
   beforeEach(() => {
     port = 0;
@@ -58,6 +60,7 @@ describe('requesting promises from peers', () => {
   });
 
   afterEach(async () => {
+    sandbox.restore();
     client.close();
     await Promise.all(servers.map(close));
   });
@@ -151,14 +154,11 @@ describe('requesting promises from peers', () => {
     named('pg2', '127.0.0.2');
     named('pg3', '127.0.0.3');
     open();
-    await expectQuick(PEER_TIMEOUT_MS / 2, async () =>
-      msOf(async () => {
-        expect(await ask('pg2', 'pg3')).to.deep.equal({
-          isPromised: false,
-          refusals: [{ peer: 'pg3', because: 'pg3 answers a roll call' }],
-        });
-      }),
-    );
+    freezeTimeouts(sandbox);
+    expect(await ask('pg2', 'pg3')).to.deep.equal({
+      isPromised: false,
+      refusals: [{ peer: 'pg3', because: 'pg3 answers a roll call' }],
+    });
   });
 
   it('succeeds without waiting for a peer that may be skipped', async () => {
@@ -167,12 +167,10 @@ describe('requesting promises from peers', () => {
     await peer('pg4', '127.0.0.4', { answer: refused });
     for (const last of [2, 3, 4]) named(`pg${last}`, `127.0.0.${last}`);
     open();
-    await expectQuick(PEER_TIMEOUT_MS / 2, async () =>
-      msOf(async () => {
-        expect(await askBut(1, 'pg2', 'pg3')).to.deep.equal(all);
-        expect(asked.map(({ to }) => to)).to.deep.equal(['pg3']);
-      }),
-    );
+    freezeTimeouts(sandbox);
+    expect(await askBut(1, 'pg2', 'pg3')).to.deep.equal(all);
+    expect(asked.map(({ to }) => to)).to.deep.equal(['pg3']);
+    sandbox.restore();
     expect(await askBut(1, 'pg2', 'pg3', 'pg4')).to.deep.include({ isPromised: false });
     expect(await askBut(1, 'pg4')).to.deep.include({ isPromised: false });
   });
@@ -184,18 +182,15 @@ describe('requesting promises from peers', () => {
     named('pg3', '127.0.0.3');
     names.set('pg4', never);
     open();
-    await expectQuick(PEER_TIMEOUT_MS * 2, async () => {
-      const waitedMs = await msOf(async () => {
-        const rounds = await Promise.all([ask('pg2', 'pg3'), ask('pg3', 'pg4')]);
-        const because = `the request timed out after ${PEER_TIMEOUT_MS} ms`;
-        expect(rounds).to.deep.equal([
-          { isPromised: false, refusals: [{ peer: 'pg2', because }] },
-          { isPromised: false, refusals: [{ peer: 'pg4', because }] },
-        ]);
-      });
-      expect(waitedMs).to.be.above(PEER_TIMEOUT_MS - 50);
-      return waitedMs;
-    });
+    const clock = freezeTimeouts(sandbox);
+    const rounds = [ask('pg2', 'pg3'), ask('pg4', 'pg3')];
+    expect(await ask('pg3')).to.deep.equal(all);
+    await resultAfter(clock, PEER_TIMEOUT_MS, Promise.race(rounds));
+    const because = `the request timed out after ${PEER_TIMEOUT_MS} ms`;
+    expect(await Promise.all(rounds)).to.deep.equal([
+      { isPromised: false, refusals: [{ peer: 'pg2', because }] },
+      { isPromised: false, refusals: [{ peer: 'pg4', because }] },
+    ]);
   });
 
   it("rejects responses not signed with the cluster's key", async () => {
@@ -259,11 +254,8 @@ describe('requesting promises from peers', () => {
       await silent('127.0.0.2');
       await peer('pg2', '127.0.0.4');
       named('pg2', '127.0.0.4');
-      await expectQuick(PEER_TIMEOUT_MS / 2, async () =>
-        msOf(async () => {
-          expect(await ask('pg2')).to.deep.equal(all);
-        }),
-      );
+      freezeTimeouts(sandbox);
+      expect(await ask('pg2')).to.deep.equal(all);
     });
 
     it('reaches the new container if a different server has the old address', async () => {

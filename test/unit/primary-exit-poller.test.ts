@@ -2,20 +2,24 @@ import { expect } from 'chai';
 import { PrimaryExitPoller } from '../../src/operator/cluster/primary-exit-poller';
 
 describe('polling Swarm after the primary disconnects', () => {
-  /** Runs the poller against the given sequence of Swarm responses. The last response repeats. */
+  /** Runs the poller until it stops. The primary reports again after the last Swarm response. */
   async function suspected(
     answers: readonly (boolean | Error)[],
-    lastReportAtMs: () => number | null = () => null,
   ): Promise<{ readonly asked: number; readonly looks: number }> {
     let [asked, looks] = [0, 0];
     await new Promise<void>((resolve) => {
-      const suspicion = new PrimaryExitPoller({
-        clock: { monotonicMs: () => performance.now() },
-        lastReportAtMs,
+      new PrimaryExitPoller({
+        clock: { monotonicMs: () => 0 },
+        lastReportAtMs: () => {
+          if (asked < answers.length || answers.at(-1) === true) return null;
+          // A poller that ignored the report would query Swarm again before this callback runs.
+          setImmediate(resolve);
+          return 1;
+        },
         isPrimary: (server) => server === 'pg1' && looks === 0,
         hasEnded: (server) => {
           expect(server).to.equal('pg1');
-          const answer = answers[Math.min(asked, answers.length - 1)]!;
+          const answer = answers[asked] ?? false;
           asked += 1;
           return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer);
         },
@@ -23,12 +27,7 @@ describe('polling Swarm after the primary disconnects', () => {
           looks += 1;
           resolve();
         },
-      });
-      suspicion.begin('pg1');
-      setTimeout(() => {
-        suspicion.end();
-        resolve();
-      }, 400);
+      }).begin('pg1');
     });
     return { asked, looks };
   }
@@ -39,11 +38,7 @@ describe('polling Swarm after the primary disconnects', () => {
   });
 
   it('stops when the primary reports again', async () => {
-    let heard = false;
-    setTimeout(() => (heard = true), 50);
-    const { asked, looks } = await suspected([false], () => (heard ? Infinity : null));
-    expect(asked).to.be.within(1, 4);
-    expect(looks).to.equal(0);
+    expect(await suspected([false, false])).to.deep.equal({ asked: 2, looks: 0 });
   });
 
   it('does not start for a server that is not the primary', async () => {

@@ -1,4 +1,4 @@
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -86,10 +86,14 @@ describe('registry credentials', () => {
   });
 
   it("are returned without waiting for the helper's background processes", async () => {
-    helper('all', 'sleep 20 &\necho \'{"Username":"ada","Secret":"s"}\'');
-    const startedMs = performance.now();
-    expect(await found('r.example.com/x', { credsStore: 'all' })).to.include({ username: 'ada' });
-    expect(performance.now() - startedMs).to.be.below(10_000);
+    const pidFile = join(folder, 'pid');
+    // The background process keeps the output pipe open for longer than the test may run.
+    helper('all', `sleep 600 &\necho $! > ${pidFile}\necho '{"Username":"ada","Secret":"s"}'`);
+    try {
+      expect(await found('r.example.com/x', { credsStore: 'all' })).to.include({ username: 'ada' });
+    } finally {
+      process.kill(Number(readFileSync(pidFile, 'utf8')));
+    }
   });
 });
 

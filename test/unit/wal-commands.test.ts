@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect } from 'chai';
-import { createSandbox } from 'sinon';
+import { createSandbox, type SinonFakeTimers } from 'sinon';
 import {
   parseWalFileName,
   formatWalFileName,
@@ -28,7 +28,7 @@ import {
   type WalRequest,
 } from '../../src/instance/archive/wal-socket';
 import { GrowthRateEstimator } from '../../src/instance/volume/growth-rate';
-import { expectQuick, msOf } from '../support/quick';
+import { freezeTimeouts, resultAfter } from '../support/timers';
 
 const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 const SEGMENT_BYTES = 16 * 1024 * 1024;
@@ -412,36 +412,42 @@ describe('archive_command and restore_command', () => {
       await untilSpooled();
     });
 
-    it('uses a short peer timeout for history files', async () => {
-      peerAnswer = async () => await new Promise(() => undefined);
-      await expectQuick(1500, async () => {
-        const waitedMs = await msOf(async () => {
-          expect(await restore(HISTORY)).to.match(/^later: .*unreachable/);
-        });
-        expect(waitedMs).to.be.above(250);
-        return waitedMs;
+    describe('while the peers hang', () => {
+      const [SHORT_MS, FULL_MS] = [300, 30_000];
+      let clock: SinonFakeTimers;
+
+      beforeEach(async () => {
+        await writeFile(join(place, segmentName(1)), 'whole');
+        clock = freezeTimeouts(sandbox);
       });
-    });
 
-    it('uses a short peer timeout for the first request of a segment that is in pg_wal', async () => {
-      peerAnswer = async () => await new Promise(() => undefined);
-      await writeFile(join(place, segmentName(1)), 'whole');
-      await expectQuick(1500, async () => await msOf(async () => await restore(segmentName(1))));
-      const again = restore(segmentName(1));
-      const soon = new Promise((resolve) => setTimeout(resolve, 500, 'waits'));
-      expect(await Promise.race([again, soon])).to.equal('waits');
-      restorer.abortPeerRequests();
-      await again;
-    });
+      async function expectTimeout(
+        ms: number,
+        name: string,
+        verb?: WalRequest['verb'],
+      ): Promise<string> {
+        const requested = new Deferred<void>();
+        peerAnswer = async () => {
+          requested.give();
+          return await new Promise(() => undefined);
+        };
+        const restored = restore(name, verb);
+        await requested.promise;
+        return await resultAfter(clock, ms, restored);
+      }
 
-    it('uses the full peer timeout during archive recovery, even if pg_wal has the segment', async () => {
-      peerAnswer = async () => await new Promise(() => undefined);
-      await writeFile(join(place, segmentName(1)), 'whole');
-      const recovery = restore(segmentName(1), 'recover');
-      const soon = new Promise((resolve) => setTimeout(resolve, 500, 'waits'));
-      expect(await Promise.race([recovery, soon])).to.equal('waits');
-      restorer.abortPeerRequests();
-      await recovery;
+      it('uses a short timeout for history files', async () => {
+        expect(await expectTimeout(SHORT_MS, HISTORY)).to.match(/^later: .*unreachable/);
+      });
+
+      it('uses a short timeout for the first request of a segment that is in pg_wal', async () => {
+        await expectTimeout(SHORT_MS, segmentName(1));
+        await expectTimeout(FULL_MS, segmentName(1));
+      });
+
+      it('uses the full timeout during archive recovery, even if pg_wal has the segment', async () => {
+        await expectTimeout(FULL_MS, segmentName(1), 'recover');
+      });
     });
 
     it('cancels peer requests on an abort or when the client disconnects', async () => {

@@ -45,7 +45,7 @@ const ASK_AGAIN_MS = 300;
  * How much later the watchdog's deadline is than the instance manager's own. The delay ensures that
  * the watchdog acts only if the instance manager hangs.
  */
-const WATCHDOG_DELAY_MS = 50;
+export const WATCHDOG_DELAY_MS = 50;
 /**
  * How long a primary may run without a watchdog. A watchdog that exits is restarted immediately.
  */

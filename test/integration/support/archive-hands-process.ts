@@ -1,5 +1,5 @@
 /** A standalone process that handles PostgreSQL's archive and restore commands. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { EventEmitter, once } from 'node:events';
 import { createLogger } from 'winston';
 import { type Compression } from '../../../src/core/archive/stored-files';
 import { Archiver } from '../../../src/instance/archive/archiver';
@@ -10,7 +10,8 @@ import { type ArchiverMessage, type ArchiverProcessOptions } from './archiver-pr
 
 const options = JSON.parse(process.argv[2] ?? '{}') as ArchiverProcessOptions;
 const { segmentBytes } = options;
-let delayMs = 0;
+const volume = new EventEmitter();
+let recovered: Promise<unknown> = Promise.resolve();
 
 const store = new ArchiveStore({
   ...{ volume: options.volume, systemIdentifier: 'test', segmentBytes },
@@ -21,7 +22,7 @@ const store = new ArchiveStore({
 const archiver = new Archiver({
   store: {
     put: async (file, path) => {
-      await sleep(delayMs);
+      await recovered;
       return await store.put(file, path);
     },
   },
@@ -39,7 +40,8 @@ const restorer = new WalRestorer({
 
 process.on('message', (message: ArchiverMessage) => {
   if (message.kind === 'stopping') archiver.stopping(message.isStopping);
-  else delayMs = message.delayMs;
+  else if (message.isHung) recovered = once(volume, 'recovered');
+  else volume.emit('recovered');
   process.send?.({ done: true });
 });
 

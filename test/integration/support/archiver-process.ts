@@ -19,7 +19,7 @@ export interface ArchiverProcessOptions {
 
 export type ArchiverMessage =
   | { readonly kind: 'stopping'; readonly isStopping: boolean }
-  | { readonly kind: 'slow'; readonly delayMs: number };
+  | { readonly kind: 'hang'; readonly isHung: boolean };
 
 const repository = resolve(__dirname, '../../..');
 
