@@ -404,6 +404,14 @@ describe('commands', () => {
       expect(ended.state.logins).to.deep.equal({ app: { number: 1, isOverlapping: false } });
     });
 
+    it('fails if the state record loses the rotation', async () => {
+      const ran = await type('password orders app --rotate', pair, {
+        acts: (situation) => acts(withState(situation, { logins: {} })),
+      });
+      expect(ran.code, ran.text).to.equal(1);
+      expect(ran.text).to.include('Could not change the password');
+    });
+
     it('rejects a rotation while another is in progress', async () => {
       const ran = await type(
         'password orders app --rotate',

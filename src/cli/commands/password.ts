@@ -36,13 +36,13 @@ export async function run(
   }
   requireVersion(known);
   const verb = rotate ? 'rotated the password' : 'revoked the previous password';
-  await submitRequest(ports, cluster, {
+  const { after } = await submitRequest(ports, cluster, {
     verb: 'password',
     message: `${ports.user} ${verb} for role ${role}`,
     grant: (state) =>
       rotate ? startRotation(state, { cluster, role }) : finishRotation(state, { cluster, role }),
   });
-  await waitForPasswordChange(ports, cluster);
+  await waitForPasswordChange(ports, after, role);
   ports.output.print(
     rotate
       ? `Role ${role} has a new password. Update all clients with the URI from: pgswarm connect ${cluster} --as ${role} --with-password\nThe previous password remains valid until you run: pgswarm password ${cluster} ${role} --finish`
@@ -105,10 +105,26 @@ function requireVersion({ view: { primary, spec } }: LoadedCluster): void {
   throw createCommandError('ServersTooOld', sentence);
 }
 
-async function waitForPasswordChange(ports: CliPorts, cluster: string): Promise<void> {
+/** Whether a role's rotation has reached the requested step. Each rotation has two steps. */
+function containsRotation(current?: LoginRotation, requested?: LoginRotation): boolean {
+  const stepOf = (login?: LoginRotation): number =>
+    login === undefined ? 0 : 2 * login.number - Number(login.isOverlapping);
+  return stepOf(current) >= stepOf(requested);
+}
+
+async function waitForPasswordChange(
+  ports: CliPorts,
+  submitted: ClusterState,
+  role: string,
+): Promise<void> {
+  const { cluster } = submitted;
   const sinceMs = ports.clock.monotonicMs();
   for (;;) {
     const { view } = await loadCluster(ports, cluster);
+    if (!containsRotation(view.state.logins?.[role], submitted.logins?.[role])) {
+      const sentence = `Could not change the password: the request was discarded by a rollback. See: pgswarm events ${cluster}`;
+      throw createCommandError('PasswordChangeDiscarded', sentence);
+    }
     const declared = view.primary?.report?.declared;
     if (declared?.loginsDone === JSON.stringify(view.state.logins)) {
       if (declared.problem === null) return;
