@@ -16,7 +16,7 @@ import { markServerRestarted } from '../../src/core/transitions/maintenance';
 import { endRestore } from '../../src/core/transitions/restore';
 import { appendClusterEvent } from '../../src/core/transitions/roles';
 import { cancelPendingWork } from '../../src/core/transitions/rollback';
-import { portsOf, recordingOutput, world } from '../support/cli-ports';
+import { acts, portsOf, recordingOutput, world } from '../support/cli-ports';
 import { running, withReport, withState } from '../support/world';
 
 type Step = (state: ClusterState) => ClusterState;
@@ -143,6 +143,12 @@ describe('the result that a command reports', () => {
   it('is not the failure of an earlier preview', async () => {
     const { text } = await run('restore orders --preview --latest', [[clearScratchRestore]]);
     expect(text).to.include('was cancelled');
+  });
+
+  it('is a success once the rules have restarted every server', async () => {
+    const output = recordingOutput();
+    const ports = portsOf({ ...(await world(running())), acts }, output);
+    expect(await runCli(['restart', 'orders'], ports), output.text()).to.equal(0);
   });
 
   it('is a failure if only some servers were restarted', async () => {
