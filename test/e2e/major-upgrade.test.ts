@@ -7,6 +7,8 @@ import { queryOnce, whileClientsWrite } from './clients-writing';
 import { Deployment, ROOT } from './deployment';
 
 const CLUSTER = 'orders';
+/** The major version of the server that inserts a row. */
+const VERSION = "current_setting('server_version_num')::int / 10000";
 const PAIR = readFileSync(join(ROOT, 'examples/pair.yaml'), 'utf8');
 
 describe('a major upgrade on a real Swarm', function () {
@@ -40,6 +42,7 @@ describe('a major upgrade on a real Swarm', function () {
   async function upgradeWhileWriting(table: string): Promise<void> {
     const writers = { cluster: CLUSTER, uri, table, count: 4 };
     const clients = await whileClientsWrite(deployment, writers, async () => {
+      await deployment.sql(CLUSTER, `alter table ${table} add version int default ${VERSION}`);
       expect(await command()).to.include('runs PostgreSQL 18');
       await untilRunning(18);
     });
@@ -86,11 +89,18 @@ describe('a major upgrade on a real Swarm', function () {
   it('causes no client error and loses no row', async () => await upgradeWhileWriting('first'));
 
   it('returns to the rows from before the upgrade when it is undone', async () => {
+    type Row = { readonly client: string; readonly id: number; readonly version: number };
+    const readRows = async (): Promise<readonly Row[]> =>
+      (await queryOnce(uri, 'select client, id, version from first order by client, id')) as Row[];
     await queryOnce(uri, "insert into first values ('late', 1)");
+    // The previous test verified that these rows include every acknowledged row.
+    const upgraded = await readRows();
+    expect(upgraded).to.deep.include({ client: 'late', id: 1, version: 18 });
+    const expected = upgraded.filter(({ version }) => version === 17);
+    expect(expected).to.not.be.empty;
     await command('--undo');
     await untilRunning(17);
-    const clients = await queryOnce(uri, 'select distinct client from first order by 1');
-    expect(clients).to.deep.equal(['c0', 'c1', 'c2', 'c3'].map((client) => ({ client })));
+    expect(await readRows()).to.deep.equal(expected);
   });
 
   it('can be repeated and accepted, after which the old file is refused', async () => {

@@ -6,6 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { rolePasswordFileName, subscriptionPasswordFile } from '../../src/core/names';
+import { FAILOVER_SLOTS_MIN_VERSION } from '../../src/core/postgres/logical-slots';
 import { type LogicalReplicationSettings, type Report } from '../../src/core/protocol';
 import { type RoleSpec } from '../../src/core/spec/spec';
 import { eventually } from '../support/eventually';
@@ -21,7 +22,9 @@ const COPY: RoleSpec = {
   ...{ memberOf: ['pg_read_all_data'], connectionLimit: -1, settings: {} },
 };
 const parameters = { shared_buffers: '32MB', max_connections: '40', wal_level: 'logical' };
-const ROWS = "select count(*) || ' ' || coalesce(sum(id), 0) from orders";
+const ROWS = "select string_agg(id::text, ' ' order by id) from orders";
+const SLOTS =
+  "select string_agg(slot_name, ' ') from pg_replication_slots where slot_type = 'logical'";
 const app = { database: 'app' };
 
 const servers = ['pg1', 'pg2'] as const;
@@ -32,6 +35,7 @@ describe('logical replication between two clusters', function () {
   const pairs: Pair[] = [];
   let publisher: Pair;
   let subscriber: Pair;
+  let written = 0;
 
   const begin = async (
     more: { readonly roles?: readonly RoleSpec[]; readonly logical: LogicalReplicationSettings },
@@ -47,14 +51,16 @@ describe('logical replication between two clusters', function () {
     }
     return pair;
   };
-  const insert = async (from: number, to: number): Promise<void> => {
-    await publisher.primary.sql(`insert into orders select generate_series(${from}, ${to})`, app);
+  const insert = async (count: number): Promise<void> => {
+    const ids = `generate_series(${written + 1}, ${written + count})`;
+    await publisher.primary.sql(`insert into orders select ${ids}`, app);
+    written += count;
   };
-  const haveSame = async (): Promise<void> => {
-    const rows = await publisher.primary.sql(ROWS, app);
-    expect(await subscriber.primary.sql(ROWS, app)).to.equal(rows);
+  const areSame = async (): Promise<void> => {
+    const rows = Array.from({ length: written }, (_, index) => index + 1).join(' ');
+    expect(await publisher.primary.sql(ROWS, app)).to.equal(rows);
+    await eventually(async () => expect(await subscriber.primary.sql(ROWS, app)).to.equal(rows));
   };
-  const areSame = async (): Promise<void> => await eventually(haveSame);
   const untilReported = async (what: (problem: string | null) => boolean): Promise<Report> => {
     const isSo = ({ logical }: Report): boolean => {
       const [sales] = logical?.subscriptions ?? [];
@@ -91,7 +97,7 @@ describe('logical replication between two clusters', function () {
         await primary.sql('create table orders (id int primary key)', app);
       });
     }
-    await insert(1, 1000);
+    await insert(1000);
   });
 
   after(async () => {
@@ -100,33 +106,51 @@ describe('logical replication between two clusters', function () {
 
   it('copies the table once it is published, then replicates changes', async () => {
     await untilReported((problem) => problem === null);
-    await insert(1001, 1100);
+    await insert(100);
     await areSame();
   });
 
   it('continues after a switchover of the subscriber', async () => {
     await subscriber.switchover();
-    await insert(1101, 1200);
+    await insert(100);
     await areSame();
     const { logical } = await untilReported((problem) => problem === null);
     expect(logical?.subscriptions[0]).to.include({ tables: 1, copied: 1, errors: 0 });
   });
 
-  it('continues after a switchover of the publisher, or reports how to resynchronize', async () => {
-    await publisher.switchover();
-    await insert(1201, 1300);
-    // Either the slot survived and replication continues, or the report shows that it is missing.
-    const problem = await eventually(async () => {
-      const { report } = await subscriber.leader.until(subscriber.primaryName, () => true);
-      const said = report.logical?.subscriptions[0]?.problem ?? null;
-      if (said?.includes(' no longer exists on the publisher') !== true) await haveSame();
-      return said ?? '';
-    });
-    const [, statements] = /truncate the tables, and then run `(.*)`\. pgswarm/.exec(problem) ?? [];
-    if (statements !== undefined) {
-      await subscriber.primary.sql(`truncate orders; ${statements}`, app);
-    }
+  it('continues after a switchover of the publisher, or before PostgreSQL 17 reports how to resynchronize', async () => {
+    const version = Number(await publisher.primary.sql('show server_version_num')) / 10_000;
+    await (version >= FAILOVER_SLOTS_MIN_VERSION ? switchWithSlot() : switchAndResynchronize());
     await areSame();
-    await untilReported((each) => each === null);
+    await untilReported((problem) => problem === null);
   });
+
+  async function switchWithSlot(): Promise<void> {
+    const slot = await publisher.primary.sql(SLOTS);
+    // Like the operator, enable slot synchronization and wait for it before switching over.
+    publisher.isSubscribed = true;
+    publisher.tell();
+    await eventually(async () => {
+      // Synchronization completes only after the slot advances.
+      await insert(1);
+      const { report } = await publisher.leader.until(publisher.standbyName, () => true);
+      const copy = report.logicalSlots?.find(({ name }) => name === slot);
+      expect(copy).to.include({ synced: true, usable: true });
+    });
+    await publisher.switchover();
+    expect(await publisher.primary.sql(SLOTS)).to.equal(slot);
+    await insert(100);
+  }
+
+  async function switchAndResynchronize(): Promise<void> {
+    await publisher.switchover();
+    await insert(100);
+    const { logical } = await untilReported(
+      (problem) => problem?.includes(' no longer exists on the publisher') === true,
+    );
+    const hint = /truncate the tables, and then run `(.*)`\. pgswarm/;
+    const problem = logical?.subscriptions[0]?.problem ?? '';
+    expect(problem).to.match(hint);
+    await subscriber.primary.sql(`truncate orders; ${hint.exec(problem)![1]}`, app);
+  }
 });
