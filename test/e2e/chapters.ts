@@ -210,7 +210,8 @@ export function describeChapters(...chapters: readonly string[]): void {
           }
           const rows = ROWS_AFTER[line];
           if (rows !== undefined) {
-            await eventually(async () => expect(await count(), line).to.equal(rows));
+            // The server may not accept connections yet, but its first answer must be correct.
+            expect(await eventually(count), line).to.equal(rows);
           }
         }
       });

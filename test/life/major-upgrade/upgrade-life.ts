@@ -109,8 +109,13 @@ export class UpgradeLife extends Life {
         status.servers.every(({ postgresVersion }) => postgresVersion?.startsWith(`${version}.`)),
     );
     await patiently(async () => await this.write());
+    const last = `select id from orders where id = ${[...this.acknowledged.keys()].at(-1)}`;
     for (const server of this.wanted.servers) {
-      await patiently(async () => await this.expectRows(this.place, server, version));
+      // A server that has replayed the last row must have all earlier rows.
+      await patiently(async () => {
+        expect(await this.place.sessions.query(server, 'app', last)).to.have.length(1);
+      });
+      await this.expectRows(this.place, server, version);
     }
   }
 
