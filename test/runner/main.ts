@@ -116,7 +116,10 @@ async function main(
   options: { readonly list?: true; readonly fresh?: true },
 ): Promise<void> {
   const parts = select(SUITES[suite](), names);
-  if (options.list === true) return console.log(JSON.stringify(parts.map(({ name }) => name)));
+  if (options.list === true) {
+    console.log(JSON.stringify(parts.map(({ name }) => name)));
+    return;
+  }
   const jobs = jobsOf(parts);
   const obstacle = findObstacle(
     jobs.flatMap((job) => job.needs),
