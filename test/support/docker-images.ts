@@ -1,8 +1,11 @@
 /** A fake Docker HTTP API that builds, pulls, pushes and loads images. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { type AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 
 interface Image {
   readonly Created: string;
@@ -119,10 +122,15 @@ export class DockerImages {
 
 /** Extracts with the system's tar, to verify that the archive is in the standard format. */
 function unpacked(tar: Buffer): Record<string, string> {
-  const options = { input: tar, maxBuffer: 1e9, encoding: 'utf8' } as const;
-  const names = execFileSync('tar', ['-t'], options).trim().split('\n');
-  const read = (name: string): string => execFileSync('tar', ['-xO', name], options);
-  return Object.fromEntries(
-    names.filter((name) => !name.endsWith('/')).map((name) => [name, read(name)]),
-  );
+  const folder = mkdtempSync(join(tmpdir(), 'pgswarm-context-'));
+  try {
+    execFileSync('tar', ['-x', '-C', folder], { input: tar });
+    const names = readdirSync(folder, { recursive: true, encoding: 'utf8' });
+    const files = names.filter((name) => statSync(join(folder, name)).isFile());
+    return Object.fromEntries(
+      files.map((name) => [name, readFileSync(join(folder, name), 'utf8')]),
+    );
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
 }
