@@ -25,5 +25,8 @@ fi
 # no add-ons compiled for this machine. The options override those of the calling npm command.
 if [ "${npm_command:-}" = pack ] || [ "${npm_command:-}" = publish ] || [ ! -x node_modules/.bin/tsc ]; then
   npm ci --ignore-scripts --include=dev --include=optional --no-global --location=project --no-dry-run >&2
+  # This optional add-on is unused. If it were bundled, npm would treat it as required, and the
+  # installation would fail on machines without a C++ compiler.
+  rm -rf node_modules/cpu-features
 fi
 npm run --silent build

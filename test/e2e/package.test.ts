@@ -14,6 +14,8 @@ import { Deployment, ROOT } from './deployment';
 const CLUSTER = 'orders';
 const SOURCES = ['a tarball', 'a Git URL'] as const;
 type Source = (typeof SOURCES)[number];
+/** The optional add-on that scripts/prepare.sh omits, and its dependency. */
+const NOT_BUNDLED = ['node_modules/cpu-features', 'node_modules/buildcheck'];
 
 /** A user's PATH does not contain the checkout's tools, which `npm test` adds. */
 const ENV = {
@@ -24,6 +26,8 @@ const ENV = {
     .join(delimiter),
   npm_config_prefer_offline: 'true',
   npm_config_loglevel: 'error',
+  // Simulate a machine that cannot compile add-ons.
+  NODE_GYP_FORCE_PYTHON: 'false',
 };
 
 describe('the npm package', function () {
@@ -43,7 +47,9 @@ describe('the npm package', function () {
 
   async function packAndInstall(source: Source, cwd: string, ...what: string[]): Promise<void> {
     await run(['npm', 'pack', ...what], { cwd, env: ENV });
-    const install = ['install', '-g', '--ignore-scripts', `./pgswarm-${version()}.tgz`];
+    // The installation must also succeed if the user omits this option.
+    const options = source === 'a tarball' ? [] : ['--ignore-scripts'];
+    const install = ['install', '-g', ...options, `./pgswarm-${version()}.tgz`];
     await run(['npm', ...install, '--prefix', prefix(source)], { cwd, env: ENV });
   }
 
@@ -174,7 +180,9 @@ interface Package {
 function lockedVersions(): Record<string, string> {
   const text = readFileSync(join(ROOT, 'package-lock.json'), 'utf8');
   const { packages } = JSON.parse(text) as { packages: Record<string, Package> };
-  const production = Object.entries(packages).filter(([path, { dev }]) => path !== '' && !dev);
+  const production = Object.entries(packages).filter(
+    ([path, { dev }]) => path !== '' && !dev && !NOT_BUNDLED.includes(path),
+  );
   return Object.fromEntries(production.map(([path, each]) => [path, each.version]));
 }
 
