@@ -30,7 +30,7 @@ const PRIMARY: AssignedTask = {
   restartFor: null,
 };
 const BACKUP: Omit<BackupInstruction, 'id'> = {
-  ...{ method: 'base', parent: null, format: 'tar', compression: 'gzip', bytesPerSecondMax: null },
+  ...{ method: 'base', parent: null, format: 'tar', compression: 'zstd', bytesPerSecondMax: null },
   because: 'test',
 };
 const FIRST = '20261121T010000Z';
@@ -64,7 +64,7 @@ describe('an off-site copy', function () {
     parameters: { shared_buffers: '32MB' },
     hba: ['host all all 127.0.0.1/32 scram-sha-256'],
     ...{ subnet: '10.0.200.0/24', database: 'app', owner: 'app' },
-    archive: { compression: 'gzip', timeoutMs: 300_000, remote },
+    archive: { compression: 'zstd', timeoutMs: 300_000, remote },
     retention: { keep, maxAgeMs: null },
   });
   const begin = async (

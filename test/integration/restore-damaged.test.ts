@@ -19,7 +19,7 @@ describe('an in-place restore with damaged backups', function () {
     const damage = (id: string): void => {
       const volume = join(pg1.home, 'archive');
       const system = readdirSync(volume).find((name) => /^\d+$/.test(name))!;
-      writeFileSync(join(volume, system, 'backups', id, 'data/base.tar.gz'), 'xx', { flag: 'r+' });
+      writeFileSync(join(volume, system, 'backups', id, 'data/base.tar.zst'), 'xx', { flag: 'r+' });
     };
     await pg1.sql('create table t as select 1 as n');
     const older = await server.backUp();
@@ -49,7 +49,7 @@ describe('an in-place restore with damaged backups', function () {
     );
     const refusal = await server.ask(server.wish({ latest: true }));
     expect(refusal.isPossible).to.equal(false);
-    expect(refusal.words).to.include('is damaged: data/base.tar.gz does not match its checksum');
+    expect(refusal.words).to.include('is damaged: data/base.tar.zst does not match its checksum');
     expect(await server.rows('select n from t order by n')).to.equal('1 2 3');
   });
 });

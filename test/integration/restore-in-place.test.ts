@@ -115,7 +115,7 @@ describe('an in-place restore with PostgreSQL', function () {
   });
 
   it('can reach a very recent target by archiving the open segment first', async () => {
-    const order = { id: '20260101T000000Z', method: 'base', format: 'tar', compression: 'gzip' };
+    const order = { id: '20260101T000000Z', method: 'base', format: 'tar', compression: 'zstd' };
     const backup = { ...order, parent: null, bytesPerSecondMax: null, because: 'test', spec: null };
     leader.assign('pg1', primaryWith(), { backup: backup as never });
     const done = await leader.until(

@@ -37,7 +37,7 @@ const RESTORE: AssignedTask = {
 };
 const BACKUP: BackupInstruction = {
   ...{ id: '20261121T010000Z', method: 'base', parent: null, format: 'tar' },
-  ...{ compression: 'gzip', bytesPerSecondMax: null, because: 'test' },
+  ...{ compression: 'zstd', bytesPerSecondMax: null, because: 'test' },
 };
 const TABLES = 'create table manual (n int primary key); create table declared (n int primary key)';
 const ENABLED = 'select subname from pg_subscription where subenabled order by 1';
@@ -46,7 +46,7 @@ const rowsOf = (table: string): string => `select array_agg(n order by n) from $
 const settingsOf = (subscriptions: readonly SubscriptionSpec[]): InstanceSettings => ({
   parameters: { shared_buffers: '32MB', wal_retrieve_retry_interval: '100ms' },
   ...{ hba: [], subnet: '10.0.200.0/24', database: 'app', owner: 'app' },
-  archive: { compression: 'gzip', timeoutMs: 300_000 },
+  archive: { compression: 'zstd', timeoutMs: 300_000 },
   retention: { keep: null, maxAgeMs: null },
   logical: { publications: [], subscriptions },
 });

@@ -29,7 +29,7 @@ const BACKUP: BackupInstruction = {
   method: 'base',
   parent: null,
   format: 'tar',
-  compression: 'gzip',
+  compression: 'zstd',
   bytesPerSecondMax: null,
   because: 'test',
 };

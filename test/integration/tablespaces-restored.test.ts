@@ -61,7 +61,7 @@ describe('restored tablespaces', function () {
   async function backUp(format: 'tar' | 'plain', parent: string | null): Promise<string> {
     orders += 1;
     const backup: BackupInstruction = {
-      ...{ id: `b${orders}`, method: 'base', parent, format, compression: 'gzip' },
+      ...{ id: `b${orders}`, method: 'base', parent, format, compression: 'zstd' },
       ...{ bytesPerSecondMax: null, because: 'test' },
     };
     servers.tell({ backup });

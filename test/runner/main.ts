@@ -32,7 +32,7 @@ async function createLab(name: string): Promise<void> {
 }
 
 async function environmentOf(job: Job, lab: string | undefined): Promise<NodeJS.ProcessEnv> {
-  const env = { ...process.env, FORCE_COLOR: '0', NO_COLOR: '1' };
+  const { env } = process;
   if (job.usesMemory === true) {
     const folder = await createMemoryFolder();
     return folder === null ? env : { ...env, TMPDIR: folder };

@@ -78,6 +78,7 @@ import {
   type WalResponse,
   type WalRequest,
 } from './wal-socket';
+import { workerInterval } from '../workers/interval';
 import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
 
 export interface ArchiveOptions {
@@ -119,7 +120,7 @@ interface ArchiveComponents {
 }
 
 /** Interval between checks of the volume and of the peers' archives. */
-const MAINTENANCE_INTERVAL_MS = 10_000;
+const MAINTENANCE_INTERVAL_MS = workerInterval(10_000);
 /**
  * How often the open WAL segment, which PostgreSQL is still writing, is copied to the archive. For
  * comparison, the server's LSN is polled once a second.

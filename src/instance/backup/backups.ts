@@ -18,6 +18,7 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { type Report } from '../../core/protocol';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { truncate } from '../../core/truncate';
+import { workerInterval } from '../workers/interval';
 import { type WorkerSupervisor } from '../workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { AwaitableWorker } from './awaitable-worker';
@@ -71,7 +72,7 @@ interface ActiveBackup {
  * on the volume.
  */
 const REPORTED_BACKUPS_MAX = 50;
-const INTERVAL_MS = 15_000;
+const INTERVAL_MS = workerInterval(15_000);
 /**
  * How long a worker may go without progress before it counts as stalled. The timeout is long
  * because no progress is reported while a large backup is deleted or a large file is synced.

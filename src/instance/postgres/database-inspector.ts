@@ -6,6 +6,7 @@ import { inspectDatabases } from '../../adapters/postgres/contents';
 import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
 import { type PostgresReport } from '../../core/protocol';
 import { type LocalState } from '../local-state';
+import { workerInterval } from '../workers/interval';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 
 const POLL_MS = 1000;
@@ -13,12 +14,12 @@ const POLL_MS = 1000;
  * The delay before the first inspection after a start or promotion, which lets more urgent work
  * finish first.
  */
-const INITIAL_DELAY_MS = 5000;
-const CHECK_INTERVAL_MS = 60_000;
+const INITIAL_DELAY_MS = workerInterval(5000);
+const CHECK_INTERVAL_MS = workerInterval(60_000);
 /**
  * A shorter interval used while there is a collation problem, so that a fix is detected quickly.
  */
-const PROBLEM_CHECK_INTERVAL_MS = 10_000;
+const PROBLEM_CHECK_INTERVAL_MS = workerInterval(10_000);
 /**
  * The pause after an inspection is at least this multiple of its duration. This limits the load
  * when there are many databases or the machine is busy.

@@ -16,10 +16,11 @@ import { type RoleSpec } from '../../core/spec/spec';
 import { type ServerSecrets } from '../cluster-keys';
 import { type LocalState } from '../local-state';
 import { type LocalPostgres } from './local-postgres';
+import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
 
 const POLL_INTERVAL_MS = 500;
-const RECONCILE_INTERVAL_MS = 20_000;
+const RECONCILE_INTERVAL_MS = workerInterval(20_000);
 
 export interface DeclaredObjectsReconcilerOptions {
   readonly machine: ServerEnvironment;

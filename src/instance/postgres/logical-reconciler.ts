@@ -23,11 +23,12 @@ import { readInheritedSubscriptions } from '../restore/inherited-subscriptions';
 import { type LocalState } from '../local-state';
 import { normalizePasswordSecret } from './declared-objects-reconciler';
 import { type LocalPostgres } from './local-postgres';
+import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
 import { MAX_LISTED_NAMES } from '../../core/postgres/contents';
 
 const POLL_INTERVAL_MS = 500;
-const RECONCILE_INTERVAL_MS = 10_000;
+const RECONCILE_INTERVAL_MS = workerInterval(10_000);
 /** Delay before rechecking after a pass that made changes. */
 const RECHECK_DELAY_MS = 1_000;
 /**

@@ -10,9 +10,10 @@ import { getAssignedSettings } from './configuration';
 import { type ClusterKeys } from '../cluster-keys';
 import { type LocalPostgres } from './local-postgres';
 import { type LocalState } from '../local-state';
+import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
 
-const RECONCILE_INTERVAL_MS = 20_000;
+const RECONCILE_INTERVAL_MS = workerInterval(20_000);
 
 interface RoleDependencies {
   readonly machine: ServerEnvironment;

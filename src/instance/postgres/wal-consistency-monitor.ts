@@ -25,6 +25,7 @@ import {
 } from '../rejoin/stray-wal';
 import { isStreaming } from './stream-failures';
 import { dataDirectory, recordWalMismatchLsn, readVolumeMarkers } from '../volume/volume';
+import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
 
 export interface WalConsistencyMonitorOptions {
@@ -45,7 +46,7 @@ interface UnverifiedPage {
 }
 
 const POLL_INTERVAL_MS = 1000;
-const COMPARE_EVERY_MS = 60_000;
+const COMPARE_EVERY_MS = workerInterval(60_000);
 const COMPARE_STUCK_EVERY_MS = 5000;
 
 export class WalConsistencyMonitor implements Worker {

@@ -8,7 +8,7 @@ export const settingsWith = (changes: Partial<InstanceSettings> = {}): InstanceS
   subnet: '10.0.200.0/24',
   database: 'app',
   owner: 'app',
-  archive: { compression: 'gzip', timeoutMs: 300_000 },
+  archive: { compression: 'zstd', timeoutMs: 300_000 },
   retention: { keep: null, maxAgeMs: null },
   ...changes,
 });

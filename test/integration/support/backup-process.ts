@@ -8,7 +8,7 @@ import { type BackupProgress } from '../../../src/core/backup/base-backup';
 import { type ServerEnvironment } from '../../../src/core/postgres/settings';
 import { signal } from './bare-server';
 import { runAs } from './instance-process';
-import { LOADER } from '../../support/loader';
+import { SERVER_LOADER, SERVER_VARIABLES } from '../../support/loader';
 
 export interface BackupProcessOptions {
   readonly archive: string;
@@ -60,8 +60,8 @@ export class BackupProcess {
     const child = fork(resolve(__dirname, 'run-backups.ts'), [JSON.stringify(options)], {
       ...runAs(),
       cwd: resolve(__dirname, '../../..'),
-      execArgv: [...LOADER],
-      env: { PATH: process.env['PATH'], ...environment },
+      execArgv: [...SERVER_LOADER],
+      env: { PATH: process.env['PATH'], ...SERVER_VARIABLES, ...environment },
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     });
     await once(child, 'message');

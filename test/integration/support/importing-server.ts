@@ -19,7 +19,7 @@ const SETTINGS: InstanceSettings = {
   subnet: '10.0.200.0/24',
   database: 'shop',
   owner: 'shop',
-  archive: { compression: 'gzip', timeoutMs: 300_000 },
+  archive: { compression: 'zstd', timeoutMs: 300_000 },
   retention: { keep: null, maxAgeMs: null },
   inheritedPasswords: 'recorded',
 };

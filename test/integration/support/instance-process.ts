@@ -14,7 +14,7 @@ import {
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { freePort } from '../../support/free-port';
-import { LOADER } from '../../support/loader';
+import { SERVER_LOADER, SERVER_VARIABLES } from '../../support/loader';
 
 export interface InstanceOptions {
   readonly root: string;
@@ -59,7 +59,7 @@ function commandLine(): readonly string[] {
   const built = process.env['PGSWARM_DIST'];
   if (built !== undefined) return [process.execPath, resolve(built, 'main.js'), 'instance'];
   const sources = resolve(__dirname, 'run-instance.ts');
-  return [process.execPath, ...LOADER, sources];
+  return [process.execPath, ...SERVER_LOADER, sources];
 }
 
 function holdersOf(path: string): readonly number[] {
@@ -132,6 +132,7 @@ export class InstanceProcess {
       env: {
         PATH: process.env['PATH'],
         NODE_ENV: 'production',
+        ...SERVER_VARIABLES,
         PGSWARM_CLUSTER: cluster,
         PGSWARM_SERVER: server,
         PGSWARM_HOST: server,

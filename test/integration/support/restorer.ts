@@ -10,7 +10,7 @@ import {
   type RecoveryProgress,
 } from '../../../src/instance/restore/scratch-server';
 import { runAs } from './instance-process';
-import { LOADER } from '../../support/loader';
+import { SERVER_LOADER, SERVER_VARIABLES } from '../../support/loader';
 
 /** The source and destination of a scratch restore. */
 export interface Copy {
@@ -51,11 +51,11 @@ export class Restorer {
 
   private constructor() {
     const program = resolve(__dirname, 'restore-process.ts');
-    this.#child = spawn(process.execPath, [...LOADER, program], {
+    this.#child = spawn(process.execPath, [...SERVER_LOADER, program], {
       ...runAs(),
       cwd: resolve(__dirname, '../../..'),
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
-      env: { PATH: process.env['PATH'] },
+      env: { PATH: process.env['PATH'], ...SERVER_VARIABLES },
     });
     this.#child.on('message', (message) => {
       const answer = message as Answer;

@@ -19,7 +19,7 @@ const BACKUP: Omit<BackupInstruction, 'id'> = {
   method: 'base',
   parent: null,
   format: 'tar',
-  compression: 'gzip',
+  compression: 'zstd',
   bytesPerSecondMax: null,
   because: 'test',
 };

@@ -3,13 +3,12 @@
  * namespaces, so that each server sees its volumes at the same paths as in a Swarm.
  */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
-import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { createWriteStream, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { createWriteStream, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { eventually } from '../../support/eventually';
+import { SERVER_VARIABLES } from '../../support/loader';
 
 const repository = resolve(__dirname, '../../..');
 export const AS_POSTGRES: readonly string[] = [
@@ -18,9 +17,6 @@ export const AS_POSTGRES: readonly string[] = [
   '--regid=postgres',
   '--clear-groups',
 ];
-/** V8 does not detect changed source code, so the cache lasts for a single run. */
-const CODE_CACHE = resolve(tmpdir(), `life-code-${randomUUID()}`);
-process.once('exit', () => rmSync(CODE_CACHE, { force: true }));
 const ALONE = ['--mount', '--pid', '--ipc', '--uts', '--fork', '--kill-child', '--mount-proc'];
 
 export interface ContainerOptions {
@@ -60,7 +56,7 @@ export class Container {
         NODE_ENV: 'production',
         AWS_EC2_METADATA_DISABLED: 'true',
         LIFE_PROGRAM: program,
-        LIFE_CODE_CACHE: CODE_CACHE,
+        ...SERVER_VARIABLES,
         PGSWARM_WAL_COMMAND: resolve(repository, 'manifests/image/wal-command.sh'),
       },
     });
