@@ -145,7 +145,7 @@ function everything(): readonly Part[] {
     },
     swarms(
       'swarm-1',
-      'story pair failover faults cascade client disks storage watch',
+      'story package pair failover faults cascade client disks storage watch',
       'documented-operations archive endpoint proxy configuration credentials maintenance tutorial',
     ),
     swarms(
