@@ -2,7 +2,7 @@
  * Runs a command in the product image with the host's network and files. Tests then use the shipped
  * PostgreSQL, Node.js and postgres user, regardless of what the host has installed.
  */
-import { realpathSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { showDocker, type Docker } from './docker';
 import { buildPrivilegeOptions } from './nodes';
@@ -24,8 +24,11 @@ export async function runInImage(
   const terminal = process.stdin.isTTY && process.stdout.isTTY ? ['--tty'] : [];
   // `none` gives the command its own loopback, so that concurrent runs do not compete for ports.
   const network = process.env['PGSWARM_RUN_NETWORK'] ?? 'host';
+  // Docker disables IPv6 on that loopback.
+  const enablesIpv6 = network === 'none' && existsSync('/proc/sys/net/ipv6');
   return await showDocker(daemon, [
     ...['run', '--rm', '--interactive', ...terminal, '--network', network, '--user', '0'],
+    ...(enablesIpv6 ? ['--sysctl', 'net.ipv6.conf.all.disable_ipv6=0'] : []),
     ...(await buildPrivilegeOptions(daemon)),
     ...[...folders].flatMap((folder) => ['--volume', `${folder}:${folder}`]),
     // Tests need loop devices to create their own file systems.
