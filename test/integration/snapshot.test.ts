@@ -31,17 +31,17 @@ const MEGABYTE = 1024 ** 2;
 const SLOW = 256 * 1024;
 const TABLES = "select md5(string_agg(t::text, ',' order by id)) from fixed t";
 
+/** Mounts a file system with reflinks. Returns null if this user cannot mount file systems. */
 function mountCloning(root: string): string | null {
+  if (process.getuid?.() !== 0) return null;
   const [image, path] = [join(root, 'image'), join(root, 'cloning')];
   mkdirSync(path);
-  try {
-    execFileSync('truncate', ['--size=600M', image], { stdio: 'pipe' });
-    execFileSync('mkfs.xfs', ['-q', '-m', 'reflink=1', image], { stdio: 'pipe' });
-    execFileSync('mount', ['-o', 'loop', image, path], { stdio: 'pipe' });
-    return path;
-  } catch {
-    return null;
-  }
+  const script = join(__dirname, '../empty-disk.sh');
+  const empty = execFileSync('bash', [script, 'xfs'], { encoding: 'utf8' }).trim();
+  execFileSync('cp', ['--sparse=always', empty, image]);
+  // All copies have the same UUID.
+  execFileSync('mount', ['-o', 'loop,nouuid', image, path]);
+  return path;
 }
 
 describe('snapshots', function () {
@@ -139,7 +139,7 @@ describe('snapshots', function () {
 
   it('share blocks with the data directory and preserve every table', async function () {
     if (cloning === null) {
-      console.log('      skipped: mkfs.xfs is missing or mounting is not permitted');
+      console.log('      skipped: mounting a file system requires root');
       this.skip();
     }
     const free = (): number => {

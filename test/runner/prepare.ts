@@ -71,7 +71,7 @@ const PROVIDERS = {
   'upgrade-programs': () => script('version-programs.sh', '17', '18'),
   disk: async () => {
     await provide({ debugfs: 'e2fsprogs', 'mkfs.xfs': 'xfsprogs' });
-    await script('empty-disk.sh');
+    for (const type of ['ext4', 'xfs']) await script('empty-disk.sh', type);
   },
   image: async () => {
     await compile();
