@@ -1,5 +1,5 @@
 /** The test lab with the operator installed. All end-to-end suites share it. */
-import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { FILL_WAL_SEGMENT_SQL } from '../../src/adapters/postgres/sql';
@@ -53,17 +53,46 @@ export class Deployment {
       ...options,
     });
     const deployment = new Deployment(lab);
-    const stack = ['pgswarm', 'page'].flatMap((name) => [
-      '-c',
-      join(ROOT, `manifests/${name}.yaml`),
-    ]);
-    await deployment.update(['stack', 'deploy', ...stack, 'pgswarm']);
+    await deployment.#deployStack();
     if (!(await deployment.#runsWhatWasBuilt())) {
       await deployment.update('service update --force -q -d pgswarm_operator'.split(' '));
     }
     Deployment.#opened.add(name);
     await deployment.clear();
     return deployment;
+  }
+
+  /**
+   * Every deployment restarts the operators twice, so it is skipped if the manifests and the service
+   * are unchanged since the last one.
+   */
+  async #deployStack(): Promise<void> {
+    const manifests = ['pgswarm', 'page'].map((name) => join(ROOT, `manifests/${name}.yaml`));
+    const record = join(ROOT, '.build', `stack-${this.lab.name}`);
+    const fingerprint = async (): Promise<string> =>
+      JSON.stringify([
+        productImage,
+        manifests.map((path) => readFileSync(path, 'utf8')),
+        await this.#operatorService(),
+      ]);
+    if (existsSync(record) && readFileSync(record, 'utf8') === (await fingerprint())) return;
+    await this.update(['stack', 'deploy', ...manifests.flatMap((path) => ['-c', path]), 'pgswarm']);
+    writeFileSync(record, await fingerprint());
+  }
+
+  /** Returns the definition of the operator service without the root key, which the leader adds. */
+  async #operatorService(): Promise<unknown> {
+    const id = await this.docker(['service', 'ls', '-q', '--filter', 'name=pgswarm_operator']);
+    if (id === '') return null;
+    const spec = await this.docker(['service', 'inspect', '--format', '{{json .Spec}}', id]);
+    const withoutRootKey = (key: string, value: unknown): unknown => {
+      if (key !== 'Secrets') return value;
+      const others = (value as { readonly SecretName: string }[]).filter(
+        ({ SecretName }) => !SecretName.startsWith('pgswarm.root-key'),
+      );
+      return others.length === 0 ? undefined : others;
+    };
+    return [id, JSON.parse(spec, withoutRootKey)];
   }
 
   /** Compares image IDs, because a running container keeps its image when the tag is reassigned. */

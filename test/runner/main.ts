@@ -60,21 +60,25 @@ async function runJob(job: Job, lab: string | undefined, run: Run): Promise<Outc
   return outcome;
 }
 
-async function runPart({ name, queues }: Part, run: Run): Promise<void> {
+async function runPart({ name, queues }: Part, run: Run, usableLabs: Set<string>): Promise<void> {
   const startedMs = performance.now();
   console.log(`Part ${name}`);
-  try {
-    await runQueues(queues, {
-      find: (job) => run.results.find(job.name),
-      run: (job, lab) => runJob(job, lab, run),
-      createLab,
-      warn: note,
-    });
-  } finally {
-    const labs = process.env['PGSWARM_KEEP_LAB'] === undefined ? queues : [];
-    for (const { lab } of labs) if (lab !== undefined) await (await Lab.find(lab))?.remove();
-  }
+  await runQueues(queues, {
+    find: (job) => run.results.find(job.name),
+    run: (job, lab) => runJob(job, lab, run),
+    createLab,
+    usableLabs,
+    warn: note,
+  });
   console.log(`Part ${name} took ${minutes(performance.now() - startedMs)}`);
+}
+
+/** PGSWARM_KEEP_LAB keeps the labs, so that a failure can be investigated. */
+async function removeLabs(parts: readonly Part[]): Promise<void> {
+  if (process.env['PGSWARM_KEEP_LAB'] !== undefined) return;
+  const names = new Set(parts.flatMap(({ queues }) => queues.flatMap(({ lab }) => lab ?? [])));
+  for (const name of names) await (await Lab.find(name))?.remove();
+  await Lab.stopDaemonIfUnused();
 }
 
 /** Runs the jobs that have no recorded outcome. */
@@ -85,11 +89,13 @@ async function runParts(parts: readonly Part[], run: Run): Promise<void> {
   const recorded = jobsOf(parts).length - jobs.length;
   if (recorded > 0) console.log(`Reusing the results of ${recorded} jobs for this source tree.`);
   const needs = jobs.flatMap((job) => job.needs);
+  // The Swarm parts come last and share their labs, because loading the image takes a minute.
+  const usableLabs = new Set<string>();
   try {
     await prepare(needs);
-    for (const part of pending) await runPart(part, run);
+    for (const part of pending) await runPart(part, run, usableLabs);
   } finally {
-    if (needs.includes('image')) await Lab.stopDaemonIfUnused();
+    if (needs.includes('image')) await removeLabs(pending);
   }
 }
 

@@ -14,6 +14,8 @@ export interface Part {
   readonly queues: readonly Queue[];
 }
 
+type Jobs = readonly Job[];
+
 const words = (text: string): readonly string[] => text.trim().split(/\s+/);
 
 const filesIn = (folder: string): readonly string[] =>
@@ -32,7 +34,8 @@ const CORE = words(`
 
 /** These start first, so that no long file is left running alone at the end. */
 const SLOWEST = words(`
-  rejoin restore backup import-follow instance dump new-cluster off-site restore-idle contents
+  rejoin import-follow backup new-cluster restore instance restore-idle off-site dump locked-out
+  logical-slots restore-in-place tablespaces scratch-restore
 `);
 
 /** These use the Docker API of a Swarm. */
@@ -40,7 +43,10 @@ const SWARM_ADAPTERS = words('root-key store swarm');
 
 /** These depend on catalogs, parameters, WAL formats or programs that differ between versions. */
 const VERSION_SENSITIVE = words(`
-  rejoin backup instance
+  backup instance logical-slots logical-replication-switchover import load-file restore-in-place
+  tablespaces-restored settings standby-timeline contents restore-subscriptions restore-summaries
+  incremental logical-replication declared roles every-parameter parameter-forms diverged-wal
+  rewind-after-crash fill-segment major-upgrade-obstacles monitoring
 `);
 
 const NEEDS: Readonly<Record<string, readonly Need[]>> = {
@@ -98,11 +104,11 @@ const checks = (): Part => ({ name: 'check', queues: [LINTERS, { jobs: [fastTest
 const simulation = (): Queue => ({ jobs: filesIn('sim').map((name) => simulationJob(name, 100)) });
 
 /** Each lab runs its files in a fixed order, so a file always has the same predecessor. */
-const swarms = (name: string, first: string, second: string): Part => ({
+const swarms = (name: string, [first, second]: readonly [Jobs, Jobs]): Part => ({
   name,
   queues: [
-    { lab: 'test', jobs: e2e(first) },
-    { lab: 'test2', jobs: e2e(second) },
+    { lab: 'test', jobs: first },
+    { lab: 'test2', jobs: second },
   ],
 });
 
@@ -143,25 +149,26 @@ function everything(): readonly Part[] {
         },
       ],
     },
-    swarms(
-      'swarm-1',
-      'story package pair failover faults cascade client disks storage watch',
-      'documented-operations archive endpoint proxy configuration credentials maintenance tutorial',
-    ),
-    swarms(
-      'swarm-2',
-      'documented-recovery restore off-site import applications subscriber tables disaster-recovery',
-      'upgrade gitops shared-storage extensions versions major-upgrade',
-    ),
-    {
-      name: 'adapters',
-      queues: [
-        {
-          lab: 'test',
-          jobs: SWARM_ADAPTERS.map((name) => integrationJob(name, { hasSwarm: true })),
-        },
+    swarms('swarm-failover', [
+      e2e('story pair failover client tutorial cascade'),
+      [
+        ...SWARM_ADAPTERS.map((name) => integrationJob(name, { hasSwarm: true })),
+        ...e2e('faults disks storage shared-storage endpoint proxy'),
       ],
-    },
+    ]),
+    swarms('swarm-operation', [
+      e2e('documented-operations maintenance configuration credentials'),
+      e2e('package watch gitops applications'),
+    ]),
+    swarms('swarm-migration', [
+      e2e('upgrade subscriber tables'),
+      e2e('major-upgrade import extensions versions'),
+    ]),
+    // Disaster recovery destroys its Swarm, so it comes last.
+    swarms('swarm-backup', [
+      e2e('documented-recovery archive restore'),
+      e2e('off-site disaster-recovery'),
+    ]),
   ];
 }
 

@@ -17,6 +17,8 @@ export interface SchedulerPorts {
   readonly run: (job: Job, lab: string | undefined) => Promise<Outcome>;
   /** Creates the lab, replacing any lab of that name. */
   readonly createLab: (name: string) => Promise<void>;
+  /** The labs that exist and in which no job has failed. The scheduler updates this set. */
+  readonly usableLabs: Set<string>;
   readonly warn: (message: string) => void;
 }
 
@@ -32,15 +34,17 @@ export async function runQueues(queues: readonly Queue[], ports: SchedulerPorts)
 }
 
 async function work(pending: Job[], lab: string | undefined, ports: SchedulerPorts): Promise<void> {
-  let isLabUsable = false;
   for (let job = pending.shift(); job !== undefined; job = pending.shift()) {
-    if (lab !== undefined && !isLabUsable) {
+    if (lab !== undefined && !ports.usableLabs.has(lab)) {
       await ports.createLab(lab).catch(async (error: unknown) => {
         ports.warn(`could not create the lab ${lab}; retrying: ${String(error)}`);
         await ports.createLab(lab);
       });
     }
+    const { failures } = await ports.run(job, lab);
+    if (lab === undefined) continue;
     // A failed test may leave a fault behind, which must not affect the next file.
-    isLabUsable = (await ports.run(job, lab)).failures.length === 0;
+    if (failures.length === 0) ports.usableLabs.add(lab);
+    else ports.usableLabs.delete(lab);
   }
 }

@@ -95,6 +95,7 @@ describe('the test runner', () => {
       await runQueues([queue], {
         find: ({ name }) => results.find(name),
         createLab: () => take('lab'),
+        usableLabs: new Set(),
         warn: () => undefined,
         run: async ({ name }) => {
           await take(name);
