@@ -143,8 +143,9 @@ describe('the endpoint of a pair', function () {
     expect(await deployment.containers(ENDPOINT)).to.deep.equal(before);
   });
 
-  it('routes to the new primary after a failover, with at most two errors per client', async () => {
+  it('holds clients during a failover, and routes them to the new primary', async () => {
     const { term } = await deployment.ready(CLUSTER, 'pg1');
+    const beganAtMs = Date.now();
     const clients = await whileWriting('unplanned', async (writing) => {
       const sinceMs = performance.now();
       await deployment.killContainer('pgswarm-orders-pg1');
@@ -155,6 +156,18 @@ describe('the endpoint of a pair', function () {
     });
     const errors = clients.map((client) => client.errors.length);
     console.log(`      errors of the clients: ${errors.join(' ')}`);
-    expect(Math.max(...errors)).to.be.at.most(2);
+    // Every retry fails until the endpoint notices the failure. `npm run clients` counts those.
+    const pauses = (await deployment.logs(ENDPOINT)).matchAll(
+      /"(\S+ \S+) UTC \S+ LOG PAUSE command/g,
+    );
+    const pausedAtMs = [...pauses]
+      .map(([, time]) => Date.parse(`${time}Z`))
+      .find((atMs) => atMs > beganAtMs);
+    expect(pausedAtMs, 'the time of the pause').to.be.a('number');
+    // PgBouncer can report the last failed login to a client once more after it resumes.
+    for (const { failedAttemptsAtMs, errors: messages } of clients) {
+      const later = failedAttemptsAtMs.filter((atMs) => atMs > pausedAtMs!);
+      expect(later, messages.join('; ')).to.have.lengthOf.at.most(1);
+    }
   });
 });

@@ -29,6 +29,8 @@ export interface PlainAnswer {
 export class PlainClient {
   readonly #options: PlainClientOptions;
   readonly errors: string[] = [];
+  /** The wall-clock time at which each failed attempt began. */
+  readonly failedAttemptsAtMs: number[] = [];
   readonly answers: PlainAnswer[] = [];
   readonly acknowledged: number[] = [];
   #isEnding = false;
@@ -71,6 +73,7 @@ export class PlainClient {
     let client: Client | null = null;
     let wantedAtMs = performance.now();
     for (let id = 1; !this.#isEnding; id += 1) {
+      const beganAtMs = Date.now();
       try {
         client ??= await this.#connect(uri);
         await client.query(`insert into ${table} (client, id) values ($1, $2)`, [name, id]);
@@ -81,6 +84,7 @@ export class PlainClient {
         wantedAtMs = performance.now();
       } catch (error) {
         this.errors.push((error as Error).message);
+        this.failedAttemptsAtMs.push(beganAtMs);
         void client?.end().catch(() => undefined);
         client = null;
         await sleep(retryMs);
