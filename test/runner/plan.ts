@@ -43,11 +43,19 @@ const SWARM_ADAPTERS = words('root-key store swarm');
 
 /** These depend on catalogs, parameters, WAL formats or programs that differ between versions. */
 const VERSION_SENSITIVE = words(`
-  backup instance logical-slots logical-replication-switchover import load-file restore-in-place
+  rejoin backup instance logical-slots logical-replication-switchover import load-file restore-in-place
   tablespaces-restored settings standby-timeline contents restore-subscriptions restore-summaries
   incremental logical-replication declared roles every-parameter parameter-forms diverged-wal
   rewind-after-crash fill-segment major-upgrade-obstacles monitoring
 `);
+
+/** These test features that PostgreSQL 15 lacks. */
+const SINCE_17 = words('incremental logical-slots restore-summaries');
+const SKIPPED_ON_15 =
+  /are complete in an incremental backup|replays from the last common checkpoint/;
+
+/** The other tests in this long file interrupt the instance manager, regardless of the version. */
+const REWIND_TESTS = 'is rewound|without a rewind|last common checkpoint|past the fork';
 
 const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   'integration/alerts': ['prometheus'],
@@ -69,6 +77,21 @@ const integration = (names: readonly string[], version?: 15 | 18): readonly Job[
       ...(version === undefined ? {} : { version }),
     }),
   );
+
+function otherVersions(): Jobs {
+  const jobs = VERSION_SENSITIVE.flatMap((name) => [
+    ...integration(SINCE_17.includes(name) ? [] : [name], 15).map((job) => ({
+      ...job,
+      expectedSkips: SKIPPED_ON_15,
+    })),
+    ...integration([name], 18),
+  ]);
+  return jobs.map((job) =>
+    job.name.endsWith('/rejoin')
+      ? { ...job, command: [...job.command, '--grep', REWIND_TESTS] }
+      : job,
+  );
+}
 
 const e2e = (names: string): readonly Job[] =>
   words(names).map((name) => swarmJob(name, NEEDS[`e2e/${name}`]));
@@ -129,15 +152,7 @@ function everything(): readonly Part[] {
         simulation(),
       ],
     },
-    {
-      name: 'versions',
-      queues: [
-        {
-          jobs: [...integration(VERSION_SENSITIVE, 15), ...integration(VERSION_SENSITIVE, 18)],
-          width: INTEGRATION_WIDTH,
-        },
-      ],
-    },
+    { name: 'versions', queues: [{ jobs: otherVersions(), width: INTEGRATION_WIDTH }] },
     {
       name: 'life',
       queues: [
