@@ -26,6 +26,7 @@ const OPTIONS = {
   steps: { type: 'string' },
   from: { type: 'string' },
   keep: { type: 'string' },
+  logs: { type: 'string', default: '' },
   trace: { type: 'boolean', default: false },
   whole: { type: 'boolean', default: false },
 } as const;
@@ -42,7 +43,14 @@ async function main(): Promise<number> {
   const beganMs = performance.now();
   const { from, keep = null, whole } = values;
   const beginning = from === undefined ? await begin(program, say) : await keptPlace(from);
-  const farm = { program, beginning, say, keep, isShortened: !whole };
+  const farm = {
+    program,
+    beginning,
+    say,
+    keep,
+    isShortened: !whole,
+    logs: join(FOLDER, values.logs),
+  };
   const outcomes: Outcome[] = [];
   const left = courses.values();
   const isLate = (): boolean => performance.now() - beganMs > Number(values.minutes) * 60_000;
@@ -72,10 +80,12 @@ interface Farm {
   readonly say: (text: string) => void;
   readonly keep: string | null;
   readonly isShortened: boolean;
+  /** The directory in which each failed life gets a subdirectory. */
+  readonly logs: string;
 }
 
 async function liveAndTell(course: Course, farm: Farm): Promise<Outcome> {
-  const logs = join(FOLDER, String(course.seed));
+  const logs = join(farm.logs, String(course.seed));
   const outcome = await live(course, { ...farm, logs });
   const { steps, difference, seconds, story } = outcome;
   const verdict = difference === null ? 'well ' : 'WRONG';
@@ -96,7 +106,7 @@ async function shortened(
   difference: string,
   farm: Farm,
 ): Promise<readonly Step[]> {
-  const logs = join(FOLDER, `${course.seed}-shorter`);
+  const logs = join(farm.logs, `${course.seed}-shorter`);
   const fails = async (fewer: readonly Step[]): Promise<boolean> => {
     const outcome = await live({ ...course, steps: fewer }, { ...farm, logs, keep: null });
     return outcome.difference !== null && kindOf(outcome.difference) === kindOf(difference);

@@ -107,6 +107,19 @@ export function integrationJob(
   };
 }
 
+/** One scenario of test/life/life.test.ts. */
+export function lifeJob(name: string): Job {
+  const isUpgrade = name.startsWith('upgrade-');
+  const job = hostJob('life', 'life', isUpgrade ? ['image', 'upgrade-programs'] : ['image']);
+  return {
+    ...job,
+    name: `life/${name}`,
+    command: [...job.command, '--fgrep', `[${name}]`],
+    // Without this variable, each scenario would compile the program again.
+    env: { PGSWARM_DIST: 'dist' },
+  };
+}
+
 /** A test file that uses the Swarm of its queue. */
 export const swarmJob = (name: string, needs: readonly Need[] = []): Job =>
   hostJob('e2e', name, ['image', ...needs]);

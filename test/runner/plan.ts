@@ -3,8 +3,9 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { LabError } from '../lab/shell';
 import { repository } from '../lab/stage';
+import { FIXED_LIVES } from '../life/fixed-lives';
 import { fastTestsJob, hostJob, integrationJob, linterJob, nameOf, type Job } from './jobs';
-import { simulationJob, swarmJob } from './jobs';
+import { lifeJob, simulationJob, swarmJob } from './jobs';
 import { type Need } from './prepare';
 import { type Queue } from './schedule';
 
@@ -26,6 +27,8 @@ const filesIn = (folder: string): readonly string[] =>
 
 /** Integration tests spend much of their time waiting, so four files can share two CPUs. */
 const INTEGRATION_WIDTH = 4;
+/** More concurrent clusters than this starve each other on two CPUs and fail over spontaneously. */
+const LIFE_WIDTH = 3;
 
 /** The integration files of `npm test`, slowest first. They need only Debian's packages. */
 const CORE = words(`
@@ -52,7 +55,7 @@ const VERSION_SENSITIVE = words(`
 /** These test features that PostgreSQL 15 lacks. */
 const SINCE_17 = words('incremental logical-slots restore-summaries');
 const SKIPPED_ON_15 =
-  /are complete in an incremental backup|replays from the last common checkpoint/;
+  /are complete in an incremental backup|is rewound at once if it is not permitted/;
 
 /** The other tests in this long file interrupt the instance manager, regardless of the version. */
 const REWIND_TESTS = 'is rewound|without a rewind|last common checkpoint|past the fork';
@@ -155,14 +158,7 @@ function everything(): readonly Part[] {
     { name: 'versions', queues: [{ jobs: otherVersions(), width: INTEGRATION_WIDTH }] },
     {
       name: 'life',
-      queues: [
-        {
-          jobs: [
-            hostJob('life', 'life', ['image']),
-            hostJob('life', 'major-upgrade', ['image', 'upgrade-programs']),
-          ],
-        },
-      ],
+      queues: [{ jobs: FIXED_LIVES.map(({ name }) => lifeJob(name)), width: LIFE_WIDTH }],
     },
     swarms('swarm-failover', [
       e2e('story pair failover client tutorial cascade'),

@@ -1,0 +1,96 @@
+/** The lifecycle scenarios of `npm run test:all`. Use `npm run life` for random scenarios. */
+import { resolve } from 'node:path';
+import { versionsSince } from '../support/releases';
+
+export interface FixedLife {
+  readonly name: string;
+  readonly title: string;
+  /** The arguments for bash. */
+  readonly command: readonly string[];
+  /** The text that the command prints if every server has exactly the expected data. */
+  readonly success: string;
+}
+
+const life = (name: string, title: string, ...options: readonly string[]): FixedLife => ({
+  name,
+  title,
+  command: [resolve(__dirname, 'run.sh'), '--whole', '--logs', name, ...options],
+  success: ': 0 with a difference\n',
+});
+
+const steps = (name: string, title: string, text: string): FixedLife =>
+  life(name, title, '--steps', text);
+
+const majorUpgrade = (scenario: string, title: string): FixedLife => ({
+  name: `upgrade-${scenario}`,
+  title,
+  command: [
+    ...['run.sh', 'main.ts'].map((file) => resolve(__dirname, 'major-upgrade', file)),
+    scenario,
+  ],
+  success: `${scenario}: passed`,
+});
+
+/** The first life creates the template cluster, while the major upgrades, which need none, run. */
+export const FIXED_LIVES: readonly FixedLife[] = [
+  // Without a third server, the standby can only repair its archive from the replaced primary.
+  steps('rolling-update', 'a rolling update of two servers', 'scale.1 roll.1'),
+  majorUpgrade('crashes', 'a major upgrade loses no commit if a server is killed in any phase'),
+  majorUpgrade(
+    'undo-and-repeat',
+    'a major upgrade is undone, repeated, failed over and restored from off site',
+  ),
+  majorUpgrade(
+    'obstacles',
+    'a major upgrade of a single server reports obstacles, keeps the data after failures, and can be undone',
+  ),
+  majorUpgrade(
+    'delayed-standby',
+    'a major upgrade is completed and undone if the only standby is delayed',
+  ),
+  majorUpgrade(
+    'lost-primary',
+    'a major upgrade can be undone if the primary is lost before a standby is cloned',
+  ),
+  ...versionsSince('0.3.0').flatMap((version) => [
+    majorUpgrade(
+      `undo-${version}`,
+      `a major upgrade by ${version} returns to the old rows when it is undone`,
+    ),
+    majorUpgrade(
+      `accept-${version}`,
+      `a major upgrade by ${version} is accepted, and its retired archive is restored and expires`,
+    ),
+    majorUpgrade(
+      `cutover-${version}`,
+      `an import by ${version} resumes following its source, and cuts over`,
+    ),
+  ]),
+  ...['3', '4', '5', '6', '7'].map((seed) => life(`seed-${seed}`, 'random steps', '--seed', seed)),
+  steps('refused-uploads', 'a bucket that refuses uploads', 'refuse-put.1'),
+  steps('upload-alarm', 'a bucket that refuses uploads for over a minute', 'alarm.1'),
+  steps('stale-record', 'a state record that missed a failover', 'stale-record.1'),
+  steps('stale-primary', 'a primary restored from a snapshot', 'stale-primary.1'),
+  steps('key-change', 'a key change followed by expired objects', 'rekey.1 expire.1'),
+  steps(
+    'recreation',
+    'a new password, a failover that loses a commit, and delete followed by apply',
+    'password.7 lossy-failover.1 recreate.1 publish.1',
+  ),
+  steps(
+    'idle-preview',
+    'a preview on an idle cluster, followed by an accepted restore and a restart',
+    'switch.9850 preview.1167 write.3 restore.11 accept.1 switch.1 restart.5 write.4',
+  ),
+  life(
+    'first-release',
+    'data saved by the first release in the middle of a restore',
+    ...['--from', resolve(__dirname, 'versions/1.tar.zst')],
+    ...['--steps', 'undo.1 write.7 switchover.1 backup.12 drill.1 restore.3 accept.1'],
+  ),
+  steps(
+    'prepared-transaction',
+    'a transaction prepared just after the recovery target time',
+    'remember.7250 prepare.8930 restore.6344 accept.956 finish.1 write.5',
+  ),
+];
