@@ -16,6 +16,7 @@ import { promisify } from 'node:util';
 import { Client, DatabaseError } from 'pg';
 import { type ImageClient } from '../../../src/adapters/swarm/images';
 import { version } from '../../../src/adapters/version';
+import { lazyCommands } from '../../../src/cli/lazy';
 import { runCli } from '../../../src/cli/main';
 import { type CliPorts } from '../../../src/cli/ports';
 import { errorMessage } from '../../../src/core/errors';
@@ -131,6 +132,9 @@ export class Place {
   /** `program` is the build that the instances run. */
   static async open(program: string, options: PlaceOptions = {}): Promise<Place> {
     const { template = null, cluster = CLUSTER, objects, volumes = {} } = options;
+    // The CLI shares this process with the operator. Compiling a command on its first use would block
+    // the operator for seconds, and all reports would become outdated.
+    for (const load of Object.values(lazyCommands)) load();
     const block = await takePorts();
     const port = block.next();
     const ports = Object.fromEntries(SERVERS.map((server) => [server, ownPorts(block)] as const));
