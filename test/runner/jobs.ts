@@ -58,13 +58,13 @@ export const fastTestsJob = (): Job => ({
  * The simulation is CPU-bound, so it runs at the lowest priority. A nice value applies only within
  * a session, so the priority of the autogroup must be lowered too (see sched(7)).
  */
-export function simulationJob(name: string, seeds: number): Job {
+export function simulationJob(name: string): Job {
   const job = hostJob('sim', name, []);
   const lower = 'echo 19 2> /dev/null > /proc/self/autogroup; exec nice -n 19 "$@"';
   return {
     ...job,
     command: ['bash', '-c', lower, 'bash', ...job.command],
-    env: { TS_NODE_PROJECT: 'test/sim/tsconfig.json', PGSWARM_SIM_SEEDS: String(seeds) },
+    env: { TS_NODE_PROJECT: 'test/sim/tsconfig.json' },
   };
 }
 

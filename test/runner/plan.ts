@@ -32,7 +32,8 @@ const LIFE_WIDTH = 3;
 
 /** The integration files of `npm test`, slowest first. They need only Debian's packages. */
 const CORE = words(`
-  instance restore-in-place archive watchdog load-file standby-timeline diverged-wal time-zones
+  backup instance restore-in-place watchdog archive load-file standby-timeline diverged-wal
+  time-zones
 `);
 
 /** These start first, so that no long file is left running alone at the end. */
@@ -127,7 +128,11 @@ const LINTERS: Queue = {
 
 const checks = (): Part => ({ name: 'check', queues: [LINTERS, { jobs: [fastTestsJob()] }] });
 
-const simulation = (): Queue => ({ jobs: filesIn('sim').map((name) => simulationJob(name, 100)) });
+/** The random simulation takes longest, so it starts first. */
+const simulation = (): Queue => ({
+  jobs: ['sim', ...filesIn('sim').filter((name) => name !== 'sim')].map(simulationJob),
+  width: 2,
+});
 
 /** Each lab runs its files in a fixed order, so a file always has the same predecessor. */
 const swarms = (name: string, [first, second]: readonly [Jobs, Jobs]): Part => ({

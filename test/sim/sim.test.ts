@@ -1,7 +1,7 @@
 /**
  * Uses deterministic simulation to check that the invariants hold under faults and that the cluster
  * converges afterward. PGSWARM_SIM_SEEDS sets the number of seeds and PGSWARM_SIM_FROM the first
- * seed. `npm test` runs seeds 1 to 100.
+ * seed. The default is seeds 1 to 100.
  */
 import { expect } from 'chai';
 import { matchesRecordedDecision, replayDecisions } from '../../src/core/memory/recording';
@@ -9,7 +9,7 @@ import { runSeedsInParallel } from './farm';
 import { recordAll } from './replays';
 import { runSeed } from './run';
 
-const SEEDS = Number(process.env['PGSWARM_SIM_SEEDS'] ?? 6);
+const SEEDS = Number(process.env['PGSWARM_SIM_SEEDS'] ?? 100);
 const FROM = Number(process.env['PGSWARM_SIM_FROM'] ?? 1);
 /** Without the 400 ms stop budget and full-length leases, 6 of 7 seeds lose their primary. */
 const BUSY_SEEDS = 15;
