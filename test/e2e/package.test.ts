@@ -14,7 +14,7 @@ import { Deployment, ROOT } from './deployment';
 const CLUSTER = 'orders';
 const SOURCES = ['a tarball', 'a Git URL'] as const;
 type Source = (typeof SOURCES)[number];
-/** The optional add-on that scripts/prepare.sh omits, and its dependency. */
+/** The optional add-on that manifests/package/prepare.sh omits, and its dependency. */
 const NOT_BUNDLED = ['node_modules/cpu-features', 'node_modules/buildcheck'];
 
 /** A user's PATH does not contain the checkout's tools, which `npm test` adds. */
