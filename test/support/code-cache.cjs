@@ -38,5 +38,5 @@ function useCache(file) {
 }
 
 // The watchdog inherits the options of its instance manager, but not the environment.
-if (process.env.PGSWARM_TEST_CODE_CACHE !== undefined)
-  useCache(process.env.PGSWARM_TEST_CODE_CACHE);
+const { PGSWARM_TEST_CODE_CACHE: path } = process.env;
+if (path !== undefined) useCache(path);
