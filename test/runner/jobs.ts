@@ -50,7 +50,7 @@ export const linterJob = (name: string, ...options: readonly string[]): Job => (
 export const fastTestsJob = (): Job => ({
   name: 'unit',
   command: [bin('mocha'), '--forbid-only', '--parallel', '--jobs', String(availableParallelism())],
-  needs: [],
+  needs: ['tools'],
   usesMemory: true,
 });
 

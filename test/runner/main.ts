@@ -9,7 +9,7 @@ import { execute } from './execute';
 import { type Job } from './jobs';
 import { failedWith, summarize, type Outcome, type Verdict } from './outcome';
 import { jobsOf, select, SUITES, type Part, type Suite } from './plan';
-import { createMemoryFolder, findObstacle, inspectMachine, prepare } from './prepare';
+import { createMemoryFolder, prepare } from './prepare';
 import { identifySourceTree, Results } from './results';
 import { runQueues } from './schedule';
 
@@ -127,12 +127,6 @@ async function main(
     return;
   }
   const jobs = jobsOf(parts);
-  const obstacle = findObstacle(
-    jobs.flatMap((job) => job.needs),
-    await inspectMachine(),
-  );
-  if (obstacle !== null) throw new LabError(obstacle);
-
   const startedMs = performance.now();
   const tree = suite === 'all' ? await identifySourceTree(repository) : null;
   const results = new Results(join(repository, '.build/results', tree ?? suite));

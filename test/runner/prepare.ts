@@ -2,10 +2,10 @@
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ensureDaemon, findDaemon, installPackages, isRoot } from '../lab/host-docker';
+import { ensureDaemon, installPackages, isRoot } from '../lab/host-docker';
 import { buildProductImage } from '../lab/images';
 import { step } from '../lab/progress';
-import { attempt, hasProgram, run } from '../lab/shell';
+import { attempt, hasProgram, LabError, run } from '../lab/shell';
 import { repository } from '../lab/stage';
 import { buildVersionImage } from '../lab/version-images';
 
@@ -64,7 +64,12 @@ async function compile(): Promise<void> {
 
 /** In the order in which they are provided. */
 const PROVIDERS = {
-  tools: () => provide({ socat: 'socat', git: 'git', zstd: 'zstd', lz4: 'lz4' }),
+  // The unit tests that need one of these programs are skipped without it.
+  tools: async () => {
+    if (!isRoot() || !(await hasProgram('apt-get'))) return;
+    await provide({ socat: 'socat', git: 'git', zstd: 'zstd', lz4: 'lz4' });
+  },
+  psql: () => provide({ psql: 'postgresql-client' }),
   browser: () => provide({ chromium: 'chromium' }),
   prometheus: unpackPrometheus,
   'object-stores': () => script('object-stores.sh'),
@@ -83,38 +88,16 @@ const PROVIDERS = {
 
 export type Need = keyof typeof PROVIDERS;
 
-export interface Machine {
-  readonly isRoot: boolean;
-  /** Whether a Docker daemon is running, or can be installed and started. */
-  readonly hasDocker: boolean;
-  readonly hasMicromamba: boolean;
-}
-
-export const inspectMachine = async (): Promise<Machine> => ({
-  isRoot: isRoot(),
-  hasDocker:
-    (await hasProgram('dockerd')) || (await hasProgram('apt-get')) || (await findDaemon()) !== null,
-  hasMicromamba: await hasProgram('micromamba'),
-});
-
-/** Explains why this machine cannot run the jobs, and names the command that it can run. */
-export function findObstacle(needs: readonly Need[], machine: Machine): string | null {
-  const rest = '`npm run check` runs the checks and the tests that need neither.';
-  if (needs.includes('image') && !(machine.isRoot && machine.hasDocker)) {
-    const missing = machine.isRoot ? 'Docker is not installed' : 'You are not root';
-    return `The tests with real PostgreSQL and Swarms need root and Docker Engine. ${missing}.\n${rest}`;
-  }
-  const fromConda: readonly Need[] = ['object-stores', 'upgrade-programs', 'postgres-18'];
-  if (!machine.hasMicromamba && needs.some((need) => fromConda.includes(need))) {
-    return (
-      'These tests need micromamba, to install object stores and PostgreSQL versions from conda-forge.\n' +
-      '`npm test` runs the tests that need only Debian packages.'
-    );
-  }
-  return null;
-}
+/** The needs that come from conda-forge. */
+export const CONDA_NEEDS: readonly Need[] = ['object-stores', 'upgrade-programs', 'postgres-18'];
 
 export async function prepare(needs: readonly Need[]): Promise<void> {
+  if (needs.some((need) => CONDA_NEEDS.includes(need)) && !(await hasProgram('micromamba'))) {
+    throw new LabError(
+      'These tests need micromamba, to install object stores and PostgreSQL versions from ' +
+        'conda-forge. `npm test` needs only Debian packages.',
+    );
+  }
   mkdirSync(BUILD, { recursive: true });
   for (const [need, provider] of Object.entries(PROVIDERS)) {
     if (needs.includes(need as Need)) await provider();

@@ -1,6 +1,6 @@
 /** The test runner must not be able to hide a failure. */
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -9,7 +9,7 @@ import { execute } from '../runner/execute';
 import { hostJob, type Job } from '../runner/jobs';
 import { failedWith, judgeLinter, summarize, type Outcome } from '../runner/outcome';
 import { jobsOf, select, SUITES } from '../runner/plan';
-import { findObstacle } from '../runner/prepare';
+import { CONDA_NEEDS } from '../runner/prepare';
 import { identifySourceTree, Results } from '../runner/results';
 import { runQueues, type Queue } from '../runner/schedule';
 
@@ -172,24 +172,25 @@ describe('the test runner', () => {
       expect(() => select(SUITES.all(), ['check', 'lives'])).to.throw(/"lives" is not a part/);
     });
 
-    it('needs micromamba only for test:all, and neither root nor Docker for the checks', () => {
-      const obstacle = (suite: keyof typeof SUITES, lacks: object): string | null =>
-        findObstacle(
-          jobsOf(SUITES[suite]()).flatMap(({ needs }) => needs),
-          {
-            isRoot: true,
-            hasDocker: true,
-            hasMicromamba: true,
-            ...lacks,
-          },
-        );
-      expect(obstacle('core', { hasMicromamba: false })).to.equal(null);
-      expect(obstacle('all', { hasMicromamba: false })).to.match(/need micromamba/);
-      expect(obstacle('core', { isRoot: false })).to.match(/not root.*npm run check/s);
-      expect(obstacle('core', { hasDocker: false })).to.match(
-        /Docker is not installed.*npm run check/s,
-      );
-      expect(obstacle('check', { isRoot: false, hasDocker: false })).to.equal(null);
+    it('needs nothing from conda-forge for npm test', () => {
+      const needs = jobsOf(SUITES.core()).flatMap((job) => job.needs);
+      expect(needs.filter((need) => CONDA_NEEDS.includes(need))).to.deep.equal([]);
     });
   });
+
+  for (const [uid, reason] of [
+    [1000, 'you are not root'],
+    [0, 'Docker is not installed'],
+  ] as const) {
+    it(`names the command that still works if ${reason}`, () => {
+      writeFileSync(join(folder, 'id'), `#!/bin/sh\necho ${uid}`, { mode: 0o755 });
+      symlinkSync('/usr/bin/dirname', join(folder, 'dirname'));
+      const { status, stderr } = spawnSync('/bin/bash', [join(repository, 'test/run.sh'), 'core'], {
+        env: { PATH: folder },
+        encoding: 'utf8',
+      });
+      expect(status).to.equal(2);
+      expect(stderr).to.include(reason).and.to.include('npm run check');
+    });
+  }
 });
