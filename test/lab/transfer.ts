@@ -3,14 +3,15 @@
  * preserved, so it is the same on all nodes.
  */
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rename, rm, stat, utimes } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { docker, dockerEnv, tryDocker, type Docker } from './docker';
 import { pipe } from './shell';
 import { repository } from './stage';
 
 const cacheDir = join(repository, '.build', 'saved');
-const savedImagesMax = 2;
+/** Each of two labs can be loading its own image while the other one saves the next. */
+const savedImagesMax = 4;
 
 /** An image as `docker save` writes it, unpacked in a folder. */
 export interface SavedImage {
@@ -39,6 +40,8 @@ export async function saveImage(daemon: Docker, image: string): Promise<SavedIma
     }
     await forgetOldest();
   }
+  // Mark the image as recently used, so that another lab does not remove it from the cache.
+  await utimes(folder, new Date(), new Date());
   return describe(image, folder);
 }
 

@@ -112,9 +112,7 @@ export function lifeJob(name: string): Job {
   const isUpgrade = name.startsWith('upgrade-');
   const job = hostJob('life', 'life', isUpgrade ? ['image', 'upgrade-programs'] : ['image']);
   return {
-    ...job,
-    name: `life/${name}`,
-    command: [...job.command, '--fgrep', `[${name}]`],
+    ...onlyMatching(job, `\\[${name}\\]`, `life/${name}`),
     // Without this variable, each scenario would compile the program again.
     env: { PGSWARM_DIST: 'dist' },
   };
@@ -123,5 +121,12 @@ export function lifeJob(name: string): Job {
 /** A test file that uses the Swarm of its queue. */
 export const swarmJob = (name: string, needs: readonly Need[] = []): Job =>
   hostJob('e2e', name, ['image', ...needs]);
+
+/** Restricts a job to the tests whose full titles match. */
+export const onlyMatching = (job: Job, pattern: string, name = job.name): Job => ({
+  ...job,
+  name,
+  command: [...job.command, '--grep', pattern],
+});
 
 export const nameOf = (file: string): string => basename(file, '.test.ts');

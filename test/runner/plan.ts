@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { LabError } from '../lab/shell';
 import { repository } from '../lab/stage';
 import { FIXED_LIVES } from '../life/fixed-lives';
+import { RELEASES } from '../support/releases';
 import { fastTestsJob, hostJob, integrationJob, linterJob, nameOf, type Job } from './jobs';
-import { lifeJob, simulationJob, swarmJob } from './jobs';
+import { lifeJob, onlyMatching, simulationJob, swarmJob } from './jobs';
 import { type Need } from './prepare';
 import { type Queue } from './schedule';
 
@@ -91,15 +92,19 @@ function otherVersions(): Jobs {
     })),
     ...integration([name], 18),
   ]);
-  return jobs.map((job) =>
-    job.name.endsWith('/rejoin')
-      ? { ...job, command: [...job.command, '--grep', REWIND_TESTS] }
-      : job,
-  );
+  return jobs.map((job) => (job.name.endsWith('/rejoin') ? onlyMatching(job, REWIND_TESTS) : job));
 }
 
 const e2e = (names: string): readonly Job[] =>
   words(names).map((name) => swarmJob(name, NEEDS[`e2e/${name}`]));
+
+/** The upgrade from each earlier release is one job. The two labs take them in turn. */
+const releaseUpgrades = (lab: 0 | 1): Jobs =>
+  RELEASES.filter((_, index) => index % 2 === lab).flatMap(({ version }) =>
+    e2e('upgrade').map((job) =>
+      onlyMatching(job, `an upgrade from ${version}`, `e2e/upgrade-${version}`),
+    ),
+  );
 
 const LINTERS: Queue = {
   jobs: [
@@ -177,10 +182,11 @@ function everything(): readonly Part[] {
       e2e('documented-operations maintenance configuration credentials'),
       e2e('package watch gitops applications'),
     ]),
-    swarms('swarm-migration', [
-      e2e('upgrade subscriber tables'),
-      e2e('major-upgrade import extensions versions'),
+    swarms('swarm-releases', [
+      releaseUpgrades(0),
+      [...releaseUpgrades(1), ...e2e('subscriber tables')],
     ]),
+    swarms('swarm-migration', [e2e('major-upgrade import'), e2e('extensions versions')]),
     // Disaster recovery destroys its Swarm, so it comes last.
     swarms('swarm-backup', [
       e2e('documented-recovery archive restore'),
