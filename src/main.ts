@@ -6,6 +6,7 @@
 import type * as Cli from './cli/main';
 import { errorMessage } from './core/errors';
 import type * as Endpoint from './endpoint/main';
+import type * as Watchdog from './instance/lease/watchdog-process';
 import type * as InstanceManager from './instance/main';
 import type * as Operator from './operator/main';
 
@@ -22,6 +23,10 @@ async function main(argv: readonly string[]): Promise<number> {
       return (require('./operator/main') as typeof Operator).runOperator(
         argv.slice(1),
         process.env,
+      );
+    case 'watchdog-process':
+      return (require('./instance/lease/watchdog-process') as typeof Watchdog).superviseManager(
+        __filename,
       );
     case 'instance':
       return (require('./instance/main') as typeof InstanceManager).runInstance(process.env);

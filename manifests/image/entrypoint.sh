@@ -73,6 +73,8 @@ if [ "${1:-}" = instance ]; then
     PGSWARM_LOCK_FD=200
     export PGSWARM_LOCK_FD
   fi
+  # The watchdog starts the instance manager, so that the container ends if the watchdog exits.
+  set -- watchdog-process
 fi
 
 # Prevent child processes from gaining privileges, even if the image contains setuid programs.

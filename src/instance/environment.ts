@@ -59,6 +59,8 @@ export interface InstanceEnvironment {
   readonly startTimeoutMs: number;
   /** Why PostgreSQL must not be started on this volume, as reported by the entrypoint. */
   readonly volumeProblem: string | null;
+  /** The pipe to the watchdog that started this process. Absent without the image's entrypoint. */
+  readonly watchdogDescriptor?: number;
 }
 
 const STOP_GRACE_MS = 60_000;
@@ -117,5 +119,8 @@ export function parseInstanceEnvironment(variables: NodeJS.ProcessEnv): Instance
     stopGraceMs: number('PGSWARM_STOP_GRACE_MS', STOP_GRACE_MS),
     startTimeoutMs: number('PGSWARM_START_TIMEOUT', START_TIMEOUT_MS),
     volumeProblem: variables['PGSWARM_VOLUME_PROBLEM'] ?? (isLocked ? null : UNLOCKED),
+    ...('PGSWARM_WATCHDOG_FD' in variables
+      ? { watchdogDescriptor: number('PGSWARM_WATCHDOG_FD', 0) }
+      : {}),
   };
 }

@@ -3,19 +3,26 @@
  * manager exits. It depends only on the pipe from the manager and does almost nothing else, so that
  * it stays small and meets its deadline. It never accesses the data volume.
  *
- * Its arguments are the data directory and the manager's PID. It reads one command per line:
+ * In a container, it is the manager's parent and the only child of PID 1, so the kernel kills
+ * PostgreSQL if the watchdog exits, even while the manager hangs. The watchdog of a temporary server
+ * is a child of the manager; its arguments are the data directory and the manager's PID.
+ *
+ * It reads one command per line:
  *
  *   hold <ns> <ms>   kill at <ns> on CLOCK_MONOTONIC, which all local processes share; total
  *                    suspend time in excess of <ms> makes the deadline that much earlier
  *   release          clear the deadline
  *   directory <path> use this resolved, URL-encoded path as the data directory
  *   here             the manager is alive
- *   close            exit without killing PostgreSQL
+ *   close            clear the deadline, and do not kill PostgreSQL when the manager exits
  *
  * It prints `ready` once it is active, and `killed <ms>` after a kill that was <ms> late.
  */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { writeSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
+import { type Duplex, type Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { totalSuspendedMs } from '../../adapters/clock';
 import { killServerProcesses, findServerProcesses } from '../../adapters/postgres/processes';
@@ -34,25 +41,46 @@ const HUNG_TURN_MS = 100;
  */
 const MAX_POLL_INTERVAL_MS = 50;
 
+interface Manager {
+  readonly reply: (line: string) => void;
+  /** Returns false if the manager had already exited. */
+  readonly kill: () => boolean;
+}
+
 class WatchdogProcess {
-  #directory: string;
-  readonly #managerPid: number;
+  /** Null if there is nothing to watch. */
+  #directory: string | null;
+  readonly #manager: Manager;
   #deadlineNs: bigint | null = null;
   /** The host's cumulative suspend time at the moment the deadline was set. */
   #suspendedMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #hasReceivedMessage = false;
 
-  constructor(directory: string, managerPid: number) {
+  constructor(directory: string | null, manager: Manager) {
     this.#directory = directory;
-    this.#managerPid = managerPid;
+    this.#manager = manager;
   }
 
-  handleCommand(order: string): void {
+  /** Starts to read commands, and tells the manager that the watchdog is active. */
+  listen(commands: Readable): void {
+    raisePriority();
+    // The first process scan is the slowest, so run it now rather than at the deadline.
+    findServerProcesses(this.#directory ?? '/nonexistent');
+    let rest = '';
+    commands.setEncoding('utf8').on('data', (part: string) => {
+      const lines = (rest + part).split('\n');
+      rest = lines.pop() ?? '';
+      for (const line of lines) this.#handleCommand(line);
+    });
+    this.#manager.reply('ready');
+  }
+
+  #handleCommand(order: string): void {
     this.#hasReceivedMessage = true;
     const [word, value, suspended] = order.split(' ');
-    if (word === 'close') process.exit(0);
-    if (word === 'release') this.#deadlineNs = null;
+    if (word === 'close') this.#directory = null;
+    if (word === 'release' || word === 'close') this.#deadlineNs = null;
     if (word === 'directory' && value !== undefined) this.#directory = decodeURIComponent(value);
     if (word === 'hold' && value !== undefined) {
       this.#deadlineNs = BigInt(value);
@@ -61,12 +89,8 @@ class WatchdogProcess {
     this.#setTimer();
   }
 
-  /**
-   * Handles the exit of the instance manager, after which the deadline can no longer be extended.
-   */
-  async orphaned(): Promise<void> {
-    await killServerProcesses(this.#directory);
-    process.exit(0);
+  async killPostgres(): Promise<void> {
+    if (this.#directory !== null) await killServerProcesses(this.#directory);
   }
 
   #setTimer(): void {
@@ -93,8 +117,8 @@ class WatchdogProcess {
     }
     this.#deadlineNs = null;
     this.#hasReceivedMessage = false;
-    const gone = killServerProcesses(this.#directory);
-    reply(`killed ${Math.round(Number(lateNs) / NS_PER_MS)}`);
+    const gone = this.killPostgres();
+    this.#manager.reply(`killed ${Math.round(Number(lateNs) / NS_PER_MS)}`);
     if (!(await this.#isManagerResponsive())) this.#killManager();
     await gone;
   }
@@ -109,20 +133,14 @@ class WatchdogProcess {
 
   /**
    * Kills the instance manager, which causes the container to restart. This also closes the pipe,
-   * so `orphaned` kills any PostgreSQL process that the manager started at the last moment.
+   * after which any PostgreSQL process that the manager started at the last moment is killed too.
    */
   #killManager(): void {
-    // As long as the manager is still the parent, its PID cannot have been reused.
-    if (process.ppid !== this.#managerPid) return;
-    process.kill(this.#managerPid, 'SIGKILL');
+    if (!this.#manager.kill()) return;
     logError(
       'Killed PostgreSQL and the instance manager because the instance manager was unresponsive',
     );
   }
-}
-
-function reply(line: string): void {
-  write(1, line);
 }
 
 /** Logs an error in the instance manager's log format. */
@@ -149,21 +167,36 @@ function raisePriority(): void {
   }
 }
 
-function main(): void {
-  const [directory = '', managerPid] = process.argv.slice(2);
-  const watchdog = new WatchdogProcess(directory, Number(managerPid));
-  raisePriority();
-  // The first process scan is the slowest, so run it now rather than at the deadline.
-  findServerProcesses(directory);
-  let rest = '';
-  const read = (part: string): void => {
-    const lines = (rest + part).split('\n');
-    rest = lines.pop() ?? '';
-    for (const line of lines) watchdog.handleCommand(line);
-  };
-  const end = (): void => void watchdog.orphaned();
-  process.stdin.setEncoding('utf8').on('data', read).on('end', end).on('error', end);
-  reply('ready');
+/** Runs the instance manager as a child process, and exits with its exit code. */
+export async function superviseManager(program: string): Promise<never> {
+  const child = spawn(process.execPath, [...process.execArgv, program, 'instance'], {
+    stdio: ['inherit', 'inherit', 'inherit', 'pipe'],
+    env: { ...process.env, PGSWARM_WATCHDOG_FD: '3' },
+  });
+  for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => child.kill(signal));
+  const pipe = child.stdio[3] as Duplex;
+  // A broken pipe means that the manager has exited, which is handled below.
+  pipe.on('error', () => undefined);
+  const watchdog = new WatchdogProcess(null, {
+    reply: (line) => void pipe.write(`${line}\n`),
+    kill: () => child.kill('SIGKILL'),
+  });
+  watchdog.listen(pipe);
+  const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null];
+  await watchdog.killPostgres();
+  process.exit(code ?? 128 + constants.signals[signal ?? 'SIGKILL']);
 }
 
-main();
+function watchParent(): void {
+  const [directory = '', managerPid] = process.argv.slice(2);
+  const watchdog = new WatchdogProcess(directory, {
+    reply: (line) => write(1, line),
+    // As long as the manager is still the parent, its PID cannot have been reused.
+    kill: () => process.ppid === Number(managerPid) && process.kill(process.ppid, 'SIGKILL'),
+  });
+  const end = (): void => void watchdog.killPostgres().then(() => process.exit(0));
+  process.stdin.on('end', end).on('error', end);
+  watchdog.listen(process.stdin);
+}
+
+if (require.main === module) watchParent();

@@ -2,7 +2,8 @@
  * Controls the watchdog, a small process that kills PostgreSQL when the lease deadline passes, even
  * if the instance manager hangs.
  */
-import { spawn, type ChildProcessByStdio } from 'node:child_process';
+import { spawn } from 'node:child_process';
+import { Socket } from 'node:net';
 import { extname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { type Readable, type Writable } from 'node:stream';
@@ -27,10 +28,9 @@ export interface WatchdogOptions {
   /** PostgreSQL's data directory; it need not exist yet. */
   readonly directory: string;
   readonly log: Log;
-  /**
-   * Called when the watchdog exits. `isAlive` is false until the watchdog has been restarted, which
-   * happens automatically.
-   */
+  /** The pipe to a watchdog that is this process's parent. If absent, a child is started. */
+  readonly descriptor?: number | undefined;
+  /** Called when the watchdog exits. `isAlive` is then false until a child has been restarted. */
   readonly onEnd: () => void;
   /** Called when `isAlive` becomes true. */
   readonly onReady?: () => void;
@@ -44,8 +44,6 @@ export interface WatchdogOptions {
 export function startWatchdog(options: WatchdogOptions): Watchdog {
   return new SupervisedWatchdog(options);
 }
-
-type Child = ChildProcessByStdio<Writable, Readable, null>;
 
 /**
  * These options keep the watchdog's private memory at 6 to 10 MB, which is the baseline for
@@ -71,7 +69,7 @@ const NS_PER_MS = 1_000_000;
 class SupervisedWatchdog implements Watchdog {
   readonly #options: WatchdogOptions;
   readonly #unsubscribe: () => void;
-  #child: Child | null = null;
+  #commands: Writable | null = null;
   #isReady = false;
   #isClosed = false;
   #retryMs = RETRY_MS;
@@ -82,10 +80,10 @@ class SupervisedWatchdog implements Watchdog {
   constructor(options: WatchdogOptions) {
     this.#options = options;
     this.#unsubscribe = onResolvedPathChange((directory) => {
-      if (directory !== options.directory) return;
-      this.#child?.stdin.write(`directory ${encodeURIComponent(getCachedRealPath(directory))}\n`);
+      if (directory === options.directory) this.#sendDirectory();
     });
-    this.#start();
+    if (options.descriptor === undefined) this.#start();
+    else this.#attach(options.descriptor);
   }
 
   get isAlive(): boolean {
@@ -107,7 +105,30 @@ class SupervisedWatchdog implements Watchdog {
     this.#isReady = false;
     this.#unsubscribe();
     clearTimeout(this.#retry);
-    this.#child?.stdin.end('close\n');
+    this.#commands?.end('close\n');
+  }
+
+  #sendDirectory(): void {
+    const directory = getCachedRealPath(this.#options.directory);
+    this.#commands?.write(`directory ${encodeURIComponent(directory)}\n`);
+  }
+
+  #attach(descriptor: number): void {
+    const pipe = new Socket({ fd: descriptor });
+    this.#connect(pipe, pipe);
+    this.#sendDirectory();
+    pipe.once('close', () => this.#ended({}));
+    // The pipe must not keep the manager from exiting.
+    pipe.unref();
+  }
+
+  #connect(commands: Writable, replies: Readable): void {
+    this.#commands = commands;
+    // A broken pipe means that the watchdog exited, which the caller handles.
+    commands.on('error', () => undefined);
+    createInterface(replies)
+      .on('line', (line) => this.#handleMessage(line))
+      .on('error', () => undefined);
   }
 
   #sendDeadline(): void {
@@ -117,7 +138,7 @@ class SupervisedWatchdog implements Watchdog {
       deadlineMs === Infinity
         ? 'release'
         : `hold ${monotonicNs(deadlineMs)} ${Math.round(totalSuspendedMs())}`;
-    this.#child?.stdin.write(`${order}\n`);
+    this.#commands?.write(`${order}\n`);
   }
 
   #start(): void {
@@ -132,10 +153,7 @@ class SupervisedWatchdog implements Watchdog {
       // needs only one malloc arena.
       env: { MALLOC_ARENA_MAX: '1' },
     });
-    this.#child = child;
-    createInterface(child.stdout).on('line', (line) => this.#handleMessage(line));
-    // A broken pipe means that the watchdog exited, which is handled below.
-    child.stdin.on('error', () => undefined);
+    this.#connect(child.stdin, child.stdout);
     child.once('error', (error) => this.#ended({ error: error.message }));
     child.once('exit', (code, signal) => this.#ended({ code, signal }));
     this.#sendDeadline();
@@ -153,7 +171,7 @@ class SupervisedWatchdog implements Watchdog {
       // The watchdog has cleared its deadline and will kill this process next unless it gets a
       // response.
       this.#deadlineMs = null;
-      this.#child?.stdin.write('here\n');
+      this.#commands?.write('here\n');
       this.#options.onKill?.();
       this.#options.log.error('The watchdog killed PostgreSQL because the lease expired', {
         lateMs: Number(value),
@@ -162,12 +180,16 @@ class SupervisedWatchdog implements Watchdog {
   }
 
   #ended(how: Readonly<Record<string, unknown>>): void {
-    if (this.#isClosed || this.#child === null) return;
-    this.#child = null;
+    if (this.#isClosed || this.#commands === null) return;
+    this.#commands = null;
     this.#isReady = false;
-    this.#options.log.error('The PostgreSQL watchdog exited; restarting it', how);
-    this.#retry = setTimeout(() => this.#start(), this.#retryMs);
-    this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MAX_MS);
+    if (this.#options.descriptor === undefined) {
+      this.#options.log.error('The PostgreSQL watchdog exited; restarting it', how);
+      this.#retry = setTimeout(() => this.#start(), this.#retryMs);
+      this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MAX_MS);
+    } else {
+      this.#options.log.error('The PostgreSQL watchdog exited; the container must be restarted');
+    }
     this.#options.onEnd();
   }
 }

@@ -68,7 +68,6 @@ export class Container {
   readonly manager: SimProcess;
   readonly #options: ContainerOptions;
   readonly #watchdogProcess: SimProcess;
-  #watchdog: SimWatchdog | null = null;
   #instance: Instance | null = null;
   #isRunning = true;
   #isTold = false;
@@ -124,12 +123,9 @@ export class Container {
     this.manager.after(STOP_GRACE_MS, () => this.kill());
   }
 
-  /**
-   * Does nothing while the instance manager is frozen. No process could fence PostgreSQL then,
-   * which docs/manual/replication.md lists as a known limitation.
-   */
+  /** The watchdog is the only child of PID 1, so its exit ends the container. */
   killWatchdog(): void {
-    if (!this.manager.isFrozen) this.#watchdog?.killed();
+    this.kill();
   }
 
   /** Freezes all processes in the container, including PostgreSQL. */
@@ -203,7 +199,6 @@ export class Container {
       onChange,
       onCheckpointProgress: (isCheckpointing) => state.set({ isCheckpointing }),
     });
-    this.#watchdog = new SimWatchdog(this.#watchdogProcess, this.manager, model, onChange);
     const performer = {
       world,
       random,
@@ -216,7 +211,7 @@ export class Container {
     };
     return {
       postgres,
-      watchdog: this.#watchdog,
+      watchdog: new SimWatchdog(this.#watchdogProcess, this.manager, model, onChange),
       others: [
         { report: () => ({ workers: [] }) },
         sharedData(model, world, state),

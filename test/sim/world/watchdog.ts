@@ -50,16 +50,6 @@ export class SimWatchdog implements Watchdog {
     this.#disarm();
   }
 
-  /** Kills the watchdog. The instance manager then restarts it. */
-  killed(): void {
-    if (!this.#isReady) return;
-    this.close();
-    this.#manager.after(1, () => {
-      this.#onChange();
-      this.#boot();
-    });
-  }
-
   #boot(): void {
     this.#process.after(BOOT_MS, () => {
       this.#isReady = true;
