@@ -4,14 +4,12 @@
  * PostgreSQL rejects, e.g. if an index calls a function that depends on `search_path`. If disk
  * space is low, only the schema is restored.
  */
-import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import {
   LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
-import { Postmaster } from '../../adapters/postgres/postmaster';
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import { runProgram } from '../../adapters/postgres/programs';
 import { TOTAL_DATABASE_SIZE_SQL, DUMP_REQUIRED_SETTINGS_SQL } from '../../adapters/postgres/sql';
@@ -25,6 +23,7 @@ import { DUMP_DATABASE_LIST_FILE, DUMP_GLOBALS_FILE, type DumpedDatabase } from 
 import { MAX_ERROR_SUMMARY_LENGTH, summarizeProgramErrors } from './failures';
 import { requireDiskSpace } from './disk-space';
 import { restoreDatabase } from './restore-database';
+import { TemporaryServer } from '../postgres/temporary-server';
 
 export interface VerifyDumpOptions {
   readonly catalogue: BackupCatalogue;
@@ -139,28 +138,15 @@ async function withServer(
     renderDumpVerificationSettings(socketDirectory, parameters),
   );
   await writeFileDurably(join(directory, HBA_FILE), renderScratchServerHba([]));
-  await rm(socketDirectory, { recursive: true, force: true });
-  await mkdir(socketDirectory, { mode: 0o700 });
-  const output: string[] = [];
-  const postmaster = new Postmaster({
+  const options = {
     directory,
     binDirectory,
+    socketDirectory,
+    description: 'a temporary server to verify the dump',
+    errorCode: 'TrialFailed',
     isLowPriority: true,
-    onLog: ({ message }) => output.push(message),
-  });
-  const end = (): void => void postmaster.kill();
-  signal.addEventListener('abort', end, { once: true });
-  try {
-    if ((await postmaster.ready()) === null) {
-      const message = `could not start a temporary server to verify the dump: ${output.slice(-3).join('; ')}`;
-      throw new OperatingError('transient', 'TrialFailed', message);
-    }
-    return await restoreAll(scratchRestore);
-  } finally {
-    signal.removeEventListener('abort', end);
-    await postmaster.kill();
-    await rm(socketDirectory, { recursive: true, force: true });
-  }
+  };
+  return await TemporaryServer.use(options, signal, async () => await restoreAll(scratchRestore));
 }
 
 async function restoreAll(scratchRestore: ScratchRestore): Promise<string | null> {

@@ -2,18 +2,14 @@
  * The private PostgreSQL server into which an import is restored. It writes little WAL and does not
  * sync, because its data directory is discarded after any failure.
  */
-import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
-import { readControlFields } from '../../adapters/postgres/control-data';
 import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
 import {
   initDataDirectory,
   type NewDataDirectoryOptions,
 } from '../../adapters/postgres/new-data-directory';
-import { Postmaster } from '../../adapters/postgres/postmaster';
 import { runProgram } from '../../adapters/postgres/programs';
-import { OperatingError } from '../../core/errors';
 import { withoutSchedulers } from '../../core/import/settings';
 import {
   HBA_FILE,
@@ -22,11 +18,11 @@ import {
   renderParameterLines,
 } from '../../core/postgres/settings';
 import { renderScratchServerHba } from '../../core/restore/scratch-settings';
+import { TemporaryServer } from '../postgres/temporary-server';
 
 export type StagingAddress = LocalPostgresAddress & { readonly majorVersion: number };
 
 const PORT = 5432;
-const LOG_LINES_KEPT = 3;
 
 /** Runs `use` on a new server. On success, the data directory is shut down cleanly and synced. */
 export async function withStagingServer(
@@ -39,33 +35,15 @@ export async function withStagingServer(
   await initDataDirectory({ ...options, onProgress: () => undefined });
   await writeFileDurably(join(directory, MAIN_CONFIG_FILE), render(socketDirectory, parameters));
   await writeFileDurably(join(directory, HBA_FILE), renderScratchServerHba([]));
-  await rm(socketDirectory, { recursive: true, force: true });
-  await mkdir(socketDirectory, { mode: 0o700 });
-  let output: readonly string[] = [];
-  const postmaster = new Postmaster({
-    directory,
-    binDirectory,
-    onLog: ({ message }) => (output = [...output, message].slice(-LOG_LINES_KEPT)),
-  });
-  const kill = (): void => void postmaster.kill();
-  const fail = (attempted: string): never => {
-    signal.throwIfAborted();
-    const message = `could not ${attempted} PostgreSQL for the import: ${output.join('; ')}`;
-    throw new OperatingError('transient', 'ImportCopyFailed', message);
-  };
-  signal.addEventListener('abort', kill, { once: true });
-  try {
-    if ((await postmaster.ready(false)) === null) fail('start');
-    await use({ socketDirectory, port: PORT, majorVersion: machine.majorVersion });
-    postmaster.signal('SIGINT');
-    await postmaster.exited;
-    const { clusterState } = await readControlFields(directory, binDirectory);
-    if (clusterState !== 'shut down') fail('shut down');
-  } finally {
-    signal.removeEventListener('abort', kill);
-    await postmaster.kill();
-    await rm(socketDirectory, { recursive: true, force: true });
-  }
+  const description = 'PostgreSQL for the import';
+  await TemporaryServer.use(
+    { directory, binDirectory, socketDirectory, description, errorCode: 'ImportCopyFailed' },
+    signal,
+    async (server) => {
+      await use({ socketDirectory, port: PORT, majorVersion: machine.majorVersion });
+      await server.shutDown();
+    },
+  );
   options.onProgress('syncing the imported data to disk');
   await runProgram('initdb', ['--sync-only', '-D', directory], { binDirectory, signal });
 }

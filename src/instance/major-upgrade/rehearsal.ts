@@ -1,5 +1,4 @@
 /** Rehearses a major upgrade on the copy that a restore drill has recovered. */
-import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import {
@@ -7,7 +6,6 @@ import {
   runPgUpgrade,
   type PgUpgradeOptions,
 } from '../../adapters/postgres/pg-upgrade';
-import { Postmaster } from '../../adapters/postgres/postmaster';
 import { runProgram } from '../../adapters/postgres/programs';
 import { errorMessage } from '../../core/errors';
 import { renderUpgradeSettings } from '../../core/major-upgrade/settings';
@@ -20,6 +18,7 @@ import { type ScratchServer } from '../restore/scratch-server';
 import { refreshStatistics, rejectUnsupportedObjects, updateExtensions } from './databases';
 import { type InstalledPrograms } from './installed-programs';
 import { measureDirectorySize } from '../rejoin/disk-space';
+import { TemporaryServer } from '../postgres/temporary-server';
 
 export interface RehearsalOptions extends UpgradeTarget {
   readonly scratch: ScratchDirectory;
@@ -27,8 +26,6 @@ export interface RehearsalOptions extends UpgradeTarget {
   readonly settings: InstanceSettings;
   readonly signal: AbortSignal;
 }
-
-const LOG_LINES_KEPT = 3;
 
 export async function rehearseUpgrade(
   server: ScratchServer,
@@ -88,23 +85,10 @@ async function withUpgradedServer<T>(
   const own = { listen_addresses: '', port: String(port), unix_socket_directories: workDirectory };
   const configuration = renderUpgradeSettings(parameters, own);
   await writeFileDurably(join(next.directory, MAIN_CONFIG_FILE), configuration);
-  await mkdir(workDirectory, { mode: 0o700 });
-  signal.throwIfAborted();
-  let output: readonly string[] = [];
-  const postmaster = new Postmaster({
-    ...next,
-    onLog: ({ message }) => (output = [...output, message].slice(-LOG_LINES_KEPT)),
-  });
-  // An immediate shutdown frees the shared memory, which SIGKILL would leave allocated.
-  const stop = (): void => postmaster.signal('SIGQUIT');
-  signal.addEventListener('abort', stop, { once: true });
-  try {
-    if ((await postmaster.ready(false)) !== null) return await use();
-    throw new Error(`could not start PostgreSQL ${to}: ${output.join('; ')}`);
-  } finally {
-    signal.removeEventListener('abort', stop);
-    stop();
-    await postmaster.exited;
-    await rm(workDirectory, { recursive: true, force: true });
-  }
+  const description = `PostgreSQL ${to}`;
+  return await TemporaryServer.use(
+    { ...next, socketDirectory: workDirectory, description, errorCode: 'StartFailed' },
+    signal,
+    use,
+  );
 }

@@ -3,14 +3,12 @@
  * recovery target. It does not archive WAL, has no upstream, and listens on the network only if
  * `access` is set. The watchdog kills it when the instance manager exits for any reason.
  */
-import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
+import { chmod, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createCheckpointerProbe } from '../../adapters/postgres/checkpointer';
-import { awaitWhileProgressing } from '../postgres/checkpoint-progress';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
-import { parseControlData, readControlFields } from '../../adapters/postgres/control-data';
+import { parseControlData } from '../../adapters/postgres/control-data';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import {
@@ -18,7 +16,7 @@ import {
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { type LogEntry } from '../../adapters/postgres/log-line';
-import { Postmaster } from '../../adapters/postgres/postmaster';
+import { type Postmaster } from '../../adapters/postgres/postmaster';
 import { runProgram } from '../../adapters/postgres/programs';
 import { type Log } from '../../adapters/log';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -47,6 +45,7 @@ import { MAIN_CONFIG_FILE, HBA_FILE } from '../../core/postgres/settings';
 import { startWatchdog, type Watchdog } from '../lease/watchdog';
 import { RECOVERY_STATUS_SQL, type RecoveryStatusRow } from './recovery-sql';
 import { assertNoExternalPaths, removeScratchDirectory, type ScratchDirectory } from './scratch';
+import { TemporaryServer } from '../postgres/temporary-server';
 
 export interface ScratchServerOptions {
   /** The scratch directory containing the unpacked backup, ready for recovery. */
@@ -101,9 +100,6 @@ export interface RecoveryProgress {
 const PORT = 5432;
 const POLL_MS = 100;
 const QUERY_MAX_MS = 10_000;
-const STOP_MAX_MS = 3000;
-/** How long the shutdown checkpoint may make no progress. */
-const CLEAN_SHUTDOWN_STALL_MS = 10 * 60_000;
 /** How long to wait for log lines that are still in transit or buffered pending a DETAIL line. */
 const LOG_SETTLES_MS = 50;
 /**
@@ -125,7 +121,7 @@ export class ScratchServer {
   readonly connection: LocalConnection;
   readonly #options: ScratchServerOptions;
   readonly #watchdog: Watchdog;
-  #postmaster: Postmaster | null = null;
+  #server: TemporaryServer | null = null;
   #log: RecoveryLog = EMPTY_RECOVERY_LOG;
   #startedAtMs = 0;
 
@@ -175,8 +171,8 @@ export class ScratchServer {
 
   /** Waits for the server to exit. Throws if `signal` is aborted first. */
   async ended(signal: AbortSignal): Promise<void> {
-    const postmaster = this.#postmaster;
-    while (postmaster !== null && !(await postmaster.exitsWithin(POLL_MS))) {
+    const postmaster = this.#server?.postmaster;
+    while (postmaster !== undefined && !(await postmaster.exitsWithin(POLL_MS))) {
       signal.throwIfAborted();
     }
   }
@@ -187,11 +183,9 @@ export class ScratchServer {
    */
   async stop(): Promise<void> {
     this.connection.close();
-    const postmaster = this.#postmaster;
-    this.#postmaster = null;
-    if (postmaster === null) return;
-    postmaster.signal('SIGQUIT');
-    if (!(await postmaster.exitsWithin(STOP_MAX_MS))) await postmaster.kill();
+    const server = this.#server;
+    this.#server = null;
+    await server?.stop();
   }
 
   /**
@@ -199,32 +193,21 @@ export class ScratchServer {
    * regular data directory.
    */
   async keep(): Promise<void> {
-    const { scratch, socketDirectory, binDirectory } = this.#options;
     this.connection.close();
-    this.#postmaster?.signal('SIGINT');
-    const monitor = {
-      hasProgressed: createCheckpointerProbe(scratch.dataDirectory),
-      onSample: () => undefined,
-    };
-    await awaitWhileProgressing(this.#postmaster?.exited ?? Promise.resolve(), monitor, {
-      stallMs: CLEAN_SHUTDOWN_STALL_MS,
-    });
-    await this.stop();
+    if (this.#server === null) throw new Error('the restored server is not running');
+    try {
+      await this.#server.shutDown();
+    } finally {
+      await this.stop();
+    }
     this.#watchdog.close();
-    await rm(socketDirectory, { recursive: true, force: true });
-    const { clusterState } = await readControlFields(scratch.dataDirectory, binDirectory);
-    if (clusterState === 'shut down') return;
-    const message = `could not shut down the restored server cleanly: pg_controldata reports the state "${clusterState}"`;
-    throw new OperatingError('transient', 'StopFailed', message);
   }
 
   /** Stops the server and deletes its files. */
   async remove(): Promise<void> {
-    const { scratch, socketDirectory } = this.#options;
     await this.stop();
     this.#watchdog.close();
-    await removeScratchDirectory(scratch);
-    await rm(socketDirectory, { recursive: true, force: true });
+    await removeScratchDirectory(this.#options.scratch);
   }
 
   async #readControl(): Promise<{
@@ -253,8 +236,6 @@ export class ScratchServer {
       parameters: order.parameters ?? {},
       keepsData: order.keepsData ?? false,
     });
-    await rm(socketDirectory, { recursive: true, force: true });
-    await mkdir(socketDirectory, { recursive: true, mode: 0o700 });
     await chmod(dataDirectory, 0o700);
     for (const name of STALE_FILES) await rm(join(dataDirectory, name), { force: true });
     await emptyDirectory(join(dataDirectory, 'pg_replslot'));
@@ -272,27 +253,28 @@ export class ScratchServer {
     segmentBytes: number,
     signal: AbortSignal,
   ): Promise<RecoveryObservation> {
-    const { scratch, binDirectory } = this.#options;
+    const { scratch, binDirectory, socketDirectory } = this.#options;
     signal.throwIfAborted();
     this.#log = EMPTY_RECOVERY_LOG;
     this.#startedAtMs = performance.now();
-    const onLog = (entry: LogEntry): void => this.#read(entry, order);
-    const directory = scratch.dataDirectory;
-    const postmaster = new Postmaster({ directory, binDirectory, onLog, isLowPriority: true });
-    this.#postmaster = postmaster;
-    // Killing the postmaster is enough to abort, because every wait below also ends on its exit.
-    const onAbort = (): void => void postmaster.kill();
-    signal.addEventListener('abort', onAbort, { once: true });
-    try {
-      const { end, replayed } = await this.#watch(postmaster, order);
+    const server = await TemporaryServer.start({
+      directory: scratch.dataDirectory,
+      binDirectory,
+      socketDirectory,
+      description: 'the restored server',
+      errorCode: 'StopFailed',
+      isLowPriority: true,
+      onLog: (entry) => this.#read(entry, order),
+    });
+    this.#server = server;
+    return await server.untilAborted(signal, async () => {
+      const { end, replayed } = await this.#watch(server.postmaster, order);
       signal.throwIfAborted();
       if (end !== 'exited') await sleep(LOG_SETTLES_MS);
       const { target, walEndsAtLsn, openEndLsn = null } = order;
       const wal = { walEndsAtLsn, openEndLsn, segmentBytes, ...order.inspectArchive?.() };
       return { end, log: this.#log, target, replayed, ...wal };
-    } finally {
-      signal.removeEventListener('abort', onAbort);
-    }
+    });
   }
 
   async #watch(
