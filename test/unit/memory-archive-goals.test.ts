@@ -54,6 +54,18 @@ describe('an archive replay goal', () => {
     expect(since(...heard, [standby('0/5000000'), 61_000])).to.deep.equal({ pg2: 61_000 });
   });
 
+  it('is not reached by a higher LSN on an earlier timeline', () => {
+    const report = primary('0/5000000');
+    const last = { ...report.archive!.last!, file: '000000020000000000000004' };
+    const onNewTimeline = { ...report, archive: { ...report.archive!, last } };
+    const heard = [
+      [onNewTimeline, 1000],
+      [standby('0/9000000'), 1500],
+      [standby('0/9000000'), 90_000],
+    ] as const;
+    expect(since(...heard)).to.deep.equal({ pg2: 1500 });
+  });
+
   it('is reset when the primary changes', () => {
     const heard = [
       [primary('0/9000000'), 1000],

@@ -216,3 +216,33 @@ async function withSegment<T>(
     await file.close();
   }
 }
+
+/**
+ * Removes a timeline's WAL from `lsn` onward. The last segment goes first, so that an interruption
+ * leaves a continuous WAL, and the operation can be repeated.
+ */
+export async function truncateTimelineWal(
+  wal: WalDirectory,
+  timeline: number,
+  lsn: Lsn,
+): Promise<void> {
+  const segments = (await listSegments(wal)).filter((each) => each.timeline === timeline);
+  for (const segment of segments.toReversed()) {
+    const offset = Number(lsnToBytes(lsn) - segmentStartBytes(segment, wal.segmentBytes));
+    if (offset >= wal.segmentBytes) break;
+    if (offset <= 0) await rm(join(wal.path, formatSegmentName(segment, wal.segmentBytes)));
+    else {
+      await syncDirectory(wal.path);
+      await withSegment(wal, segment, 'r+', async (file) => {
+        await file.write(
+          Buffer.alloc(wal.segmentBytes - offset),
+          0,
+          wal.segmentBytes - offset,
+          offset,
+        );
+        await file.sync();
+      });
+    }
+  }
+  await syncDirectory(wal.path);
+}

@@ -54,10 +54,11 @@ const MAX_LOG_SHIPPING_LAG_MS = 60_000;
  * `memory/archive-replay-targets.ts`).
  */
 export function isDelayedStandbyOnSchedule(
-  { name, spec, asStandby }: ServerView,
+  { name, spec, asStandby, report }: ServerView,
   view: ClusterView,
 ): boolean {
   if (spec.late === undefined || asStandby === null) return false;
+  if (report?.problem?.reason === 'TimelineDiverged') return false;
   const sinceMs = view.situation.observation.lateSinceMs[name] ?? view.nowMs;
   return view.nowMs - sinceMs <= spec.late.applyDelayMs + MAX_LOG_SHIPPING_LAG_MS;
 }

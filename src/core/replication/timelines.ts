@@ -204,3 +204,9 @@ const isSameHistory = (
     const same = other[index];
     return same?.timeline === timeline && compareLsn(same.endLsn, endLsn) === 0;
   });
+
+/** An LSN together with its timeline, without which it cannot be compared with other LSNs. */
+export interface WalPosition {
+  readonly timeline: number;
+  readonly lsn: Lsn;
+}

@@ -80,6 +80,7 @@ import {
 } from './wal-socket';
 import { workerInterval } from '../workers/interval';
 import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
+import { findTimelineHistory, type TimelineHistory } from '../../core/replication/timelines';
 
 export interface ArchiveOptions {
   /** Mount point of the archive volume. */
@@ -462,6 +463,16 @@ export class Archive implements WalRetentionPort {
   /** Sets the target timeline for replay. Null selects the latest timeline. */
   replayTo(target: ReplayTarget | null): void {
     this.#histories.replayTo(target);
+  }
+
+  /** Returns a timeline's history if this archive or a peer's is known to have it. */
+  findTimelineHistory(timeline: number): TimelineHistory | null {
+    return findTimelineHistory(timeline, this.#histories.all);
+  }
+
+  /** Keeps PostgreSQL from replaying archived WAL that the upstream's history has abandoned. */
+  followHistory(upstream: TimelineHistory | null): void {
+    this.#histories.follow(upstream);
   }
 
   /** Hides all timelines above `limit` from PostgreSQL. Null removes the limit. */

@@ -22,6 +22,7 @@ import {
   newestTimelineHistory,
   parseTimelineHistory,
   timelineHistoryFileName,
+  type TimelineHistory,
   type TimelineHistoryEntry,
   type TimelineHistoryFiles,
 } from '../../core/replication/timelines';
@@ -51,6 +52,7 @@ export class TimelineHistoryCache {
   /** The value of `ArchiveStore.revision` at the last scan for history files. */
   #scannedRevision: string | null = null;
   #target: ReplayTarget | null = null;
+  #upstream: TimelineHistory | null = null;
   /**
    * Whether PostgreSQL can read the history file of each known timeline. A hidden file is kept on
    * disk under a different name, because the files' total size grows quadratically.
@@ -94,6 +96,7 @@ export class TimelineHistoryCache {
   /** Clears the cached histories. Must be called when the database system changes. */
   forget(): void {
     this.#own = {};
+    this.#upstream = null;
     this.#isPublished.clear();
     this.#entries.clear();
     this.#scannedRevision = null;
@@ -102,6 +105,11 @@ export class TimelineHistoryCache {
   /** Sets the target timeline for replay. Null selects the latest timeline. */
   replayTo(target: ReplayTarget | null): void {
     this.#target = target;
+  }
+
+  /** Records the upstream's history, which may not have reached any archive yet. */
+  follow(upstream: TimelineHistory | null): void {
+    this.#upstream = upstream;
   }
 
   /**
@@ -149,9 +157,12 @@ export class TimelineHistoryCache {
 
   /** Whether a file may be served to the local PostgreSQL server. */
   mayReplay(file: WalFile, segmentBytes: number): boolean {
+    const segment = parseWalSegmentName(formatWalFileName(file), segmentBytes);
+    const upstream = this.#target === null ? this.#upstream : null;
+    const isEarlier = segment !== null && upstream !== null && file.timeline < upstream.timeline;
+    if (isEarlier && !isSegmentInTimelineHistory(segment, upstream, segmentBytes)) return false;
     if (this.#limit === null) return this.isInHistory(file, segmentBytes);
     if (file.timeline > this.#limit) return false;
-    const segment = parseWalSegmentName(formatWalFileName(file), segmentBytes);
     const lineage = findTimelineHistory(this.#limit, this.all);
     return segment === null || lineage === null
       ? this.isInHistory(file, segmentBytes)

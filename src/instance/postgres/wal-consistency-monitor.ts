@@ -125,7 +125,11 @@ export class WalConsistencyMonitor implements Worker {
     const { environment, secrets, state, log } = this.#options;
     const { dataVolume, binDirectory } = environment;
     const { upstream, markers } = state.values;
-    if (upstream === null || upstream.slot === null || markers.strayLsn !== undefined) return;
+    if (upstream === null || markers.strayLsn !== undefined) return;
+    const upstreamContext = await loadUpstreamContext(upstream, secrets.replication);
+    this.#options.postgres.setUpstreamForks(upstreamContext.timelineInfo.history);
+    // A standby that replicates from the archive replays only complete, verified segments.
+    if (upstream.slot === null) return;
     const directory = dataDirectory(dataVolume);
     const path = join(directory, 'pg_wal');
     const { segmentBytes } = await readControlFields(directory, binDirectory);
@@ -133,8 +137,6 @@ export class WalConsistencyMonitor implements Worker {
       (await readTextFileIfExists(join(path, timelineHistoryFileName(timeline)))) ?? '',
     );
     const own = { wal: { path, segmentBytes: Number(segmentBytes) }, timeline, history };
-    const upstreamContext = await loadUpstreamContext(upstream, secrets.replication);
-    this.#options.postgres.setUpstreamForks(upstreamContext.timelineInfo.history);
     const strayLsn =
       (await this.#strayAtStart(upstreamContext)) ??
       (await findWalMismatchBeforeLsn(replayedLsn, own, upstreamContext));

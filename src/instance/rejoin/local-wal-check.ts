@@ -8,6 +8,8 @@ import { type ActionDependencies } from '../action-context';
 import { dataDirectory } from '../volume/volume';
 import { readLocalWalState, findAndRecordWalMismatch, getWalDirectory } from './compare';
 import { clearMismatchedWalTail, loadUpstreamContext, type UpstreamContext } from './stray-wal';
+import { type TimelineHistory } from '../../core/replication/timelines';
+import { discardAbandonedWal } from './abandoned-wal';
 
 /**
  * This timeout is short, because a reachable upstream responds within milliseconds and a standby
@@ -38,16 +40,22 @@ export async function clearStaleWalBeforeStandbyStart(
 ): Promise<boolean> {
   const { environment, log, postgres, secrets, state, walConsistency } = context;
   const { report } = postgres;
+  context.archive.followHistory(null);
   if (report.state !== 'stopped' || report.control === null) return true;
   const { systemIdentifier } = report.control;
   const directory = dataDirectory(environment.dataVolume);
   // An assignment without an upstream means that the server is detached or about to be promoted.
   const isAssigned = upstream !== null || state.values.assignment !== null;
   const source = isAssigned ? upstream : await readUpstreamConfig(directory, systemIdentifier);
-  if (source === null || source.slot === null) return true;
+  if (source === null) return true;
   const query = loadUpstreamContext(source, secrets.replication);
   const upstreamContext = await resultOrError(query, createTimeoutSignal(UPSTREAM_MAX_MS, signal));
   signal.throwIfAborted();
+  const lineage =
+    upstreamContext instanceof Error ? findRecordedLineage(context) : upstreamContext.timelineInfo;
+  context.archive.followHistory(lineage);
+  if (lineage !== null) await discardAbandonedWal(context, lineage, signal);
+  if (source.slot === null) return true;
   if (upstreamContext instanceof Error) {
     const fields = { upstream: source.server, error: errorMessage(upstreamContext) };
     log.info('Could not query the upstream; postponing the WAL consistency check', fields);
@@ -59,6 +67,15 @@ export async function clearStaleWalBeforeStandbyStart(
   }
   await walConsistency.begin(null);
   return await verifyAgainstUpstream(context, upstreamContext);
+}
+
+/** Returns the history of the timeline that the operator has recorded, if an archive has it. */
+function findRecordedLineage({
+  archive,
+  state,
+}: ActionDependencies<'archive' | 'state'>): TimelineHistory | null {
+  const timeline = state.values.assignment?.primaryTimeline;
+  return timeline === undefined ? null : archive.findTimelineHistory(timeline);
 }
 
 async function verifyAgainstUpstream(

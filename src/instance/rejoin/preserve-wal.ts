@@ -1,5 +1,5 @@
 /** Saves and reports WAL that exists only on this server. */
-import { type ForkPoint } from '../../core/replication/timelines';
+import { type ForkPoint, type TimelineHistory } from '../../core/replication/timelines';
 import { type ActionDependencies } from '../action-context';
 import { readLocalWalState, createWalDumpSource } from './compare';
 import { saveDivergedWal } from './diverged-wal';
@@ -7,15 +7,16 @@ import { recordLosslessRejoin } from './lossless';
 
 /**
  * Durably saves the WAL written after the timeline fork. The data directory must not be overwritten
- * until this function returns.
+ * until this function returns. `lineage` replaces the timeline that the control file names.
  */
 export async function preserveDivergedWal(
   context: ActionDependencies<'environment' | 'postgres' | 'state'>,
   fork: ForkPoint,
   signal: AbortSignal,
+  lineage?: TimelineHistory,
 ): Promise<void> {
   const { environment, state } = context;
-  const own = await readLocalWalState(context);
+  const own = { ...(await readLocalWalState(context)), ...lineage };
   const divergence = await saveDivergedWal({
     volume: environment.dataVolume,
     own,

@@ -1,0 +1,47 @@
+/**
+ * Keeps a standby from replaying an old timeline beyond the point where the primary's timeline
+ * branched off. PostgreSQL reads the old timeline's segment in pg_wal if it cannot get the new one,
+ * and then does not stop at the fork.
+ */
+import { summarizeDivergedWal } from '../../adapters/postgres/diverged-wal';
+import { truncateTimelineWal } from '../../adapters/postgres/wal-pages';
+import { compareLsn } from '../../core/postgres/lsn';
+import { findForkPoint, type TimelineHistory } from '../../core/replication/timelines';
+import { type ActionDependencies } from '../action-context';
+import { hasBackupLabel } from '../postgres/data-directory';
+import { dataDirectory } from '../volume/volume';
+import { createWalDumpSource, getWalDirectory, readLocalWalState } from './compare';
+import { preserveDivergedWal } from './preserve-wal';
+
+/**
+ * Saves and then removes the WAL that a stopped standby has received but not replayed, if it is not
+ * part of the primary's history. A standby that has replayed such WAL is left for a rewind.
+ */
+export async function discardAbandonedWal(
+  context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
+  primary: TimelineHistory,
+  signal: AbortSignal,
+): Promise<void> {
+  const own = await readLocalWalState(context);
+  const first = findForkPoint(own, primary);
+  if (typeof first === 'string' || first.timeline !== own.timeline) return;
+  if (compareLsn(own.control.endLsn, first.endLsn) > 0) return;
+  if (await hasBackupLabel(dataDirectory(context.environment.dataVolume))) return;
+  const source = { ...(await createWalDumpSource(context, own, signal)), recordsMax: 1 };
+  // The control file names the timeline of replay, but later ones may have been received too.
+  for (const [index, fork] of primary.history.entries()) {
+    const { timeline, endLsn: fromLsn } = fork;
+    if (timeline < own.timeline) continue;
+    const { ends } = await summarizeDivergedWal([{ timeline, fromLsn, endLsn: null }], source);
+    if (ends.length === 0) continue;
+    await preserveDivergedWal(context, fork, signal, {
+      timeline,
+      history: primary.history.slice(0, index),
+    });
+    await truncateTimelineWal(await getWalDirectory(context), timeline, fromLsn);
+    context.log.info("Removed WAL that is not part of the primary's history", {
+      timeline,
+      fromLsn,
+    });
+  }
+}
