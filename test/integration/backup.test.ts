@@ -314,7 +314,8 @@ describe('base backups', function () {
       '0',
     );
     primary.sql(`drop database ${quoted}`);
-    expect((await restoring(name)).message).to.include('Retry with --replace');
+    expect((await restoring(name)).code).to.equal('RoleMissing');
+    expect(primary.sql('select count(*) from pg_database')).to.equal('3');
 
     const dump = folder(primary, 'backups', id, 'data/globals.sql');
     flip(dump, 100);

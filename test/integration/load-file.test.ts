@@ -16,7 +16,7 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
-import { type ClientRunner } from '../../src/cli/load-file/client';
+import { type ClientRunner } from '../../src/adapters/postgres/load/client';
 import { openDumpPath, openDumpStream } from '../../src/cli/load-file/input';
 import { loadFile, type LoadFileOptions } from '../../src/cli/load-file/load-file';
 import { ImportSource } from './support/import-source';

@@ -1,7 +1,7 @@
 /** A dump load must start at most once, even after a restart or a change of primary. */
 import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
-import { replacedDatabaseName, type DumpLoadRequest } from '../../src/core/backup/load';
+import { type DumpLoadRequest } from '../../src/core/backup/load';
 import { decide } from '../../src/core/decide';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { recordDumpLoadRequest } from '../../src/core/transitions/backups';
@@ -63,9 +63,7 @@ describe('loading a dump', () => {
     const rebooted = withReport(begun(), 'pg1', { bootId: 'another', load: null });
     expect(told(rebooted, 'pg1')).to.equal(null);
     const { lastLoad } = afterRecord(rebooted).state!;
-    expect(lastLoad?.problem).to.match(
-      /restarted; the dump may have been only partially loaded, .*pgswarm_kept_20261121t180000000z exists, it contains the original data/,
-    );
+    expect(lastLoad?.problem).to.match(/restarted; check database app, and load the dump again/);
   });
 
   it('is not repeated by a new primary', () => {
@@ -80,7 +78,19 @@ describe('loading a dump', () => {
     expect(decide(silent).findings.map(({ rule }) => rule)).to.not.include('load-end');
   });
 
-  it('keeps the replaced database under a valid PostgreSQL name', () => {
-    expect(replacedDatabaseName(REQUEST.at)).to.match(/^[a-z0-9_]{1,63}$/);
+  it('is cancelled through the primary, which reports whether the swap had begun', () => {
+    const { load } = begun().state!;
+    const cancelled = withState(begun(), { load: { ...load!, cancelledBy: 'ada' } });
+    expect(told(cancelled, 'pg1')).to.include({ id: REQUEST.at, isCancelled: true });
+    expect(told(begun(), 'pg1')).to.not.have.property('isCancelled');
+  });
+
+  it('fails a condition while an older server has left the replaced database behind', () => {
+    const reasons = (closedDatabases: string[]): unknown[] =>
+      decide(withReport(running(), 'pg1', { closedDatabases })).findings.map(
+        ({ condition }) => condition?.reason,
+      );
+    expect(reasons(['pgswarm_kept_20261121t180000000z'])).to.include('LoadInterrupted');
+    expect(reasons(['archived'])).to.not.include('LoadInterrupted');
   });
 });

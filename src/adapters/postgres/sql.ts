@@ -1,5 +1,6 @@
 /** SQL statements that pgswarm runs on the local server. */
 import { ENDPOINT_ROLE, PASSWORD_LOOKUP_DATABASE, REPLICATION_ROLE } from '../../core/names';
+import { STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
 
 /**
  * The `application_name` used while cloning. It differs from the server name so that the connection
@@ -341,16 +342,15 @@ select
   (select sum(pg_database_size(oid))::text from pg_database) as database_bytes`;
 
 /**
- * Lists all databases except `template0`, which is identical in every installation. If a database
- * does not accept connections, the `lacking` column explains why.
+ * Lists all databases except `template0`, which is identical in every installation, and the
+ * temporary ones of a load. If a database does not accept connections, the `lacking` column explains why.
  */
 export const DATABASES_TO_DUMP_SQL = `
 select oid::text as folder, datname as name,
   case when datconnlimit = -2 then 'left invalid by an interrupted DROP DATABASE'
        when not datallowconn then 'does not allow connections' end as lacking
-  from pg_database where datname <> 'template0' order by oid`;
-export const IS_TEMPLATE_DATABASE_SQL = `
-select from pg_database where datname = $1 and datistemplate`;
+  from pg_database
+ where datname <> 'template0' and not starts_with(datname, '${STAGING_DATABASE_PREFIX}') order by oid`;
 export const CONNECTION_LIMIT_SQL = `
 select datconnlimit as "limit" from pg_database where datname = current_database()`;
 /** Lists the non-superusers that own tables or sequences in this database. */

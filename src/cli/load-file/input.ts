@@ -12,7 +12,7 @@ import {
   isArchive,
 } from '../../core/dump-file/archive-header';
 import { errorMessage } from '../../core/errors';
-import { createCommandError } from '../exit';
+import { createLoadError } from '../../adapters/postgres/load/client';
 
 export type DumpInput =
   | { readonly format: 'sql'; readonly bytes: AsyncIterable<Buffer> }
@@ -32,14 +32,11 @@ const OTHER_COMPRESSION: Readonly<Record<string, RegExp>> = {
 };
 const UTF16_MARKS: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' };
 
-export const createInputError = (problem: string): Error =>
-  createCommandError('LoadFailed', problem);
-
 export async function openDumpPath(path: string): Promise<DumpInput> {
   if (!(await stat(path)).isDirectory()) return await openDumpStream(createReadStream(path));
   const names = await readdir(path);
   if (!names.includes('toc.dat')) {
-    throw createInputError('the directory is not a dump, because it has no toc.dat');
+    throw createLoadError('the directory is not a dump, because it has no toc.dat');
   }
   assertIntactHeader(await readAll(createReadStream(join(path, 'toc.dat'), { end: HEAD_BYTES })));
   const files: { readonly name: string; readonly size: number }[] = [];
@@ -54,7 +51,7 @@ export async function openDumpPath(path: string): Promise<DumpInput> {
 
 function assertIntactHeader(head: Buffer): void {
   const damage = isArchive(head) ? findArchiveDamage(head) : null;
-  if (damage !== null) throw createInputError(damage);
+  if (damage !== null) throw createLoadError(damage);
 }
 
 /** pg_restore accepts an uncompressed data file that is cut off at the end of a row. */
@@ -63,7 +60,7 @@ async function assertCompleteTableData(path: string, size: number): Promise<void
   const { buffer } = await file
     .read(Buffer.alloc(2), 0, 2, Math.max(size - 2, 0))
     .finally(() => file.close());
-  if (size === 0 || buffer.toString() !== '\n\n') throw createInputError(`${path} is truncated`);
+  if (size === 0 || buffer.toString() !== '\n\n') throw createLoadError(`${path} is truncated`);
 }
 
 async function* packFiles(
@@ -77,7 +74,7 @@ async function* packFiles(
     }
     archive.finalize();
   };
-  fill().catch((error: unknown) => archive.destroy(createInputError(errorMessage(error))));
+  fill().catch((error: unknown) => archive.destroy(createLoadError(errorMessage(error))));
   yield* archive as AsyncIterable<Buffer>;
 }
 
@@ -87,7 +84,7 @@ export async function openDumpStream(stream: AsyncIterable<Buffer>): Promise<Dum
   if (hex.startsWith('1f8b')) return await openDumpStream(gunzip(bytes));
   const [program] = Object.entries(OTHER_COMPRESSION).find(([, magic]) => magic.test(hex)) ?? [];
   if (program !== undefined) {
-    throw createInputError(
+    throw createLoadError(
       `it is compressed with ${program}; pipe the output of ${program} -dc into pgswarm load, with - as the file name`,
     );
   }
@@ -103,7 +100,7 @@ export async function openDumpStream(stream: AsyncIterable<Buffer>): Promise<Dum
   const encoding = UTF16_MARKS[hex.slice(0, 4)];
   if (encoding !== undefined) return { format: 'sql', bytes: transcode(bytes, encoding) };
   if (head.subarray(0, TEXT_BYTES).includes(0)) {
-    throw createInputError('it is neither SQL nor an archive of pg_dump');
+    throw createLoadError('it is neither SQL nor an archive of pg_dump');
   }
   return { format: 'sql', bytes };
 }
@@ -132,7 +129,7 @@ async function* gunzip(bytes: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
   try {
     yield* output as AsyncIterable<Buffer>;
   } catch (error) {
-    throw createInputError(`it is truncated or damaged (gzip: ${errorMessage(error)})`);
+    throw createLoadError(`it is truncated or damaged (gzip: ${errorMessage(error)})`);
   }
 }
 

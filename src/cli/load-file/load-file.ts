@@ -1,19 +1,17 @@
 /** Loads a dump file into the primary. A failure at any point leaves the existing databases intact. */
-import { errorMessage } from '../../core/errors';
-import { END_TIMESCALEDB_RESTORE_SQL } from '../../core/postgres/timescaledb';
-import { runClient, runSql, type ClientRunner } from './client';
-import { createInputError, type DumpInput } from './input';
-import { ScriptLoader } from './script';
-import { Staging, type StagingOptions } from './staging';
+import { createLoadError, runClient, type ClientRunner } from '../../adapters/postgres/load/client';
+import { ScriptLoader } from '../../adapters/postgres/load/script';
+import { loadWithStaging, type StagedLoadOptions } from '../../adapters/postgres/load/staged-load';
+import { type Staging } from '../../adapters/postgres/load/staging';
+import { type DumpInput } from './input';
 
-export interface LoadFileOptions extends StagingOptions {
+export interface LoadFileOptions extends StagedLoadOptions {
   /** Receives the contents for which the file names no database. */
   readonly database: string;
   /** Whether the user chose `database`, which then also renames a file's only database. */
   readonly isDatabaseChosen: boolean;
   readonly keepsOwners: boolean;
   readonly allowsSuperusers: boolean;
-  readonly note: (text: string) => void;
 }
 
 /** A manager needs free space for Swarm's Raft log. */
@@ -36,42 +34,21 @@ export async function loadFile(
   options: LoadFileOptions,
 ): Promise<readonly string[]> {
   const { database, note } = options;
-  const staging = await Staging.begin(options);
-  if (staging.leftovers.length > 0) {
-    note(
-      `Unless another load is running, you can drop these databases: ${staging.leftovers.join(', ')}`,
-    );
-  }
-  // A script may name its own databases, so its targets are known only at the end.
-  if (input.format !== 'sql' || options.isDatabaseChosen) await staging.checkTarget(database);
-  let hasSwapBegun = false;
-  try {
+  return await loadWithStaging(options, async (staging) => {
+    if (staging.leftovers.length > 0) {
+      note(
+        `Unless another load is running, you can drop these databases: ${staging.leftovers.join(', ')}`,
+      );
+    }
+    // A script may name its own databases, so its targets are known only at the end.
+    if (input.format !== 'sql' || options.isDatabaseChosen) await staging.checkTarget(database);
     const initial = await staging.create(database);
     const targets =
       input.format === 'sql'
         ? await loadScript(input.bytes, { staging, initial }, options)
         : await loadArchive(input, { staging, initial }, options);
     if (targets.has(initial)) await staging.copyProperties(initial, database);
-    hasSwapBegun = true;
-    await staging.commit(targets);
-    for (const name of targets.values()) await restartJobs(name, options);
-    return [...targets.values()];
-  } finally {
-    if (!hasSwapBegun) note('The existing databases were not changed.');
-    await staging.cleanUp().catch((error: unknown) => {
-      note(
-        `Could not drop the temporary databases, whose names start with pgswarm_load_: ${errorMessage(error)}`,
-      );
-    });
-  }
-}
-
-/** The swap terminates TimescaleDB's job scheduler, which does not restart automatically. */
-async function restartJobs(database: string, { runner, note }: LoadFileOptions): Promise<void> {
-  await runSql(runner, database, END_TIMESCALEDB_RESTORE_SQL).catch((error: unknown) => {
-    note(
-      `Could not connect to the loaded database ${database}. If it uses TimescaleDB, run timescaledb_post_restore() to start its jobs: ${errorMessage(error)}`,
-    );
+    return targets;
   });
 }
 
@@ -91,7 +68,7 @@ async function loadScript(
   const targets = new Map(named.map(([name, staged]) => [staged, name]));
   if (!(await staging.isEmpty(initial))) {
     if (result.databases.has(database)) {
-      throw createInputError(
+      throw createLoadError(
         `it has database ${database} as well as contents outside it; choose a database for those with --database`,
       );
     }
@@ -129,7 +106,7 @@ async function requireTemporarySpace(runner: ClientRunner, bytes: number): Promi
   const script = 'df -k --output=avail "${TMPDIR:-/tmp}" | tail -n 1';
   const free = Number(await runClient(runner, { script, database: 'template1' }, [])) * 1024;
   if (free >= bytes + MANAGER_RESERVE_BYTES) return;
-  throw createInputError(
+  throw createLoadError(
     'the manager has too little disk space for a copy of the dump; pipe the output of pg_restore -f - into pgswarm load, with - as the file name',
   );
 }

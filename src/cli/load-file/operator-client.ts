@@ -7,7 +7,7 @@ import { readState } from '../cluster';
 import { buildLibpqEnvironment, PSQL_UID_GID, writePasswordFile } from '../commands/psql';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
-import { type ClientRunner } from './client';
+import { type ClientRunner } from '../../adapters/postgres/load/client';
 
 const MAX_ERROR_BYTES = 4000;
 const LOGIN_RENEWAL_MS = 3 * 60_000;

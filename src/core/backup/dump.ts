@@ -104,6 +104,10 @@ const ENTRY = /^\d+; \d+ \d+ (.*)$/;
 /** Extracts the type, schema, name and owner from a line of `pg_restore --list` output. */
 export const parseTocEntry = (line: string): string | undefined => ENTRY.exec(line)?.[1];
 
+/** Whether the entry describes the database itself, and not an object in it. */
+export const isDatabaseTocEntry = (line: string): boolean =>
+  /^((ACL|COMMENT|SECURITY LABEL) - )?DATABASE /.test(parseTocEntry(line) ?? '');
+
 export const isEventTriggerTocEntry = (line: string): boolean =>
   /^((COMMENT|SECURITY LABEL) - )?EVENT TRIGGER /.test(parseTocEntry(line) ?? '');
 

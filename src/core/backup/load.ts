@@ -12,7 +12,7 @@ export interface DumpLoadRequest {
   readonly backup: string;
   readonly database: string;
   /**
-   * Whether to replace an existing database. The old database is kept until the dump has been fully
+   * Whether to replace an existing database. It stays in service until the dump has been fully
    * loaded.
    */
   readonly replace: boolean;
@@ -29,11 +29,31 @@ export interface DumpLoadTask {
    * the instance manager restarts, and is stored so that a restart can be detected.
    */
   readonly begun: { readonly server: string; readonly bootId: string } | null;
+  /** The user who cancelled the running load. The primary still reports how the load ended. */
+  readonly cancelledBy?: string;
 }
+
+/**
+ * A load that a command runs from a file. The entry makes other operations wait. The command can
+ * be killed, so it renews the entry by removing `checkedAt`, and the operator drops an entry that
+ * is not renewed. The clock of the user's machine plays no part.
+ */
+export interface FileLoad {
+  readonly id: string;
+  readonly by: string;
+  /** False while the command waits for other operations. */
+  readonly hasBegun: boolean;
+  /** When the operator first saw the entry after its last renewal (ISO 8601). */
+  readonly checkedAt?: string;
+}
+
+export const FILE_LOAD_RENEWAL_MS = 30_000;
+export const FILE_LOAD_EXPIRY_MS = 2 * 60_000;
 
 /** Instructs the primary to load a dump. */
 export type DumpLoadInstruction = Pick<DumpLoadRequest, 'backup' | 'database' | 'replace'> & {
   readonly id: string;
+  readonly isCancelled?: true;
 };
 
 /** The progress reported by the primary. */
@@ -49,15 +69,14 @@ export interface DumpLoadResult {
 }
 
 export const buildDumpLoadInstruction = ({
-  at,
-  backup,
-  database,
-  replace,
-}: DumpLoadRequest): DumpLoadInstruction => ({
+  request: { at, backup, database, replace },
+  cancelledBy,
+}: DumpLoadTask): DumpLoadInstruction => ({
   id: at,
   backup,
   database,
   replace,
+  ...(cancelledBy === undefined ? {} : { isCancelled: true }),
 });
 
 /** Formats a load as `database app from backup 20261121T050000Z`. */
@@ -120,9 +139,7 @@ export function describeLogicalReplicationLoadBlocker(
 }
 
 /**
- * Returns the temporary name given to the existing database while its replacement is being loaded.
- * The name is based on the request's timestamp, because adding a prefix to the original name could
- * exceed the 63-byte identifier limit.
+ * Before 0.4.0, a load of a backup gave the existing database a name with this prefix, and then
+ * loaded the dump under the original name.
  */
-export const replacedDatabaseName = (id: string): string =>
-  `pgswarm_kept_${id.toLowerCase().replaceAll(/[^0-9a-z]/g, '')}`;
+export const KEPT_DATABASE_PREFIX = 'pgswarm_kept_';

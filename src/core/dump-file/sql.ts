@@ -1,4 +1,4 @@
-/** The SQL with which a file is loaded into temporary databases and then put in place. */
+/** The SQL with which a dump is loaded into temporary databases and then put in place. */
 import { quoteSqlIdentifier, quoteSqlLiteral } from '../postgres/declared';
 
 export const STAGING_DATABASE_PREFIX = 'pgswarm_load_';

@@ -220,10 +220,6 @@ export class BackupManager {
     };
   }
 
-  get loadingDatabase(): string | null {
-    return this.#loads.database;
-  }
-
   load(order: DumpLoadInstruction | null): void {
     this.#loads.applyOrder(order);
   }

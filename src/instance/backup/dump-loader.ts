@@ -23,30 +23,27 @@ export class DumpLoader {
   readonly #options: DumpLoaderOptions;
   readonly #closed = new AbortController();
   #progress: DumpLoadProgress | null = null;
-  #database: string | null = null;
+  #cancellation = new AbortController();
 
   constructor(options: DumpLoaderOptions) {
     this.#options = options;
-  }
-
-  /** The database that is being loaded, or null if no load is running. */
-  get database(): string | null {
-    return this.#progress?.state === 'running' ? this.#database : null;
   }
 
   get work(): DumpLoadProgress | null {
     return this.#progress;
   }
 
-  /**
-   * Starts loading a dump unless a load is already in progress. Interrupting a load would leave a
-   * partially restored database.
-   */
+  /** Starts loading a dump unless a load is already in progress. */
   applyOrder(order: DumpLoadInstruction | null): void {
-    if (order === null || order.id === this.#progress?.id || this.#progress?.state === 'running') {
-      return;
+    if (order === null) return;
+    if (order.id !== this.#progress?.id && this.#progress?.state !== 'running') {
+      this.#cancellation = new AbortController();
+      void this.#execute(order, AbortSignal.any([this.#closed.signal, this.#cancellation.signal]));
     }
-    void this.#execute(order);
+    // A different order shows that the operator no longer waits for the running load.
+    if (order.isCancelled === true || order.id !== this.#progress?.id) {
+      this.#cancellation.abort(new Error('the load was cancelled, and no database was changed'));
+    }
   }
 
   close(): void {
@@ -57,32 +54,32 @@ export class DumpLoader {
    * Verifies the dump's checksums, because pg_restore would silently load corrupted rows from an
    * uncompressed dump.
    */
-  async #requireIntact(id: string): Promise<void> {
+  async #requireIntact(id: string, signal: AbortSignal): Promise<void> {
     const { catalogue, ensureIntact } = this.#options;
-    if (await ensureIntact(id, this.#closed.signal)) return;
+    if (await ensureIntact(id, signal)) return;
     const damage = describeCorruptBackup([await (await catalogue()).get(id)]);
     if (damage === null) return;
     const message = `could not load the dump: ${damage}. Start a server that has an intact copy and retry, or load a different dump`;
     throw new OperatingError('refused', 'BackupDamaged', message);
   }
 
-  async #execute(order: DumpLoadInstruction): Promise<void> {
+  async #execute(order: DumpLoadInstruction, signal: AbortSignal): Promise<void> {
     const { machine, binDirectory, catalogue, log } = this.#options;
     const { id, backup, database } = order;
     const setProgress = (state: DumpLoadProgress['state'], words: string): void => {
       this.#progress = { id, state, words: truncate(words) };
     };
-    this.#database = database;
     log.info('Loading a dump', { backup, database });
     setProgress('running', 'starting');
     try {
       setProgress('running', 'verifying checksums');
-      await this.#requireIntact(backup);
+      await this.#requireIntact(backup, signal);
       await loadDump(order, {
         catalogue: await catalogue(),
         machine,
         binDirectory,
-        signal: this.#closed.signal,
+        signal,
+        onNote: (text) => log.info(text, { backup, database }),
         onProgress: (words) => setProgress('running', words),
       });
       setProgress('done', 'loaded');

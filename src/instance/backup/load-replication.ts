@@ -1,11 +1,9 @@
-/** Handles subscriptions and logical replication slots when a database is loaded from a dump. */
+/** Handles subscriptions when a database is loaded from a dump. */
 import {
   LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { quotePgIdentifier } from '../../adapters/postgres/sql';
-import { describeLogicalReplicationLoadBlocker } from '../../core/backup/load';
-import { OperatingError } from '../../core/errors';
 
 interface Subscription {
   readonly name: string;
@@ -16,27 +14,6 @@ const timeoutMs = 60_000;
 const SUBSCRIPTIONS = `
 select subname as name, subslotname as slot
   from pg_subscription join pg_database d on d.oid = subdbid where datname = $1 order by 1`;
-const SLOTS = 'select slot_name as name from pg_replication_slots where database = $1 order by 1';
-
-/**
- * Throws if the database uses logical replication. DROP DATABASE would fail on subscriptions and
- * active slots, and would silently drop inactive slots.
- */
-export async function assertNoLogicalReplication(
-  connection: LocalConnection,
-  database: string,
-): Promise<void> {
-  const names = async (query: string): Promise<readonly string[]> => {
-    const rows = await connection.query<{ name: string }>(query, { values: [database], timeoutMs });
-    return rows.map(({ name }) => name);
-  };
-  const conflict = describeLogicalReplicationLoadBlocker(
-    database,
-    await names(SUBSCRIPTIONS),
-    await names(SLOTS),
-  );
-  if (conflict !== null) throw new OperatingError('refused', 'DatabaseReplicated', conflict);
-}
 
 /** Drops the disabled subscriptions that pg_restore created, without contacting their publishers. */
 export async function dropRestoredSubscriptions(

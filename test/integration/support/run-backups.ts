@@ -36,7 +36,14 @@ async function carryOut(
       const { id: backup, database, replace = false } = order;
       const load = { id: '2026-11-21T18:00:00.000Z', backup, database, replace };
       const onProgress = (): void => undefined;
-      await loadDump(load, { catalogue, machine, binDirectory, signal, onProgress });
+      await loadDump(load, {
+        catalogue,
+        machine,
+        binDirectory,
+        signal,
+        onProgress,
+        onNote: onProgress,
+      });
       return null;
     }
     case 'materialise': {

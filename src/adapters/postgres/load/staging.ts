@@ -1,9 +1,9 @@
 /**
- * The temporary databases into which a file is loaded. They take the place of the existing ones only
- * after the whole file has been loaded.
+ * The temporary databases into which a dump is loaded. They take the place of the existing ones only
+ * after the whole dump has been loaded.
  */
-import { DATABASES_SQL, SETTINGS_SQL } from '../../adapters/postgres/import/sql';
-import { describeLogicalReplicationLoadBlocker } from '../../core/backup/load';
+import { DATABASES_SQL, SETTINGS_SQL } from '../import/sql';
+import { describeLogicalReplicationLoadBlocker } from '../../../core/backup/load';
 import {
   ASSIGN_OWNER_SQL,
   buildDropDatabaseSql,
@@ -11,18 +11,20 @@ import {
   STAGING_DATABASE_PREFIX,
   USER_OBJECTS_SQL,
   type DatabaseSwap,
-} from '../../core/dump-file/sql';
+} from '../../../core/dump-file/sql';
 import {
   buildCreateDatabaseStatement,
   buildDatabasePropertyStatements,
   buildSettingStatement,
-} from '../../core/import/database-statements';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { type SourceDatabase, type SourceSetting } from '../../core/import/source';
-import { quoteSqlIdentifier, quoteSqlLiteral } from '../../core/postgres/declared';
-import { buildRestoreModeSql, END_TIMESCALEDB_RESTORE_SQL } from '../../core/postgres/timescaledb';
-import { queryRows, runSql, type ClientRunner } from './client';
-import { createInputError } from './input';
+} from '../../../core/import/database-statements';
+import { errorMessage, OperatingError } from '../../../core/errors';
+import { type SourceDatabase, type SourceSetting } from '../../../core/import/source';
+import { quoteSqlIdentifier, quoteSqlLiteral } from '../../../core/postgres/declared';
+import {
+  buildRestoreModeSql,
+  END_TIMESCALEDB_RESTORE_SQL,
+} from '../../../core/postgres/timescaledb';
+import { createLoadError, queryRows, runSql, type ClientRunner } from './client';
 
 export interface StagingOptions {
   readonly runner: ClientRunner;
@@ -31,6 +33,8 @@ export interface StagingOptions {
   /** The owner of a new database, unless the file names one. */
   readonly owner: string;
   readonly replace: boolean;
+  /** Throws if the load has been cancelled. It is the last step before the swap. */
+  readonly beforeSwap?: () => Promise<void> | void;
 }
 
 interface ServerFacts {
@@ -40,7 +44,7 @@ interface ServerFacts {
   readonly settings: readonly SourceSetting[];
 }
 
-const ADMIN_DATABASE = 'template1';
+export const ADMIN_DATABASE = 'template1';
 export const RESERVED_DATABASES: readonly string[] = ['postgres', 'template0', 'template1'];
 
 const FACTS_SQL = `
@@ -60,6 +64,7 @@ export class Staging {
   readonly #facts: ServerFacts;
   #names: string[] = [];
   readonly #createdRoles: string[] = [];
+  #hasSwapBegun = false;
 
   static async begin(options: StagingOptions): Promise<Staging> {
     return new Staging(options, await readFacts(options.runner));
@@ -75,6 +80,15 @@ export class Staging {
     return this.#facts.databases
       .map(({ name }) => name)
       .filter((name) => name.startsWith(STAGING_DATABASE_PREFIX));
+  }
+
+  /** Whether the existing databases may have been replaced. */
+  get hasSwapBegun(): boolean {
+    return this.#hasSwapBegun;
+  }
+
+  async drop(names: readonly string[]): Promise<void> {
+    await this.#run(names.map(buildDropDatabaseSql).join('\n'));
   }
 
   hadRole(name: string): boolean {
@@ -122,7 +136,7 @@ export class Staging {
 
   /** Disables TimescaleDB's hooks and jobs until the commit, in case the file has that extension. */
   async beginRestore(name: string): Promise<void> {
-    await this.#run(buildRestoreModeSql(name, true));
+    if (name !== ADMIN_DATABASE) await this.#run(buildRestoreModeSql(name, true));
   }
 
   async isEmpty(database: string): Promise<boolean> {
@@ -137,22 +151,33 @@ export class Staging {
   /** Throws unless the database is absent or empty, or may be replaced. Returns whether it exists. */
   async checkTarget(name: string): Promise<boolean> {
     if (RESERVED_DATABASES.includes(name)) {
-      throw createInputError(
-        `database ${name} is reserved; choose a different one with --database`,
-      );
+      throw createLoadError(`database ${name} is reserved; choose a different one with --database`);
     }
-    const [found] = await queryRows<{ subscriptions: string[]; slots: string[] }>(
+    const [found] = await queryRows<{
+      subscriptions: string[];
+      slots: string[];
+      isInvalid: boolean;
+    }>(
       this.#options.runner,
       ADMIN_DATABASE,
-      `select array(select subname from pg_subscription where subdbid = d.oid) as subscriptions,
-              array(select slot_name from pg_replication_slots where datoid = d.oid) as slots
+      `select array(select subname from pg_subscription where subdbid = d.oid order by 1) as subscriptions,
+              array(select slot_name from pg_replication_slots where datoid = d.oid order by 1) as slots,
+              datconnlimit = -2 as "isInvalid"
          from pg_database d where datname = ${quoteSqlLiteral(name)}`,
     );
     if (found === undefined) return false;
     const blocker = describeLogicalReplicationLoadBlocker(name, found.subscriptions, found.slots);
-    if (blocker !== null) throw createInputError(blocker);
+    if (blocker !== null) throw createLoadError(blocker, 'DatabaseReplicated');
+    // An interrupted DROP DATABASE leaves an invalid database that cannot be used or renamed.
+    if (found.isInvalid) {
+      await this.drop([name]);
+      return false;
+    }
     if (this.#options.replace || (await this.isEmpty(name))) return true;
-    throw createInputError(`database ${name} is not empty; use --replace to overwrite it`);
+    throw createLoadError(
+      `database ${name} is not empty; use --replace to overwrite it`,
+      'DatabaseExists',
+    );
   }
 
   /** Puts the temporary databases in place. `targets` maps them to their final names. */
@@ -174,6 +199,8 @@ export class Staging {
         replaced: (await this.checkTarget(name)) ? this.reserve() : null,
       });
     }
+    await this.#options.beforeSwap?.();
+    this.#hasSwapBegun = true;
     await this.#swap(swaps);
     this.#createdRoles.length = 0;
   }
@@ -186,7 +213,7 @@ export class Staging {
       const kept = swaps.flatMap(({ replaced }) => replaced ?? []);
       if (kept.length === 0) throw error;
       this.#names = this.#names.filter((name) => !kept.includes(name));
-      const message = `${errorMessage(error)}. If ${kept.join(' or ')} exists, the file was loaded nevertheless, and that database has the previous contents`;
+      const message = `${errorMessage(error)}. If ${kept.join(' or ')} exists, the dump was loaded nevertheless, and that database has the previous contents`;
       throw new OperatingError('refused', 'ProgramFailed', message, error);
     }
   }

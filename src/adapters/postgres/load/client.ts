@@ -1,6 +1,6 @@
 /** Runs psql and pg_restore against the primary as a superuser. */
 import { Readable } from 'node:stream';
-import { createCommandError } from '../exit';
+import { OperatingError } from '../../../core/errors';
 
 export interface ClientCommand {
   /** A shell script. libpq's environment variables select the primary and the database. */
@@ -17,6 +17,9 @@ export interface ClientResult {
 }
 
 export type ClientRunner = (command: ClientCommand) => Promise<ClientResult>;
+
+export const createLoadError = (problem: string, code = 'LoadFailed'): Error =>
+  new OperatingError('refused', code, problem);
 
 /** Runs standard input. With a key, psql starts in restricted mode. */
 export const buildPsqlCommand = (restrictKey: string | null = null): string =>
@@ -43,7 +46,7 @@ export async function runClient(
   );
   if (failures.length > 0) throw failures[0];
   if (code === 0) return stdout;
-  throw createCommandError('LoadFailed', stderr.trim() || `the program exited with status ${code}`);
+  throw createLoadError(stderr.trim() || `the program exited with status ${code}`);
 }
 
 export const runSql = async (

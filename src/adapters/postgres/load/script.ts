@@ -3,17 +3,16 @@
  * that already exist are left unchanged.
  */
 import { randomBytes } from 'node:crypto';
-import { SqlScanner, type ScriptPart } from '../../core/dump-file/sql-scanner';
+import { SqlScanner, type ScriptPart } from '../../../core/dump-file/sql-scanner';
 import {
   adaptRoleStatement,
   classifyLeadingStatement,
   classifyStatement,
   parseConnectCommand,
   type DumpStatement,
-} from '../../core/dump-file/statements';
-import { quoteSqlIdentifier } from '../../core/postgres/declared';
-import { buildPsqlCommand, runClient, type ClientRunner } from './client';
-import { createInputError } from './input';
+} from '../../../core/dump-file/statements';
+import { quoteSqlIdentifier } from '../../../core/postgres/declared';
+import { buildPsqlCommand, createLoadError, runClient, type ClientRunner } from './client';
 import { RESERVED_DATABASES, type Staging } from './staging';
 
 export interface ScriptOptions {
@@ -24,6 +23,8 @@ export interface ScriptOptions {
   readonly owner: string;
   readonly keepsOwners: boolean;
   readonly allowsSuperusers: boolean;
+  /** Whether a database stays in the tablespace that the script names. */
+  readonly keepsTablespaces?: boolean;
 }
 
 export interface ScriptResult {
@@ -96,7 +97,7 @@ export class ScriptLoader {
       await this.#options.staging.beginRestore(database);
       await runClient(this.#options.runner, { script, database }, untilConnect());
     }
-    if (!this.#hasReachedEnd) throw createInputError('psql exited before the end of the input');
+    if (!this.#hasReachedEnd) throw createLoadError('psql exited before the end of the input');
     return { databases: this.#databases, notes: [...this.#notes] };
   }
 
@@ -108,12 +109,12 @@ export class ScriptLoader {
     }
     yield* this.#translateParts(scanner.scan('', true));
     if (scanner.isIncomplete) {
-      throw createInputError('it is truncated, or its last statement has no semicolon');
+      throw createLoadError('it is truncated, or its last statement has no semicolon');
     }
     if (this.#openDumps > 0) {
-      throw createInputError('it is truncated: the comment that ends the dump is missing');
+      throw createLoadError('it is truncated: the comment that ends the dump is missing');
     }
-    if (!this.#hasStatement) throw createInputError('it contains no SQL statement');
+    if (!this.#hasStatement) throw createLoadError('it contains no SQL statement');
     this.#hasReachedEnd = true;
   }
 
@@ -146,7 +147,7 @@ export class ScriptLoader {
   #translatePart({ kind, text }: ScriptPart): string {
     if (kind === 'raw') return text;
     if (kind === 'embedded') {
-      throw createInputError(
+      throw createLoadError(
         `it uses the psql command ${decode(text)} inside a statement, which is not supported`,
       );
     }
@@ -165,13 +166,13 @@ export class ScriptLoader {
   #translateCommand(text: string): string {
     if (/^\\(un)?restrict\b/.test(text) || ERROR_HANDLING_COMMAND.test(text)) return '';
     if (hasNestedCommand(text)) {
-      throw createInputError('it has a psql command that contains a backtick or a second command');
+      throw createLoadError('it has a psql command that contains a backtick or a second command');
     }
     if (HARMLESS_COMMAND.test(text)) {
       const key = this.#restrictKey;
       return key === null ? text : `\\unrestrict ${key}\n${text}\n\\restrict ${key}`;
     }
-    throw createInputError(
+    throw createLoadError(
       `it uses the psql command ${decode(text.split(' ', 1).join())}, which is not supported`,
     );
   }
@@ -206,7 +207,7 @@ export class ScriptLoader {
     isOwnership,
     ...statement
   }: Extract<DumpStatement, { kind: 'database' }>): string {
-    const { staging, initial, owner, keepsOwners } = this.#options;
+    const { staging, initial, owner, keepsOwners, keepsTablespaces = false } = this.#options;
     const name = decode(statement.name);
     if (RESERVED_DATABASES.includes(name) || (isOwnership && !keepsOwners)) return '';
     if (!isCreation) return `${before}${this.#databases.get(name) ?? initial}${after}`;
@@ -216,7 +217,10 @@ export class ScriptLoader {
     const setOwner = /\sowner[\s=]/i.test(after)
       ? ''
       : ` alter database ${database} owner to ${role};`;
-    return `${before}${database}${after.replace(/ TABLESPACE = ("([^"]|"")+"|\w+)/, '')}${setOwner}`;
+    const properties = keepsTablespaces
+      ? after
+      : after.replace(/ TABLESPACE = ("([^"]|"")+"|\w+)/, '');
+    return `${before}${database}${properties}${setOwner}`;
   }
 
   #translateRoleStatement(text: string, name: string, isCreation: boolean): string {

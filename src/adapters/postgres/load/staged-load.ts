@@ -1,0 +1,46 @@
+/**
+ * The steps that the loads of files and of backups share. A failure or a crash at any point leaves
+ * either all of the existing databases or all of the loaded ones.
+ */
+import { errorMessage } from '../../../core/errors';
+import { END_TIMESCALEDB_RESTORE_SQL } from '../../../core/postgres/timescaledb';
+import { runSql } from './client';
+import { Staging, type StagingOptions } from './staging';
+
+export interface StagedLoadOptions extends StagingOptions {
+  readonly note: (text: string) => void;
+}
+
+/**
+ * `fill` loads the temporary databases, and maps their names to the final ones. Returns the names
+ * of the loaded databases.
+ */
+export async function loadWithStaging(
+  options: StagedLoadOptions,
+  fill: (staging: Staging) => Promise<ReadonlyMap<string, string>>,
+): Promise<readonly string[]> {
+  const { note } = options;
+  const staging = await Staging.begin(options);
+  try {
+    const targets = await fill(staging);
+    await staging.commit(targets);
+    for (const name of targets.values()) await restartJobs(name, options);
+    return [...targets.values()];
+  } finally {
+    if (!staging.hasSwapBegun) note('The existing databases were not changed.');
+    await staging.cleanUp().catch((error: unknown) => {
+      note(
+        `Could not drop the temporary databases, whose names start with pgswarm_load_: ${errorMessage(error)}`,
+      );
+    });
+  }
+}
+
+/** The swap terminates TimescaleDB's job scheduler, which does not restart automatically. */
+async function restartJobs(database: string, { runner, note }: StagedLoadOptions): Promise<void> {
+  await runSql(runner, database, END_TIMESCALEDB_RESTORE_SQL).catch((error: unknown) => {
+    note(
+      `Could not connect to the loaded database ${database}. If it uses TimescaleDB, run timescaledb_post_restore() to start its jobs: ${errorMessage(error)}`,
+    );
+  });
+}
