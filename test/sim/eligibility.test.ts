@@ -112,7 +112,7 @@ const SCENARIOS: readonly Scenario[] = [
     mutant: {
       name: "the primary's position is not stored",
       invariant: 'S13',
-      install: () => replaced(storedPosition, { findPrimaryLsnToStore: () => null }),
+      install: () => replaced(storedPosition, { findPrimaryPositionToStore: () => null }),
     },
   },
   {

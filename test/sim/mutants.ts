@@ -13,6 +13,7 @@ import * as promiseModule from '../../src/core/failover/lease-extension';
 import * as protocolModule from '../../src/core/protocol';
 import * as situationModule from '../../src/core/situation';
 import * as sharedStorageModule from '../../src/core/shared-storage/shared-storage';
+import * as confirmedModule from '../../src/core/replication/confirmed';
 import * as syncModule from '../../src/core/replication/sync';
 import * as transitionsModule from '../../src/core/transitions/roles';
 import { type Rule } from '../../src/core/rules/rule';
@@ -326,10 +327,14 @@ export const MUTANTS: readonly Mutant[] = [
     ttlMs: 5_000,
     seedsMax: 40,
     install: () =>
-      heardAs((standby) => ({
-        ...standby,
-        receivedLsn: standby.receivedLsn ?? standby.replayedLsn,
-      })),
+      together(
+        heardAs((standby) => ({
+          ...standby,
+          receivedLsn: standby.receivedLsn ?? standby.replayedLsn,
+        })),
+        // The check of confirmed positions would reject the same standby.
+        replaced(confirmedModule, { findLostConfirmation: () => null }),
+      ),
   },
   {
     name: 'a synchronous set is guaranteed as soon as it is assigned',

@@ -178,6 +178,7 @@ async function waitForConvergence(
   fail: (what: string) => void,
 ): Promise<void> {
   const endMs = world.scheduler.nowMs + maxMs;
+  const changes = world.state?.changes ?? 0;
   for (;;) {
     const what = missing(world);
     if (what === null || world.scheduler.isStopped) return;
@@ -185,14 +186,18 @@ async function waitForConvergence(
       fail(what);
       return;
     }
-    retryHeldSwitchover(world);
+    retryHeldSwitchover(world, changes);
     await world.scheduler.runFor(LOOK_MS);
   }
 }
 
-/** Acts as the user who must approve a switchover whose last attempt interrupted writes. */
-function retryHeldSwitchover(world: World): void {
-  if (world.state?.refusal?.hasCausedDowntime !== true) return;
+/**
+ * Acts as the user who must approve a switchover whose last attempt interrupted writes. An attempt
+ * that began after the faults were healed has no excuse, so it stays held and fails the check.
+ */
+function retryHeldSwitchover(world: World, changesWhenHealed: number): void {
+  const { refusal, changes = 0 } = world.state ?? {};
+  if (refusal?.hasCausedDowntime !== true || changes > changesWhenHealed) return;
   world.changeState((state) => ({ ...state, refusal: null }));
 }
 

@@ -11,6 +11,7 @@ import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../
 import { ReplayTimelineTracker } from '../../src/instance/postgres/replay-timeline';
 import { type Log } from '../../src/adapters/log';
 import { afterRecord, running, spec, stoppedReport, withReport, withState } from '../support/world';
+import { type PrimaryPosition } from '../../src/core/state';
 
 const pair = running({
   failover: { ...spec().failover, mode: 'automatic' },
@@ -209,5 +210,61 @@ describe("a restarted standby's timeline", () => {
     }
     expect(timelines).to.deep.equal([1, 1, 2, 2, 3]);
     expect(warnings).to.have.length(1);
+  });
+});
+
+describe('a synchronous standby that has lost WAL', () => {
+  const synchronous = running({
+    failover: { ...spec().failover, mode: 'automatic' },
+    replication: { synchronous: { mode: 'any', number: 1, durability: 'required' } },
+  });
+  const confirming = (flushedLsn: Lsn, replayedLsn: Lsn): Report => ({
+    ...reportOf('pg1'),
+    postgres: {
+      ...PRIMARY,
+      lsn: mb(90),
+      standbys: [{ server: 'pg2', state: 'streaming', sentLsn: mb(90), flushedLsn, replayedLsn }],
+    },
+  });
+  const observe = (...reports: Report[]): ClusterSnapshot => {
+    const primaryPosition = reports.reduce<PrimaryPosition | null>(
+      (before, report) => advancePrimaryPosition(before, report, synchronous.state),
+      null,
+    )!;
+    return { ...synchronous, observation: { ...synchronous.observation, primaryPosition } };
+  };
+
+  it('is not promoted below the position that it has confirmed', () => {
+    const seen = observe(confirming(mb(81), mb(80)), confirming(mb(50), mb(50)));
+    expect(rejection(seen, standbyAt(mb(79)))).to.include(`it had confirmed ${mb(80)}`);
+    expect(rejection(seen, standbyAt(mb(80)))).to.equal(null);
+  });
+
+  it('is also rejected by a new operator leader', () => {
+    const { state } = afterRecord(observe(confirming(mb(80), mb(80))));
+    expect(rejection({ ...synchronous, state }, standbyAt(mb(79)))).to.include('has lost WAL');
+  });
+
+  it('causes no further write while the cluster is idle', () => {
+    const stored = afterRecord(observe(confirming(mb(80), mb(80))));
+    expect(decide({ ...stored, now: timeAt(3600) }).steps).to.deep.equal([]);
+  });
+
+  it('turns the discarded commits into a data loss when the old primary returns', () => {
+    const lossAfter = (confirmedLsn: Lsn): unknown => {
+      const returned = withReport(withState(synchronous, { synchronousTerms: [7] }), 'pg2', {
+        ledger: {
+          lineage: { recordId: 'other', revision: 0, terms: [] },
+          written: [],
+          confirmed: { term: 7, lsns: { pg1: confirmedLsn } },
+        },
+        divergence: {
+          ...{ term: 7, timeline: 1, fromLsn: mb(40), toLsn: mb(80), bytes: 1, transactions: 4 },
+          ...{ firstCommitAt: null, lastCommitAt: null, keptIn: 'diverged/1' },
+        },
+      });
+      return afterRecord(returned).state!.losses[0]?.isUnacknowledged;
+    };
+    expect([lossAfter(mb(40)), lossAfter(mb(41))]).to.deep.equal([true, undefined]);
   });
 });

@@ -21,7 +21,8 @@ import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
 import { isPossiblyBehindSubscribers, countMissingFailoverSlots } from '../replication/subscribers';
 import { checkFailoverQuorum } from '../replication/sync';
-import { observedPrimaryLsn, storedPrimaryLsn } from './primary-position';
+import { findLostConfirmation } from '../replication/confirmed';
+import { getConfirmedLsns, observedPrimaryLsn, storedPrimaryLsn } from './primary-position';
 import { failoverPriority } from './priority';
 import { describeDiskFault } from '../servers/disk-health';
 import { hasSupersededData } from '../major-upgrade/superseded-data';
@@ -58,7 +59,7 @@ export function evaluateFailoverCandidates(view: ClusterView): CandidateEvaluati
   const rejected: CandidateRejection[] = [];
   for (const server of view.servers) {
     if (server.name === view.state.primary) continue;
-    const blocker = findBlocker(server, view);
+    const blocker = findBlocker(server, view) ?? checkConfirmedWal(server, view);
     // If the user accepts data loss, there is no need to wait for the standby's final LSN.
     const isAccepted = view.state.request?.acceptsLoss === true;
     const receivedLsn =
@@ -296,6 +297,22 @@ function checkStandbyData(
     checkStrayWal(report?.strayLsn) ??
     (isFinal ? checkTimeline(asStandby.timeline, state.timeline) : null);
   return because === null ? null : persistentBlocker(because);
+}
+
+/**
+ * Rejects a synchronous standby that has lost WAL. It does not count toward the quorum either,
+ * because it may have been the only standby with some commits.
+ */
+function checkConfirmedWal(server: ServerView, view: ClusterView): PromotionBlocker | null {
+  const { sync, request } = view.state;
+  const lsn = highestReceivedLsn(server);
+  if (lsn === null || sync.guaranteed === null || request?.acceptsLoss === true) return null;
+  const confirmed = findLostConfirmation(getConfirmedLsns(view), server.name, lsn);
+  return confirmed === null
+    ? null
+    : persistentBlocker(
+        `the standby has lost WAL: it had confirmed ${confirmed}, but now ends at ${lsn}. Its volume may have been restored from a snapshot`,
+      );
 }
 
 /**

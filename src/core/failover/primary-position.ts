@@ -7,6 +7,8 @@ import { compareLsn, lagBytes, maxLsn, type Lsn } from '../postgres/lsn';
 import { hasDelayedReplay } from '../replication/delayed';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { hasReportGracePeriodElapsed, type ClusterView, type ServerView } from '../situation';
+import { mergeConfirmedLsns, type ConfirmedLsns } from '../replication/confirmed';
+import { type PrimaryPosition } from '../state';
 
 /**
  * The minimum interval between updates of the stored WAL position. The maximum data loss stated in
@@ -26,21 +28,42 @@ export function observedPrimaryLsn({ situation, state }: ClusterView): Lsn | nul
 export const storedPrimaryLsn = ({ state: { primaryPosition, term } }: ClusterView): Lsn | null =>
   primaryPosition?.term === term ? primaryPosition.lsn : null;
 
-/** Returns the LSN to store now, or null. Nothing is stored while all standbys keep up. */
-export function findPrimaryLsnToStore(view: ClusterView): Lsn | null {
-  const lsn = observedPrimaryLsn(view);
-  if (lsn === null || view.state.sync.guaranteed !== null || usesSharedStorage(view)) return null;
-  const isNeeded =
-    isWriteDue(lsn, view) && view.servers.some((server) => mayExceedMaxLag(server, lsn, view));
-  return isNeeded ? lsn : null;
+/** Returns the highest LSNs that the standbys are known to have confirmed in this term. */
+export function getConfirmedLsns({ situation, state }: ClusterView): ConfirmedLsns {
+  const [stored, observed] = [state.primaryPosition, situation.observation.primaryPosition].map(
+    (position) => (position?.term === state.term ? position.confirmed : undefined),
+  );
+  return mergeConfirmedLsns(stored ?? {}, observed ?? {});
 }
 
-function isWriteDue(lsn: Lsn, { state, situation }: ClusterView): boolean {
+/**
+ * Returns the position to store now, or null. An idle cluster stores nothing, nor does an
+ * asynchronous one while all standbys keep up.
+ */
+export function findPrimaryPositionToStore(
+  view: ClusterView,
+): Omit<PrimaryPosition, 'term'> | null {
+  const { state } = view;
+  const lsn = observedPrimaryLsn(view);
+  if (lsn === null || usesSharedStorage(view) || !hasIntervalElapsed(view)) return null;
+  const stored = state.primaryPosition?.term === state.term ? state.primaryPosition : undefined;
+  if (state.sync.guaranteed !== null) {
+    const confirmed = getConfirmedLsns(view);
+    const isNew = Object.keys(confirmed).length > 0 && confirmed !== stored?.confirmed;
+    return isNew && state.change === null ? { lsn, confirmed } : null;
+  }
+  const isNew = stored === undefined || compareLsn(lsn, stored.lsn) > 0;
+  return isNew && view.servers.some((server) => mayExceedMaxLag(server, lsn, view))
+    ? { lsn }
+    : null;
+}
+
+function hasIntervalElapsed({ state, situation }: ClusterView): boolean {
   const stored = state.primaryPosition;
   if (stored?.term !== state.term) return true;
   // A negative age means that the clock was set back, or that another manager's clock is ahead.
   const ageMs = Date.parse(situation.now) - Date.parse(stored.at);
-  return (ageMs < 0 || ageMs >= POSITION_WRITE_INTERVAL_MS) && compareLsn(lsn, stored.lsn) > 0;
+  return ageMs < 0 || ageMs >= POSITION_WRITE_INTERVAL_MS;
 }
 
 function mayExceedMaxLag(server: ServerView, lsn: Lsn, view: ClusterView): boolean {

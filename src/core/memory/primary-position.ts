@@ -5,6 +5,7 @@
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type Report } from '../protocol';
 import { type ClusterState, type PrimaryPosition } from '../state';
+import { mergeConfirmedLsns, readConfirmedLsns } from '../replication/confirmed';
 
 export function advancePrimaryPosition(
   before: PrimaryPosition | null,
@@ -13,8 +14,14 @@ export function advancePrimaryPosition(
 ): PrimaryPosition | null {
   const lsn = state === null ? null : provenLsn(report, state);
   if (state === null || lsn === null) return before;
-  const isKnown = before?.term === state.term && compareLsn(before.lsn, lsn) >= 0;
-  return isKnown ? before : { term: state.term, lsn };
+  const known = before?.term === state.term ? before : { term: state.term, lsn };
+  const earlier = known.confirmed ?? {};
+  const confirmed =
+    report.postgres.state === 'primary'
+      ? mergeConfirmedLsns(earlier, readConfirmedLsns(report.postgres))
+      : earlier;
+  const advanced = compareLsn(known.lsn, lsn) >= 0 ? known : { ...known, lsn };
+  return confirmed === earlier ? advanced : { ...advanced, confirmed };
 }
 
 /** Derives a lower bound on the current primary's LSN from a server's report. */

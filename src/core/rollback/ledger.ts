@@ -9,6 +9,7 @@
  */
 import { hasReportGracePeriodElapsed, type ClusterView } from '../situation';
 import { containsTerm, latestTerm, getRecordTermHistory, type RecordTermHistory } from './lineage';
+import { type ConfirmedLsns } from '../replication/confirmed';
 
 export interface ProgressMarker {
   readonly term: number;
@@ -29,6 +30,8 @@ export interface VolumeLedger {
   readonly written: readonly ProgressMarker[];
   /** The latest progress mark that this server received from a primary. */
   readonly witnessed?: ProgressMarker;
+  /** What the standbys had confirmed when this server last wrote a progress mark as primary. */
+  readonly confirmed?: { readonly term: number; readonly lsns: ConfirmedLsns };
 }
 
 /**

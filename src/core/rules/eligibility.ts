@@ -3,8 +3,11 @@
  * leader reject a lagging standby even if it never hears from the primary. The rules record no
  * events, to avoid displacing more important ones from the history.
  */
-import { findPrimaryLsnToStore, STORE_PRIMARY_LSN_RULE_ID } from '../failover/primary-position';
-import { type Lsn } from '../postgres/lsn';
+import {
+  findPrimaryPositionToStore,
+  STORE_PRIMARY_LSN_RULE_ID,
+} from '../failover/primary-position';
+import { type PrimaryPosition } from '../state';
 import { findSynchronizedSlotsToStore } from '../replication/subscribers';
 import { type ClusterView } from '../situation';
 import { recordSynchronizedSlots, recordPrimaryPosition } from '../transitions/eligibility';
@@ -18,18 +21,21 @@ const canStore = ({ state: { paused, change } }: ClusterView): boolean =>
   paused === null && (change === null || change.phase === 'checkpointing');
 
 export const failoverEligibilityRules: readonly Rule[] = [
-  rule<Lsn>({
+  rule<Omit<PrimaryPosition, 'term'>>({
     id: STORE_PRIMARY_LSN_RULE_ID,
     section: 'failover',
     about:
-      "Stores the primary's WAL position, at most every 30 seconds, while a standby's lag is unknown or exceeds `failover.maxLag`.",
-    when: (view) => (canStore(view) ? findPrimaryLsnToStore(view) : null),
-    because: () => "a standby's lag is unknown or exceeds failover.maxLag",
-    steps: (lsn, { state, situation }) => [
+      "Stores the primary's WAL position, at most every 30 seconds, while a standby's lag is unknown or exceeds `failover.maxLag`. With synchronous replication, also stores the positions that the standbys have confirmed.",
+    when: (view) => (canStore(view) ? findPrimaryPositionToStore(view) : null),
+    because: ({ confirmed }) =>
+      confirmed === undefined
+        ? "a standby's lag is unknown or exceeds failover.maxLag"
+        : 'the standbys have confirmed more WAL',
+    steps: (position, { state, situation }) => [
       {
         kind: 'record',
-        next: recordPrimaryPosition(state, lsn, situation.now),
-        summary: `store the primary's WAL position ${lsn}`,
+        next: recordPrimaryPosition(state, position, situation.now),
+        summary: `store the primary's WAL position ${position.lsn}`,
       },
     ],
   }),

@@ -18,6 +18,7 @@ import {
   recordMeasuredDataLoss,
 } from '../transitions/losses';
 import { findDisprovedDataLoss } from '../failover/loss-proof';
+import { findLostConfirmation } from '../replication/confirmed';
 
 interface ServerInterruptions {
   readonly server: string;
@@ -74,11 +75,13 @@ export const dataLossRules: readonly Rule[] = [
     when: findUnrecordedDivergence,
     because: ({ server, divergence }) =>
       `${server.name} has reported diverged WAL: ${describeDivergence(divergence)}`,
-    steps: ({ server, divergence }, view) =>
-      buildStateUpdateSteps(measured(view, server, divergence), {
+    steps: ({ server, divergence }, view) => {
+      const state = withoutBrokenGuarantee(view.state, server, divergence);
+      return buildStateUpdateSteps(measured({ ...view, state }, server, divergence), {
         summary: `record the transactions that existed only on ${server.name}`,
-        message: `${describeLossKind(view.state, divergence)} in term ${divergence.term}: ${describeDivergence(divergence)}; the WAL is saved on ${server.name} in ${divergence.keptIn}`,
-      }),
+        message: `${describeLossKind(state, divergence)} in term ${divergence.term}: ${describeDivergence(divergence)}; the WAL is saved on ${server.name} in ${divergence.keptIn}`,
+      });
+    },
   }),
   rule<DataLoss>({
     id: 'record-no-loss',
@@ -124,6 +127,21 @@ export const dataLossRules: readonly Rule[] = [
     },
   }),
 ];
+
+/**
+ * Stops counting a term as protected by synchronous replication if the new primary had confirmed
+ * some of the discarded WAL to the old one, and must therefore have lost it before its promotion.
+ */
+function withoutBrokenGuarantee(
+  state: ClusterState,
+  { report }: ServerView,
+  { term, fromLsn }: WalDivergence,
+): ClusterState {
+  const confirmed = report?.ledger?.confirmed;
+  if (confirmed?.term !== term || state.synchronousTerms === undefined) return state;
+  if (findLostConfirmation(confirmed.lsns, state.primary ?? '', fromLsn) === null) return state;
+  return { ...state, synchronousTerms: state.synchronousTerms.filter((each) => each !== term) };
+}
 
 function measured(view: ClusterView, server: ServerView, divergence: WalDivergence): ClusterState {
   const { state, situation, primary } = view;

@@ -1,10 +1,13 @@
 /** State transitions that record the information used to determine failover eligibility. */
-import { type Lsn } from '../postgres/lsn';
-import { type ClusterState } from '../state';
+import { type ClusterState, type PrimaryPosition } from '../state';
 
-export const recordPrimaryPosition = (state: ClusterState, lsn: Lsn, at: string): ClusterState => ({
+export const recordPrimaryPosition = (
+  state: ClusterState,
+  position: Omit<PrimaryPosition, 'term'>,
+  at: string,
+): ClusterState => ({
   ...state,
-  primaryPosition: { term: state.term, lsn, at },
+  primaryPosition: { term: state.term, ...position, at },
 });
 
 /**

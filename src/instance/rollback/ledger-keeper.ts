@@ -23,6 +23,7 @@ import {
 } from '../../core/rollback/ledger';
 import { checkRecordFreshness, latestTerm } from '../../core/rollback/lineage';
 import { type InstanceAction } from '../next-action/action';
+import { mergeConfirmedLsns, readConfirmedLsns } from '../../core/replication/confirmed';
 
 export interface LedgerStorage {
   readonly initial: VolumeLedger | null;
@@ -138,7 +139,16 @@ export class LedgerKeeper {
     const latest = relayed?.at(-1);
     const witnessed = !isSuspect && latest?.term === term ? latest : before;
     const written = this.#countProgress(response, postgres);
-    this.#ledger = { lineage, written, ...(witnessed === undefined ? {} : { witnessed }) };
+    const confirmed =
+      written === this.#ledger?.written
+        ? this.#ledger.confirmed
+        : this.#confirmedIn(term, postgres);
+    this.#ledger = {
+      lineage,
+      written,
+      ...(witnessed === undefined ? {} : { witnessed }),
+      ...(confirmed === undefined ? {} : { confirmed }),
+    };
     this.#store(this.#ledger);
     this.#block(isSuspect ? OVERWRITING : this.#actionsAwaitingMarks(response));
   }
@@ -168,6 +178,13 @@ export class LedgerKeeper {
     if (this.#ledger === null) return undefined;
     const [own, current] = [latestTerm(this.#ledger.lineage), latestTerm(lineage)];
     return own.id === current.id && own.term === current.term ? this.#ledger.witnessed : undefined;
+  }
+
+  #confirmedIn(term: number, postgres: PostgresReport): VolumeLedger['confirmed'] {
+    const before = this.#ledger?.confirmed;
+    if (postgres.state !== 'primary' || postgres.standbys.length === 0) return before;
+    const earlier = before?.term === term ? before.lsns : {};
+    return { term, lsns: mergeConfirmedLsns(earlier, readConfirmedLsns(postgres)) };
   }
 
   #countProgress(
