@@ -1,6 +1,6 @@
 /** Follows a source that is being written to, and cuts over to the copy. */
 import { spawn } from 'node:child_process';
-import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -165,6 +165,63 @@ describe('a followed import', function () {
     } finally {
       standby.kill('SIGKILL');
     }
+  });
+
+  it('confirms no change to the source before a synchronous standby has it, even after a crash', async () => {
+    const sync = { number: 1, names: ['pg_receivewal'] };
+    const slots = "from pg_replication_slots where database = 'shop'";
+    await copyAndFollow('admin');
+    await server.order({ kind: 'follow' }, ['following'], sync);
+    await eventually(async () => {
+      expect(await server.sql('select distinct subsynccommit from pg_subscription')).to.equal('on');
+      expect(await server.sql('show synchronous_standby_names')).to.include('pg_receivewal');
+    });
+    await source.sql(WRITE, 'shop');
+    const after = await source.sql('select pg_current_wal_flush_lsn()');
+    const waiting =
+      "select count(*) from pg_stat_activity where wait_event = 'SyncRep' and datname = 'shop'";
+    await eventually(async () => expect(await server.sql(waiting)).to.equal('1'));
+
+    const { home, port, volume } = server.instance;
+    const [pid] = readFileSync(join(volume, 'pgdata/postmaster.pid'), 'utf8').split('\n');
+    process.kill(Number(pid), 'SIGKILL');
+    await server.leader.until(server.name, ({ import: report }) =>
+      /waiting for the synchronous standbys/.test(report?.message ?? ''),
+    );
+    expect(await server.sql('select count(*) from orders')).to.equal('1');
+    expect(await source.sql(`select active, confirmed_flush_lsn < '${after}' ${slots}`)).to.equal(
+      'f|t',
+    );
+
+    const directory = mkdtempSync(join(root, 'wal-'));
+    chmodSync(directory, 0o777);
+    const standby = spawn(
+      join(binDirectory!, 'pg_receivewal'),
+      ['-h', join(home, 'run'), '-p', `${port}`, '-D', directory, '--synchronous'],
+      { ...runAs(), cwd: '/', stdio: 'inherit' },
+    );
+    try {
+      await eventually(async () =>
+        expect(await source.sql(`select confirmed_flush_lsn >= '${after}' ${slots}`)).to.equal('t'),
+      );
+    } finally {
+      standby.kill('SIGKILL');
+    }
+  });
+
+  it('stays closed if the source is reopened before the order to open arrives', async () => {
+    await copyAndFollow('admin');
+    expect(await cutOver()).to.include({ state: 'drained' });
+    await source.sql('alter database shop allow_connections true', 'template1');
+    await source.sql(WRITE, 'shop');
+    expect(await server.order({ kind: 'finish' }, ['failed', 'complete'])).to.include({
+      state: 'failed',
+      isSourceOpen: true,
+    });
+    expect(await server.login('shop', SOURCE_PASSWORD)).to.include('pg_hba.conf rejects');
+    await resume();
+    await source.sql(WRITE, 'shop');
+    await eventually(async () => expect(await server.sql('table total')).to.equal('2'));
   });
 
   it('follows a database whose name has a different encoding than its contents', async () => {

@@ -73,6 +73,38 @@ const describeAccess = (situation: ClusterSnapshot): string =>
     .join(' ');
 
 describe("an import's rules", () => {
+  const isFollowing = afterRecord(answer(copied, { state: 'following', lagBytes: 0 }));
+  const isDrained = answer(
+    afterRecord(withTask(isFollowing, { cutover: { id: 'c1', timeoutMs: 30_000 } })),
+    { state: 'drained' },
+  );
+
+  it('open the cluster if its data shows a cutover that a rolled-back record lacks', () => {
+    for (const phase of ['following', 'cancelling'] as const) {
+      const stale = answer(withTask(isFollowing, { phase }), {
+        state: 'complete',
+        isCutOver: true,
+      });
+      expect(describeAccess(afterRecord(stale)), phase).to.equal('open open');
+    }
+  });
+
+  it('return to following if the source was reopened before the primary admitted clients', () => {
+    const opened = afterRecord(isDrained);
+    const reverted = afterRecord(answer(opened, { state: 'failed', isSourceOpen: true }));
+    expect(describeAccess(reverted)).to.equal('closed closed');
+    expect(assignmentOf(reverted).import).to.deep.equal({ kind: 'follow', reopensAfter: 'c1' });
+    expect(reverted.state!.import!.lastCutover!.problem).to.include('the cutover failed');
+  });
+
+  it('reopen the source if an older CLI pauses the cluster during a cutover', () => {
+    const paused = withState(isDrained, { paused: { by: 'ann', since: isDrained.now } });
+    expect(assignmentOf(afterRecord(paused)).import).to.deep.equal({
+      kind: 'follow',
+      reopensAfter: 'c1',
+    });
+  });
+
   const following = afterRecord(answer(copied, { state: 'following', lagBytes: 0 }));
   const cuttingOver = afterRecord(withTask(following, { cutover: { id: 'c1', timeoutMs: 9 } }));
   const drained = answer(cuttingOver, { state: 'drained' });

@@ -22,7 +22,8 @@ import {
 } from '../../core/restore/inherited-subscriptions';
 import { type SubscriptionSpec } from '../../core/spec/spec';
 import { queryRows } from './statement-runner';
-import { writeFileDurably } from './durable-files';
+import { subscriptionPassfilePath } from './apply-workers';
+import { readTextFileIfExists, writeFileDurably } from './durable-files';
 import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 import { queryPublisher } from './publisher';
 
@@ -208,8 +209,20 @@ export async function writeSubscriptionPassfiles(
   }
 }
 
+/** Whether a subscription is waiting for its password file. See `apply-workers.ts`. */
+export async function isAnyPassfileMissing(
+  context: Pick<SubscriberContext, 'passfile' | 'cluster' | 'systemIdentifier'>,
+  subscriptions: readonly SubscriptionSpec[],
+): Promise<boolean> {
+  for (const spec of subscriptions) {
+    const path = passfilePath(context, subscriptionSlotName(context, spec));
+    if ((await readTextFileIfExists(path)) === null) return true;
+  }
+  return false;
+}
+
 const passfilePath = ({ passfile }: Pick<SubscriberContext, 'passfile'>, slot: string): string =>
-  `${passfile}.${slot}`;
+  subscriptionPassfilePath(passfile, slot);
 
 /** Formats a password file entry (manual: "The Password File"). */
 const passwordLine = (password: string): string =>

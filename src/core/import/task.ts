@@ -4,7 +4,8 @@
  *
  * During a cutover, the primary disallows connections to the source and reports that it has applied
  * all changes. The commit point is the operator's next write of the state record. Before that write,
- * any failure reopens the source. After it, the source is never reopened.
+ * any failure reopens the source. After it, pgswarm never reopens the source, and the primary admits
+ * clients only after it has checked that nobody else has.
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type ClusterState } from '../state';
@@ -86,6 +87,8 @@ export interface ImportReport {
   readonly drainedLsn?: Lsn;
   /** Set once the source is known to accept connections. */
   readonly isSourceOpen?: true;
+  /** In the state `complete`, set if the data shows that a cutover has succeeded. */
+  readonly isCutOver?: true;
   /** Set if the order failed because the copy differs from the source. */
   readonly isDifferent?: true;
 }

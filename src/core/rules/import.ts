@@ -14,6 +14,7 @@ import {
 } from '../import/task';
 import { type ClusterView } from '../situation';
 import { buildStateUpdateSteps, rule, type Rule, type StateUpdate } from './rule';
+import { findOperationBlocker } from '../operations/active';
 
 /** The source may have been shut down right after the cutover, so the cleanup cannot wait forever. */
 const CLEANUP_TIMEOUT_MS = 60 * 60_000;
@@ -50,6 +51,31 @@ function findCopyResult(view: ClusterView): Transition | null {
   return report.lagBytes === undefined && report.isSourceOpen !== true
     ? null
     : moveTo(view, noted, 'following', 'the copy is complete, and now follows the source');
+}
+
+/**
+ * Detects a cutover that a rolled-back state record lacks. A server older than 0.4.0 reports it only
+ * as the completion of an order to follow.
+ */
+function findUnrecordedCutover(view: ClusterView): Transition | null {
+  const task = view.state.import;
+  const report = findCurrentImportReport(view);
+  if (task === undefined || report?.state !== 'complete') return null;
+  const isCutOver =
+    task.phase === 'following' || (task.phase === 'cancelling' && report.isCutOver === true);
+  return isCutOver
+    ? moveTo(view, task, 'opened', 'the data shows that the cutover has already succeeded')
+    : null;
+}
+
+/** The primary does not admit clients if somebody has reopened the source since it was drained. */
+function findReopenedSource(view: ClusterView): Transition | null {
+  const report = findCurrentImportReport(view);
+  if (view.state.import?.phase !== 'opened' || report?.isSourceOpen !== true) return null;
+  const { openedAt: _, lastCutover, ...task } = view.state.import;
+  const problem = `the cutover failed: ${report.message}`;
+  const failed = { ...task, lastCutover: { id: lastCutover?.id ?? '', problem } };
+  return moveTo(view, failed, 'following', problem);
 }
 
 function findCutoverResult(view: ClusterView): Transition | null {
@@ -93,15 +119,18 @@ function findInterruption(
 ): string | null {
   if (state.term !== term || state.change !== null) return 'the primary is being changed';
   if (state.fenced.includes(server)) return `${server} was fenced`;
+  // An older CLI can pause the cluster during a cutover.
+  if (state.paused !== null) return 'the cluster was paused';
   const isSameBoot = (primary?.report?.bootId ?? bootId) === bootId;
   return isSameBoot ? null : `the instance manager of ${server} restarted`;
 }
 
-function findCutoverStart({ state, primary }: ClusterView): Transition | null {
-  const { import: task, change, term } = state;
+function findCutoverStart(view: ClusterView): Transition | null {
+  const { state, primary } = view;
+  const { import: task, term } = state;
   const report = primary?.asPrimary == null ? null : primary.report;
   if (task?.cutover === undefined || task.cutover.begun !== undefined) return null;
-  if (report === null || change !== null) return null;
+  if (report === null || findOperationBlocker(view, 'cutover') !== null) return null;
   const { server, bootId } = report;
   return {
     next: { ...task, cutover: { ...task.cutover, begun: { server, bootId, term } } },
@@ -138,6 +167,16 @@ const transitionRule = (
 
 /** These rules precede those that can block, because the source is closed while a cutover waits. */
 export const importRules: readonly Rule[] = [
+  transitionRule(
+    'cutover-found',
+    'Opens the cluster if its data shows a cutover that the state record lacks.',
+    findUnrecordedCutover,
+  ),
+  transitionRule(
+    'cutover-revert',
+    'Returns to following if the source was reopened before the primary admitted clients.',
+    findReopenedSource,
+  ),
   transitionRule(
     'cutover-end',
     'Opens the cluster once the source is closed and its last change is applied, or abandons a failed cutover so that the source is reopened.',

@@ -19,7 +19,7 @@ import { type ImportReport } from '../../core/import/task';
 import { RESTART_HINT, type SourceContext } from './cutover';
 
 export type ImportProgress = Omit<ImportReport, 'notes' | 'order'>;
-type TargetContext = Omit<SourceContext, 'address' | 'getRecentError'>;
+export type TargetContext = Omit<SourceContext, 'address' | 'getRecentError'>;
 
 const SLOT_RELEASE_TIMEOUT_MS = 10_000;
 
@@ -54,6 +54,7 @@ export async function hasSubscriptions({
 export async function checkFollowing(
   context: SourceContext,
   abandonedCutover: string | undefined,
+  isSynchronous: boolean,
 ): Promise<ImportProgress> {
   const { sessions, machine, followed } = context;
   const control = await openControlSession(context);
@@ -72,6 +73,11 @@ export async function checkFollowing(
     if (slot === undefined || slot.isLost || subscription?.hasSlot !== true) {
       const message = `the source no longer has the changes to database ${database}, because its slot ${name} was dropped or invalidated. ${isOpen ? '' : 'The source stays closed until the import is cancelled. '}${RESTART_HINT}`;
       return { state: 'failed', message, ...open };
+    }
+    // Otherwise, the source discards changes that a failover of this cluster could still lose.
+    if (subscription.isSynchronous !== isSynchronous) {
+      const setting = isSynchronous ? 'on' : 'off';
+      await target.query(`alter subscription ${name} set (synchronous_commit = ${setting})`);
     }
     if (!subscription.isEnabled) await target.query(`alter subscription ${name} enable`);
     target.close();

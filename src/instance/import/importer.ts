@@ -2,13 +2,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Log } from '../../adapters/log';
 import { dropPublication } from '../../adapters/postgres/import/replication';
-import { SessionFactory } from '../../adapters/postgres/import/session';
+import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import { waitForStandbys } from '../../adapters/postgres/import/standbys';
 import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type ImportOrder, type ImportReport, type ImportSpec } from '../../core/import/task';
 import { userParameters, type ServerEnvironment } from '../../core/postgres/settings';
-import { type InstanceSettings } from '../../core/protocol';
+import { closeForImport } from '../../core/import/settings';
+import { type Assignment, type InstanceSettings } from '../../core/protocol';
 import { truncate } from '../../core/truncate';
 import { type InstanceEnvironment } from '../environment';
 import { type AssignmentUpdate, type InstanceComponent } from '../instance-component';
@@ -32,11 +33,17 @@ import {
   openControlSession,
   removeSubscriptions,
   type ImportProgress,
+  type TargetContext,
 } from './following';
 import { readImportManifest } from './manifest';
 import { SchemaMonitor } from './schema-monitor';
-import { openSourceAccess, removeSourceCredentials } from './source-access';
-import { reopenSource } from '../../adapters/postgres/import/fence';
+import {
+  openSourceAccess,
+  readSourceAddress,
+  releaseSubscriptions,
+  removeSourceCredentials,
+} from './source-access';
+import { isSourceClosed, reopenSource } from '../../adapters/postgres/import/fence';
 
 export interface ImporterOptions {
   readonly environment: InstanceEnvironment;
@@ -59,8 +66,27 @@ const STARTING: ImportProgress = { state: 'working', message: 'connecting to the
 /** A check of the source that is older than this no longer shows that the copy is current. */
 const MAX_CHECK_AGE_MS = 20_000;
 
+/** While it waits for the operator, a drained cutover checks this often that the source is closed. */
+const CLOSED_CHECK_INTERVAL_MS = 200;
+const MAX_CLOSED_CHECK_AGE_MS = 2000;
+const WAITING_FOR_STANDBYS = 'waiting for the synchronous standbys to catch up';
+const REOPENED = 'the source accepts connections again, so the cluster was not opened';
+
 const isSameOrder = (one: ImportOrder | null | undefined, other: ImportOrder | null): boolean =>
   JSON.stringify(one ?? null) === JSON.stringify(other);
+
+/** Returns false if the condition is not met in time. */
+async function waitUntil(
+  isMet: () => boolean,
+  timeoutMs: number,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const deadlineMs = performance.now() + timeoutMs;
+  while (!isMet() && performance.now() < deadlineMs) {
+    await sleep(ORDER_POLL_MS, undefined, { signal });
+  }
+  return isMet();
+}
 
 export class Importer implements InstanceComponent {
   readonly #options: ImporterOptions;
@@ -76,6 +102,10 @@ export class Importer implements InstanceComponent {
   #attemptedCutover: string | null = null;
   /** The last failed cutover after which the source was seen to accept connections. */
   #reopenedAfter: string | undefined;
+  #responses = 0;
+  #isSynchronous = false;
+  /** The result of checking the source after it was drained; null until there is one. */
+  #finalCheck: 'closed' | 'reopened' | null = null;
 
   constructor(options: ImporterOptions) {
     this.#options = options;
@@ -91,13 +121,25 @@ export class Importer implements InstanceComponent {
   report(): { readonly import?: ImportReport } {
     const report = this.#report;
     if (report === null) return {};
-    const isStale = performance.now() - this.#reportedAtMs > MAX_CHECK_AGE_MS;
-    if (report.state !== 'following' || !isStale) return { import: report };
+    const ageMs = performance.now() - this.#reportedAtMs;
+    if (report.state === 'drained' && ageMs > MAX_CLOSED_CHECK_AGE_MS) {
+      return { import: { ...report, state: 'working', message: 'the source is not responding' } };
+    }
+    if (report.state !== 'following' || ageMs <= MAX_CHECK_AGE_MS) return { import: report };
     const { lagBytes: _, ...rest } = report;
     return { import: { ...rest, state: 'failed', message: 'the source is not responding' } };
   }
 
+  /** The order to open the cluster may be old, so it takes effect only after a check of the source. */
+  restrict(assignment: Assignment): Assignment {
+    return assignment.import?.kind === 'finish' && this.#finalCheck !== 'closed'
+      ? { ...assignment, settings: closeForImport(assignment.settings) }
+      : assignment;
+  }
+
   follow({ assignment, postgres }: AssignmentUpdate): void {
+    this.#responses += 1;
+    this.#isSynchronous = assignment.settings.logical?.isSynchronous === true;
     const isPrimary = assignment.task.kind === 'primary' && postgres.state === 'primary';
     const order = isPrimary ? (assignment.import ?? null) : null;
     // A slow status query must not interrupt a long verification.
@@ -107,6 +149,7 @@ export class Importer implements InstanceComponent {
     ) {
       return;
     }
+    if (order !== null && order.kind !== 'finish') this.#finalCheck = null;
     this.#order = order;
     this.#report = null;
     this.#worker.wake();
@@ -227,17 +270,76 @@ export class Importer implements InstanceComponent {
     const { notes, followed } = await readImportManifest(dataDirectory(environment.dataVolume));
     this.#notes = notes;
     const local = followed === undefined ? null : { sessions, machine, followed };
-    if (local === null || (order.kind === 'follow' && !(await hasSubscriptions(local)))) {
+    if (local === null) {
+      this.#finalCheck = 'closed';
       this.#publish(order, COMPLETE);
       return;
     }
+    // Only a cutover removes the subscriptions. Any other order comes from a rolled-back record.
+    const isCutOver = !(await hasSubscriptions(local));
+    if (isCutOver && order.kind !== 'finish') {
+      this.#finalCheck = 'closed';
+      this.#publish(order, { ...COMPLETE, isCutOver });
+      return;
+    }
+    if (isCutOver) this.#finalCheck = 'closed';
     if (this.#report === null) this.#publish(order, STARTING);
-    if (order.kind === 'finish') await removeSubscriptions(local);
-    const { address } = await openSourceAccess(environment);
+    if (order.kind === 'finish') {
+      if (!(await this.#mayOpen(async () => await this.#openControlSession(local), local))) return;
+      await removeSubscriptions(local);
+    }
+    await this.#useSource(order, local, signal);
+  }
+
+  async #openControlSession(local: TargetContext): Promise<SqlSession> {
+    const address = await readSourceAddress(this.#options.environment);
+    return await openControlSession({ ...local, address, getRecentError: this.#getRecentError });
+  }
+
+  /**
+   * Checks the source for the last time, and reports the result. A source that cannot be reached
+   * counts as closed, because it may have been shut down.
+   */
+  async #mayOpen(
+    connect: () => Promise<SqlSession>,
+    { followed }: TargetContext,
+  ): Promise<boolean> {
+    if (this.#finalCheck === null) {
+      const isClosed = await connect()
+        .then(async (control) => await isSourceClosed(control, followed.databases))
+        .catch((error: unknown) => {
+          // An aborted check proves nothing.
+          if (this.#order?.kind !== 'finish' || this.#options.postgres.report.state === 'stopped') {
+            throw error;
+          }
+          this.#options.log.warn('Could not check that the import source is still closed', {
+            error: errorMessage(error),
+          });
+          return true;
+        });
+      this.#finalCheck = isClosed ? 'closed' : 'reopened';
+    }
+    const isClosed = this.#finalCheck === 'closed';
+    this.#publish(
+      { kind: 'finish' },
+      isClosed
+        ? { state: 'working', message: 'removing the subscriptions' }
+        : { state: 'failed', message: REOPENED, isSourceOpen: true },
+    );
+    return isClosed;
+  }
+
+  async #useSource(order: ImportOrder, local: TargetContext, signal: AbortSignal): Promise<void> {
+    const { environment } = this.#options;
+    const { sessions, machine } = local;
+    const address = await readSourceAddress(environment);
+    const isReleased = await releaseSubscriptions(environment, machine);
     const context = { ...local, address, getRecentError: this.#getRecentError };
     if (order.kind === 'cutover') await this.#cutOver(order, context, signal);
     else if (order.kind === 'follow') {
-      this.#publish(order, await this.#checkFollowing(context, order.reopensAfter));
+      const progress = await this.#checkFollowing(context, order.reopensAfter);
+      const isWaiting = !isReleased && progress.state === 'working';
+      this.#publish(order, isWaiting ? { ...progress, message: WAITING_FOR_STANDBYS } : progress);
     } else {
       if (order.kind === 'cancel') await cancelFollowing(context);
       else await dropSlots(await openControlSession(context), context);
@@ -258,7 +360,7 @@ export class Importer implements InstanceComponent {
     context: SourceContext,
     abandonedCutover: string | undefined,
   ): Promise<ImportProgress> {
-    const progress = await checkFollowing(context, abandonedCutover);
+    const progress = await checkFollowing(context, abandonedCutover, this.#isSynchronous);
     if (progress.isSourceOpen === true) this.#reopenedAfter = abandonedCutover;
     if (progress.state !== 'following' || progress.isSourceOpen !== true) return progress;
     const message = await this.#schema.findProblem(context);
@@ -277,7 +379,9 @@ export class Importer implements InstanceComponent {
     onProgress('waiting for the standbys to confirm a commit');
     if (databases[0] !== undefined) await assertCanCommit(databases[0].target, order.timeoutMs);
     const control = await openControlSession(context);
+    const responses = this.#responses;
     onProgress('closing the source and applying its last changes');
+    await this.#awaitResponseAfter(responses, order, signal);
     const drainedLsn = await closeAndDrain(control, databases, order).catch(
       async (error: unknown) => {
         for (const session of [control, ...databases.map(({ source }) => source)]) session.close();
@@ -286,13 +390,34 @@ export class Importer implements InstanceComponent {
         throw error;
       },
     );
-    this.#publish(order, { state: 'drained', message: 'opening the cluster', drainedLsn });
     log.info('Closed the import source and applied all of its changes');
-    while (this.#order?.kind !== 'finish') await sleep(ORDER_POLL_MS, undefined, { signal });
+    while (this.#order?.kind !== 'finish') {
+      if (!(await isSourceClosed(control, databases))) {
+        this.#finalCheck = 'reopened';
+        throw new OperatingError('refused', 'CutoverRefused', REOPENED);
+      }
+      this.#publish(order, { state: 'drained', message: 'opening the cluster', drainedLsn });
+      await waitUntil(() => this.#order?.kind === 'finish', CLOSED_CHECK_INTERVAL_MS, signal);
+    }
+    if (!(await this.#mayOpen(async () => await Promise.resolve(control), context))) return;
     await removeSubscriptions(context);
     await dropSlots(control, context);
     // Only the sessions that were opened before the fence can still reach the publications.
     for (const { source, name } of databases) await dropPublication(source, name);
+  }
+
+  /** The comparison can take hours. Without an operator, neither side would then accept clients. */
+  async #awaitResponseAfter(
+    responses: number,
+    { timeoutMs }: CutoverOrder,
+    signal: AbortSignal,
+  ): Promise<void> {
+    if (!(await waitUntil(() => this.#responses > responses, timeoutMs, signal))) {
+      const message = `no operator responded within ${timeoutMs / 1000} s, so the source was not closed`;
+      throw new OperatingError('transient', 'CutoverRefused', message);
+    }
+    // The response may have withdrawn the order.
+    await sleep(2 * ORDER_POLL_MS, undefined, { signal });
   }
 
   async #tryToReopen(context: SourceContext): Promise<void> {

@@ -1,6 +1,11 @@
 /** Reads the import's secret, and provides its credentials to libpq in private in-memory files. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import {
+  haveSynchronousStandbysCaughtUp,
+  importPassfilePath,
+} from '../../adapters/postgres/apply-workers';
+import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { OperatingError } from '../../core/errors';
 import {
@@ -20,16 +25,31 @@ export interface SourceAccess {
 type Directories = Pick<InstanceEnvironment, 'secretsDirectory' | 'runDirectory'>;
 
 const credentialFiles = ({ runDirectory }: Directories): SourceCredentialFiles => ({
-  password: join(runDirectory, 'import.pgpass'),
+  password: importPassfilePath(runDirectory),
   rootCertificate: join(runDirectory, 'import-ca.pem'),
 });
 
-export async function openSourceAccess(directories: Directories): Promise<SourceAccess> {
+export async function readSourceAddress(directories: Directories): Promise<SourceAddress> {
   const secret = await readTextFileIfExists(join(directories.secretsDirectory, IMPORT_SECRET_FILE));
   if (secret === null) {
     throw new OperatingError('transient', 'SecretMissing', 'the import secret is not mounted yet');
   }
-  const address = parseSourceAddress(secret);
+  return parseSourceAddress(secret);
+}
+
+/** Lets the subscriptions connect unless they must wait for the standbys, and returns the result. */
+export async function releaseSubscriptions(
+  directories: Directories,
+  primary: LocalPostgresAddress,
+): Promise<boolean> {
+  const isHeld = (await readTextFileIfExists(credentialFiles(directories).password)) === null;
+  if (isHeld && !(await haveSynchronousStandbysCaughtUp(primary))) return false;
+  await openSourceAccess(directories);
+  return true;
+}
+
+export async function openSourceAccess(directories: Directories): Promise<SourceAccess> {
+  const address = await readSourceAddress(directories);
   const files = credentialFiles(directories);
   await writeFileDurably(
     files.password,

@@ -6,10 +6,12 @@
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { type Log } from '../../adapters/log';
+import { haveSynchronousStandbysCaughtUp } from '../../adapters/postgres/apply-workers';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { ensurePublications } from '../../adapters/postgres/publications';
 import {
   ensureSubscriptions,
+  isAnyPassfileMissing,
   writeSubscriptionPassfiles,
   type SubscriptionCheckResult,
 } from '../../adapters/postgres/subscriptions';
@@ -46,8 +48,6 @@ export interface LogicalReplicationReconcilerOptions {
   readonly secretsDirectory: string;
   readonly state: LocalState;
   readonly postgres: Pick<LocalPostgres, 'report' | 'subscriptionErrors'>;
-  /** Whether a dump is being loaded. */
-  readonly isLoading: () => boolean;
   readonly log: Log;
 }
 
@@ -128,34 +128,29 @@ export class LogicalReplicationReconciler implements Worker {
     );
   }
 
-  /** Reconciles the publications and subscriptions, and returns whether anything changed. */
+  /** Reconciles the publications and subscriptions, and returns whether to check again soon. */
   async #reconcile(
     desired: LogicalReplicationSettings,
     systemIdentifier: string,
   ): Promise<boolean> {
     const { machine, state, postgres, log } = this.#options;
-    // Skip publications while a dump is being loaded. pg_restore creates them last and fails if
-    // they already exist.
-    const published =
-      desired.publications.length > 0 && this.#options.isLoading()
-        ? {
-            done: [],
-            withoutIdentity: [],
-            problems: ['publications are not reconciled while a dump is being loaded'],
-          }
-        : await ensurePublications(machine, desired.publications);
+    const published = await ensurePublications(machine, desired.publications);
+    const subscriber = { ...this.#options, ...machine, address: machine, systemIdentifier };
+    const isHeld =
+      (await isAnyPassfileMissing(subscriber, desired.subscriptions)) &&
+      !(await haveSynchronousStandbysCaughtUp(machine));
+    if (isHeld) {
+      if (state.values.logical !== null) state.set({ logical: null });
+      return true;
+    }
     const passwords = await this.#passwords(desired);
-    const subscribed = await ensureSubscriptions(
-      { ...this.#options, ...machine, address: machine, systemIdentifier },
-      {
-        subscriptions: desired.subscriptions,
-        inherited: await readInheritedSubscriptions(this.#options.directory),
-        isSynchronous: desired.isSynchronous === true,
-        passwordOf: (secret) => passwords.get(secret) ?? null,
-        getRecentError: (name) =>
-          postgres.subscriptionErrors.getRecentError(name, performance.now()),
-      },
-    );
+    const subscribed = await ensureSubscriptions(subscriber, {
+      subscriptions: desired.subscriptions,
+      inherited: await readInheritedSubscriptions(this.#options.directory),
+      isSynchronous: desired.isSynchronous === true,
+      passwordOf: (secret) => passwords.get(secret) ?? null,
+      getRecentError: (name) => postgres.subscriptionErrors.getRecentError(name, performance.now()),
+    });
     const done = [...published.done, ...subscribed.done];
     if (done.length > 0) {
       log.info('Updated publications and subscriptions to match the cluster file', { done });

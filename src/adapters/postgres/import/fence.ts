@@ -162,3 +162,15 @@ export async function isSourceOpen(
   );
   return closed.length === 0;
 }
+
+/** Whether no database accepts connections. */
+export async function isSourceClosed(
+  control: SqlSession,
+  databases: readonly FollowedDatabase[],
+): Promise<boolean> {
+  const open = await control.query(
+    'select from pg_database where datname = any ($1) and datallowconn',
+    [databases.map(({ database }) => database)],
+  );
+  return open.length === 0;
+}

@@ -83,6 +83,7 @@ export async function dropSlot(source: SqlSession, name: string, waitMs: number)
 export interface SubscriptionState {
   readonly isEnabled: boolean;
   readonly hasSlot: boolean;
+  readonly isSynchronous: boolean;
 }
 
 export async function readSubscription(
@@ -90,7 +91,9 @@ export async function readSubscription(
   name: string,
 ): Promise<SubscriptionState | undefined> {
   const [row] = await target.query<SubscriptionState>(
-    'select subenabled as "isEnabled", subslotname is not null as "hasSlot" from pg_subscription where subname = $1',
+    `select subenabled as "isEnabled", subslotname is not null as "hasSlot",
+            subsynccommit = 'on' as "isSynchronous"
+       from pg_subscription where subname = $1`,
     [name],
   );
   return row;
