@@ -3,10 +3,14 @@ import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { planReconciliation } from '../../src/core/forecast';
-import { checkVersionChange } from '../../src/core/major-upgrade/checks';
+import { checkOldDataHolders, checkVersionChange } from '../../src/core/major-upgrade/checks';
 import { hasRetiredArchiveExpired } from '../../src/core/major-upgrade/expiry';
 import { type MajorUpgradeReport } from '../../src/core/major-upgrade/protocol';
-import { findAcceptanceBlocker, hasPhysicalBackup } from '../../src/core/major-upgrade/readiness';
+import {
+  chooseUndoTarget,
+  findAcceptanceBlocker,
+  hasPhysicalBackup,
+} from '../../src/core/major-upgrade/readiness';
 import { buildInitdbOptions } from '../../src/core/major-upgrade/settings';
 import { type Assignment, type Report } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
@@ -29,7 +33,8 @@ import {
   withSpec,
   withState,
 } from '../support/world';
-import { findRollbackResolutionBlocker } from '../../src/core/rollback/resolution';
+import { findServerWithNewestData } from '../../src/core/rollback/evidence';
+import { findRollbackResolutionBlocker, resolveRollback } from '../../src/core/rollback/resolution';
 
 const OLD = '7000000000000000001';
 const NEW = '7000000000000000002';
@@ -268,11 +273,84 @@ describe('an upgrade that has not been accepted', () => {
     expect(advice(idle)).to.include('run pgswarm backup orders');
   });
 
-  it('is not discarded by `resolve` after a rollback of the state record', () => {
-    const view = viewOf({ ...upgraded(), state: declared().state });
-    expect(findRollbackResolutionBlocker(view, view.servers[1]!)).to.include(
-      'comes from a major upgrade or undo that the cluster state lacks',
+  it('cannot be undone from a copy that lacks the last WAL of the old version', () => {
+    const situation = upgraded();
+    expect(situation.state!.majorUpgrade!.original!.end).to.deep.equal({
+      timeline: 1,
+      lsn: '0/3000000',
+    });
+    const replaced = (timeline: number, lsn: string): Partial<Report> => ({
+      majorUpgrade: {
+        ...BOTH,
+        version: 18,
+        kept: { systemIdentifier: OLD, canRevert: true, hasRun: true, end: { timeline, lsn } },
+      },
+    });
+    const targetWith = (changes: Partial<Report>): string | undefined =>
+      chooseUndoTarget(viewOf(withReport(situation, 'pg2', changes)))?.name;
+    expect(targetWith(replaced(1, '0/3000000'))).to.equal('pg2');
+    expect(targetWith(replaced(1, '0/2FFFFF8'))).to.equal(undefined);
+    expect(targetWith(replaced(0, '0/0'))).to.equal(undefined);
+    const postgres = stoppedReport('shut down in recovery', '0/2000000');
+    expect(targetWith({ postgres })).to.equal(undefined);
+    expect(targetWith({ postgres, walEndLsn: '0/3000000' })).to.equal('pg2');
+    expect(assignmentOf(situation, 'pg2').task).to.include({ measuresWal: true });
+  });
+
+  it('is undone with --primary-is-dead if the primary reports a hung disk', () => {
+    const hung = (primaryIsDead: boolean): string =>
+      decide(
+        withReport(undoing(primaryIsDead), 'pg1', {
+          postgres: { state: 'stopping' },
+          dataDisk: { state: 'stalled', stateAgeMs: 3_600_000 },
+        }),
+      ).rule;
+    expect([hung(true), hung(false)]).to.deep.equal(['major-upgrade-undo', 'major-upgrade-await']);
+  });
+
+  it('keeps the only server with the old data in the spec', () => {
+    const servers = ['pg1', 'pg2'].map((name) => ({ name, node: { hostname: name } }));
+    const own = { cluster: 'orders', subnet: '', servers, oldDataHolders: ['pg2'] };
+    expect(checkOldDataHolders({ servers }, own)).to.deep.equal([]);
+    expect(checkOldDataHolders({ servers: servers.slice(0, 1) }, own)[0]?.message).to.include(
+      'kept only on pg2',
     );
+  });
+
+  it('stops a primary from before the upgrade, and is kept by `resolve`', () => {
+    const stale = running();
+    const { uid: id, volumes } = stale.state!;
+    const terms = [
+      { term: 1, id },
+      { term: 2, id: 'pg1@later' },
+    ];
+    const tag = { cluster: 'orders', server: 'pg2', systemIdentifier: NEW, ...volumes['pg2']! };
+    const seen = withReport(stale, 'pg2', {
+      volume: { kind: 'tagged', tag },
+      majorUpgrade: { ...BOTH, version: 18 },
+      ledger: { written: [], lineage: { recordId: id, revision: 9, terms } },
+    });
+    const held = afterRecord(seen);
+    expect(assignmentOf(held, 'pg1').task).to.include({ kind: 'stop', isHeld: true });
+    const stopped = withReports(held, {
+      postgres: stoppedReport('shut down'),
+      walEndLsn: '0/3000000',
+      obeys: { ...reportOf(stale, 'pg1').obeys!, task: 'stop' },
+    });
+    const view = viewOf(stopped);
+    expect(findServerWithNewestData(view)?.name).to.equal('pg2');
+    expect(findRollbackResolutionBlocker(view, view.servers[1]!)).to.equal(null);
+    const state = resolveRollback(view, view.servers[1]!, 'ann');
+    expect(state).to.include({
+      primary: 'pg2',
+      systemIdentifier: NEW,
+      postgresVersion: 18,
+      term: 3,
+    });
+    expect(state.retiredSystems?.map(({ systemIdentifier }) => systemIdentifier)).to.deep.equal([
+      OLD,
+    ]);
+    expect(assignmentOf({ ...stopped, state }, 'pg2').task.kind).to.equal('primary');
   });
 
   it('lets no retired archive expire', () => {

@@ -21,15 +21,22 @@ export function withMajorUpgrade(
   if (state.majorUpgrade?.phase === 'undoing') {
     // The roll call proves that a report was sent after this order, and ends lease extensions.
     const rollCall = state.majorUpgrade.undo?.id ?? null;
-    return { ...assignment, task: stop('the major upgrade is being undone'), rollCall };
+    return {
+      ...assignment,
+      task: withMeasurement(stop('the major upgrade is being undone'), view, server),
+      rollCall,
+    };
   }
   const followUp = buildFollowUp(assignment, view, server);
   return {
     ...assignment,
-    task:
+    task: withMeasurement(
       findAttemptTask(assignment.task, view, server) ??
-      findRepairTask(view, server, upstream) ??
-      assignment.task,
+        findRepairTask(view, server, upstream) ??
+        assignment.task,
+      view,
+      server,
+    ),
     ...(Object.keys(followUp).length === 0 ? {} : { upgradeFollowUp: followUp }),
   };
 }
@@ -39,6 +46,18 @@ const stop = (because: string, upgrade?: MajorUpgradeOrder): AssignedTask & { ki
   because,
   ...(upgrade === undefined ? {} : { upgrade }),
 });
+
+function withMeasurement(
+  task: AssignedTask,
+  { state }: ClusterView,
+  { lastReport }: ServerView,
+): AssignedTask {
+  const volume = lastReport?.volume;
+  const isOld =
+    volume?.kind === 'tagged' &&
+    volume.tag.systemIdentifier === state.majorUpgrade?.original?.systemIdentifier;
+  return task.kind === 'stop' && isOld ? { ...task, measuresWal: true } : task;
+}
 
 function findAttemptTask(
   task: AssignedTask,

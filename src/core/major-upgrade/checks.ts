@@ -1,6 +1,7 @@
-/** Validates a change of `spec.postgres.version` for a cluster that has data. */
+/** Validates the changes to an existing cluster that concern major upgrades. */
 import { type SpecDraft } from '../spec/draft';
 import { createFieldError, type ValidationFinding } from '../spec/findings';
+import { type ExistingCluster } from '../spec/existing-clusters';
 
 const PATH = 'spec.postgres.version';
 
@@ -36,4 +37,22 @@ export function checkVersionChange(
     `an upgrade requires an image with PostgreSQL ${dataVersion} and ${wanted} in spec.image`,
     `to build one, run: pgswarm image build --postgres ${wanted} --upgrade-from ${dataVersion}`,
   );
+}
+
+/** Refuses to remove every server that keeps the data for an undo. */
+export function checkOldDataHolders(
+  spec: SpecDraft,
+  own: ExistingCluster | undefined,
+): ValidationFinding[] {
+  const holders = own?.oldDataHolders ?? [];
+  const isListed = (servers: SpecDraft['servers']): boolean =>
+    servers?.some((server) => holders.includes(server?.name ?? '')) === true;
+  if (!isListed(own?.servers) || isListed(spec.servers)) return [];
+  return [
+    createFieldError(
+      'spec.servers',
+      `the data from before the major upgrade is kept only on ${holders.join(' and ')}`,
+      'keep one of these servers, or first run pgswarm major-upgrade with --accept or --undo',
+    ),
+  ];
 }

@@ -22,7 +22,7 @@ export const UPGRADE_FILE_NAMES = {
 
 export type UpgradeJournalPhase = 'swapping' | 'swapped' | 'reverting' | 'releasing';
 
-export interface UpgradeJournal extends Pick<KeptDataReport, 'hasRun' | 'conversion'> {
+export interface UpgradeJournal extends Pick<KeptDataReport, 'hasRun' | 'conversion' | 'end'> {
   readonly phase: UpgradeJournalPhase;
   /** The system identifiers of the previous and the new data directory. */
   readonly before: string;
@@ -70,7 +70,7 @@ export const nextUpgradeFileStep = (
   NEXT[phase ?? 'none']((name) => present.includes(UPGRADE_FILE_NAMES[name]));
 
 export const describeKeptData = (
-  { phase, before, hasRun, isIndependent, conversion }: UpgradeJournal,
+  { phase, before, hasRun, isIndependent, conversion, end }: UpgradeJournal,
   present: readonly string[],
 ): KeptDataReport => ({
   systemIdentifier: before,
@@ -79,5 +79,6 @@ export const describeKeptData = (
     phase === 'swapped' &&
     present.includes(UPGRADE_FILE_NAMES.before) &&
     (isIndependent || !hasRun),
+  ...(end === undefined ? {} : { end }),
   ...(conversion === undefined ? {} : { conversion }),
 });

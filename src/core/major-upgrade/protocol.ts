@@ -2,6 +2,7 @@
 import { type Lsn } from '../postgres/lsn';
 import { type Upstream } from '../protocol';
 import { type UpgradeTarget } from './task';
+import { type WalPosition } from '../replication/timelines';
 
 /** A step that the instance manager runs as part of its task. */
 export type MajorUpgradeOrder =
@@ -28,6 +29,8 @@ export interface KeptDataReport {
   readonly canRevert: boolean;
   /** Whether the current data directory may have been started. */
   readonly hasRun: boolean;
+  /** The end of the kept directory's WAL, if it was kept by a standby that runs 0.4.0 or later. */
+  readonly end?: WalPosition;
   /** Set if pg_upgrade created the current data directory. */
   readonly conversion?: { readonly id: string; readonly endLsn: Lsn };
 }

@@ -1,17 +1,26 @@
 /** Decides whether an upgrade may begin, be accepted or be undone. */
 import { listUsableBackups } from '../conditions/recovery';
 import { failoverPriority } from '../failover/priority';
-import { isClosedForImport } from '../import/task';
+import { listOperations } from '../operations/active';
+import { describeOperation, findWait } from '../operations/conflicts';
 import { buildCollationRepairSql, type CollationMismatch } from '../postgres/contents';
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { hasDelayedReplay } from '../replication/delayed';
 import { pendingRestartParameters } from '../restarts/pending';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { getServerVolumeTag, type ClusterView, type ServerView } from '../situation';
-import { findServiceDrifts } from '../swarm/drift';
-import { isPreparingMajorUpgrade, type MajorUpgradeTask, type UpgradeMethod } from './task';
+import { hasServiceDrifted } from '../swarm/drift';
+import {
+  isMajorUpgradeActive,
+  type MajorUpgradeTask,
+  type OriginalData,
+  type UpgradeMethod,
+} from './task';
 import { buildOffSiteStatus, findOffSiteProblem } from '../remote/status';
 import { formatMegabytes } from '../spec/quantities';
+import { MIN_PROTOCOL_FOR_MEASURED_STOP } from '../protocol';
+import { type WalPosition } from '../replication/timelines';
+import { getDataPosition } from '../servers/data-position';
 
 export interface UpgradeBlocker {
   readonly because: string;
@@ -71,23 +80,15 @@ function findSpaceShortage(
   return null;
 }
 
+/** Once the attempt has begun, a request that is queued waits for the upgrade instead. */
 function findOtherWork(view: ClusterView): string | null {
-  const { state } = view;
-  // A backup or drill that is requested during the preparation waits for the upgrade.
-  const isDue = (task: { readonly begun: object | null } | null): boolean =>
-    task !== null && (task.begun !== null || !isPreparingMajorUpgrade(state));
-  const isRunning = {
-    'a change of primary': (state.change ?? state.request) !== null,
-    'a rolling update': state.restart !== null || findServiceDrifts(view).length > 0,
-    'a restore': state.restore !== null,
-    'a load': state.load !== null,
-    'an import': isClosedForImport(state),
-    'a reclone': Object.keys(state.reclones ?? {}).length > 0 || state.storageMove !== undefined,
-    'a backup': isDue(state.backup),
-    'a restore drill or preview': isDue(state.rehearsal),
-  };
-  const work = Object.entries(isRunning).find(([, running]) => running)?.[0];
-  return work === undefined ? null : `${work} is in progress`;
+  const operations = listOperations(view).filter(
+    ({ kind, stage }) =>
+      kind !== 'pause' &&
+      (!isMajorUpgradeActive(view.state) || (kind !== 'upgrade' && stage === 'running')),
+  );
+  const conflict = findWait({ kind: 'upgrade' }, operations);
+  return conflict === null ? null : describeOperation(conflict.operation);
 }
 
 function findUnhealthyServer(view: ClusterView): string | null {
@@ -106,11 +107,14 @@ function describeServerProblem(server: ServerView, view: ClusterView): string | 
   const isWorking =
     server === view.primary ? asPrimary !== null : isReplicatingAsConfigured(server, view);
   if (!isWorking || report.isLeaving) return 'is not running in its role';
-  if (pendingRestartParameters(server).length > 0) return 'needs a restart';
+  if (needsUpdate(server, view)) return 'needs a restart';
   if (report.majorUpgrade?.kept !== undefined) return 'still has data from an earlier upgrade';
   const failure = report.problem ?? report.archive?.failure;
   return failure == null ? null : `has a problem: ${failure.message}`;
 }
+
+export const needsUpdate = (server: ServerView, view: ClusterView): boolean =>
+  hasServiceDrifted(server, view) || pendingRestartParameters(server).length > 0;
 
 const hasVersion = ({ report }: ServerView, version: number): boolean =>
   report?.majorUpgrade?.installed.includes(version) === true;
@@ -152,29 +156,40 @@ export const listCompleteStandbys = (view: ClusterView, endLsn: Lsn): readonly s
     })
     .map(({ name }) => name);
 
+/** A holder's volume may since have been restored from a snapshot, so its name proves nothing. */
+function hasAllOldData(server: ServerView, { systemIdentifier, end }: OriginalData): boolean {
+  const reachesEnd = (own: WalPosition | null): boolean =>
+    end === undefined ||
+    (own !== null && (own.timeline - end.timeline || compareLsn(own.lsn, end.lsn)) >= 0);
+  const { majorUpgrade, protocol = 1 } = server.report ?? {};
+  const kept = majorUpgrade?.kept;
+  if (kept !== undefined) {
+    const isUsable = kept.systemIdentifier === systemIdentifier && kept.canRevert;
+    return isUsable && (kept.end === undefined || reachesEnd(kept.end));
+  }
+  return (
+    getServerVolumeTag(server)?.systemIdentifier === systemIdentifier &&
+    (protocol < MIN_PROTOCOL_FOR_MEASURED_STOP || reachesEnd(getDataPosition(server)))
+  );
+}
+
 /** Chooses the server that becomes the primary if the upgrade is undone. */
 export function chooseUndoTarget(view: ClusterView): ServerView | null {
   const { majorUpgrade: task, fenced } = view.state;
   if (task?.original === undefined) return null;
-  const { holders, systemIdentifier } = task.original;
-  const hasOldData = (server: ServerView): boolean => {
-    const kept = server.report?.majorUpgrade?.kept;
-    return kept === undefined
-      ? getServerVolumeTag(server)?.systemIdentifier === systemIdentifier
-      : kept.systemIdentifier === systemIdentifier && kept.canRevert;
-  };
+  const { original } = task;
   // The former primary comes first, because only it has the contents of unlogged tables.
   const rank = ({ name }: ServerView): number =>
     name === task.attempt?.server ? Infinity : failoverPriority(name, view);
   const [best] = view.servers
-    .filter(({ name }) => holders.includes(name) && !fenced.includes(name))
-    .filter((server) => hasOldData(server) && hasVersion(server, task.from))
+    .filter(({ name }) => original.holders.includes(name) && !fenced.includes(name))
+    .filter((server) => hasAllOldData(server, original) && hasVersion(server, task.from))
     .toSorted((a, b) => rank(b) - rank(a));
   return best ?? null;
 }
 
 export const describeMissingUndoTarget = ({ from, original }: MajorUpgradeTask): string =>
-  `no responding server has both the old data and PostgreSQL ${from} (the data was kept on ${original?.holders.join(', ') ?? 'no server'})`;
+  `no responding server has both the complete old data and PostgreSQL ${from} (the data was kept on ${original?.holders.join(', ') ?? 'no server'})`;
 
 /** Returns why the old data must not be deleted yet, or null if the upgrade may be accepted. */
 export function findAcceptanceBlocker(view: ClusterView): string | null {

@@ -9,6 +9,7 @@ import {
   hasPhysicalBackup,
 } from './readiness';
 import { type MajorUpgradePhase, type MajorUpgradeTask } from './task';
+import { hasPersistentDiskFault } from '../servers/disk-health';
 
 export interface MajorUpgradeStatus {
   readonly from: number;
@@ -96,7 +97,7 @@ export function describeUpgrade(task: MajorUpgradeTask, view: ClusterView): stri
       `${primary} is starting PostgreSQL ${to}${detail}. To return to version ${from}, run: ${commandOf(view)} --undo`,
     upgraded: () => describeUndecided(task, view),
     undoing: () =>
-      view.primary?.report == null
+      view.primary?.report == null || hasPersistentDiskFault(view.primary)
         ? `the undo is waiting for ${primary} to stop. If that server is permanently down, run: ${commandOf(view)} --undo --primary-is-dead`
         : `${primary} is stopping, so that the upgrade can be undone`,
     reverting: () =>

@@ -11,6 +11,7 @@
  */
 import { type Spec, type SpecRecord } from '../spec/spec';
 import { type ClusterState } from '../state';
+import { type WalPosition } from '../replication/timelines';
 
 export type MajorUpgradePhase =
   /** Waiting for the image, the rehearsal or a user's confirmation. */
@@ -67,6 +68,8 @@ export interface OriginalData {
   /** The servers that kept a copy with every commit. */
   readonly holders: readonly string[];
   readonly hasDumps: boolean;
+  /** The end of the old system's WAL. Absent if an operator older than 0.4.0 made the record. */
+  readonly end?: WalPosition;
 }
 
 export interface UndoRequest {
@@ -119,10 +122,6 @@ export const withPostgresVersion = (spec: Spec, version: number): Spec =>
 /** Whether an attempt has begun, and has not yet been accepted, aborted or undone. */
 export const isMajorUpgradeActive = ({ majorUpgrade }: ClusterState): boolean =>
   majorUpgrade !== undefined && majorUpgrade.phase !== 'pending';
-
-/** Whether the primary is about to stop for an upgrade, so that no long task should begin. */
-export const isPreparingMajorUpgrade = ({ majorUpgrade }: ClusterState): boolean =>
-  majorUpgrade?.phase === 'preparing';
 
 export const isRetiredSystem = ({ retiredSystems = [] }: ClusterState, id: string): boolean =>
   retiredSystems.some(({ systemIdentifier }) => systemIdentifier === id);

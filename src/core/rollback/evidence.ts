@@ -4,6 +4,7 @@ import {
   describeDataPosition,
   isPositionAhead,
   isWalEndReportPending,
+  type DataPosition,
 } from '../servers/data-position';
 import { getServerVolumeTag, type ClusterView, type ServerView } from '../situation';
 import {
@@ -45,8 +46,10 @@ export function getRecordFreshness(
   { state }: ClusterView,
 ): RecordFreshness {
   if (lastReport?.volume.kind !== 'tagged') return 'current';
-  if (lastReport.volume.tag.systemIdentifier !== state.systemIdentifier) return 'current';
-  if ((lastReport.obeys?.term ?? 0) > state.term) return 'stale';
+  // A major upgrade changes the system identifier but continues the term history, so the ledger of
+  // a different system is still compared.
+  const isSameSystem = lastReport.volume.tag.systemIdentifier === state.systemIdentifier;
+  if (isSameSystem && (lastReport.obeys?.term ?? 0) > state.term) return 'stale';
   const { ledger } = lastReport;
   return ledger === undefined
     ? 'current'
@@ -70,8 +73,29 @@ export function createPrimaryRollbackFinding(primary: ServerView): DetectedRollb
   return { reason: 'PrimaryRolledBack', evidence };
 }
 
-export const hasClusterData = (server: ServerView, { state }: ClusterView): boolean =>
-  getServerVolumeTag(server)?.systemIdentifier === state.systemIdentifier;
+/** Whether the server has the data of a major upgrade or undo that the state record lacks. */
+export const hasLaterSystem = (server: ServerView, view: ClusterView): boolean =>
+  (getServerVolumeTag(server)?.systemIdentifier ?? view.state.systemIdentifier) !==
+    view.state.systemIdentifier && getRecordFreshness(server, view) === 'stale';
+
+export const hasClusterData = (server: ServerView, view: ClusterView): boolean =>
+  getServerVolumeTag(server)?.systemIdentifier === view.state.systemIdentifier ||
+  hasLaterSystem(server, view);
+
+export const hasSameSystem = (one: ServerView, other: ServerView): boolean =>
+  getServerVolumeTag(one)?.systemIdentifier === getServerVolumeTag(other)?.systemIdentifier;
+
+/** WAL positions are comparable only within one database system. Otherwise, the later term wins. */
+function hasNewerData(one: PositionedServer, other: PositionedServer): boolean {
+  return hasSameSystem(one.server, other.server)
+    ? isPositionAhead(one.position, other.position)
+    : highestKnownTerm(one.server) > highestKnownTerm(other.server);
+}
+
+interface PositionedServer {
+  readonly server: ServerView;
+  readonly position: DataPosition;
+}
 
 /**
  * Whether a server was promoted to a timeline that the state record lacks. Its ledger may not show
@@ -102,10 +126,7 @@ export function findServerWithNewestData(view: ClusterView): ServerView | null {
     return isEligible ? [{ server, position }] : [];
   });
   if (first === undefined || view.servers.some(isWalEndReportPending)) return null;
-  return rest.reduce(
-    (best, each) => (isPositionAhead(each.position, best.position) ? each : best),
-    first,
-  ).server;
+  return rest.reduce((best, each) => (hasNewerData(each, best) ? each : best), first).server;
 }
 
 export function describeServerData(server: ServerView, view: ClusterView): string {
@@ -114,7 +135,9 @@ export function describeServerData(server: ServerView, view: ClusterView): strin
   const position = getDataPosition(server);
   if (position === null) return 'WAL position not yet known';
   const role = position.wasPrimary ? 'primary' : 'standby';
-  return `last ran as ${role}, ${describeDataPosition(position)}`;
+  const version = server.report.majorUpgrade?.version;
+  const isMixed = version !== undefined && view.servers.some((each) => hasLaterSystem(each, view));
+  return `last ran as ${role}, ${isMixed ? `PostgreSQL ${version}, ` : ''}${describeDataPosition(position)}`;
 }
 
 export const getReportedTermHistory = ({ lastReport }: ServerView): RecordTermHistory | undefined =>

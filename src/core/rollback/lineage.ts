@@ -119,8 +119,21 @@ export function advanceTermHistory(
 }
 
 function isUnsafeToForget(before: ClusterState, next: ClusterState): boolean {
-  const summarize = ({ sync, contract, restore, load, reclones, storage }: ClusterState): string =>
-    JSON.stringify([sync.wanted, sync.guaranteed, contract, restore, load, reclones, storage]);
-  if (before.majorUpgrade?.phase !== next.majorUpgrade?.phase) return true;
+  const summarize = (state: ClusterState): string =>
+    JSON.stringify([
+      state.sync.wanted,
+      state.sync.guaranteed,
+      state.contract,
+      state.restore,
+      state.load,
+      state.reclones ?? {},
+      state.storage,
+      state.majorUpgrade?.phase,
+      state.import?.phase,
+      state.logins,
+      state.key,
+      state.fenced,
+      state.paused,
+    ]);
   return (before.change !== null && next.change === null) || summarize(before) !== summarize(next);
 }

@@ -10,6 +10,8 @@ import { commitStorageMove } from '../transitions/storage';
 import {
   findServerWithNewestData,
   hasClusterData,
+  hasLaterSystem,
+  hasSameSystem,
   nextTerm,
   getReportedTermHistory,
 } from './evidence';
@@ -20,7 +22,7 @@ import {
   getRecordTermHistory,
   type TermHistory,
 } from './lineage';
-import { findUnrecordedUpgrade } from '../major-upgrade/superseded-data';
+import { adoptSystem } from '../transitions/major-upgrade';
 
 const MAX_DISCARDED_TERMS = 48;
 
@@ -28,10 +30,10 @@ const MAX_DISCARDED_TERMS = 48;
 export function findRollbackResolutionBlocker(view: ClusterView, kept: ServerView): string | null {
   const { name, report } = kept;
   if (report === null) return `${name} is not responding`;
-  const [upgraded] = view.servers.flatMap(
-    ({ lastReport }) => findUnrecordedUpgrade(lastReport, view.state) ?? [],
-  );
-  if (upgraded !== undefined) return upgraded;
+  const { version = 0, installed = [version] } = report.majorUpgrade ?? {};
+  if (!installed.includes(version) || (hasLaterSystem(kept, view) && report.problem !== null)) {
+    return `${name} cannot run its data. Apply the current cluster file, so that it gets the right image`;
+  }
   if (!hasClusterData(kept, view)) return `${name} has no usable data`;
   if (report.postgres.state !== 'stopped') return `PostgreSQL on ${name} has not stopped yet`;
   const active = view.servers.find(
@@ -92,7 +94,7 @@ function withCompletedMove(view: ClusterView): ClusterState {
  */
 function sharesHistory(server: ServerView, kept: ServerView, view: ClusterView): boolean {
   const [own, other] = [getReportedTermHistory(server), getReportedTermHistory(kept)];
-  if (own === undefined || other === undefined) return false;
+  if (own === undefined || other === undefined || !hasSameSystem(server, kept)) return false;
   if (latestTerm(own).id !== latestTerm(other).id) return false;
   if (view.state.rollback?.reason === 'StaleRecord') return true;
   const bootId = ({ lastReport }: ServerView): string | undefined =>
@@ -106,11 +108,15 @@ function sharesHistory(server: ServerView, kept: ServerView, view: ClusterView):
  */
 export function listServersToReclone(view: ClusterView, kept: ServerView): readonly string[] {
   if (usesSharedStorage(view)) return [];
-  return view.servers
-    .filter((each) => each !== kept && !hasNoData(each, view))
-    .filter((each) => !sharesHistory(each, kept, view))
-    .toSorted((a, b) => Number(a.report === null) - Number(b.report === null))
-    .map(({ name }) => name);
+  return (
+    view.servers
+      .filter((each) => each !== kept && !hasNoData(each, view))
+      .filter((each) => !sharesHistory(each, kept, view))
+      // The data of a different major version is replaced without a request.
+      .filter((each) => !hasClusterData(each, view) || hasSameSystem(each, kept))
+      .toSorted((a, b) => Number(a.report === null) - Number(b.report === null))
+      .map(({ name }) => name)
+  );
 }
 
 /**
@@ -131,7 +137,7 @@ export function resolveRollback(view: ClusterView, kept: ServerView, by: string)
     reason: `${by} selected it with pgswarm resolve`,
   };
   return {
-    ...cancelPendingWork(withCompletedMove(view)),
+    ...withSystemOf(kept, { ...view, state: cancelPendingWork(withCompletedMove(view)) }),
     term,
     primary,
     timeline: null,
@@ -148,6 +154,17 @@ export function resolveRollback(view: ClusterView, kept: ServerView, by: string)
     reclones: Object.fromEntries(listServersToReclone(view, kept).map((name) => [name, request])),
     lastChange: { kind: 'adopted', from: null, to: primary, at, writeGapMs: null, lostBytes: 0 },
   };
+}
+
+/** Records a major upgrade or undo that the state record lacks, and retires the other systems. */
+function withSystemOf(kept: ServerView, view: ClusterView): ClusterState {
+  const { state, servers, spec, situation } = view;
+  const later = servers.filter((each) => hasLaterSystem(each, view));
+  const systemIdentifier = getServerVolumeTag(kept)?.systemIdentifier;
+  if (later.length === 0 || systemIdentifier === undefined) return state;
+  const postgresVersion = kept.report?.majorUpgrade?.version ?? spec.postgres.version;
+  const others = later.flatMap((each) => getServerVolumeTag(each)?.systemIdentifier ?? []);
+  return adoptSystem(state, { systemIdentifier, postgresVersion }, others, situation.now);
 }
 
 function resolvedLineage(view: ClusterView, kept: ServerView, term: number): TermHistory {

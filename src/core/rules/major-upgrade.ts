@@ -7,6 +7,7 @@ import {
   findUpgradeBlocker,
   hasDumpBackup,
   listCompleteStandbys,
+  needsUpdate,
 } from '../major-upgrade/readiness';
 import { describeUpgrade, formatSeconds } from '../major-upgrade/status';
 import {
@@ -34,6 +35,7 @@ import { truncate } from '../truncate';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { hasPersistentDiskFault } from '../servers/disk-health';
 import { findDataVolumeProblem } from '../servers/volume';
+import { type Lsn } from '../postgres/lsn';
 
 type StartedTask = MajorUpgradeTask & { readonly attempt: UpgradeAttempt };
 
@@ -78,17 +80,21 @@ function buildNewTermSettings(view: ClusterView, primary: string): NewTermSettin
   };
 }
 
+interface Conversion {
+  readonly systemIdentifier: string;
+  readonly holders: readonly string[];
+  readonly endLsn: Lsn;
+}
+
 /** Returns the new system and the servers that have the old one, once pg_upgrade has succeeded. */
-function findConversion(
-  { attempt }: StartedTask,
-  view: ClusterView,
-): { readonly systemIdentifier: string; readonly holders: readonly string[] } | null {
+function findConversion({ attempt }: StartedTask, view: ClusterView): Conversion | null {
   const { primary } = view;
   const conversion = primary?.report?.majorUpgrade?.kept?.conversion;
   const systemIdentifier = primary === null ? null : getServerVolumeTag(primary)?.systemIdentifier;
   if (conversion?.id !== attempt.id || systemIdentifier == null) return null;
   const own = attempt.method === 'copy' ? [attempt.server] : [];
-  return { systemIdentifier, holders: [...own, ...listCompleteStandbys(view, conversion.endLsn)] };
+  const { endLsn } = conversion;
+  return { systemIdentifier, endLsn, holders: [...own, ...listCompleteStandbys(view, endLsn)] };
 }
 
 /** Returns why the attempt cannot continue, or null if it can. */
@@ -113,6 +119,8 @@ function findReportedFailure(task: StartedTask, view: ClusterView): string | nul
   if (attempt?.id === id && attempt.problem !== null) return attempt.problem;
   const blocker = task.phase === 'preparing' ? findUpgradeBlocker(view, task) : null;
   if (blocker === null) return null;
+  // A rolling update waits for the upgrade, so the upgrade must not wait for it in turn.
+  if (view.servers.some((each) => needsUpdate(each, view))) return blocker.because;
   const mayWait = Date.parse(view.situation.now) - Date.parse(startedAt) < MAX_BLOCKED_MS;
   return mayWait && !blocker.isPermanent ? null : blocker.because;
 }
@@ -120,7 +128,11 @@ function findReportedFailure(task: StartedTask, view: ClusterView): string | nul
 /** Whether the new version can no longer acknowledge commits. */
 function hasNewVersionStopped({ undo }: StartedTask, view: ClusterView): boolean {
   const report = view.primary?.report ?? null;
-  if (report === null) return undo?.primaryIsDead === true || haveAllLeaseHoldersExited(view);
+  if (view.primary === null || report === null) {
+    return undo?.primaryIsDead === true || haveAllLeaseHoldersExited(view);
+  }
+  // A server whose disk hangs keeps reporting, but PostgreSQL never finishes stopping.
+  if (undo?.primaryIsDead === true && hasPersistentDiskFault(view.primary)) return true;
   const isStopped = report.postgres.state === 'stopped' || 'hasExited' in report.postgres;
   return isStopped && report.obeys?.rollCall === undo?.id;
 }
@@ -187,7 +199,7 @@ export const majorUpgradeRules: readonly Rule[] = [
         },
       ),
   }),
-  rule<StartedTask & { systemIdentifier: string; holders: readonly string[] }>({
+  rule<StartedTask & Conversion>({
     id: 'major-upgrade-commit',
     section: 'upgrade',
     about: 'Starts the new version once pg_upgrade has succeeded and the old data is safe.',
@@ -198,7 +210,7 @@ export const majorUpgradeRules: readonly Rule[] = [
       return conversion.holders.length > 0 ? { ...task, ...conversion } : null;
     },
     because: ({ attempt }) => `pg_upgrade succeeded on ${attempt.server}`,
-    steps: ({ attempt, to, systemIdentifier, holders }, view) =>
+    steps: ({ attempt, to, systemIdentifier, holders, endLsn }, view) =>
       buildStateUpdateSteps(
         commitMajorUpgrade(
           view.state,
@@ -206,6 +218,7 @@ export const majorUpgradeRules: readonly Rule[] = [
           {
             systemIdentifier: view.state.systemIdentifier ?? '',
             holders,
+            end: { timeline: view.state.timeline ?? 1, lsn: endLsn },
             hasDumps: hasDumpBackup(view),
           },
         ),

@@ -1,5 +1,6 @@
 /** State transitions for a major upgrade. The phases are described in `major-upgrade/task.ts`. */
 import {
+  isRetiredSystem,
   type MajorUpgradeTask,
   type OriginalData,
   type RetiredSystem,
@@ -9,6 +10,8 @@ import {
 import { type ClusterState } from '../state';
 import { truncate } from '../truncate';
 import { recordBackupRequest } from './backups';
+import { type OperationKind } from '../operations/kinds';
+import { cancelOperations, cancelSuperseded } from './cancellation';
 
 const MAX_RETIRED_SYSTEMS = 8;
 
@@ -86,18 +89,35 @@ export function endUpgradeAttempt(state: ClusterState, failure: string): Cluster
   return { ...state, majorUpgrade: rehearsal === undefined ? task : { ...task, rehearsal } };
 }
 
+/** The table of conflicts keeps most of these out of an upgrade, but an older CLI does not use it. */
+const BOUND_TO_SYSTEM: readonly OperationKind[] = [
+  'switchover',
+  'update',
+  'restart',
+  'backup',
+  'drill',
+  'load',
+  'fileLoad',
+  'restore',
+];
+
 /** Starts a term on a different database system, and drops what described the previous one. */
 const switchSystem = (
   state: ClusterState,
   next: NewTermSettings &
     Pick<ClusterState, 'primary' | 'systemIdentifier' | 'timeline'> & { postgresVersion: number },
 ): ClusterState => ({
-  ...omit(state, 'primaryPosition', 'subscribersAwait', 'restoredTimeline', 'offSiteFinding'),
+  ...omit(
+    cancelOperations(state, BOUND_TO_SYSTEM, 'the major version was changed'),
+    'primaryPosition',
+    'subscribersAwait',
+    'restoredTimeline',
+    'offSiteFinding',
+  ),
   ...next,
   term: state.term + 1,
   lastChange: state.lastChange === null ? null : omit(state.lastChange, 'endsAt'),
   lastDrill: null,
-  ...{ request: null, restart: null, backup: null, rehearsal: null, load: null, restore: null },
 });
 
 export function commitMajorUpgrade(
@@ -118,6 +138,28 @@ const retire = (state: ClusterState, system: RetiredSystem): ClusterState => ({
   retiredSystems: [...(state.retiredSystems ?? []), system].slice(-MAX_RETIRED_SYSTEMS),
 });
 
+/** Continues with the system that a user chose after a rollback, and retires all others. */
+export function adoptSystem(
+  state: ClusterState,
+  kept: { readonly systemIdentifier: string; readonly postgresVersion: number },
+  others: readonly string[],
+  at: string,
+): ClusterState {
+  const { systemIdentifier: recorded, majorUpgrade, retiredSystems = [] } = state;
+  const isOther = (id: string): boolean => id !== kept.systemIdentifier;
+  const known = retiredSystems.filter(({ systemIdentifier }) => isOther(systemIdentifier));
+  const added = [...new Set([recorded, majorUpgrade?.original?.systemIdentifier, ...others])]
+    .flatMap((id) => id ?? [])
+    .filter((id) => isOther(id) && !isRetiredSystem(state, id))
+    // Dumps extend an archive's retention, so assume that there are some.
+    .map((systemIdentifier) => ({ systemIdentifier, at, hasDumps: true }));
+  return {
+    ...omit(state, 'majorUpgrade', 'restoredTimeline', 'offSiteFinding'),
+    ...kept,
+    retiredSystems: [...known, ...added].slice(-MAX_RETIRED_SYSTEMS),
+  };
+}
+
 export function acceptMajorUpgrade(state: ClusterState, at: string): ClusterState {
   const { original } = requireTask(state);
   if (original === undefined) throw new Error('the major upgrade has not been performed');
@@ -132,7 +174,12 @@ export function requestUpgradeUndo(
 ): ClusterState {
   const changes = state.changes + 1;
   const undo = { ...request, id: `undo.${changes}` };
-  return updateMajorUpgrade({ ...state, changes, change: null }, { phase: 'undoing', undo });
+  const idle = cancelSuperseded(
+    state,
+    'undo',
+    `${request.by} requested that the major upgrade be undone`,
+  );
+  return updateMajorUpgrade({ ...idle, changes }, { phase: 'undoing', undo });
 }
 
 /** Whether an undo has been committed. It can be repeated with a different server. */

@@ -2,6 +2,8 @@
 import { type DetectedRollback } from '../rollback/evidence';
 import { getRecordTermHistory } from '../rollback/lineage';
 import { type ClusterState } from '../state';
+import { type OperationKind } from '../operations/kinds';
+import { cancelOperations } from './cancellation';
 
 /**
  * How far the request ID counter is advanced after a rollback. This avoids reusing IDs that running
@@ -9,25 +11,30 @@ import { type ClusterState } from '../state';
  */
 const SKIPPED_CHANGE_IDS = 1000;
 
+const DISCARDED_BY_ROLLBACK: readonly OperationKind[] = [
+  'switchover',
+  'update',
+  'restart',
+  'reclone',
+  'backup',
+  'drill',
+  'load',
+  'fileLoad',
+  'restore',
+];
+
 /**
  * Cancels pending requests after a rollback, because they may already have been completed or
  * withdrawn. Reclone requests are kept for servers whose data the user discarded with `pgswarm
  * resolve`.
  */
 export function cancelPendingWork(state: ClusterState): ClusterState {
-  const required = Object.entries(state.reclones ?? {}).filter(([, each]) => each.isRequired);
   return {
-    ...state,
+    ...cancelOperations(state, DISCARDED_BY_ROLLBACK, 'a rollback was detected'),
     changes: state.changes + SKIPPED_CHANGE_IDS,
     change: null,
     request: null,
     refusal: null,
-    restart: null,
-    restore: null,
-    load: null,
-    backup: null,
-    rehearsal: null,
-    reclones: Object.fromEntries(required),
   };
 }
 
@@ -72,6 +79,8 @@ export function fastForwardStateRecord(state: ClusterState, revision: number): C
     change: change?.phase === 'promoting' ? change : null,
     restore: restore?.decision === 'accepted' ? restore : null,
     contract: null,
+    // Reread the password rotations from the database, because the record may be missing some.
+    inheritedPasswords: 'pending',
     sync: { wanted: sync.wanted, guaranteed: null, barrier: null },
     lineage: { ...state.lineage, terms: getRecordTermHistory(state).terms, revision: revision + 1 },
   };

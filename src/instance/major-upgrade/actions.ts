@@ -40,6 +40,9 @@ import {
   revertToKeptData,
 } from './volume';
 import { COPY_GROWTH } from '../../core/major-upgrade/readiness';
+import { type WalPosition } from '../../core/replication/timelines';
+import { readLocalWalState } from '../rejoin/compare';
+import { measureWalEnd } from '../rollback/measure-wal';
 
 type AttemptOrder = Extract<MajorUpgradeOrder, { step: 'prepare' | 'convert' }>;
 
@@ -176,11 +179,12 @@ async function replace(context: ActionContext, from: Upstream, signal: AbortSign
     bytes: (await queryUpstreamSize(from, secrets.replication)).dataBytes * COPY_GROWTH,
     hint: `Free up disk space on the volume. Alternatively, to discard the existing data, which an undo of the upgrade may need, empty the volume and run pgswarm reclone ${cluster} ${server}`,
   });
+  const end = await measureKeptData(context, signal);
   const commit = async (after: string): Promise<void> =>
     await changeDataDirectory(context, async () => {
       const isIndependent = !markers.isRewindInterrupted && markers.strayLsn === undefined;
       const before = volume.tag.systemIdentifier;
-      await installUpgradedData(dataVolume, { before, after, hasRun: true, isIndependent });
+      await installUpgradedData(dataVolume, { before, after, hasRun: true, isIndependent, end });
     });
   // The selected programs must keep matching the current data directory until the commit.
   const cloning = {
@@ -192,6 +196,23 @@ async function replace(context: ActionContext, from: Upstream, signal: AbortSign
     await cloneFromUpstream(cloning, { from, commit }, signal);
   } finally {
     await removeStagingDirectory(dataVolume);
+  }
+}
+
+/** Data that cannot be measured is still kept, but it is never used for an undo. */
+async function measureKeptData(context: ActionContext, signal: AbortSignal): Promise<WalPosition> {
+  try {
+    const { timeline } = await readLocalWalState(context);
+    return {
+      timeline,
+      lsn: context.state.values.walEndLsn ?? (await measureWalEnd(context, signal)),
+    };
+  } catch (error) {
+    signal.throwIfAborted();
+    context.log.warn('Could not find the end of WAL in the data that is kept', {
+      error: errorMessage(error),
+    });
+    return { timeline: 0, lsn: '0/0' };
   }
 }
 
@@ -233,7 +254,14 @@ async function changeDataDirectory(
     state.set({
       volume: await readVolumeStatus(dataVolume, environment),
       markers: await readVolumeMarkers(dataVolume),
-      ...{ upstream: null, rejoin: null, contents: null, declared: null, logical: null },
+      ...{
+        upstream: null,
+        rejoin: null,
+        walEndLsn: null,
+        contents: null,
+        declared: null,
+        logical: null,
+      },
     });
     await postgres.inspect();
   }
