@@ -18,6 +18,7 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';
+import { assertNoConflict } from '../submit-request';
 
 export interface DeleteOptions {
   readonly volumes?: boolean;
@@ -38,13 +39,8 @@ export async function run(
 ): Promise<ExitCode> {
   const { store } = ports.connect();
   const loaded = await loadCluster(ports, cluster);
-  if (loaded.view.state.paused !== null) {
-    throw createCommandError(
-      'Paused',
-      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
-    );
-  }
-  checkImport(ports, loaded);
+  assertNoConflict(loaded.view.state, { kind: 'deletion' });
+  warnAboutImport(ports, loaded);
   const removeVolumes = options.volumes === true;
   if (removeVolumes) await assertArchivesNotMounted(store, loaded);
   const access = ports.connect();
@@ -75,12 +71,8 @@ export async function run(
 }
 
 /** A slot that remains on an import's source retains WAL until the source's disk is full. */
-function checkImport({ output }: CliPorts, { view: { state } }: LoadedCluster): void {
+function warnAboutImport({ output }: CliPorts, { view: { state } }: LoadedCluster): void {
   const phase = state.import?.phase;
-  if (phase === 'following') {
-    const text = `Cannot delete ${state.cluster} while it follows an import source. First run: pgswarm cutover ${state.cluster} --cancel`;
-    throw createCommandError('StillFollowing', text);
-  }
   if (phase !== 'copied' && phase !== 'cancelling' && phase !== 'opened') return;
   output.note(
     'Warning: the import source may still have replication slots whose names start with pgswarm_import_. Drop them, or they will retain WAL.',
@@ -125,10 +117,12 @@ async function markForDeletion(
   record: StoredRecord<SpecRecord>,
   removeVolumes: boolean,
 ): Promise<void> {
-  const { deletion } = record.value;
-  if (deletion?.removeVolumes === removeVolumes) return;
+  if (!removeVolumes && record.value.deletion?.removeVolumes === false) return;
+  const deletion = removeVolumes
+    ? { removeVolumes, requestedAt: ports.now().toISOString() }
+    : { removeVolumes };
   try {
-    await ports.connect().store.update(record, { ...record.value, deletion: { removeVolumes } });
+    await ports.connect().store.update(record, { ...record.value, deletion });
   } catch (error) {
     if (!(error instanceof OperatingError) || error.kind !== 'stale') throw error;
     throw createCommandError(

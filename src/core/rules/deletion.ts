@@ -46,6 +46,16 @@ function describeRemainingTasks({ swarm }: ClusterView): string {
   return left.join('; ');
 }
 
+/** An older request may come from a rolled-back record, and the volumes may hold newer data. */
+const VOLUME_REMOVAL_VALID_MS = 3_600_000;
+
+function expiredRequestTime({ situation }: ClusterView): string | null {
+  const requestedAt = situation.record.deletion?.requestedAt;
+  if (requestedAt === undefined) return null;
+  const ageMs = Date.parse(situation.now) - Date.parse(requestedAt);
+  return ageMs > VOLUME_REMOVAL_VALID_MS ? requestedAt : null;
+}
+
 function volumesLeft(view: ClusterView): ServerView | null {
   if (view.situation.record.deletion?.removeVolumes !== true) return null;
   return (
@@ -83,6 +93,16 @@ export const deletionRules: readonly Rule[] = [
     about: 'Waits for PostgreSQL to shut down cleanly before removing the remaining objects.',
     when: (view) => (isDeleted(view) && isRunning(view) ? true : null),
     because: (_, view) => describeRemainingTasks(view),
+    condition: deleting,
+  }),
+  rule<string>({
+    id: 'delete-volumes-expired',
+    section: 'deletion',
+    about: 'Keeps the volumes if their removal was requested more than an hour ago.',
+    when: (view) => (volumesLeft(view) === null ? null : expiredRequestTime(view)),
+    because: (requestedAt, { spec }) =>
+      `the request of ${requestedAt} to remove the volumes has expired. To keep them and finish the deletion, run: pgswarm delete ${spec.cluster}. To remove them, add --volumes`,
+    blocks: true,
     condition: deleting,
   }),
   rule<ServerView>({

@@ -395,7 +395,11 @@ export interface SpecRecord {
    * Set by `pgswarm delete`. The operator then removes the cluster's Swarm objects, followed by its
    * records.
    */
-  readonly deletion: { readonly removeVolumes: boolean } | null;
+  readonly deletion: {
+    readonly removeVolumes: boolean;
+    /** When the removal of the volumes was requested. Releases up to 0.3.0 omit this. */
+    readonly requestedAt?: string;
+  } | null;
 }
 
 export type SpecSource =
