@@ -292,6 +292,7 @@ function maintenanceCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Com
     createCommandWithHelp('restart')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('[SERVER]', 'restart only this server')
+      .option('--cancel', 'cancel the requested restart')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)
       .action(async (cluster: string, server: string | undefined, options: RestartOptions) => {
         setExitCode(await lazyCommands.restart().run(ports, cluster, server, options));

@@ -90,6 +90,12 @@ export function createRestoreCommands(
     createCommandWithHelp('cutover')
       .argument('<CLUSTER>', 'name of the cluster')
       .option('--cancel', 'stop following, and remove the slots and publications from the source')
+      .addOption(
+        new Option(
+          '--abort',
+          'abandon the running cutover, reopen the source and keep following',
+        ).conflicts('cancel'),
+      )
       .option(
         '--timeout <SECONDS>',
         'how long the source may be closed before the cutover is abandoned',
@@ -103,7 +109,7 @@ export function createRestoreCommands(
       }),
     createCommandWithHelp('load')
       .argument('<CLUSTER>', 'name of the cluster')
-      .argument('<BACKUP>', 'ID of a dump backup, a file or directory, or - for standard input')
+      .argument('[BACKUP]', 'ID of a dump backup, a file or directory, or - for standard input')
       .option('--database <NAME>', 'database to load; default: spec.postgres.database')
       .option('--replace', 'replace an existing database')
       .option(
@@ -112,8 +118,19 @@ export function createRestoreCommands(
       )
       .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
-      .action(async (cluster: string, backup: string, options: LoadDumpOptions) => {
-        setExitCode(await lazyCommands.load().run(ports, cluster, backup, options));
-      }),
+      .option('--cancel', 'cancel the running load')
+      .action(
+        async (
+          cluster: string,
+          backup: string | undefined,
+          options: LoadDumpOptions,
+          command: Command,
+        ) => {
+          const load = lazyCommands.load();
+          if (options.cancel === true) setExitCode(await load.cancel(ports, cluster));
+          else if (backup === undefined) command.error("error: missing required argument 'BACKUP'");
+          else setExitCode(await load.run(ports, cluster, backup, options));
+        },
+      ),
   ];
 }

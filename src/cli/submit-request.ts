@@ -9,12 +9,17 @@ import { appendClusterEvent } from '../core/transitions/roles';
 import { readSpec, readState } from './cluster';
 import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
+import { describeRefusal, findRefusal, type OperationRequest } from '../core/operations/conflicts';
+import { listRecordedOperations } from '../core/operations/recorded';
+import { advanceTermHistory } from '../core/rollback/lineage';
 
 export interface UserRequest {
   /** The command name to record in the event history. */
   readonly verb: string;
-  /** The event message, which describes the request and names the user. */
-  readonly message: string;
+  /** The event message, which describes the request and names the user. Null records no event. */
+  readonly message: string | null;
+  /** The row of the table of conflicts. Absent if the request is always accepted. */
+  readonly operation?: OperationRequest;
   /**
    * Returns the state with the request added. If the callback returns its argument unchanged,
    * nothing is written.
@@ -44,6 +49,7 @@ export async function submitRequest(
   request: UserRequest,
 ): Promise<SubmitRequestResult> {
   const { store } = ports.connect();
+  const isDeleted = (await readSpec(store, cluster)).value.deletion !== null;
   const granted = await retryOnConflict(async () => {
     const record = await readState(store, cluster);
     if (record === null) {
@@ -53,15 +59,34 @@ export async function submitRequest(
       );
     }
     const before = record.value;
+    const { verb: rule, message, operation } = request;
+    if (operation !== undefined) assertNoConflict(before, operation, isDeleted);
     const changed = request.grant(before);
     if (changed === before) return { before, after: before };
-    const event = { at: ports.now().toISOString(), rule: request.verb, message: request.message };
-    const after = appendClusterEvent(changed, event);
+    const at = ports.now().toISOString();
+    const advanced = advanceTermHistory(before, changed, at);
+    const after = message === null ? advanced : appendClusterEvent(advanced, { at, rule, message });
     await store.update(record, after);
     return { before, after };
   });
   await wakeLeader(store, cluster);
   return granted;
+}
+
+/** Throws if the table of conflicts refuses the request. */
+export function assertNoConflict(
+  state: ClusterState,
+  request: OperationRequest,
+  isDeleted = false,
+): void {
+  const conflict = findRefusal(request, listRecordedOperations(state, isDeleted));
+  if (conflict === null) return;
+  throw createCommandError('OperationConflict', describeRefusal(state.cluster, request, conflict));
+}
+
+/** Throws if the cluster is still being created. */
+export function assertHasPrimary({ cluster, primary }: ClusterState): void {
+  if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
 }
 
 /** Rewrites the spec unchanged, which makes the operator leader reload the cluster's records. */

@@ -17,6 +17,8 @@ import { formatRuleIdSuffix } from './verbose';
 import { createProgressPrinter } from './text/progress';
 import { formatImport } from './text/import-text';
 import { formatMajorUpgrade } from './text/major-upgrade-text';
+import { type OperationKind } from '../core/operations/kinds';
+import { findCancellation } from '../core/transitions/cancellation';
 
 export interface ClusterWaitOptions {
   readonly cluster: string;
@@ -105,8 +107,16 @@ export async function waitForRequest(
 }
 
 /** Explains why a request that has left the state record has no result. */
-export const describeDiscardedRequest = (cluster: string): string =>
-  `The request was cancelled, or was discarded by a major upgrade or a rollback. See: pgswarm events ${cluster}`;
+export function describeDiscardedRequest(
+  state: ClusterState,
+  kind: OperationKind,
+  id: string,
+): string {
+  const because = findCancellation(state, kind, id);
+  return because === null
+    ? `The request was cancelled, or was discarded by a major upgrade or a rollback. See: pgswarm events ${state.cluster}`
+    : `The request was cancelled, because ${because}.`;
+}
 
 interface PollResult {
   /** The loaded cluster, or null if this poll failed. */

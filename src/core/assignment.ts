@@ -36,7 +36,7 @@ import {
 import { findServersWithAbandonedSlots } from './replication/abandoned-slots';
 import { findDataVolumeProblem } from './servers/volume';
 import { syncStateForNewPrimary } from './replication/sync-candidates';
-import { activeRestartId } from './restarts/rollout';
+import { activeRestartId } from './restarts/gate';
 import {
   volumeIdForTerm,
   buildIdleTask,
@@ -202,9 +202,7 @@ function loadOrder(
   server: ServerView,
 ): DumpLoadInstruction | null {
   if (load === null || load.begun?.server !== server.name || primary !== server.name) return null;
-  return server.report?.bootId === load.begun.bootId
-    ? buildDumpLoadInstruction(load.request)
-    : null;
+  return server.report?.bootId === load.begun.bootId ? buildDumpLoadInstruction(load) : null;
 }
 
 /**
@@ -331,11 +329,12 @@ function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined)
  * drops any publications and subscriptions that pgswarm created earlier.
  */
 function buildLogicalSettings(
-  { publications = [], subscriptions = [], replication }: Spec,
+  { publications = [], subscriptions = [], replication, bootstrap }: Spec,
   { lastReport }: ServerView,
 ): Pick<InstanceSettings, 'logical'> {
   if ((lastReport?.protocol ?? 1) < MIN_PROTOCOL_FOR_LOGICAL_REPLICATION) return {};
-  const isSynchronous = subscriptions.length > 0 && replication.synchronous !== null;
+  const maySubscribe = subscriptions.length > 0 || bootstrap?.import?.follow === true;
+  const isSynchronous = maySubscribe && replication.synchronous !== null;
   return {
     logical: { publications, subscriptions, ...(isSynchronous ? { isSynchronous: true } : {}) },
   };

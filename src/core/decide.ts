@@ -154,6 +154,10 @@ function decideOn(view: ClusterView): Decision {
 
 const isRollbackRule = (id: string): boolean => rollbackRules.some((rule) => rule.id === id);
 
+/** A cutover must end, because neither the source nor the cluster accepts clients until it does. */
+const mayActWhilePaused = (id: string): boolean =>
+  ['cutover-found', 'cutover-revert', 'cutover-end'].includes(id) || isRollbackRule(id);
+
 function applicableRules({ situation, state }: ClusterView): readonly Rule[] {
   if (situation.record.deletion !== null) return deletionRules;
   if (state.rollback === undefined) return RULES;
@@ -162,7 +166,7 @@ function applicableRules({ situation, state }: ClusterView): readonly Rule[] {
 
 /**
  * Evaluates the rules. If the cluster is paused, problems are still reported, but the only rules
- * that may act are those that handle a rollback of the state record or the primary's volume.
+ * that may act are those that handle a rollback or end a cutover.
  */
 function evaluate(view: ClusterView): Decision {
   const rules = applicableRules(view);
@@ -171,7 +175,7 @@ function evaluate(view: ClusterView): Decision {
     const outcome = evaluate(view);
     if (outcome === null) continue;
     const { because, steps, condition, blocks } = outcome;
-    if (steps.length > 0 && (view.state.paused === null || isRollbackRule(id))) {
+    if (steps.length > 0 && (view.state.paused === null || mayActWhilePaused(id))) {
       return { rule: id, because, steps, findings };
     }
     findings.push({ rule: id, because, condition });

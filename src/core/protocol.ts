@@ -60,8 +60,11 @@ import type {
  * - 15: role attributes, network logins as `postgres`, and `drainMs`
  * - 16: `import` and `settings.isClosed`
  * - 17: `upgrade` and `upgradeFollowUp`
+ * - 18: `measuresWal`, and `isCancelled` for a load
  */
-export const PROTOCOL_VERSION = 17;
+export const PROTOCOL_VERSION = 18;
+/** First protocol version that reports the end of its WAL when it is stopped for a major upgrade. */
+export const MIN_PROTOCOL_FOR_MEASURED_STOP = 18;
 /** First protocol version that supports recloning a standby that still has data. */
 export const MIN_PROTOCOL_FOR_RECLONE = 3;
 /** First protocol version that supports off-site uploads. */
@@ -872,6 +875,8 @@ export type AssignedTask =
        * was rolled back.
        */
       readonly isHeld?: true;
+      /** Report `walEndLsn`, because an undo of the major upgrade may need this data. */
+      readonly measuresWal?: true;
       /** How long to wait for the endpoints' open transactions. If absent, the default applies. */
       readonly drainMs?: number;
       /** A step of a major upgrade to run once PostgreSQL has stopped. */

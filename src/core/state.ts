@@ -1,6 +1,6 @@
 import { type LoginRotations } from './postgres/logins';
 import type { ArchivePausesByServer } from './archive/pause';
-import type { DumpLoadResult, DumpLoadTask } from './backup/load';
+import type { DumpLoadResult, DumpLoadTask, FileLoad } from './backup/load';
 import type { BackupResult, BackupTask, ScheduleFailure } from './backup/task';
 import type { Lsn } from './postgres/lsn';
 import type { RestoreDrillFinding } from './remote/drill-finding';
@@ -13,6 +13,8 @@ import { type TermHistory } from './rollback/lineage';
 import { type ServerStorage, type ServerWithStorage } from './storage/location';
 import { type ImportTask } from './import/task';
 import { type MajorUpgradeTask, type RetiredSystem } from './major-upgrade/task';
+import { type CancelledRequest } from './operations/kinds';
+import { type ConfirmedLsns } from './replication/confirmed';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator restart and cannot
@@ -83,7 +85,7 @@ export interface ClusterState {
   readonly sync: SyncReplicationState;
   /**
    * The primary's WAL position, recorded when a standby was last seen lagging by more than
-   * `failover.maxLag`.
+   * `failover.maxLag`, and periodically with synchronous replication.
    */
   readonly primaryPosition?: PrimaryPosition & { readonly at: string };
   /**
@@ -137,6 +139,10 @@ export interface ClusterState {
   /** The pending or running task that loads a dump into the primary. */
   readonly load: DumpLoadTask | null;
   readonly lastLoad: DumpLoadResult | null;
+  /** The `pgswarm load` commands that are loading a file, or are waiting to; absent if none. */
+  readonly fileLoads?: readonly FileLoad[];
+  /** The latest requests that another operation or a user ended, oldest first. */
+  readonly cancelled?: readonly CancelledRequest[];
   /** The requested or running backup. */
   readonly backup: BackupTask | null;
   readonly lastBackup: BackupResult | null;
@@ -197,6 +203,8 @@ export interface ClusterState {
 export interface PrimaryPosition {
   readonly term: number;
   readonly lsn: Lsn;
+  /** The LSN that each standby has confirmed to the primary. Absent before 0.4.0. */
+  readonly confirmed?: ConfirmedLsns;
 }
 
 export interface StorageMove {

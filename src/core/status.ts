@@ -59,6 +59,7 @@ import {
 } from './import/status';
 import { isClosedForImport } from './import/task';
 import { buildMajorUpgradeStatus, type MajorUpgradeStatus } from './major-upgrade/status';
+import { buildOperationStatuses, type OperationStatus } from './operations/status';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
@@ -113,6 +114,8 @@ export interface ClusterStatus {
   /** The routing and load of each endpoint, as sent to the primary; absent if unknown. */
   readonly endpointStatuses?: readonly EndpointStatus[];
   readonly lastChange: LastRoleChange | null;
+  /** The running and waiting operations. Operators older than 0.4.0 omit this field. */
+  readonly operations?: readonly OperationStatus[];
   /** A description of the requested or running backup; null if there is none. */
   readonly backupUnderWay: string | null;
   readonly lastBackup: BackupResult | null;
@@ -277,6 +280,7 @@ export function buildClusterStatus(
     endpoints: endpointsOf(view),
     ...endpointStatusesOf(view),
     lastChange: getReportedLastChange(state),
+    operations: buildOperationStatuses(view),
     backupUnderWay: findingMessage('backup-waits', decision),
     lastBackup: state.lastBackup,
     rehearsalUnderWay: findingMessage('rehearsal-waits', decision),

@@ -46,6 +46,8 @@ export type ComponentReportFields = Pick<
  */
 export interface InstanceComponent {
   report(): Partial<ComponentReportFields>;
+  /** Returns the assignment without the parts that the component is not ready for. */
+  restrict?(assignment: Assignment): Assignment;
   /** Called for every operator response, even an unchanged one, so it must be idempotent. */
   follow?(update: AssignmentUpdate): void;
   /** Aborts non-urgent background work to free up resources for PostgreSQL. */

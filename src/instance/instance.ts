@@ -270,7 +270,10 @@ export class Instance {
 
   #accept(received: ControlResponse, sentAtMs: number): number {
     const { log, identity } = this.#options;
-    const assignment = replaceUnknownTask(received.assignment);
+    const assignment = this.#runtime.others.reduce(
+      (allowed, part) => part.restrict?.(allowed) ?? allowed,
+      replaceUnknownTask(received.assignment),
+    );
     const answer = { ...received, assignment };
     const before = this.#state.values.assignment;
     const because =
@@ -436,12 +439,13 @@ export class Instance {
         const task = this.#state.values.assignment?.task;
         if (task === undefined) return false;
         if (isActionSuperseded(action, task)) return true;
-        // A long checkpoint must not delay a more urgent action, such as replacing a failed
-        // synchronous standby. The checkpoint is requested again afterwards.
+        // A long checkpoint or cleanup must not delay a more urgent action, such as a promotion or
+        // replacing a failed synchronous standby. It is requested again afterwards.
         const isPreparing = action.kind === 'major-upgrade' && action.order.step === 'prepare';
-        const isCheckpoint =
-          action.kind === 'checkpoint' || action.kind === 'restart' || isPreparing;
-        return isCheckpoint && chooseNextAction(this.#facts(), []).action?.kind !== action.kind;
+        const isCleanup = action.kind === 'settle' && task.kind === 'primary';
+        const isLong =
+          action.kind === 'checkpoint' || action.kind === 'restart' || isPreparing || isCleanup;
+        return isLong && chooseNextAction(this.#facts(), []).action?.kind !== action.kind;
       },
       perform: async (action, signal) => await this.#perform(action, signal),
       shutDown: async () => await this.#shutDown(),

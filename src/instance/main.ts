@@ -59,6 +59,7 @@ import { openLedgerFile } from './rollback/ledger-file';
 import { Importer } from './import/importer';
 import { UpgradeFollowUpRunner } from './major-upgrade/follow-up';
 import { InstalledPrograms } from './major-upgrade/installed-programs';
+import { removeApplyWorkerPassfiles } from '../adapters/postgres/apply-workers';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
@@ -284,6 +285,10 @@ function assemble(
     meter: metrics,
     log,
     onInterruption: (reason, message) => state.interrupted(reason, message),
+    holdSubscriptions: async () => {
+      if (state.values.assignment?.settings.logical?.isSynchronous !== true) return;
+      await removeApplyWorkerPassfiles(machine);
+    },
     isDiskHung: () => isDiskHung(diskHealth.report().dataDisk),
     onCheckpointProgress: (isCheckpointing) => state.set({ isCheckpointing }),
     withClientsPaused: async (stop) => {
@@ -361,25 +366,27 @@ function assemble(
   });
   const { cluster, secretsDirectory } = environment;
   const importer = new Importer({ environment, machine, postgres, supervisor, log, onChange });
-  const loadingDatabase = (): string | null => backups.loadingDatabase;
   for (const worker of [
     diskSpace,
     summaries,
     walConsistency,
     restoreMonitor,
-    createRolesWorker({ machine, secrets, state, postgres, loadingDatabase }),
+    createRolesWorker({ machine, secrets, state, postgres }),
     ...(environment.sharedFolder === null
       ? []
       : [createIdleArchiveWorker({ ...dependencies, state })]),
     new DatabaseInspector({ state, postgres, address: machine }),
     new ParameterLimitsMonitor({ state, machine, directory, binDirectory }),
-    new DeclaredObjectsReconciler({
-      ...{ machine, secrets, secretsDirectory, state, postgres, log },
-      loadingDatabase,
-    }),
+    new DeclaredObjectsReconciler({ machine, secrets, secretsDirectory, state, postgres, log }),
     new LogicalReplicationReconciler({
-      ...{ cluster, machine, directory, binDirectory, secretsDirectory, state, postgres, log },
-      isLoading: () => loadingDatabase() !== null,
+      cluster,
+      machine,
+      directory,
+      binDirectory,
+      secretsDirectory,
+      state,
+      postgres,
+      log,
     }),
   ]) {
     supervisor.start(worker);
@@ -404,6 +411,7 @@ function assemble(
       postgres,
     }),
     watchdog: startWatchdog({
+      descriptor: environment.watchdogDescriptor,
       directory,
       log,
       onEnd: onChange,

@@ -155,8 +155,9 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   inspect: async ({ postgres }) => await postgres.inspect(),
   follow: async (context, { upstream, unreachableAddress }) => {
     if (unreachableAddress !== undefined) context.state.set({ unreachableAddress });
+    const isChange = context.state.values.upstream !== null;
     await configureUpstream(context, upstream);
-    await context.postgres.reload();
+    await (isChange ? context.postgres.reconnect() : context.postgres.reload());
     context.postgres.forgetStreamFailures();
   },
   'note-term': async ({ environment, state }, { term }) => {

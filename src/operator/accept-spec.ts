@@ -134,7 +134,9 @@ export async function listExistingClusters(store: Store): Promise<readonly Exist
     const data = hasData ? { dataVersion: getDataVersion(value as SpecRecord, state ?? null) } : {};
     const active =
       state?.storage === undefined ? {} : { activeServers: withActiveStorage(spec, state).servers };
-    return [{ ...spec, subnet: spec.network.subnet, ...data, ...active }];
+    const oldDataHolders = state?.majorUpgrade?.original?.holders;
+    const holders = oldDataHolders === undefined ? {} : { oldDataHolders };
+    return [{ ...spec, subnet: spec.network.subnet, ...data, ...active, ...holders }];
   });
 }
 

@@ -11,6 +11,7 @@ import { renderEvents } from './events.mjs';
 import { formatTime } from './format.mjs';
 import { renderDecision, renderHeadline } from './headline.mjs';
 import { LagChart } from './lag.mjs';
+import { renderOperations } from './operations.mjs';
 import { renderRecovery } from './recovery.mjs';
 import { subscribeToOverview } from './stream.mjs';
 import { renderTopology } from './topology.mjs';
@@ -68,6 +69,7 @@ function renderContent({ at, clusters, cluster }) {
     renderHeadline(cluster, nowMs),
     renderDecision(cluster),
     renderProblems(cluster, nowMs),
+    renderOperations(cluster),
     renderTopology(cluster, nowMs),
     renderConditions(cluster),
     h(

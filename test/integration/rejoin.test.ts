@@ -256,35 +256,54 @@ describe('a rejoining server', function () {
     await sameRows('pg3');
   });
 
+  /** Leaves pg3 stopped, with four commits beyond the fork that its control file does not record. */
+  async function forkBehindStandby(primaryIs: string): Promise<void> {
+    const [old, next] = [primary, other(primary)];
+    const controlFile = join(dataOf('pg3'), 'global/pg_control');
+    const control = readFileSync(controlFile);
+    await write(old, 1);
+    await untilReplayed(next, old);
+    await cutOff(next);
+    await write(old, 3);
+    if (primaryIs !== 'two timelines ahead') await servers[old].sql('select pg_switch_wal()');
+    await write(old, 1);
+    await untilReplayed('pg3', old);
+    await crash('pg3');
+    // The control file can lag behind the replay position.
+    writeFileSync(controlFile, control);
+    await crash(old);
+    await promote(next, [old, 'pg3']);
+    for (let count = 0; count < (primaryIs === 'ahead' ? 2 : 0); count += 1) {
+      await write(next, 1);
+      await servers[next].sql('select pg_switch_wal()');
+    }
+    if (primaryIs === 'two timelines ahead') {
+      await fill(next, 1);
+      await comesBack(old, null);
+      await leader.stopFor(old, next, PATIENCE_MS);
+      await promote(old, [next, 'pg3']);
+    }
+  }
+
+  it('stops replaying at the fork if it can query the primary at startup', async () => {
+    await forkBehindStandby('behind');
+    await supplyHistory('pg3');
+    assignStandby('pg3');
+    await comesBack(other(primary), null);
+    await streams('pg3');
+    expect(actionsOf('pg3')).not.to.include('rewind').and.not.to.include('reclone');
+    expectLoss('pg3', divergenceOf('pg3'), 4);
+    await sameRows('pg3');
+  });
+
   for (const primaryIs of ['behind', 'ahead', 'two timelines ahead']) {
     it(`rejoins if it replays past the fork at startup, with the primary ${primaryIs}`, async () => {
-      const [old, next] = [primary, other(primary)];
-      const controlFile = join(dataOf('pg3'), 'global/pg_control');
-      const control = readFileSync(controlFile);
-      await write(old, 1);
-      await untilReplayed(next, old);
-      await cutOff(next);
-      await write(old, 3);
-      if (primaryIs !== 'two timelines ahead') await servers[old].sql('select pg_switch_wal()');
-      await write(old, 1);
-      await untilReplayed('pg3', old);
-      await crash('pg3');
-      // The control file can lag behind the replay position.
-      writeFileSync(controlFile, control);
-      await crash(old);
-      await promote(next, [old, 'pg3']);
-      for (let count = 0; count < (primaryIs === 'ahead' ? 2 : 0); count += 1) {
-        await write(next, 1);
-        await servers[next].sql('select pg_switch_wal()');
-      }
-      if (primaryIs === 'two timelines ahead') {
-        await fill(next, 1);
-        await comesBack(old, null);
-        await leader.stopFor(old, next, PATIENCE_MS);
-        await promote(old, [next, 'pg3']);
-      }
+      await forkBehindStandby(primaryIs);
       const timeline = await supplyHistory('pg3');
       const timelines: number[] = [];
+      // Without a connection to the primary, the instance manager cannot know the fork.
+      await cutOff('pg3');
+      await until('pg3', ({ postgres }) => postgres.state === 'standby');
       assignStandby('pg3');
       await until('pg3', ({ busy, postgres }) => {
         if (postgres.state === 'standby') timelines.push(postgres.timeline);
@@ -311,9 +330,8 @@ describe('a rejoining server', function () {
     // The old primary gets no slot, so it cannot receive the WAL written during its rewind.
     await promote(next, ['pg3']);
     assignStandby('pg3');
-    // A WAL receiver that is between two timelines can keep its connection across a reload.
-    await write(next, 1);
-    await untilReplayed('pg3', next);
+    // The WAL receiver may still be between two timelines when its upstream changes.
+    await streams('pg3');
     await cutOff('pg3');
     assignStandby(old);
     await until(old, ({ busy }) => /rewind/.test(busy ?? ''));
@@ -325,8 +343,6 @@ describe('a rejoining server', function () {
     await comesBack(old, 'after a rewind to a server that was lost');
     expect(actionsOf(old).filter((action) => action === 'rewind')).to.have.length(2);
     await comesBack(next, null);
-    // If it had to be recloned, promoting it now would leave the old copy behind for later tests.
-    await eventually(() => !existsSync(join(servers[next].volume, 'pgdata.old')));
     await stop('pg3');
     await promote(next, [old, 'pg3']);
     for (const name of [old, 'pg3'] as const) await comesBack(name, null);

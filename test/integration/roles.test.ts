@@ -112,17 +112,6 @@ describe("the owner's password", () => {
     });
   }
 
-  it('is reconciled without creating a database that pg_restore is about to create', async () => {
-    const desired = { owner: 'app', database: 'loaded', passwords: HERE };
-    const count = (): string =>
-      server.sql(`select count(*) from pg_database where datname = 'loaded'`);
-    await ensureRoles(connection, { ...desired, isLoading: () => true });
-    expect(count()).to.equal('0');
-    await ensureRoles(connection, { ...desired, isLoading: () => false });
-    expect(count()).to.equal('1');
-    server.sql('drop database loaded');
-  });
-
   it('does not restore LOGIN after a user has revoked it', async () => {
     await ensure(HERE);
     server.sql('alter role app nologin');

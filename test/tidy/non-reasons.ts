@@ -44,6 +44,6 @@ export const NON_REASONS: readonly string[] = [
   // Backup errors, which conditions report as BackupFailed, and errors from loading a dump.
   'LinkFound LockTableFull PromotedMeanwhile WalGone WalSendersExhausted DataDamaged',
   'FullPageWritesOff SummariesMissing RecoveryConflict RoleMissing DatabaseInUse NotPrimary',
-  'NothingReplayed DatabaseExists DatabaseUnknown OldDatabaseKept DatabaseReplicated',
+  'NothingReplayed DatabaseExists DatabaseUnknown DatabaseReplicated LoadFailed',
   'MethodUnsuitable OtherDatabase TrialFailed',
 ].flatMap((group) => group.split(' '));

@@ -374,13 +374,13 @@ describe('scheduled backups', () => {
       decide(situation).findings.find((each) => each.rule === rule)?.because;
     expect(decide(due).steps).to.deep.equal([]);
     expect(because(due, 'schedule-waits')).to.match(
-      /is waiting for the restart of pg2, pg1 to finish$/,
+      /is waiting because a restart of pg2, pg1 is in progress$/,
     );
     const asked = afterRecord(withState(due, { restart: null }));
     const waiting = withState(asked, { restart });
     expect(decide(waiting).steps).to.deep.equal([]);
     expect(because(waiting, 'backup-waits')).to.equal(
-      'a backup is waiting for the restart of pg2, pg1 to finish',
+      'a backup is waiting because a restart of pg2, pg1 is in progress',
     );
     expect(decide(asked).rule).to.equal('backup-begin');
   });

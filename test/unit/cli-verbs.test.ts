@@ -135,7 +135,7 @@ const REFUSED: readonly Refused[] = [
     name: 'during another role change',
     command: 'promote orders pg2',
     situation: withState(pair, { change: switching }),
-    says: /already has a switchover in progress from pg1 to pg2/,
+    says: /Cannot promote a server, .* a switchover from pg1 to pg2 is in progress/,
   },
   {
     name: 'a reclone on shared storage',
@@ -199,14 +199,14 @@ const REFUSED: readonly Refused[] = [
     name: 'during a switchover',
     command: 'pause orders',
     situation: withState(pair, { change: switching }),
-    says: /Cannot pause orders: .* in progress\. Retry/,
+    says: /Cannot pause the cluster, .* a switchover from pg1 to pg2 is in progress/,
   },
   { name: 'the primary, unconfirmed', command: 'fence orders pg1', says: /all writes will stop/ },
   {
     name: 'a server whose role is changing',
     command: 'fence orders pg2',
     situation: withState(pair, { change: switching }),
-    says: /Cannot fence pg2: .* in progress\. Retry/,
+    says: /Cannot fence a server, .* a switchover from pg1 to pg2 is in progress/,
   },
   {
     name: 'a required synchronous standby, unconfirmed',
@@ -234,7 +234,7 @@ const REFUSED: readonly Refused[] = [
     name: 'during a role change',
     command: 'restart orders pg2',
     situation: withState(pair, { change: switching }),
-    says: /Cannot restart orders: .* in progress\. Retry/,
+    says: /Cannot restart PostgreSQL, .* a switchover from pg1 to pg2 is in progress/,
   },
   {
     name: 'a fenced server',
@@ -253,7 +253,7 @@ const REFUSED: readonly Refused[] = [
     name: 'during another backup',
     command: 'backup orders',
     situation: withState(pair, { backup: { request: REQUEST, begun: null } }),
-    says: /requested by bob at .*Cancel it with: pgswarm backup orders --cancel/,
+    says: /requested by bob .*Cancel it with: pgswarm backup orders --cancel/,
   },
   {
     name: 'an incremental dump',
@@ -560,7 +560,7 @@ describe('commands', () => {
       const second = await type('drill orders', underWay);
       expect(second.code).to.equal(1);
       expect(second.text).to.match(
-        /requested by bob at .*Stop it with: pgswarm drill orders --cancel/s,
+        /requested by bob .*Cancel it with: pgswarm drill orders --cancel/s,
       );
       const ran = await type('drill orders --cancel', underWay);
       expect([ran.code, ran.state.rehearsal]).to.deep.equal([0, null]);

@@ -80,7 +80,7 @@ const rows: readonly Row[] = [
     name: 'a dump that is being loaded',
     situation: withState(waiting, { load: LOAD }),
     rule: 'restart-pending',
-    because: /postponed: a dump is being loaded/,
+    because: /postponed: a load of database .* is in progress/,
   },
   {
     name: 'a standby has not received the settings and may need to restart first',

@@ -648,6 +648,34 @@ const CASES: readonly Case[] = [
     }),
     rule: 'passwords-inherit',
   },
+  {
+    name: 'the database has a later password than the state record',
+    situation: withReport(
+      withState(pair, { logins: { app: { number: 1, isOverlapping: false } } }),
+      'pg1',
+      {
+        loginsInData: { app: { number: 2, isOverlapping: false } },
+      },
+    ),
+    rule: 'passwords-catch-up',
+  },
+  {
+    name: 'an older server has left a replaced database behind',
+    situation: withReport(pair, 'pg1', { closedDatabases: ['pgswarm_kept_1'] }),
+    rule: 'load-interrupted',
+  },
+  {
+    name: 'a load of a file has been renewed',
+    situation: withState(pair, { fileLoads: [{ id: 'f', by: 'ann', hasBegun: true }] }),
+    rule: 'file-load-check',
+  },
+  {
+    name: 'a load of a file has not been renewed for three minutes',
+    situation: withState(pair, {
+      fileLoads: [{ id: 'f', by: 'ann', hasBegun: true, checkedAt: '2026-01-01T00:07:00.000Z' }],
+    }),
+    rule: 'file-load-expire',
+  },
   { name: 'initdb done', situation: onTheWay('initialised'), rule: 'initialised' },
   {
     name: 'a foreign volume before the first primary',
@@ -1413,6 +1441,21 @@ const CASES: readonly Case[] = [
     situation: withSwarm(deleted(pair, true), { services: [] }),
     rule: 'delete-volumes',
   },
+  ...(
+    [
+      [59, 'delete-volumes'],
+      [61, 'delete-volumes-expired'],
+    ] as const
+  ).map(([minutes, rule]) => {
+    const situation = withSwarm(deleted(pair, true), { services: [] });
+    const requestedAt = new Date(Date.parse(situation.now) - minutes * 60_000).toISOString();
+    const record = { ...situation.record, deletion: { removeVolumes: true, requestedAt } };
+    return {
+      name: `deleted with its volumes ${minutes} minutes ago`,
+      situation: { ...situation, record },
+      rule,
+    };
+  }),
   {
     name: 'deleted, only the network is left',
     situation: withSwarm(deleted(pair), { services: [] }),

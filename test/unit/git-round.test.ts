@@ -47,6 +47,7 @@ function portsOf(refusal: OperatingError): GitSyncPorts {
         ? Promise.reject(refusal)
         : Promise.resolve({ outcome: 'created', generation: 1 }),
     remove: () => Promise.resolve(),
+    findDeletionRefusal: () => Promise.resolve(null),
     recordEvent: () => Promise.resolve(),
   };
 }

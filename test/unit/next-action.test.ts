@@ -717,12 +717,13 @@ const rows: readonly Row[] = [
     action: { kind: 'leave-restored' },
   },
   {
-    name: 'a primary keeps the old copy',
+    name: 'a promoted server removes the old copy, which would block its next reclone',
     facts: {
       task: primary(),
       postgres: runsPrimary,
       markers: { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4, hasOldCopy: true },
     },
+    action: { kind: 'settle' },
   },
   {
     name: 'a primary records its term',
@@ -1002,9 +1003,9 @@ describe('an action in progress', () => {
       superseded: false,
     },
     {
-      name: 'removing the old data directory is aborted by a promotion',
+      name: 'removing the old data directory is aborted by a shutdown',
       action: { kind: 'settle' },
-      task: primary(),
+      task: stop,
       superseded: true,
     },
     {

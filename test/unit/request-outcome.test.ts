@@ -6,11 +6,7 @@ import {
   ZERO_RESTORE_DURATIONS,
 } from '../../src/core/restore/scratch-restore';
 import { type ClusterState } from '../../src/core/state';
-import {
-  clearScratchRestore,
-  recordBackupResult,
-  recordBackupStart,
-} from '../../src/core/transitions/backups';
+import { recordBackupResult, recordBackupStart } from '../../src/core/transitions/backups';
 import { requestUpgradeBackup } from '../../src/core/transitions/major-upgrade';
 import { markServerRestarted } from '../../src/core/transitions/maintenance';
 import { endRestore } from '../../src/core/transitions/restore';
@@ -18,6 +14,10 @@ import { appendClusterEvent } from '../../src/core/transitions/roles';
 import { cancelPendingWork } from '../../src/core/transitions/rollback';
 import { acts, portsOf, recordingOutput, world } from '../support/cli-ports';
 import { running, withReport, withState } from '../support/world';
+import { cancelOperations } from '../../src/core/transitions/cancellation';
+
+const cancelDrill = (state: ClusterState): ClusterState =>
+  cancelOperations(state, ['drill'], 'ann cancelled it');
 
 type Step = (state: ClusterState) => ClusterState;
 
@@ -94,7 +94,9 @@ describe('the result that a command reports', () => {
       it(`${command} fails if ${cause} discards the request`, async () => {
         const { code, text } = await run(command, [[], [discard]]);
         expect(code, text).to.equal(1);
-        expect(text).to.include('discarded');
+        expect(text).to.include(
+          cause === 'a rollback' ? 'because a rollback was detected' : 'discarded',
+        );
       });
     }
 
@@ -136,12 +138,12 @@ describe('the result that a command reports', () => {
 
   it('is not that of the drill that follows a cancellation', async () => {
     const other: Step = (state) => ({ ...state, lastDrill: drillOf('other') });
-    const steps = [clearScratchRestore, event('drill'), other, event('rehearsal-end')];
+    const steps = [cancelDrill, event('drill'), other, event('rehearsal-end')];
     expect((await run('drill orders', [steps])).code).to.equal(1);
   });
 
   it('is not the failure of an earlier preview', async () => {
-    const { text } = await run('restore orders --preview --latest', [[clearScratchRestore]]);
+    const { text } = await run('restore orders --preview --latest', [[cancelDrill]]);
     expect(text).to.include('was cancelled');
   });
 
@@ -186,7 +188,7 @@ describe('the result that a command reports', () => {
 
     it('is a failure as soon as the request is discarded', async () => {
       const { text } = await run('restore orders --latest --yes', [[cancelPendingWork]]);
-      expect(text).to.include('discarded');
+      expect(text).to.include('cancelled, because a rollback was detected');
     });
   });
 });

@@ -5,6 +5,7 @@ import {
   type RoleWithVerifier,
   planLoginChange,
   loginName,
+  selectLaterRotations,
   type LoginRotations,
 } from '../../core/postgres/logins';
 import { type InstanceSettings } from '../../core/protocol';
@@ -23,9 +24,9 @@ const TIMEOUT_MS = 30_000;
 
 /**
  * Removes outdated rotation markers. A marker is a role setting (ROTATION_NUMBER_SETTING) that
- * records which rotation last set a login's password. If `inheritedPasswords` is `pending`, returns
- * the password rotations found in the database so that the operator can add them to the state
- * record. Otherwise returns null.
+ * records which rotation last set a login's password. Returns the password rotations found in the
+ * database if `inheritedPasswords` is `pending` or the state record lacks one of them, so that the
+ * operator can record them. Otherwise returns null.
  */
 export async function reconcileRotationMarkers(
   connection: LocalConnection,
@@ -36,7 +37,10 @@ export async function reconcileRotationMarkers(
   for (const statement of planRotationMarkerCleanup(roles, { logins, isInheriting })) {
     await connection.query(statement, { timeoutMs: TIMEOUT_MS });
   }
-  return isInheriting ? detectExistingPasswordRotations(roles) : null;
+  const found = detectExistingPasswordRotations(roles);
+  if (isInheriting) return found;
+  const later = selectLaterRotations(found, logins);
+  return Object.keys(later).length === 0 ? null : later;
 }
 
 export async function ensureLoginRoles(
@@ -52,6 +56,12 @@ export async function ensureLoginRoles(
   try {
     for (const [role, login] of Object.entries(logins)) {
       const observed = await ask<RoleWithVerifier>(LIST_ROLES_SQL);
+      // Applying a rolled-back record would revive a revoked password.
+      const later = selectLaterRotations(detectExistingPasswordRotations(observed), logins);
+      if (Object.hasOwn(later, role)) {
+        problem ??= `the database has a later password for role ${role} than the cluster state`;
+        continue;
+      }
       const password = passwordOf(role, login.number);
       const change = planLoginChange(role, login, {
         observed,

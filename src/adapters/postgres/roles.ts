@@ -40,8 +40,6 @@ export interface DesiredRoles {
   readonly keepsPasswords?: boolean;
   /** The login roles used by endpoints. If omitted, existing endpoint roles are left unchanged. */
   readonly endpoints?: readonly EndpointLogin[];
-  /** Whether a dump is being loaded. If so, creating the database is left to pg_restore. */
-  readonly isLoading?: () => boolean;
 }
 
 export interface EnsureRolesResult {
@@ -82,7 +80,7 @@ const REPLICATION_SETTINGS: Readonly<Record<string, string>> = {
 /** Creates or corrects the roles and the database. Writes nothing if they are already correct. */
 export async function ensureRoles(
   connection: LocalConnection,
-  { owner, database, passwords, endpoints, isLoading, keepsPasswords }: DesiredRoles,
+  { owner, database, passwords, endpoints, keepsPasswords }: DesiredRoles,
 ): Promise<EnsureRolesResult> {
   const replication = await find(connection, REPLICATION_ROLE);
   const isOurs = verifierMatchesPassword(replication?.rolpassword ?? null, passwords.replication);
@@ -105,7 +103,7 @@ export async function ensureRoles(
     ...REPLICATION_SETTINGS,
     [OWNER_VERIFIER_SETTING]: nextVerifierDigest(passwords.owner, verifier, lastVerifierDigest),
   });
-  if (isLoading?.() !== true) await ensureDatabase(connection, database, owner);
+  await ensureDatabase(connection, database, owner);
   if (endpoints !== undefined) await ensureEndpointRoles(connection, database, endpoints);
   return { isPasswordChanged: verifier === null && passwords.owner !== null };
 }

@@ -15,7 +15,7 @@ import { describeUnlistedBackups } from '../text/unlisted-backups';
 import { wrapText, serializeOutput, formatTable, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatAge, formatByteCount } from '../text/quantity-text';
-import { submitRequest } from '../submit-request';
+import { assertHasPrimary, submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
 import { describeDiscardedRequest, waitForRequest } from '../wait';
 
@@ -54,8 +54,9 @@ export async function runBackup(
   const { after } = await submitRequest(ports, cluster, {
     verb: 'backup',
     message: `${ports.user} requested a ${request.method} backup`,
+    operation: { kind: 'backup' },
     grant: (state) => {
-      assertCanBackUp(state);
+      assertHasPrimary(state);
       return recordBackupRequest(state, request);
     },
   });
@@ -91,24 +92,6 @@ async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
   return EXIT_SUCCESS;
 }
 
-function assertCanBackUp({ cluster, primary, paused, backup: before }: ClusterState): void {
-  if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
-  if (paused !== null) {
-    throw createCommandError(
-      'Paused',
-      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
-    );
-  }
-  if (before !== null) {
-    const since = `requested by ${before.request.by} at ${before.request.at}`;
-    const end = `Cancel it with: pgswarm backup ${cluster} --cancel`;
-    throw createCommandError(
-      'BackupUnderWay',
-      `A backup of ${cluster} is already in progress (${since}). ${end}`,
-    );
-  }
-}
-
 async function waitForBackup(
   ports: CliPorts,
   submitted: ClusterState,
@@ -126,7 +109,7 @@ async function waitForBackup(
   });
   const result = findBackupResult(ended);
   if (result === null) {
-    const text = `Could not find the result of the backup. ${describeDiscardedRequest(cluster)}`;
+    const text = `Could not find the result of the backup. ${describeDiscardedRequest(ended.current, 'backup', at)}`;
     throw createCommandError('BackupUnknown', text);
   }
   const taken = buildBackupStatuses(ended.view).filter(({ id }) => id === result.id);

@@ -1,17 +1,19 @@
 /** `pgswarm cutover`: switches from the source of a followed import to the cluster, or cancels. */
 import { findCurrentImportReport, isOpeningAfterImport } from '../../core/import/status';
-import { setImportPhase, type ImportTask } from '../../core/import/task';
+import { isClosedForImport, setImportPhase, type ImportTask } from '../../core/import/task';
 import { isReplicatingAsConfigured } from '../../core/servers/following';
 import { type ClusterState } from '../../core/state';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { submitRequest } from '../submit-request';
+import { assertNoConflict, submitRequest } from '../submit-request';
 import { addOperationInProgressHint, waitForCluster } from '../wait';
 
 export interface CutoverOptions {
   readonly cancel?: boolean;
+  /** Abandon the running attempt, and keep following. */
+  readonly abort?: boolean;
   readonly timeout: number;
   readonly yes?: boolean;
   readonly wait: number;
@@ -24,6 +26,7 @@ export async function run(
   cluster: string,
   options: CutoverOptions,
 ): Promise<ExitCode> {
+  if (options.abort === true) return await abort(ports, cluster);
   const isCancel = options.cancel === true;
   const { view } = await loadCluster(ports, cluster);
   requireFollowing(view.state, isCancel);
@@ -53,19 +56,14 @@ function warnAboutStandbys({ output }: CliPorts, view: LoadedCluster['view']): v
 }
 
 function requireFollowing(state: ClusterState, isCancel: boolean): ImportTask {
-  const { cluster, paused, import: task } = state;
+  const { cluster, import: task } = state;
   const phases = isCancel ? ['copied', 'following', 'cancelling'] : ['following'];
   if (task === undefined || !phases.includes(task.phase)) {
     const text = `Cluster ${cluster} is not following an import source. See: pgswarm status ${cluster}`;
     throw createCommandError('NotFollowing', text);
   }
-  if (paused !== null) {
-    const text = `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`;
-    throw createCommandError('Paused', text);
-  }
-  if (isCancel || task.cutover === undefined) return task;
-  const text = `A cutover of ${cluster} is already in progress. See: pgswarm why ${cluster}`;
-  throw createCommandError('CutoverUnderWay', text);
+  assertNoConflict(state, { kind: isCancel ? 'decision' : 'cutover' });
+  return task;
 }
 
 const waitFor = async (
@@ -85,21 +83,20 @@ async function cutOver(ports: CliPorts, cluster: string, options: CutoverOptions
   await submitRequest(ports, cluster, {
     verb: 'cutover',
     message: `${ports.user} requested a cutover`,
+    operation: { kind: 'cutover' },
     grant: (state) => ({ ...state, import: { ...requireFollowing(state, false), cutover } }),
   });
   const { view } = await waitFor(
     ports,
     { cluster, seconds: options.wait, goalDescription: 'the cutover' },
-    ({ view: { state } }) => state.import?.cutover?.id !== cutover.id,
+    ({ view: current }) =>
+      current.state.import?.cutover?.id !== cutover.id &&
+      (isClosedForImport(current.state) ||
+        (current.primary?.asPrimary != null && !isOpeningAfterImport(current))),
   );
   const last = view.state.import?.lastCutover;
   const result = last?.id === cutover.id ? last : undefined;
   if (result?.problem === null) {
-    await waitFor(
-      ports,
-      { cluster, seconds: options.wait, goalDescription: `${cluster} to accept clients` },
-      (known) => known.view.primary?.asPrimary != null && !isOpeningAfterImport(known.view),
-    );
     ports.output.print(`Cluster ${cluster} now accepts clients, and the source does not.`);
     ports.output.print(`To take the first backup, run: pgswarm backup ${cluster}`);
     return;
@@ -107,6 +104,11 @@ async function cutOver(ports: CliPorts, cluster: string, options: CutoverOptions
   ports.output.note(
     `Could not switch to ${cluster}: ${result?.problem ?? 'the result is unknown'}`,
   );
+  await waitForOpenSource(ports, cluster);
+  throw createCommandError('CutoverFailed', 'The cutover failed. The source accepts connections.');
+}
+
+async function waitForOpenSource(ports: CliPorts, cluster: string): Promise<void> {
   await waitFor(
     ports,
     { cluster, seconds: REOPEN_WAIT_SECONDS, goalDescription: 'the source to accept connections' },
@@ -114,13 +116,32 @@ async function cutOver(ports: CliPorts, cluster: string, options: CutoverOptions
       findCurrentImportReport(known.view)?.isSourceOpen === true ||
       known.view.state.import?.phase === 'cancelled',
   );
-  throw createCommandError('CutoverFailed', 'The cutover failed. The source accepts connections.');
+}
+
+/** The operator commits a cutover by writing the same record, so only one of the two takes effect. */
+async function abort(ports: CliPorts, cluster: string): Promise<ExitCode> {
+  const [at, problem] = [ports.now().toISOString(), `${ports.user} aborted the cutover`];
+  await submitRequest(ports, cluster, {
+    verb: 'cutover',
+    message: problem,
+    grant: (state) => {
+      if (state.import?.cutover !== undefined) {
+        return { ...state, import: setImportPhase(state.import, 'following', at, problem) };
+      }
+      const text = `No cutover of ${cluster} is in progress. See: pgswarm status ${cluster}`;
+      throw createCommandError('NoCutover', text);
+    },
+  });
+  await waitForOpenSource(ports, cluster);
+  ports.output.print(`Cutover aborted. The source accepts connections, and ${cluster} follows it.`);
+  return EXIT_SUCCESS;
 }
 
 async function cancel(ports: CliPorts, cluster: string, options: CutoverOptions): Promise<void> {
   await submitRequest(ports, cluster, {
     verb: 'cutover',
     message: `${ports.user} cancelled the import`,
+    operation: { kind: 'decision' },
     grant: (state) => ({
       ...state,
       import: setImportPhase(
@@ -130,11 +151,15 @@ async function cancel(ports: CliPorts, cluster: string, options: CutoverOptions)
       ),
     }),
   });
-  await waitFor(
+  const { view } = await waitFor(
     ports,
     { cluster, seconds: options.wait, goalDescription: 'the import to be removed from the source' },
-    ({ view: { state } }) => state.import?.phase === 'cancelled',
+    ({ view: { state } }) => state.import?.phase !== 'cancelling',
   );
+  if (view.state.import?.phase !== 'cancelled') {
+    const text = `Could not cancel the import, because ${cluster} has already taken over from the source, and may have the only copy of later writes. See: pgswarm events ${cluster}`;
+    throw createCommandError('NotFollowing', text);
+  }
   ports.output.print("The import's slots and publications were removed from the source.");
   ports.output.print(`To remove the copy, run: pgswarm delete ${cluster} --volumes`);
 }

@@ -10,13 +10,14 @@ import {
 } from '../../core/restore/scratch-restore';
 import { findScratchRestoreResult } from '../../core/request-outcome';
 import { type ClusterState } from '../../core/state';
-import { clearScratchRestore, recordScratchRestoreRequest } from '../../core/transitions/backups';
+import { recordScratchRestoreRequest } from '../../core/transitions/backups';
 import { readSpec } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { submitRequest } from '../submit-request';
+import { assertHasPrimary, submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
 import { describeDiscardedRequest, waitForRequest } from '../wait';
+import { cancelOperations } from '../../core/transitions/cancellation';
 
 export interface DrillOptions {
   readonly server?: string;
@@ -52,8 +53,9 @@ export async function run(
   const { after } = await submitRequest(ports, cluster, {
     verb: 'drill',
     message: `${ports.user} requested a restore drill`,
+    operation: { kind: 'drill' },
     grant: (state) => {
-      assertCanStartScratchRestore(state);
+      assertHasPrimary(state);
       return recordScratchRestoreRequest(state, request);
     },
   });
@@ -73,40 +75,14 @@ function printResult(ports: CliPorts, result: ScratchRestoreResult, isRemote: bo
   return EXIT_SUCCESS;
 }
 
-/**
- * Throws if a restore drill or preview cannot start because the cluster has no primary, is paused,
- * or is already running a drill or preview.
- */
-export function assertCanStartScratchRestore({
-  cluster,
-  primary,
-  paused,
-  rehearsal,
-}: ClusterState): void {
-  if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
-  if (paused !== null) {
-    throw createCommandError(
-      'Paused',
-      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
-    );
-  }
-  if (rehearsal === null) return;
-  const { kind, by, at } = rehearsal.request;
-  const end =
-    kind === 'drill'
-      ? `pgswarm drill ${cluster} --cancel`
-      : `pgswarm restore ${cluster} --end-preview`;
-  const what = kind === 'drill' ? 'A restore drill' : 'A preview';
-  const sentence = `${what} is already running for ${cluster} (requested by ${by} at ${at}). Stop it with: ${end}`;
-  throw createCommandError('RehearsalUnderWay', sentence);
-}
-
 async function cancelDrill(ports: CliPorts, cluster: string): Promise<ExitCode> {
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'drill',
     message: `${ports.user} cancelled the restore drill`,
     grant: (state) =>
-      state.rehearsal?.request.kind === 'drill' ? clearScratchRestore(state) : state,
+      state.rehearsal?.request.kind === 'drill'
+        ? cancelOperations(state, ['drill'], `${ports.user} cancelled it`)
+        : state,
   });
   ports.output.print(
     before === after
@@ -133,6 +109,6 @@ async function waitForDrill(
   });
   const result = findScratchRestoreResult(ended);
   if (result !== null) return result;
-  const text = `Could not find the result of the restore drill. ${describeDiscardedRequest(cluster)}`;
+  const text = `Could not find the result of the restore drill. ${describeDiscardedRequest(ended.current, 'drill', at)}`;
   throw createCommandError('DrillCalledOff', text);
 }

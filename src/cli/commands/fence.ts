@@ -7,7 +7,7 @@ import { type ClusterState } from '../../core/state';
 import { markServerFenced, markServerUnfenced } from '../../core/transitions/maintenance';
 import { readSpec, readState } from '../cluster';
 import { requireConfirmation } from '../confirm';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { requireServer, explainBlockedCommits } from '../servers';
@@ -33,10 +33,8 @@ export async function runFence(
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'fence',
     message: `${ports.user} fenced ${server}`,
-    grant: (record) => {
-      assertNotChangingRole(record, server);
-      return record.fenced.includes(server) ? record : markServerFenced(record, server);
-    },
+    operation: { kind: 'fence', server },
+    grant: (record) => (record.fenced.includes(server) ? record : markServerFenced(record, server)),
   });
   const { output } = ports;
   output.print(
@@ -82,11 +80,4 @@ function fencingWarning(state: ClusterState, spec: Spec, server: string): string
   }
   const why = explainBlockedCommits(state, spec, server);
   return why === null ? null : `${why} until ${server} is unfenced.`;
-}
-
-function assertNotChangingRole({ change }: ClusterState, server: string): void {
-  if (change === null || change.phase === 'electing') return;
-  if (change.from !== server && change.to !== server) return;
-  const sentence = `Cannot fence ${server}: a ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is in progress. Retry when it has finished.`;
-  throw createCommandError('ChangeUnderWay', sentence);
 }

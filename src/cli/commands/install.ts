@@ -29,6 +29,7 @@ import { waitForOperators } from '../operator/wait';
 import { type CliPorts } from '../ports';
 import { findRegistryLogins } from '../operator/registry-logins';
 import { version } from '../../adapters/version';
+import { awaitOperatorReplacement } from '../operator/conflicts';
 
 export interface InstallOptions extends Omit<InstallationOptions, 'image'> {
   readonly image?: string;
@@ -200,6 +201,7 @@ async function updateOperatorService(
     request.isUpgrade === true && isSame(before, desired) && (await isOutdated(ports, desired));
   const after = needsRestart ? withForcedRestart(desired) : desired;
   if (isSame(before, after)) return { before, after, existingTaskIds: new Set() };
+  await awaitOperatorReplacement(ports, name);
   const existingTaskIds = new Set((await installation.tasks()).map(({ id }) => id));
   // Mount the root key in the same update. Otherwise the operator leader would add it, which would
   // restart all operators a second time.

@@ -1,14 +1,17 @@
 /** `pgswarm load` with a local file, a directory or standard input. */
+import { randomBytes } from 'node:crypto';
 import { errorMessage } from '../../core/errors';
 import { type Spec } from '../../core/spec/spec';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
-import { createInputError, openDumpPath, openDumpStream } from '../load-file/input';
+import { openDumpPath, openDumpStream } from '../load-file/input';
 import { loadFile } from '../load-file/load-file';
 import { createOperatorClient } from '../load-file/operator-client';
 import { type CliPorts } from '../ports';
 import { formatByteCount } from '../text/quantity-text';
 import { type LoadDumpOptions } from './load';
+import { FileLoadRegistration } from '../load-file/registration';
+import { createLoadError } from '../../adapters/postgres/load/client';
 
 const PROGRESS_INTERVAL_MS = 10_000;
 
@@ -25,18 +28,24 @@ export async function loadLocalFile(
     const warning = `Database ${database} of cluster ${cluster}, or the databases that ${source} creates, will be replaced. Their sessions will be terminated, and their current contents will be lost.`;
     await requireConfirmation(ports, { warning, expectedInput: database });
   }
+  const id = `${ports.now().getTime().toString(36)}${randomBytes(2).toString('hex')}`;
+  const registration = new FileLoadRegistration(ports, cluster, id);
+  let result = 'failed';
   try {
     const input = await (path === '-' ? openDumpStream(process.stdin) : openDumpPath(path));
+    await registration.begin(options.wait);
     const loaded = await loadFile(
-      { ...input, bytes: withProgress(ports, input.bytes) },
+      { ...input, bytes: withProgress(ports, registration, input.bytes) },
       {
         runner: createOperatorClient(ports, spec),
-        id: ports.now().getTime().toString(36),
+        id,
+        beforeSwap: async () => await registration.renew(),
         ...{ database, replace, keepsOwners, owner: postgres.owner, note: ports.output.note },
         isDatabaseChosen: options.database !== undefined,
         allowsSuperusers: roles.some(({ name }) => name === 'postgres'),
       },
     );
+    result = 'completed';
     ports.output.print(
       loaded.length === 0
         ? `Loaded ${source}. It has no tables or functions, so no database was changed.`
@@ -49,16 +58,20 @@ export async function loadLocalFile(
       ? '\nCreate the role first, or use --no-owner.'
       : '';
     throw createCommandError('LoadFailed', `Could not load ${source}: ${message}${hint}`);
+  } finally {
+    await registration.end(`the load of a file by ${ports.user} ${result}`);
   }
 }
 
 async function* withProgress(
   { clock, output, signal }: CliPorts,
+  registration: FileLoadRegistration,
   bytes: AsyncIterable<Buffer>,
 ): AsyncIterable<Buffer> {
   let [total, shownAtMs] = [0, clock.monotonicMs()];
   for await (const chunk of bytes) {
-    if (signal.aborted) throw createInputError('interrupted');
+    if (signal.aborted) throw createLoadError('interrupted');
+    registration.throwIfCancelled();
     total += chunk.length;
     if (clock.monotonicMs() - shownAtMs >= PROGRESS_INTERVAL_MS) {
       shownAtMs = clock.monotonicMs();

@@ -10,7 +10,6 @@ import {
 import { isBackupId } from '../../core/backup/names';
 import { type Spec } from '../../core/spec/spec';
 import { type BackupStatus, type ClusterStatus } from '../../core/status';
-import { type ClusterState } from '../../core/state';
 import { recordDumpLoadRequest } from '../../core/transitions/backups';
 import { readSpec } from '../cluster';
 import { requireConfirmation } from '../confirm';
@@ -18,16 +17,17 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { describeUnlistedBackups } from '../text/unlisted-backups';
 import { type CliPorts } from '../ports';
-import { submitRequest } from '../submit-request';
+import { assertHasPrimary, assertNoConflict, submitRequest } from '../submit-request';
 import { loadLocalFile } from './load-file';
-import { addOperationInProgressHint, waitForCluster } from '../wait';
-import { assertImportComplete } from '../import-guard';
+import { addOperationInProgressHint, describeDiscardedRequest, waitForCluster } from '../wait';
+import { cancelOperations } from '../../core/transitions/cancellation';
 
 export interface LoadDumpOptions {
   readonly database?: string;
   readonly replace?: boolean;
   /** False with `--no-owner`. */
   readonly owner?: boolean;
+  readonly cancel?: boolean;
   readonly yes?: boolean;
   readonly wait: number;
 }
@@ -42,8 +42,8 @@ export async function run(
   const database = options.database ?? spec.postgres.database;
   const { status, view } = await loadClusterWithReports(ports, cluster);
   if (status.backups.every(({ id }) => id !== backup) && (backup === '-' || existsSync(backup))) {
-    assertCanLoad(view.state);
-    assertImportComplete(view.state);
+    assertHasPrimary(view.state);
+    assertNoConflict(view.state, { kind: 'fileLoad' });
     return await loadLocalFile(ports, spec, backup, options);
   }
   if (options.owner === false) {
@@ -66,9 +66,9 @@ export async function run(
   await submitRequest(ports, cluster, {
     verb: 'load',
     message: `${ports.user} requested that ${describeDumpLoad(request)} be loaded`,
+    operation: { kind: 'load' },
     grant: (state) => {
-      assertCanLoad(state);
-      assertImportComplete(state);
+      assertHasPrimary(state);
       return recordDumpLoadRequest(state, request);
     },
   });
@@ -114,18 +114,24 @@ function assertNoSubscriptions({ subscriptions = [] }: Spec, database: string): 
   if (obstacle !== null) throw createCommandError('DatabaseReplicated', obstacle);
 }
 
-function assertCanLoad({ cluster, primary, paused, load }: ClusterState): void {
-  if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
-  if (paused !== null) {
-    throw createCommandError(
-      'Paused',
-      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
-    );
-  }
-  if (load === null) return;
-  const { by, at } = load.request;
-  const sentence = `pgswarm is already loading ${describeDumpLoad(load.request)} (requested by ${by} at ${at}).`;
-  throw createCommandError('LoadUnderWay', sentence);
+/** A running load of a backup stays in the record until the primary reports how it ended. */
+export async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
+  const { user } = ports;
+  const because = `${user} cancelled it`;
+  const { before, after } = await submitRequest(ports, cluster, {
+    verb: 'load',
+    message: `${user} cancelled the load`,
+    grant: (state) =>
+      state.load?.begun == null
+        ? cancelOperations(state, ['load', 'fileLoad'], because)
+        : { ...state, load: { ...state.load, cancelledBy: user } },
+  });
+  ports.output.print(
+    before === after
+      ? 'No load is in progress.'
+      : `The load is being cancelled. Unless it was already complete, no database is changed. See: pgswarm events ${cluster}`,
+  );
+  return EXIT_SUCCESS;
 }
 
 async function waitForLoad(
@@ -145,10 +151,8 @@ async function waitForLoad(
     });
     const { lastLoad } = view.state;
     if (lastLoad?.id === at) return lastLoad;
-    throw createCommandError(
-      'LoadUnknown',
-      'Could not determine whether the dump was loaded: no result is recorded in the cluster state.',
-    );
+    const text = `Could not determine whether the dump was loaded. ${describeDiscardedRequest(view.state, 'load', at)}`;
+    throw createCommandError('LoadUnknown', text);
   } catch (error) {
     throw addOperationInProgressHint(error, cluster);
   }

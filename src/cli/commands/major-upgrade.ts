@@ -25,7 +25,7 @@ import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { type CliPorts } from '../ports';
-import { submitRequest } from '../submit-request';
+import { assertNoConflict, submitRequest } from '../submit-request';
 import { addOperationInProgressHint, waitForCluster } from '../wait';
 
 export interface MajorUpgradeOptions {
@@ -65,7 +65,7 @@ export async function run(
 }
 
 function requireTask(state: ClusterState, ...phases: MajorUpgradePhase[]): MajorUpgradeTask {
-  const { cluster, paused, majorUpgrade: task } = state;
+  const { cluster, majorUpgrade: task } = state;
   if (task === undefined) {
     const text = `Cluster ${cluster} has no major upgrade. To declare one, change spec.postgres.version and spec.image, and apply the file.`;
     throw createCommandError('NoMajorUpgrade', text);
@@ -77,9 +77,8 @@ function requireTask(state: ClusterState, ...phases: MajorUpgradePhase[]): Major
         : `Cannot run this command while the major upgrade of ${cluster} is in the phase "${task.phase}". See: pgswarm status ${cluster}`;
     throw createCommandError('MajorUpgradePhase', text);
   }
-  if (paused === null) return task;
-  const text = `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`;
-  throw createCommandError('Paused', text);
+  assertNoConflict(state, { kind: 'decision' });
+  return task;
 }
 
 async function confirm({ ports, cluster, options }: Invocation, warning: string): Promise<void> {
@@ -93,7 +92,12 @@ async function submit(
   grant: (state: ClusterState) => ClusterState,
 ): Promise<void> {
   const message = `${ports.user} ${what}`;
-  await submitRequest(ports, cluster, { verb: 'major-upgrade', message, grant });
+  await submitRequest(ports, cluster, {
+    verb: 'major-upgrade',
+    message,
+    operation: { kind: 'decision' },
+    grant,
+  });
 }
 
 /** Also returns if the upgrade has been removed from the state record. */
@@ -223,10 +227,7 @@ async function undo(invocation: Invocation, view: ClusterView): Promise<void> {
   );
   await submit(invocation, 'requested that the major upgrade be undone', (state) => {
     requireTask(state, ...phases);
-    if (state.change?.phase === 'promoting') {
-      const text = `Cannot undo the upgrade while ${state.primary ?? 'a server'} is being promoted. Try again.`;
-      throw createCommandError('ChangeUnderWay', text);
-    }
+    assertNoConflict(state, { kind: 'undo' });
     const primaryIsDead = options.primaryIsDead === true;
     return requestUpgradeUndo(state, { by: ports.user, primaryIsDead });
   });

@@ -14,7 +14,7 @@ import { loadClusterWithReports } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { explainBlockedCommits } from '../servers';
 import { assertOperatorSupports } from '../operator-support';
-import { submitRequest } from '../submit-request';
+import { assertNoConflict, submitRequest } from '../submit-request';
 
 interface MoveOptions {
   readonly spec: Spec;
@@ -54,6 +54,7 @@ export async function requestStorageMove(ports: CliPorts, options: MoveOptions):
   await submitRequest(ports, cluster, {
     verb: 'reclone',
     message: `${ports.user} requested a reclone of ${name}, moving ${change}`,
+    operation: { kind: 'move', server: name },
     grant: (current) => {
       assertCanMove(current, name);
       return beginStorageMove(current, { server: name, to });
@@ -72,15 +73,12 @@ const movePendingError = (cluster: string, server: string): Error =>
   );
 
 function assertCanMove(state: ClusterState, name: string): void {
-  const { cluster, primary, change, restore, storageMove } = state;
+  const { cluster, primary, storageMove } = state;
   if (primary === name) {
     const text = `Could not move ${name}: it is the primary. Switch over to another server first. If it is the only server, add a second one.`;
     throw createCommandError('IsPrimary', text);
   }
-  if (change !== null || restore !== null) {
-    const text = `Could not move ${name}: a ${change?.kind ?? 'restore'} is in progress. Retry when it has finished.`;
-    throw createCommandError('ClusterBusy', text);
-  }
+  assertNoConflict(state, { kind: 'move', server: name });
   if (storageMove !== undefined && storageMove.server !== name) {
     throw movePendingError(cluster, storageMove.server);
   }

@@ -1,8 +1,7 @@
 /** `pgswarm pause` and `resume`: suspend and resume the operator's actions on a cluster. */
-import { type ClusterState } from '../../core/state';
 import { setClusterPause } from '../../core/transitions/maintenance';
 import { readSpec } from '../cluster';
-import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { formatAge } from '../text/quantity-text';
 import { submitRequest } from '../submit-request';
@@ -14,12 +13,11 @@ export async function runPause(ports: CliPorts, cluster: string): Promise<ExitCo
   const { before } = await submitRequest(ports, cluster, {
     verb: 'pause',
     message: `${by} paused the cluster`,
-    grant: (state) => {
-      assertNoPrimaryChange(state);
-      return state.paused === null
+    operation: { kind: 'pause' },
+    grant: (state) =>
+      state.paused === null
         ? setClusterPause(state, { since: ports.now().toISOString(), by })
-        : state;
-    },
+        : state,
   });
   if (before.paused === null) {
     output.print(`Cluster ${cluster} is paused. The operator will make no changes to it.`);
@@ -46,18 +44,4 @@ export async function runResume(ports: CliPorts, cluster: string): Promise<ExitC
       : `Cluster ${cluster} resumed. To see what the operator is doing, run: pgswarm why ${cluster}`,
   );
   return EXIT_SUCCESS;
-}
-
-/**
- * Throws during a switchover, failover or major upgrade, because pausing midway could leave the
- * cluster without a writable server.
- */
-function assertNoPrimaryChange({ change, cluster, majorUpgrade }: ClusterState): void {
-  if (['converting', 'aborting', 'undoing'].includes(majorUpgrade?.phase ?? '')) {
-    const text = `Cannot pause ${cluster}: its primary is stopped for a major upgrade or its undo. Retry when that has finished.`;
-    throw createCommandError('ChangeUnderWay', text);
-  }
-  if (change === null || change.phase === 'electing') return;
-  const sentence = `Cannot pause ${cluster}: a ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is in progress. Retry when it has finished.`;
-  throw createCommandError('ChangeUnderWay', sentence);
 }

@@ -12,15 +12,15 @@ import { formatDuration } from '../../core/spec/quantities';
 import { findScratchRestoreResult } from '../../core/request-outcome';
 import { type ClusterView } from '../../core/situation';
 import { type ClusterState } from '../../core/state';
-import { clearScratchRestore, recordScratchRestoreRequest } from '../../core/transitions/backups';
+import { recordScratchRestoreRequest } from '../../core/transitions/backups';
 import { readSpec } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { submitRequest } from '../submit-request';
+import { assertHasPrimary, submitRequest } from '../submit-request';
 import { parseRecoveryTargetOptions, type RecoveryTargetOptions } from '../restore-target';
 import { requireServer } from '../servers';
-import { waitForRequest } from '../wait';
-import { assertCanStartScratchRestore } from './drill';
+import { describeDiscardedRequest, waitForRequest } from '../wait';
+import { cancelOperations } from '../../core/transitions/cancellation';
 
 export interface RestorePreviewCommandOptions extends RecoveryTargetOptions {
   readonly server?: string;
@@ -42,8 +42,9 @@ export async function startRestorePreview(
   const { after } = await submitRequest(ports, cluster, {
     verb: 'restore',
     message: `${ports.user} requested ${describeScratchRestore(request)}`,
+    operation: { kind: 'drill' },
     grant: (state) => {
-      assertCanStartScratchRestore(state);
+      assertHasPrimary(state);
       return recordScratchRestoreRequest(state, request);
     },
   });
@@ -63,7 +64,9 @@ export async function endRestorePreview(ports: CliPorts, cluster: string): Promi
     verb: 'restore',
     message: `${ports.user} ended the preview`,
     grant: (state) =>
-      state.rehearsal?.request.kind === 'preview' ? clearScratchRestore(state) : state,
+      state.rehearsal?.request.kind === 'preview'
+        ? cancelOperations(state, ['drill'], `${ports.user} ended it`)
+        : state,
   });
   ports.output.print(
     before === after
@@ -99,7 +102,8 @@ async function waitForPreview(
       `Could not create a preview of ${cluster}: ${problem.message}`,
     );
   }
-  throw createCommandError('PreviewEnded', `The preview of ${cluster} was cancelled.`);
+  const reason = describeDiscardedRequest(ended.current, 'drill', at);
+  throw createCommandError('PreviewEnded', `Could not create a preview of ${cluster}. ${reason}`);
 }
 
 function findReadyPreview({ state, servers }: ClusterView): ScratchRestoreProgress | null {

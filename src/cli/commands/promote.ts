@@ -20,7 +20,7 @@ import { loadClusterWithReports } from '../operator/leader';
 import { buildArchiveWarnings } from '../../core/archive/promotion-warning';
 import { wrapText } from '../text/output';
 import { type CliPorts } from '../ports';
-import { submitRequest } from '../submit-request';
+import { assertHasPrimary, assertNoConflict, submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
 import { describePrimaryChange } from '../text/status-text';
 import {
@@ -31,6 +31,7 @@ import {
   waitForCluster,
   type BlockingProblem,
 } from '../wait';
+import { findCancellation } from '../../core/transitions/cancellation';
 
 export interface PromoteOptions {
   readonly acceptDataLoss?: boolean;
@@ -47,6 +48,7 @@ export async function run(
 ): Promise<ExitCode> {
   const loaded = await loadClusterWithReports(ports, cluster);
   requireServer(loaded.view.spec, server);
+  assertNoConflict(loaded.view.state, { kind: 'promote' });
   assertCanPromote(loaded.view, server);
   if (loaded.view.state.primary === server) return withdrawPendingRequest(ports, loaded, server);
   const warning = promotionWarning(loaded.view, server, options);
@@ -66,6 +68,7 @@ export async function run(
   await submitRequest(ports, cluster, {
     verb: 'promote',
     message: `${request.by} requested the promotion of ${server}${describeRequestFlags(request)}`,
+    operation: { kind: 'promote' },
     grant: (state) => {
       assertCanPromote({ ...loaded.view, state }, server);
       return setPromotionRequest(state, request);
@@ -88,18 +91,8 @@ function assertCanPromote(
   { spec, state }: Pick<ClusterView, 'spec' | 'state'>,
   server: string,
 ): void {
-  const { cluster, primary, paused, change, fenced, volumes } = state;
-  if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
-  if (paused !== null) {
-    throw createCommandError(
-      'Paused',
-      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
-    );
-  }
-  if (change !== null && change.phase !== 'electing') {
-    const sentence = `Cluster ${cluster} already has a ${change.kind} in progress from ${change.from} to ${change.to ?? 'another server'}. Retry when it has finished.`;
-    throw createCommandError('ChangeUnderWay', sentence);
-  }
+  const { cluster, fenced, volumes } = state;
+  assertHasPrimary(state);
   if (fenced.includes(server)) {
     const sentence = `${server} is fenced. Unfence it first: pgswarm unfence ${cluster} ${server}`;
     throw createCommandError('Fenced', sentence);
@@ -177,6 +170,7 @@ async function waitUntilPrimary(
       isReached: ({ view }) => view.state.primary === to && view.state.change === null,
       refused: (loaded) =>
         findAbortedSwitchover(loaded, to) ??
+        findCancelledRequest(loaded, request) ??
         afterGracePeriod(findPromotionBlocker(loaded), getServerState(loaded.status, to)),
     });
   } catch (error) {
@@ -232,6 +226,16 @@ function findAbortedSwitchover({ view }: LoadedCluster, to: string): BlockingPro
   const { change, refusal: last } = view.state;
   if (change !== null || last?.to !== to) return null;
   return { reason: 'GivenUp', message: `the switchover was aborted: ${last.because}` };
+}
+
+function findCancelledRequest(
+  { view }: LoadedCluster,
+  { at }: PromotionRequest,
+): BlockingProblem | null {
+  const because = findCancellation(view.state, 'switchover', at);
+  return because === null
+    ? null
+    : { reason: 'Cancelled', message: `the promotion was cancelled, because ${because}` };
 }
 
 /**

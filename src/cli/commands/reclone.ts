@@ -79,6 +79,7 @@ function emptyVolumeRequest(server: string): UserRequest {
   return {
     verb: 'reclone',
     message: `a user confirmed that the data on ${server} is lost and approved a reclone`,
+    operation: { kind: 'reclone' },
     grant: (state) => {
       assertCanReclone(state, server);
       assertVolumeRecorded(state, server);
@@ -92,6 +93,7 @@ function replaceDataRequest({ now, user }: CliPorts, server: string): UserReques
   return {
     verb: 'reclone',
     message: `${user} requested a reclone of ${server}, replacing its data`,
+    operation: { kind: 'reclone' },
     grant: (state) => {
       assertCanReclone(state, server);
       return recordRecloneRequest(unregisterVolume(state, server), server, { id, by: user });

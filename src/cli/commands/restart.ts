@@ -8,7 +8,7 @@ import { recordRestartRequest } from '../../core/transitions/maintenance';
 import { readSpec, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { submitRequest } from '../submit-request';
+import { assertHasPrimary, submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
 import {
   createGracePeriodFilter,
@@ -17,9 +17,11 @@ import {
   waitForRequest,
   type BlockingProblem,
 } from '../wait';
+import { cancelOperations, cancelSuperseded } from '../../core/transitions/cancellation';
 
 export interface RestartOptions {
   readonly wait: number;
+  readonly cancel?: boolean;
 }
 
 export async function run(
@@ -29,24 +31,41 @@ export async function run(
   options: RestartOptions,
 ): Promise<ExitCode> {
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
+  if (options.cancel === true) return await cancel(ports, cluster);
   if (server !== undefined) requireServer(spec, server);
   const id = `${ports.now().toISOString()} ${randomUUID().slice(0, 8)}`;
   const { after } = await submitRequest(ports, cluster, {
     verb: 'restart',
     message: `${ports.user} requested a restart of PostgreSQL on ${server ?? 'all servers'}`,
+    operation: { kind: 'restart' },
     grant: (state) => {
       assertCanRestart(state, server);
       const servers = restartOrder(spec, state, server);
       if (servers.length === 0) {
         throw createCommandError('Fenced', 'Cannot restart PostgreSQL: all servers are fenced.');
       }
-      return recordRestartRequest(state, { id, servers });
+      const idle = cancelSuperseded(state, 'restart', 'a newer restart request replaced it');
+      return recordRestartRequest(idle, { id, servers });
     },
   });
   const servers = after.restart?.servers ?? [];
   ports.output.note(`Restarting PostgreSQL on ${servers.join(', then ')}.`);
   await waitUntilDone(ports, after, { id, servers, seconds: options.wait });
   ports.output.print(`PostgreSQL has been restarted on ${servers.join(', ')}.`);
+  return EXIT_SUCCESS;
+}
+
+async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
+  const { before, after } = await submitRequest(ports, cluster, {
+    verb: 'restart',
+    message: `${ports.user} cancelled the restart`,
+    grant: (state) => cancelOperations(state, ['restart'], `${ports.user} cancelled it`),
+  });
+  ports.output.print(
+    before === after
+      ? 'No restart has been requested.'
+      : 'Restart cancelled. A server that has already stopped will start again.',
+  );
   return EXIT_SUCCESS;
 }
 
@@ -63,18 +82,8 @@ function restartOrder(spec: Spec, { primary, fenced }: ClusterState, server?: st
 }
 
 function assertCanRestart(state: ClusterState, server: string | undefined): void {
-  const { cluster, change, paused, primary, fenced } = state;
-  if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
-  if (paused !== null) {
-    throw createCommandError(
-      'Paused',
-      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
-    );
-  }
-  if (change !== null) {
-    const sentence = `Cannot restart ${cluster}: a ${change.kind} from ${change.from} is in progress. Retry when it has finished.`;
-    throw createCommandError('ChangeUnderWay', sentence);
-  }
+  const { cluster, fenced } = state;
+  assertHasPrimary(state);
   if (server !== undefined && fenced.includes(server)) {
     const sentence = `${server} is fenced. Unfence it first: pgswarm unfence ${cluster} ${server}`;
     throw createCommandError('Fenced', sentence);
@@ -112,7 +121,7 @@ async function waitUntilDone(
   });
   if (hasRestartCompleted(ended)) return;
   const remaining = ended.pending.restart?.servers ?? servers;
-  const text = `Could not confirm the restart of ${remaining.join(', ')}. ${describeDiscardedRequest(cluster)}`;
+  const text = `Could not confirm the restart of ${remaining.join(', ')}. ${describeDiscardedRequest(ended.current, 'restart', id)}`;
   throw createCommandError('RestartDiscarded', text);
 }
 

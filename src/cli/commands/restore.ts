@@ -11,7 +11,7 @@ import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { type CliPorts } from '../ports';
-import { submitRequest } from '../submit-request';
+import { assertHasPrimary, submitRequest } from '../submit-request';
 import { parseRecoveryTargetOptions } from '../restore-target';
 import { addOperationInProgressHint, waitForCluster, type BlockingProblem } from '../wait';
 import {
@@ -19,8 +19,7 @@ import {
   startRestorePreview,
   type RestorePreviewCommandOptions,
 } from './preview';
-import { assertImportComplete } from '../import-guard';
-import { isMajorUpgradeActive } from '../../core/major-upgrade/task';
+import { findCancellation } from '../../core/transitions/cancellation';
 
 export interface RestoreOptions extends RestorePreviewCommandOptions {
   readonly accept?: boolean;
@@ -67,6 +66,7 @@ async function startRestore(
   const { after } = await submitRequest(ports, cluster, {
     verb: 'restore',
     message: `${by} requested a restore to ${describeRecoveryTarget(target)}`,
+    operation: { kind: 'restore' },
     grant: (state) => {
       assertCanRestore(state);
       return recordRestoreRequest(state, {
@@ -99,15 +99,20 @@ async function startRestore(
 }
 
 function findRestoreFailure(
-  { state: { cluster, restore, lastRestore }, servers }: LoadedCluster['view'],
+  { state, servers }: LoadedCluster['view'],
   id: string | undefined,
   target: RestoreTarget,
 ): BlockingProblem | null {
+  const { cluster, restore, lastRestore } = state;
   if (lastRestore?.outcome === 'refused' && lastRestore.id === id) {
     return { reason: 'TargetUnreachable', message: lastRestore.words };
   }
   if (restore === null || ![restore.wanted, restore.current].some((each) => each?.id === id)) {
-    const message = `the restore was undone, replaced or discarded. See: pgswarm events ${cluster}`;
+    const because = findCancellation(state, 'restore', id ?? '');
+    const message =
+      because === null
+        ? `the restore was undone, replaced or discarded. See: pgswarm events ${cluster}`
+        : `the restore was cancelled, because ${because}`;
     return { reason: 'RestoreDiscarded', message };
   }
   const restored = servers.find(({ name }) => name === restore.server)?.report?.restored;
@@ -215,25 +220,8 @@ async function waitForGoal(
 }
 
 function assertCanRestore(state: ClusterState): void {
-  const { cluster, primary, paused, change, restore, request } = state;
-  assertImportComplete(state);
-  if (isMajorUpgradeActive(state)) {
-    const text = `Cannot restore ${cluster} in place during a major upgrade. Accept or undo the upgrade first.`;
-    throw createCommandError('MajorUpgradeUnderWay', text);
-  }
-  if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
-  if (paused !== null) {
-    throw createCommandError(
-      'Paused',
-      `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
-    );
-  }
-  if (change !== null || request !== null) {
-    throw createCommandError(
-      'ChangeUnderWay',
-      `Cannot restore ${cluster}: a switchover or failover is in progress. Retry when it has finished.`,
-    );
-  }
+  const { cluster, restore } = state;
+  assertHasPrimary(state);
   if (restore?.wanted != null || restore?.decision != null) {
     throw restoreInProgressError(cluster, restore);
   }

@@ -60,15 +60,8 @@ export async function run(
   await submitRequest(ports, cluster, {
     verb: 'upgrade',
     message: `${ports.user} requested a server upgrade from ${before ?? 'an unknown image'} to ${image}`,
-    grant: (state) => {
-      if (state.paused !== null) {
-        throw createCommandError(
-          'Paused',
-          `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
-        );
-      }
-      return state.image === image ? state : setClusterImage(state, image);
-    },
+    operation: { kind: 'update' },
+    grant: (state) => (state.image === image ? state : setClusterImage(state, image)),
   });
   output.note(`Upgrading the servers to ${image}, one at a time, with the primary last.`);
   const reached = await waitUntilDone(ports, cluster, image, options.wait);

@@ -27,6 +27,7 @@ import { formatAge, formatByteCount } from './quantity-text';
 import { describeEndpoint, describeLoad } from '../../core/endpoint/status';
 import { formatImport } from './import-text';
 import { formatMajorUpgrade } from './major-upgrade-text';
+import { formatOperations } from './operation-text';
 
 export interface StatusView {
   readonly status: ClusterStatus;
@@ -47,6 +48,7 @@ export function formatClusterStatus(
     serverTable(status, paint),
     ...(problems.length === 0 ? [] : ['', ...problems]),
     ...paragraph(remarks(status, now)),
+    ...paragraph(formatOperations(status)),
     ...paragraph(formatImport(status)),
     ...paragraph(formatMajorUpgrade(status)),
     ...paragraph([

@@ -80,6 +80,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
     fallback: 'database objects do not match the spec',
     reasons: {
       BeingMade: 'database objects are being reconciled',
+      LoadInterrupted: 'a database may be partly loaded',
       ReplicaIdentityMissing: 'a published table has no replica identity',
       SubscriptionLacksChanges: 'a subscription may be missing changes',
       SubscriptionStandsStill: 'a subscription is stalled',

@@ -5,6 +5,7 @@
 import { type ObservedNode } from '../observation';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { type ClusterView } from '../situation';
+import { findOperationBlocker } from '../operations/active';
 
 /** How long the topology must be unchanged before leadership is transferred. */
 export const LEADERSHIP_TRANSFER_QUIET_PERIOD_MS = 30_000;
@@ -12,13 +13,13 @@ const MAX_RETRY_DELAY_MS = 60 * 60_000;
 
 /**
  * Returns a key that changes whenever the cluster's replication topology changes. Returns null if
- * operator leadership must not be transferred now: during a role change or an outage, or while one
+ * operator leadership must not be transferred now: during a conflicting operation or an outage, or while one
  * of the primary's lease peers is disconnected. A standby that stays down is ignored, because
  * blocking the transfer indefinitely would slow down failovers in all other clusters.
  */
 export function topologyKey(view: ClusterView): string | null {
   const { primary, state, servers } = view;
-  if (state.change !== null) return null;
+  if (findOperationBlocker(view, 'handover') !== null) return null;
   if (primary === null || state.fenced.includes(primary.name)) return 'no primary';
   if (primary.asPrimary === null) return null;
   const replicating = servers

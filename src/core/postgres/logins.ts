@@ -306,6 +306,18 @@ export function detectExistingPasswordRotations(
   );
 }
 
+/** Returns the rotations in `found` whose numbers are higher than the recorded ones. */
+export const selectLaterRotations = (
+  found: LoginRotations,
+  recorded: LoginRotations,
+): LoginRotations =>
+  Object.fromEntries(
+    Object.entries(found).filter(
+      ([role, { number }]) =>
+        Object.hasOwn(recorded, role) && number > (recorded[role]?.number ?? 0),
+    ),
+  );
+
 /**
  * Returns statements that remove stale rotation markers, which would make a later rotation or
  * revocation appear to be complete. A marker is stale if it was copied from another cluster, or if

@@ -15,6 +15,8 @@ export interface ClusterIdentity {
   readonly uid: string;
   readonly systemIdentifier: string | null;
   readonly logins?: LoginRotations;
+  /** The systems whose archives remain from before a major upgrade or its undo. */
+  readonly retiredSystems?: ClusterState['retiredSystems'];
   /**
    * Present if the identity was imported from a recovery file. In that case, the cluster is never
    * initialized with an empty database.
@@ -29,9 +31,14 @@ export interface ClusterIdentity {
 }
 
 export function clusterIdentity(state: ClusterState): ClusterIdentity {
-  const { uid, systemIdentifier, logins, predecessor } = state;
+  const { uid, systemIdentifier, logins, retiredSystems, predecessor } = state;
   if (systemIdentifier === null && predecessor !== undefined) return predecessor;
-  return { uid, systemIdentifier, ...(logins === undefined ? {} : { logins }) };
+  return {
+    uid,
+    systemIdentifier,
+    ...(logins === undefined ? {} : { logins }),
+    ...(retiredSystems === undefined ? {} : { retiredSystems }),
+  };
 }
 
 /**

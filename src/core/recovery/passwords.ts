@@ -21,9 +21,14 @@ export function withInheritedPasswords(first: ClusterState, spec: Spec): Cluster
   const { predecessor, ...state } = first;
   const isExisting = state.lastChange?.kind === 'adopted' || state.import !== undefined;
   if (!isExisting && !restoresOwnData(spec, first)) return state;
-  const logins =
-    predecessor?.systemIdentifier === state.systemIdentifier ? predecessor.logins : undefined;
-  return { ...state, inheritedPasswords: 'pending', ...(logins === undefined ? {} : { logins }) };
+  const { logins, retiredSystems } =
+    predecessor?.systemIdentifier === state.systemIdentifier ? predecessor : {};
+  return {
+    ...state,
+    inheritedPasswords: 'pending',
+    ...(logins === undefined ? {} : { logins }),
+    ...(retiredSystems === undefined ? {} : { retiredSystems }),
+  };
 }
 
 /**

@@ -2,6 +2,7 @@
 import { MIN_PROTOCOL_FOR_RECLONE } from '../protocol';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { type ServerView, type ClusterView } from '../situation';
+import { findOperationBlocker } from '../operations/active';
 
 export interface PendingReclone {
   readonly name: string;
@@ -30,12 +31,11 @@ export function activeRecloneId(view: ClusterView, { name }: ServerView): string
 /** Why a requested reclone must wait; null if it can proceed. */
 export function findRecloneBlocker(
   { name, server }: PendingReclone,
-  { state }: ClusterView,
+  view: ClusterView,
 ): string | null {
-  if (state.paused !== null) return 'the cluster is paused';
-  if (state.fenced.includes(name)) return 'the server is fenced';
-  if (state.change !== null) return `a ${state.change.kind} is in progress`;
-  if (state.restore !== null) return 'a restore is in progress';
+  const operation = findOperationBlocker(view, 'reclone');
+  if (operation !== null) return operation;
+  if (view.state.fenced.includes(name)) return 'the server is fenced';
   return server?.report == null ? 'the server is not responding' : null;
 }
 

@@ -5,25 +5,11 @@
 import { failoverPriority } from '../failover/priority';
 import { hasDelayedReplay } from '../replication/delayed';
 import { HOT_STANDBY_LIMIT_NAMES } from '../postgres/limits';
-import { isContainerBeingReplaced, hasServiceDrifted } from '../swarm/drift';
+import { isContainerBeingReplaced } from '../swarm/drift';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { deferredParameters, pendingRestartParameters } from './pending';
 import { type ServerView, type ClusterView } from '../situation';
-import { isSwitchoverRequiredForRestart, nextServerToRestart } from './order';
-
-/** The ID of the restart request that this server should execute now, or null. */
-export function activeRestartId(view: ClusterView, server: ServerView): string | null {
-  const { restart, change, restore } = view.state;
-  if (restart === null || change !== null || restore !== null) return null;
-  if (nextServerToRestart(view.state) !== server.name) return null;
-  // No separate restart is needed, because the pending service update replaces the container.
-  if (hasServiceDrifted(server, view)) return null;
-  if (restart.rollout === undefined) return restart.id;
-  // Pausing a cluster suspends automatic restarts.
-  if (view.state.paused !== null) return null;
-  if (isSwitchoverRequiredForRestart(view.state) && server === view.primary) return null;
-  return isRunning(server) && findRestartBlocker(view, server.name) !== null ? null : restart.id;
-}
+import { isSameImage, readServiceImage } from '../swarm/image';
 
 /**
  * Returns the standbys that are not fenced and are allowed to become primary, even if they are not
@@ -68,7 +54,7 @@ export function findRestartBlocker(view: ClusterView, server: string): string | 
   const { synchronous } = spec.replication;
   if (server === state.primary || synchronous?.durability !== 'required') return null;
   const left = others.filter((each) => !hasDelayedReplay(each.spec)).length;
-  return left >= synchronous.number
+  return left >= synchronous.number || isUpdateRequested(view, server)
     ? null
     : `restarting ${server} would block commits because synchronous.durability is "required" (standbys needed: ${synchronous.number}, remaining: ${left}). To restart anyway, run: pgswarm restart ${spec.cluster} ${server}`;
 }
@@ -105,5 +91,20 @@ function isBehindLimits({ state, servers, primary }: ClusterView, name: string):
   );
 }
 
-const isRunning = ({ asPrimary, asStandby }: ServerView): boolean =>
-  (asPrimary ?? asStandby) !== null;
+/**
+ * Whether a command or the update window, and not an edit of the spec, is replacing the server's
+ * container. The user has then chosen the time at which commits wait.
+ */
+function isUpdateRequested(
+  { spec, state, servers, situation }: ClusterView,
+  name: string,
+): boolean {
+  if (state.key !== undefined || situation.fingerprints?.next !== undefined) return true;
+  const image = readServiceImage(servers.find((each) => each.name === name)?.service ?? undefined);
+  return (
+    spec.image === null &&
+    state.image !== undefined &&
+    image != null &&
+    !isSameImage(state.image, image)
+  );
+}

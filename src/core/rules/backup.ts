@@ -9,7 +9,7 @@ import { recordBackupStart, recordBackupResult } from '../transitions/backups';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { describeMissingProgress } from './task-progress';
 import { isReplicatingAsConfigured } from '../servers/following';
-import { isPreparingMajorUpgrade } from '../major-upgrade/task';
+import { findOperationBlocker } from '../operations/active';
 
 /**
  * The request fields used to choose a server. `method` is optional because restore drills and
@@ -51,11 +51,11 @@ export const backupRules: readonly Rule[] = [
     id: 'backup-begin',
     section: 'backup',
     about:
-      'Starts a requested backup once no restart is in progress. By default, dumps run on the primary and other backups on a standby.',
+      'Starts a requested backup. By default, dumps run on the primary and other backups on a standby.',
     when: (view) => {
-      const { backup, change, restart } = view.state;
+      const { backup } = view.state;
       if (backup === null || backup.begun !== null) return null;
-      if (change !== null || restart !== null || isPreparingMajorUpgrade(view.state)) return null;
+      if (findOperationBlocker(view, 'backup') !== null) return null;
       const server = chooseBackupServer(view, backup.request);
       return server === null ? null : { server, order: orderFor(view, backup, server) };
     },
@@ -72,7 +72,7 @@ export const backupRules: readonly Rule[] = [
     about: 'A backup is running or is waiting for an available server.',
     when: ({ state }) => state.backup,
     because: ({ begun, request }, view) => {
-      if (begun === null) return `a backup is waiting for ${describeBackupBlocker(view, request)}`;
+      if (begun === null) return `a backup is waiting ${describeTaskWait(view, 'backup', request)}`;
       const report = view.servers.find(({ name }) => name === begun.server)?.report ?? null;
       const progress =
         report?.backup?.id === begun.order.id
@@ -130,14 +130,16 @@ export function chooseBackupServer(
   return candidates.find(({ asStandby }) => asStandby !== null) ?? candidates[0] ?? null;
 }
 
-/** Describes what a pending backup is waiting for. */
-export const describeBackupBlocker = (
-  { state: { restart } }: ClusterView,
+/** Completes the phrase "is waiting" for a backup or a restore drill that has not begun. */
+export function describeTaskWait(
+  view: ClusterView,
+  kind: 'backup' | 'drill',
   { server, method }: ServerRequest,
-): string => {
-  if (restart !== null) return `the restart of ${restart.servers.join(', ')} to finish`;
-  return server ?? (method === 'dump' ? 'the primary' : 'a running server');
-};
+): string {
+  const blocker = findOperationBlocker(view, kind);
+  if (blocker !== null) return `because ${blocker}`;
+  return `for ${server ?? (method === 'dump' ? 'the primary' : 'a running server')}`;
+}
 
 /**
  * Whether the server can take a backup. It must be the primary, or a standby that accepts

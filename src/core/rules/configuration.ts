@@ -4,11 +4,7 @@
  * and the rollout stops if a server fails to start with them.
  */
 import { type ServerProblem } from '../protocol';
-import {
-  findFencedSwitchoverCandidate,
-  promotableStandbys,
-  findRestartBlocker,
-} from '../restarts/rollout';
+import { findFencedSwitchoverCandidate, promotableStandbys } from '../restarts/rollout';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState, type RollingRestart, type Rollout } from '../state';
 import {
@@ -17,9 +13,10 @@ import {
   beginRollout,
 } from '../transitions/maintenance';
 import { isSwitchoverRequiredForRestart, nextServerToRestart } from '../restarts/order';
-import { findPrimaryServiceDrift } from '../swarm/drift';
+import { findPrimaryServiceDrift, findServiceDrifts } from '../swarm/drift';
 import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
 import { deferredParameters, pendingRestartParameters } from '../restarts/pending';
+import { findReplacementBlocker, findUpdateBlocker } from '../restarts/gate';
 
 const notApplied = (reason: string): FailedCondition => ({ type: 'UpToDate', reason });
 
@@ -119,15 +116,13 @@ function rolloutDelayReason(view: ClusterView, rolloutStart: RolloutStart): stri
   if (findRejections(view).length > 0) return 'a server rejected the new settings';
   const outdated = view.servers.find((each) => !hasCurrentSettings(view, each));
   if (outdated !== undefined) return `${outdated.name} has not received the new settings yet`;
-  if (state.backup?.begun != null) return 'a backup is being taken';
-  if (state.load?.begun != null) return 'a dump is being loaded';
   const isBackingOff =
     rollouts?.generation === generation &&
     Date.parse(situation.now) - Date.parse(rollouts.since) < rolloutBackoffMs(rollouts.count);
   if (isBackingOff) {
     return `the configuration change has not taken effect after ${rollouts.count} rolling restarts`;
   }
-  return whyNotInPlace(view, rolloutStart) ?? findRestartBlocker(view, rolloutStart.server);
+  return whyNotInPlace(view, rolloutStart) ?? findUpdateBlocker(view, rolloutStart.server);
 }
 
 /**
@@ -158,15 +153,12 @@ function hasCurrentSettings(
   );
 }
 
-const isClusterIdle = ({ state, primary }: ClusterView): boolean =>
-  state.restart === null &&
-  state.change === null &&
-  state.restore === null &&
-  state.request === null &&
-  primary?.asPrimary != null;
+/** A pending promotion comes first, because it decides which server is restarted last. */
+const canPlanRollout = ({ state, primary }: ClusterView): boolean =>
+  state.restart === null && state.request === null && primary?.asPrimary != null;
 
 function rolloutStart(view: ClusterView): (RestartPlan & { readonly because: string }) | null {
-  const plan = isClusterIdle(view) ? planRollingRestart(view) : null;
+  const plan = canPlanRollout(view) ? planRollingRestart(view) : null;
   const [first] = plan?.servers ?? [];
   if (plan === null || first === undefined || findPrimaryServiceDrift(view) !== null) return null;
   if (rolloutDelayReason(view, { server: first, primary: plan.primary }) !== null) return null;
@@ -181,7 +173,7 @@ interface Update {
 }
 
 function updateOfPrimary(view: ClusterView): Update | null {
-  const drift = isClusterIdle(view) ? findPrimaryServiceDrift(view) : null;
+  const drift = canPlanRollout(view) ? findPrimaryServiceDrift(view) : null;
   return drift === null ? null : { name: drift.server.name, paths: drift.paths };
 }
 
@@ -190,6 +182,18 @@ const whyNoUpdateYet = (view: ClusterView, { name }: Update): string | null =>
 
 const mayUpdate = (view: ClusterView, update: Update): boolean =>
   view.spec.update.primary === 'automatic' && whyNoUpdateYet(view, update) === null;
+
+/** Explains why the container of the next standby cannot be replaced yet. */
+function describePostponedStandby(view: ClusterView): string | null {
+  const [drift] = findServiceDrifts(view);
+  if (drift === undefined || drift.server === view.primary || view.state.restart !== null) {
+    return null;
+  }
+  const why = findReplacementBlocker(drift.server, view);
+  return why === null
+    ? null
+    : `the service for ${drift.server.name} needs an update: ${drift.paths.join(', ')}; ${why}`;
+}
 
 // ── messages ─────────────────────────────────────────────────────────────────────────────────
 
@@ -292,6 +296,14 @@ export const configurationRules: readonly Rule[] = [
       const why = isSupervised ? manualRestartHint(view) : whyNoUpdateYet(view, update);
       return `the service for ${update.name} needs an update: ${update.paths.join(', ')}; ${why ?? ''}`;
     },
+    condition: notApplied('UpdatePending'),
+  }),
+  rule<string>({
+    id: 'update-postponed',
+    section: 'configuration',
+    about: "A standby's service differs from the spec but cannot be updated yet.",
+    when: describePostponedStandby,
+    because: (text) => text,
     condition: notApplied('UpdatePending'),
   }),
   rule<RestartPlan & { because: string }>({

@@ -8,6 +8,7 @@ import { type ScheduleState } from '../state';
 import { setDrillSchedule, recordScratchRestoreRequest } from '../transitions/backups';
 import { chooseBackupServer } from './backup';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { findOperationBlocker } from '../operations/active';
 
 interface ScheduleChange {
   readonly schedule: ScheduleState | null;
@@ -36,16 +37,14 @@ export const drillScheduleRules: readonly Rule[] = [
     id: 'drill-due',
     section: 'backup',
     about:
-      'Requests a scheduled restore drill when it is due, provided that a server is available and no other restore is in progress.',
+      'Requests a scheduled restore drill when it is due, provided that a server is available and no operation conflicts with it.',
     when: (view) => {
-      const { drillSchedule: followed, rehearsal, change, restore } = view.state;
+      const { drillSchedule: followed, rehearsal } = view.state;
       const dueAt = followed?.nextDueAt ?? null;
       if (followed === null || dueAt === null) return null;
-      if (rehearsal !== null || change !== null || restore !== null) return null;
-      const isDue = Date.parse(dueAt) <= Date.parse(view.situation.now);
-      return isDue && chooseBackupServer(view, { server: serverOf(view) }) !== null
-        ? followed
-        : null;
+      if (rehearsal !== null || Date.parse(dueAt) > Date.parse(view.situation.now)) return null;
+      if (findOperationBlocker(view, 'drill') !== null) return null;
+      return chooseBackupServer(view, { server: serverOf(view) }) === null ? null : followed;
     },
     because: ({ nextDueAt }) => `a restore drill has been due since ${nextDueAt ?? ''}`,
     steps: (followed, view) => {

@@ -7,6 +7,7 @@ import { isInUpdateWindow, isSameImage, getRunningImage } from '../swarm/image';
 import { type ClusterView } from '../situation';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { setClusterImage } from '../transitions/maintenance';
+import { findOperationBlocker } from '../operations/active';
 
 /**
  * Returns the servers' current image if it is missing from the state record. Earlier pgswarm
@@ -19,12 +20,13 @@ function unrecordedImage({ state, swarm }: ClusterView): string | null {
 }
 
 /** Returns the operator's image if the servers should be upgraded to it now, and null otherwise. */
-function dueImage({ state, spec, situation, primary }: ClusterView): string | null {
+function dueImage(view: ClusterView): string | null {
+  const { state, spec, situation, primary } = view;
   const { window } = spec.update;
   const { image, now } = situation;
   const isConcerned = spec.image === null && state.image !== undefined;
   if (window === undefined || !isConcerned || isSameImage(state.image, image)) return null;
-  const isIdle = state.change === null && state.restart === null && state.restore === null;
+  const isIdle = state.restart === null && findOperationBlocker(view, 'update') === null;
   return isIdle && primary?.asPrimary != null && isInUpdateWindow(window, now) ? image : null;
 }
 

@@ -1,7 +1,9 @@
 /** Rules that load a dump into the running primary. */
 import {
   describeDumpLoad,
-  replacedDatabaseName,
+  FILE_LOAD_EXPIRY_MS,
+  type FileLoad,
+  KEPT_DATABASE_PREFIX,
   type DumpLoadRequest,
   type DumpLoadResult,
   type DumpLoadTask,
@@ -10,6 +12,8 @@ import { type ClusterView } from '../situation';
 import { recordDumpLoadStart, recordDumpLoadResult } from '../transitions/backups';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { describeMissingProgress } from './task-progress';
+import { findOperationBlocker } from '../operations/active';
+import { recordFileLoad, removeFileLoad } from '../transitions/file-loads';
 
 export const dumpLoadRules: readonly Rule[] = [
   rule<DumpLoadResult>({
@@ -28,10 +32,11 @@ export const dumpLoadRules: readonly Rule[] = [
     id: 'load-begin',
     section: 'backup',
     about: 'Starts loading a requested dump on the primary.',
-    when: ({ state: { load: task, change, restore }, primary }) => {
+    when: (view) => {
+      const { load: task } = view.state;
       if (task === null || task.begun !== null) return null;
-      if (change !== null || restore !== null) return null;
-      const report = primary?.report ?? null;
+      if (findOperationBlocker(view, 'load') !== null) return null;
+      const report = view.primary?.report ?? null;
       if (report?.postgres.state !== 'primary') return null;
       return { server: report.server, bootId: report.bootId, task };
     },
@@ -45,11 +50,13 @@ export const dumpLoadRules: readonly Rule[] = [
   rule<DumpLoadTask>({
     id: 'load-waits',
     section: 'backup',
-    about: 'A dump is being loaded, or will be loaded once a primary is available.',
+    about: 'A dump is being loaded, or is waiting for the primary or for another operation.',
     when: ({ state }) => state.load,
-    because: ({ request, begun }, { primary }) => {
+    because: ({ request, begun }, view) => {
+      const { primary } = view;
       if (begun === null) {
-        return `waiting for a primary to become available before loading ${describeDumpLoad(request)}`;
+        const why = findOperationBlocker(view, 'load') ?? 'no primary is available';
+        return `the load of ${describeDumpLoad(request)} is waiting because ${why}`;
       }
       const work = primary?.report?.load ?? null;
       const progress =
@@ -57,7 +64,51 @@ export const dumpLoadRules: readonly Rule[] = [
       return `${begun.server} is loading ${describeDumpLoad(request)}: ${progress}`;
     },
   }),
+  rule<string>({
+    id: 'load-interrupted',
+    section: 'backup',
+    about: 'A load by a server older than 0.4.0 was interrupted while it was replacing a database.',
+    when: findKeptDatabase,
+    because: (name) =>
+      `a load was interrupted, so the database that it was replacing may be incomplete. Database ${name} has the previous contents. Rename it back, or load the dump again and then drop it`,
+    condition: { type: 'DatabasesReady', reason: 'LoadInterrupted' },
+  }),
+  rule<FileLoad>({
+    id: 'file-load-check',
+    section: 'backup',
+    about: 'Notes the time at which a command that loads a file has renewed its entry.',
+    when: ({ state }) => state.fileLoads?.find(({ checkedAt }) => checkedAt === undefined) ?? null,
+    because: ({ by }) => `${by} is loading a file`,
+    // An event for each renewal would displace more important ones.
+    steps: (load, { state, situation }) => [
+      {
+        kind: 'record',
+        next: recordFileLoad(state, { ...load, checkedAt: situation.now }),
+        summary: 'record that the load of a file continues',
+      },
+    ],
+  }),
+  rule<FileLoad>({
+    id: 'file-load-expire',
+    section: 'backup',
+    about: 'Stops waiting for the load of a file if its command no longer renews its entry.',
+    when: findAbandonedFileLoad,
+    because: ({ by }) => `the command with which ${by} was loading a file has stopped responding`,
+    steps: ({ id, by }, { state }) =>
+      buildStateUpdateSteps(removeFileLoad(state, id), {
+        summary: 'stop waiting for the load of a file',
+        message: `the load of a file by ${by} has ended without a result`,
+      }),
+  }),
 ];
+
+function findAbandonedFileLoad({ state, situation, nowMs }: ClusterView): FileLoad | null {
+  // The command cannot renew its entry while the Swarm has no quorum, and no operator leads.
+  if (nowMs - situation.observation.leadingSinceMs < FILE_LOAD_EXPIRY_MS) return null;
+  const isExpired = ({ checkedAt = situation.now }: FileLoad): boolean =>
+    Math.abs(Date.parse(situation.now) - Date.parse(checkedAt)) > FILE_LOAD_EXPIRY_MS;
+  return state.fileLoads?.find(isExpired) ?? null;
+}
 
 function findLoadResult(view: ClusterView): DumpLoadResult | null {
   const { load } = view.state;
@@ -84,11 +135,14 @@ function interruptionReason(
   return isSameBoot ? null : 'the instance manager restarted';
 }
 
-const interruptedLoadHint = ({ database, replace, at }: DumpLoadRequest): string =>
-  `the dump may have been only partially loaded, so check database ${database} and load the dump again` +
-  (replace
-    ? `; if database ${replacedDatabaseName(at)} exists, it contains the original data`
-    : '');
+const interruptedLoadHint = ({ database }: DumpLoadRequest): string =>
+  `check database ${database}, and load the dump again if necessary`;
+
+/** Finds the original of a database that an earlier pgswarm version had only partly replaced. */
+function findKeptDatabase({ state, primary }: ClusterView): string | null {
+  const closed = state.load === null ? primary?.report?.closedDatabases : undefined;
+  return closed?.find((name) => name.startsWith(KEPT_DATABASE_PREFIX)) ?? null;
+}
 
 function describeResult(
   { server, problem }: DumpLoadResult,

@@ -11,7 +11,7 @@ import {
   describeRecloneOutcome,
   type PendingReclone,
 } from '../replication/reclone';
-import { findRestartBlocker } from '../restarts/rollout';
+import { findRecordedRestartBlocker } from '../restarts/gate';
 import { isIdleOnSharedStorage } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { clearRecloneRequest, markServerRestarted } from '../transitions/maintenance';
@@ -83,8 +83,7 @@ function describeRestartWait(name: string, view: ClusterView): string {
   if (isSwitchoverRequiredForRestart(view.state)) {
     return `waiting for a switchover before restarting ${name}`;
   }
-  const isRollout = view.state.restart?.rollout !== undefined;
-  const why = isRollout ? findRestartBlocker(view, name) : null;
+  const why = findRecordedRestartBlocker(view, name);
   return why === null
     ? `waiting for ${name} to restart PostgreSQL`
     : `the restart of ${name} is postponed: ${why}`;

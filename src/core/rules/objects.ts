@@ -15,35 +15,17 @@ import { hasReportGracePeriodElapsed, type ServerView, type ClusterView } from '
 import { cidrsOverlap } from '../spec/subnet';
 import { hasEndpointWithOldKey, findEndpointNodeProblem, isAwaitingReplacement } from './endpoints';
 import { listSyncSetMembers } from '../replication/sync';
-import { isIdleOnSharedStorage } from '../shared-storage/shared-storage';
-import { nextServerToRestart } from '../restarts/order';
+import {
+  findRecordedRestartBlocker,
+  findReplacementBlocker,
+  isRestartRequested,
+} from '../restarts/gate';
 import { rule, type FailedCondition, type Rule } from './rule';
 import { isImageMissing } from '../servers/unresponsive';
-import {
-  type ServiceDrift,
-  findServiceDrifts,
-  isHealthyPrimary,
-  wasServiceRecentlyUpdated,
-  isContainerBeingReplaced,
-} from '../swarm/drift';
+import { type ServiceDrift, findServiceDrifts } from '../swarm/drift';
 import { isAwaitingImage } from '../swarm/image-checks';
 
 const notReady = (reason: string): FailedCondition => ({ type: 'ObjectsReady', reason });
-
-/** Whether the primary is next in a rolling restart and will be restarted without a switchover. */
-const isPrimaryRestartingInPlace = ({ state }: ClusterView): boolean =>
-  state.restart?.rollout !== undefined &&
-  state.restart.rollout.primary !== 'relieved' &&
-  nextServerToRestart(state) === state.primary;
-
-/**
- * Whether a user requested this server's restart. Such a restart proceeds regardless of the state
- * of the other servers.
- */
-const isRestartRequested = ({ name }: ServerView, { state }: ClusterView): boolean =>
-  state.restart !== null &&
-  state.restart.rollout === undefined &&
-  nextServerToRestart(state) === name;
 
 /** The next service that may be updated now. Servers are updated one at a time. */
 function nextUpdate(view: ClusterView): ServiceDrift | null {
@@ -51,29 +33,14 @@ function nextUpdate(view: ClusterView): ServiceDrift | null {
     ({ desired }) => !isAwaitingImage(view, desired.name),
   );
   const requested = drifts.find(({ server }) => isRestartRequested(server, view));
-  if (requested !== undefined) return requested;
-  const [drift] = drifts;
-  if (drift === undefined) return null;
+  if (requested !== undefined) {
+    return findRecordedRestartBlocker(view, requested.server.name) === null ? requested : null;
+  }
   // Wait for the servers to report. A new operator leader would otherwise consider all of them
   // down.
   if (view.state.systemIdentifier !== null && !hasReportGracePeriodElapsed(view)) return null;
-  if (hasEndpointWithOldKey(view)) return null;
-  if (isHealthyPrimary(drift.server, view) && !isPrimaryRestartingInPlace(view)) return null;
-  const others = view.servers.filter((server) => server !== drift.server);
-  const blocksUpdate =
-    drift.server.report === null ? wasServiceRecentlyUpdated : isStartingOrReplaced;
-  return others.some((server) => blocksUpdate(server, view)) ? null : drift;
-}
-
-/**
- * Whether the server's service exists, but either PostgreSQL is not up yet or the container is
- * being replaced.
- */
-function isStartingOrReplaced(server: ServerView, view: ClusterView): boolean {
-  if (view.state.systemIdentifier === null || server.service === null) return false;
-  const isOperational =
-    server.asPrimary !== null || server.asStandby !== null || isIdleOnSharedStorage(server, view);
-  return !isOperational || isContainerBeingReplaced(server, view);
+  if (drifts.length === 0 || hasEndpointWithOldKey(view)) return null;
+  return drifts.find(({ server }) => findReplacementBlocker(server, view) === null) ?? null;
 }
 
 interface FailedImagePull {

@@ -1,5 +1,5 @@
 /** Rules for recreating a cluster that was deleted or lost. */
-import { type LoginRotations } from '../postgres/logins';
+import { selectLaterRotations, type LoginRotations } from '../postgres/logins';
 import { isRecoverySourceMissing } from '../recovery/identity';
 import { recordInheritedLogins } from '../recovery/passwords';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
@@ -37,5 +37,24 @@ export const disasterRecoveryRules: readonly Rule[] = [
         summary: 'record the existing logins',
         message: 'recorded the password rotation state of the existing database roles',
       }),
+  }),
+  rule<LoginRotations>({
+    id: 'passwords-catch-up',
+    section: 'bootstrap',
+    about:
+      'Records a password rotation that the database has but a rolled-back state record lacks.',
+    when: ({ state, primary }) => {
+      const later = selectLaterRotations(primary?.report?.loginsInData ?? {}, state.logins ?? {});
+      return Object.keys(later).length === 0 ? null : later;
+    },
+    because: (later) => `the database has a later password for ${Object.keys(later).join(', ')}`,
+    steps: (later, { state }) =>
+      buildStateUpdateSteps(
+        { ...state, logins: { ...state.logins, ...later } },
+        {
+          summary: 'record the later password rotation',
+          message: `recorded a later password rotation that the database has for ${Object.keys(later).join(', ')}`,
+        },
+      ),
   }),
 ];

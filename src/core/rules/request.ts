@@ -13,6 +13,9 @@ import { isSwitchoverRequiredForRestart, describeSwitchoverForRestart } from '..
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { hasSpaceForSwitchover, isDataVolumeFull } from '../servers/volume';
 import { findSwitchoverBlocker, type SwitchoverBlocker } from '../failover/switchover-blocker';
+import { listOperations, listOthers } from '../operations/active';
+import { describeOperation, findWait } from '../operations/conflicts';
+import { type RequestKind } from '../operations/kinds';
 
 /** The initial retry delay after an aborted switchover. It doubles each time, up to an hour. */
 export const INITIAL_SWITCHOVER_RETRY_DELAY_MS = 60_000;
@@ -30,23 +33,28 @@ interface Request extends Pick<RoleChange, 'reason' | 'cause'> {
 }
 
 /**
- * Returns the pending switchover. Returns null if none is needed, or if a role change or restore is
- * in progress.
+ * Returns the pending switchover. Returns null if none is needed, or if a role change is in progress.
  */
 function findSwitchoverRequest(view: ClusterView): Request | null {
   const { state, servers } = view;
-  if (state.primary === null || state.change !== null || state.restore !== null) return null;
+  if (state.primary === null || state.change !== null) return null;
   const desired = manualRequest(view) ?? declared(view);
   const target = servers.find(({ name }) => name === desired?.to && name !== state.primary);
   if (desired === null || target === undefined) return handoverRequest(view);
-  const rollout = state.request === null ? state.restart?.rollout : undefined;
-  if (rollout !== undefined) {
-    // Do not switch back during a rollout, because the target may not have been restarted yet.
-    const because = `the switchover will start after the rolling restart (${rollout.because})`;
-    const obstacle = { reason: 'RestartUnderWay', because };
-    return handoverRequest(view) ?? { target, reason: desired.reason, obstacle };
+  const obstacle = findOtherOperation(view, state.request === null ? 'switchover' : 'promote');
+  if (obstacle === null) {
+    return { target, reason: desired.reason, obstacle: obstacleOf(view, target) };
   }
-  return { target, reason: desired.reason, obstacle: obstacleOf(view, target) };
+  return handoverRequest(view) ?? { target, reason: desired.reason, obstacle };
+}
+
+/** A paused cluster still shows the switchover that would follow its resumption. */
+function findOtherOperation(view: ClusterView, kind: RequestKind): SwitchoverBlocker | null {
+  const operations = listOthers(listOperations(view), kind).filter((each) => each.kind !== 'pause');
+  const { operation } = findWait({ kind }, operations) ?? {};
+  if (operation === undefined) return null;
+  const reason = operation.kind === 'update' ? 'RestartUnderWay' : 'SwitchoverPending';
+  return { reason, because: describeOperation(operation) };
 }
 
 interface DesiredPrimary {
@@ -150,7 +158,10 @@ function handoverRequest(view: ClusterView): Request | null {
     .filter((server) => obstacleTo(view, server) === null)
     .toSorted((a, b) => failoverPriority(b.name, view) - failoverPriority(a.name, view))[0];
   if (target === undefined) return null;
-  return { target, ...why, obstacle: isUrgent ? null : findDowntimeObstacle(view, target) };
+  const obstacle = isUrgent
+    ? findOtherOperation(view, 'evacuation')
+    : (findOtherOperation(view, 'update') ?? findDowntimeObstacle(view, target));
+  return { target, ...why, obstacle };
 }
 
 const obstacleOf = (view: ClusterView, target: ServerView): SwitchoverBlocker | null =>

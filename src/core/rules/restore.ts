@@ -18,6 +18,7 @@ import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { hasPersistentDiskFault } from '../servers/disk-health';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
+import { findOperationBlocker } from '../operations/active';
 
 interface ActiveRestore {
   readonly task: RestoreTask;
@@ -103,7 +104,8 @@ export const restoreRules: readonly Rule[] = [
       'Once the recovery target is known to be reachable, stops PostgreSQL on all servers and starts recovery on a copy of the data.',
     when: (view) => {
       const found = prospect(view);
-      return found?.feasibility.isPossible === true && view.state.change === null ? found : null;
+      if (found?.feasibility.isPossible !== true) return null;
+      return findOperationBlocker(view, 'restore') === null ? found : null;
     },
     because: ({ feasibility }) => feasibility.words,
     steps: ({ feasibility, order, server }, view) =>

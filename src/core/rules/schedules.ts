@@ -13,8 +13,9 @@ import {
   setBackupSchedules,
   setScheduleFailures,
 } from '../transitions/backups';
-import { describeBackupBlocker, chooseBackupServer } from './backup';
+import { describeTaskWait, chooseBackupServer } from './backup';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { findOperationBlocker } from '../operations/active';
 
 type Schedules = ClusterState['schedules'];
 
@@ -59,13 +60,13 @@ export const backupScheduleRules: readonly Rule[] = [
     id: 'schedule-due',
     section: 'backup',
     about:
-      'Requests a scheduled backup when it is due, provided that a server is available and no backup or restart is in progress. A single backup makes up for all missed runs.',
+      'Requests a scheduled backup when it is due, provided that a server is available and no operation conflicts with it. A single backup makes up for all missed runs.',
     when: (view) => {
-      const { backup, change, restart } = view.state;
-      if (backup !== null || change !== null || restart !== null) return null;
-      return (
-        findDueSchedules(view).find(({ spec }) => chooseBackupServer(view, spec) !== null) ?? null
+      const due = findDueSchedules(view).find(
+        ({ spec }) => chooseBackupServer(view, spec) !== null,
       );
+      if (due === undefined || view.state.backup !== null) return null;
+      return findOperationBlocker(view, 'backup') === null ? due : null;
     },
     because: ({ spec, since }) => `a backup for schedule ${spec.name} has been due since ${since}`,
     steps: ({ spec, followed, since }, view) => {
@@ -94,7 +95,7 @@ export const backupScheduleRules: readonly Rule[] = [
     about: 'A scheduled backup is due, but no server is available to take it.',
     when: (view) => (view.state.backup === null ? (findDueSchedules(view)[0] ?? null) : null),
     because: ({ spec, since }, view) =>
-      `a backup for schedule ${spec.name} has been due since ${since} and is waiting for ${describeBackupBlocker(view, spec)}`,
+      `a backup for schedule ${spec.name} has been due since ${since} and is waiting ${describeTaskWait(view, 'backup', spec)}`,
   }),
 ];
 

@@ -21,10 +21,10 @@ import {
   recordScratchRestoreResult,
   recordScratchRestoreRequest,
 } from '../transitions/backups';
-import { chooseBackupServer } from './backup';
+import { chooseBackupServer, describeTaskWait } from './backup';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { describeMissingProgress } from './task-progress';
-import { isPreparingMajorUpgrade } from '../major-upgrade/task';
+import { findOperationBlocker } from '../operations/active';
 
 type StartedRestore = NonNullable<ScratchRestoreTask['begun']>;
 
@@ -75,9 +75,9 @@ export const scratchRestoreRules: readonly Rule[] = [
     section: 'backup',
     about: 'Starts a requested restore drill or preview, preferably on a standby.',
     when: (view) => {
-      const { rehearsal, change, restore } = view.state;
+      const { rehearsal } = view.state;
       if (rehearsal === null || rehearsal.begun !== null) return null;
-      if (change !== null || restore !== null || isPreparingMajorUpgrade(view.state)) return null;
+      if (findOperationBlocker(view, 'drill') !== null) return null;
       const { request } = rehearsal;
       const { isRemote = false } = request;
       const server = chooseBackupServer(view, request, (each) =>
@@ -105,7 +105,7 @@ export const scratchRestoreRules: readonly Rule[] = [
     when: ({ state }) => state.rehearsal,
     because: ({ begun, request }, view) =>
       begun === null
-        ? `${describeScratchRestore(request)} is waiting for ${request.server ?? 'a running server'}`
+        ? `${describeScratchRestore(request)} is waiting ${describeTaskWait(view, 'drill', request)}`
         : `${describeScratchRestore(request)} on ${begun.server}: ${describeProgress(view)}`,
   }),
   rule<ScratchRestoreResult>({

@@ -2,6 +2,7 @@
 import { MIN_PROTOCOL_FOR_KEY_ROTATION } from '../protocol';
 import { type ClusterView } from '../situation';
 import { isContainerBeingReplaced, hasServiceDrifted } from '../swarm/drift';
+import { findOperationBlocker } from '../operations/active';
 
 /** Whether a key rotation has started but the new keys are not in use yet. */
 export const isKeyActivationPending = ({
@@ -33,7 +34,8 @@ export function describePendingServiceUpdate(view: ClusterView): string | null {
 export function findKeyRotationBlocker(view: ClusterView): string | null {
   if (!isKeyActivationPending(view)) return null;
   const { spec, state, primary, servers } = view;
-  if (state.paused !== null) return `the cluster is paused; run: pgswarm resume ${spec.cluster}`;
+  const operation = findOperationBlocker(view, 'keyRotation');
+  if (operation !== null) return operation;
   const missing = describePendingServiceUpdate(view);
   if (missing !== null) return missing;
   const old = servers.find(
@@ -47,7 +49,7 @@ export function findKeyRotationBlocker(view: ClusterView): string | null {
   if (role !== undefined) {
     return `a password rotation for ${role} is in progress; run: pgswarm password ${spec.cluster} ${role} --finish`;
   }
-  if (primary?.asPrimary == null || state.change !== null) return 'no primary is accepting writes';
+  if (primary?.asPrimary == null) return 'no primary is accepting writes';
   const { isPasswordChanged, declared } = primary.report ?? {};
   return isPasswordChanged === undefined || declared?.isDone === false
     ? `${primary.name} has not reconciled its database roles yet`

@@ -48,7 +48,7 @@ import {
   type Subnet,
 } from './subnet';
 import { checkImportSpec } from '../import/spec';
-import { checkVersionChange } from '../major-upgrade/checks';
+import { checkOldDataHolders, checkVersionChange } from '../major-upgrade/checks';
 
 /** Validates a document whose fields already have the correct types. */
 export function checkSpec(
@@ -71,6 +71,7 @@ export function checkSpec(
     ...checkImportSpec(spec),
     ...checkPostgres(spec),
     ...checkVersionChange(spec, own?.dataVersion),
+    ...checkOldDataHolders(spec, own),
     ...checkSharedStorage(spec, own),
     ...checkStorage(spec, cluster, others, context.nodes),
     ...checkSpecValueRanges(spec),

@@ -9,6 +9,8 @@ export interface ExistingCluster {
   readonly subnet: string;
   /** The PostgreSQL major version of the cluster's data. Absent before initialization. */
   readonly dataVersion?: number;
+  /** The servers that keep the data from before a major upgrade that can still be undone. */
+  readonly oldDataHolders?: readonly string[];
   /** Present if the data is on shared storage instead of per-server volumes. */
   readonly sharedStorage?: object;
   readonly servers?: readonly {

@@ -38,6 +38,10 @@ const VERSION = /^v?\d+\.\d+\.\d+/;
 /** Matches the tag suffix that starts with the PostgreSQL version, such as `-pg17`. */
 const CONTENTS = /-pg\d+(-.*)?$/;
 
+/** Returns the pgswarm version with which the image's tag starts, or null if it has none. */
+export const readImageVersion = (image: string): string | null =>
+  VERSION.exec(TAG.exec(stripImageDigest(image))?.groups?.['tag'] ?? '')?.[0] ?? null;
+
 /**
  * Returns the image name for a different pgswarm version, keeping the repository and PostgreSQL
  * version, but not the build suffix. Floating tags such as `dev` and `latest` are left unchanged.

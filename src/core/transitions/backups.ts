@@ -129,9 +129,3 @@ function withUpgradeRehearsal(state: ClusterState, result: ScratchRestoreResult)
   const problem = result.problem?.message ?? 'the server does not support major upgrades';
   return { ...state, majorUpgrade: { ...task, rehearsal: result.upgrade ?? { problem } } };
 }
-
-/** Cancels the drill or preview without recording a result. */
-export const clearScratchRestore = (state: ClusterState): ClusterState => ({
-  ...state,
-  rehearsal: null,
-});

@@ -8,6 +8,7 @@ import {
   type SyncReplicationState,
 } from '../state';
 import { createRoleChange, recordNewPrimary } from './roles';
+import { cancelSuperseded } from './cancellation';
 
 /**
  * Requests an in-place restore to a recovery target. Any data restored by an earlier attempt is
@@ -68,7 +69,10 @@ export function beginRestore(
   // If the user retries with a different recovery target, PostgreSQL is already stopped, so keep
   // the original stop time.
   const stoppedAt = restore.current === null ? { stoppedAt: at } : {};
-  return { ...state, restore: { ...restore, wanted: null, current: order, ...stoppedAt } };
+  return {
+    ...cancelSuperseded(state, 'restore', 'an in-place restore began'),
+    restore: { ...restore, wanted: null, current: order, ...stoppedAt },
+  };
 }
 
 /**

@@ -18,6 +18,7 @@ import {
 } from '../state';
 import { truncate } from '../truncate';
 import { summarizeDataLossForTerms } from '../failover/data-loss';
+import { cancelOperations } from './cancellation';
 
 /** Appends an event to the history, dropping the oldest events beyond `MAX_STORED_EVENTS`. */
 export function appendClusterEvent(
@@ -179,7 +180,8 @@ export function beginFailover(
     startedAt,
     ...rest,
   });
-  return { ...state, changes: state.changes + 1, change, restore: null };
+  const next = cancelOperations(state, ['restore'], 'the primary failed');
+  return { ...next, changes: state.changes + 1, change };
 }
 
 /**

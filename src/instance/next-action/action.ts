@@ -138,7 +138,7 @@ export function isActionSuperseded(action: InstanceAction, task: AssignedTask): 
     case 'measure-wal':
       return task.kind !== 'stop';
     case 'settle':
-      return task.kind !== 'standby';
+      return task.kind !== 'standby' && task.kind !== 'primary';
     case 'restore':
       return task.kind !== 'restored' || task.order.id !== action.order.id;
     case 'checkpoint':

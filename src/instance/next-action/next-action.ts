@@ -118,13 +118,21 @@ function planActions(facts: LocalServerState): readonly InstanceAction[] {
       return isDone ? [] : planIdleActions(facts, from, true);
     }
     case 'stop':
-      return planStopActions(facts, task.isHeld === true);
+      return planStopActions(facts, task);
   }
 }
 
-function planStopActions(facts: LocalServerState, isHeld: boolean): readonly InstanceAction[] {
+function planStopActions(
+  facts: LocalServerState,
+  {
+    isHeld = false,
+    measuresWal = false,
+  }: { readonly isHeld?: boolean; readonly measuresWal?: boolean },
+): readonly InstanceAction[] {
   if (isPostgresRunning(facts.postgres)) return [{ kind: 'stop' }];
-  return isHeld && isUnmeasured(facts) ? [{ kind: 'measure-wal', sharesArchive: true }] : [];
+  return (isHeld || measuresWal) && isUnmeasured(facts)
+    ? [{ kind: 'measure-wal', sharesArchive: isHeld }]
+    : [];
 }
 
 /**

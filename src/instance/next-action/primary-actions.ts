@@ -60,6 +60,8 @@ export function planPrimaryActions(
         ...planReconfiguration(facts),
         ...planTermUpdate(facts),
         ...(facts.markers.restored === null ? [] : [{ kind: 'keep-restored' } as const]),
+        // A server that is promoted right after a reclone still has its previous data directory.
+        ...(facts.markers.hasOldCopy ? [{ kind: 'settle' } as const] : []),
       ];
     case 'unknown':
       return planUnresponsiveServerActions(facts, task);

@@ -28,11 +28,6 @@ export interface DeclaredObjectsReconcilerOptions {
   readonly secretsDirectory: string;
   readonly state: LocalState;
   readonly postgres: LocalPostgres;
-  /**
-   * Returns the database that is being loaded from a dump, if any. The reconciler skips it, because
-   * pg_restore fails if another session creates the database first.
-   */
-  readonly loadingDatabase: () => string | null;
   readonly log: Log;
 }
 
@@ -95,7 +90,7 @@ export class DeclaredObjectsReconciler implements Worker {
       // Skip passwords that were changed with `pgswarm password`, and passwords whose secret will
       // not be mounted until the container is replaced.
       roles: roles.map((role) => (shouldSkipPassword(role) ? { ...role, password: 'none' } : role)),
-      databases: databases.filter(({ name }) => name !== this.#options.loadingDatabase()),
+      databases,
       passwordOf,
       keepsPasswords: settings.inheritedPasswords !== undefined,
     });

@@ -15,7 +15,11 @@ import {
 import { type LogEntry } from '../../adapters/postgres/log-line';
 import { type InitialDatabaseInfo, type ServerDetails } from '../../adapters/postgres/observe';
 import { Postmaster, type PostmasterExit } from '../../adapters/postgres/postmaster';
-import { killLeftoverProcesses, killServerProcesses } from '../../adapters/postgres/processes';
+import {
+  findWalReceivers,
+  killLeftoverProcesses,
+  killServerProcesses,
+} from '../../adapters/postgres/processes';
 import { createCheckpointerProbe } from '../../adapters/postgres/checkpointer';
 import { disconnectWalConsumers } from '../../adapters/postgres/slots';
 import { PROMOTE_SQL } from '../../adapters/postgres/sql';
@@ -40,6 +44,7 @@ import { RepeatedMessageFilter } from './repeated-messages';
 import { countConsecutiveCrashes, restartDelayMs } from './restart-backoff';
 import { isCrashRestartMessage, FailureLogCollector } from './server-messages';
 import {
+  terminateProcess,
   terminateWalReceiver,
   QUERY_TIMEOUT_MS,
   waitForPromotion,
@@ -83,6 +88,8 @@ export interface LocalPostgresOptions {
    * follow the word "PostgreSQL".
    */
   readonly onInterruption?: (reason: 'Crashed' | 'SessionsEnded', message: string) => void;
+  /** Called before a primary starts, and when it begins to recover from a backend's crash. */
+  readonly holdSubscriptions?: () => Promise<void>;
   /** Whether the data disk has hung for so long that a clean shutdown cannot be expected. */
   readonly isDiskHung?: () => boolean;
   /** Called while a checkpoint is awaited, with whether the checkpointer is making progress. */
@@ -287,6 +294,7 @@ export class LocalPostgres {
     await removeLeftOverSocketLock(address);
     const isStandby = await hasStandbySignal(directory);
     this.#recoveryBytes = isStandby ? null : await this.#bytesToRecover();
+    if (!isStandby) await this.#options.holdSubscriptions?.();
     // There must be no `await` between these checks and the spawn, or a concurrent stop or fencing
     // request could be missed.
     abort.throwIfAborted();
@@ -444,6 +452,16 @@ export class LocalPostgres {
   async reload({ isReported = true } = {}): Promise<void> {
     await this.#postmaster?.reload();
     if (isReported) this.#observer.expectReload();
+  }
+
+  /**
+   * Applies new upstream settings. A reload alone does not stop a walreceiver that is between two
+   * timelines, which would then continue on its connection to the previous upstream.
+   */
+  async reconnect(): Promise<void> {
+    const receivers = await findWalReceivers(this.#options.directory);
+    await this.reload();
+    receivers.forEach((pid) => terminateProcess(pid));
   }
 
   /** Terminates the walreceiver and waits for it to exit. */
@@ -622,6 +640,11 @@ export class LocalPostgres {
     if (isCrashRestartMessage(entry)) {
       const detail = this.#messages.takeCrash() ?? 'a server process crashed';
       this.#options.onInterruption?.('SessionsEnded', `terminated all sessions: ${detail}`);
+      this.#options.holdSubscriptions?.().catch((error: unknown) => {
+        this.#options.log.warn('Could not suspend the subscriptions', {
+          error: errorMessage(error),
+        });
+      });
     }
     if (isStreamingFailureMessage(entry)) this.#streamFailures.add(message, nowMs);
     if (this.#repeated.has(entry, nowMs)) return;

@@ -19,7 +19,6 @@ interface RoleDependencies {
   readonly machine: ServerEnvironment;
   readonly secrets: Pick<ClusterKeys, 'controls' | 'owner' | 'replication'>;
   readonly state: LocalState;
-  readonly loadingDatabase?: () => string | null;
 }
 
 /**
@@ -27,7 +26,7 @@ interface RoleDependencies {
  * same database that new sessions connect to.
  */
 export async function reconcileRoles(dependencies: RoleDependencies): Promise<void> {
-  const { machine, secrets, state, loadingDatabase } = dependencies;
+  const { machine, secrets, state } = dependencies;
   const settings = getAssignedSettings(state);
   const { owner, database } = settings;
   const connection = new LocalConnection(machine);
@@ -41,9 +40,8 @@ export async function reconcileRoles(dependencies: RoleDependencies): Promise<vo
     // `logins` setting instead.
     const isChanged = Object.hasOwn(settings.logins ?? {}, owner);
     const passwords = { replication, owner: isChanged ? null : secrets.owner };
-    const isLoading = (): boolean => loadingDatabase?.() === database;
     const keepsPasswords = settings.inheritedPasswords !== undefined;
-    const desired = { owner, database, passwords, endpoints, isLoading, keepsPasswords };
+    const desired = { owner, database, passwords, endpoints, keepsPasswords };
     const result = await ensureRoles(connection, desired);
     const loginsInData = await reconcileRotationMarkers(connection, settings);
     state.set({

@@ -76,7 +76,7 @@ export async function terminateWalReceiver(directory: string, abort: AbortSignal
   for (;;) {
     const receivers = await findWalReceivers(directory);
     if (receivers.length === 0) return;
-    for (const pid of receivers) if (!signalled.has(pid)) terminate(pid);
+    for (const pid of receivers) if (!signalled.has(pid)) terminateProcess(pid);
     for (const pid of receivers) signalled.add(pid);
     if (performance.now() > deadlineMs) {
       const message = `timed out after ${WAL_RECEIVER_EXIT_TIMEOUT_MS / 1000} s waiting for the WAL receiver to exit`;
@@ -86,7 +86,7 @@ export async function terminateWalReceiver(directory: string, abort: AbortSignal
   }
 }
 
-function terminate(pid: number): void {
+export function terminateProcess(pid: number): void {
   try {
     process.kill(pid, 'SIGTERM');
   } catch {

@@ -26,6 +26,8 @@ import {
 } from './sync';
 import { recordClusterEvent } from '../record-event';
 import { type Operator } from '../operator';
+import { describeRefusal, findRefusal } from '../../core/operations/conflicts';
+import { listRecordedOperations } from '../../core/operations/recorded';
 
 export interface GitSourceDependencies {
   readonly store: Store;
@@ -105,6 +107,13 @@ function syncPorts(
       }),
     accept: async (offer) => acceptSpec(store, { ...offer, digest: null, now: now() }),
     remove: async (cluster, followed) => markDeleted(store, cluster, followed),
+    findDeletionRefusal: async (cluster) => {
+      const state = (await store.read<ClusterState>(stateRecordName(cluster)))?.value;
+      const request = { kind: 'deletion' } as const;
+      const conflict =
+        state === undefined ? null : findRefusal(request, listRecordedOperations(state));
+      return conflict === null ? null : describeRefusal(cluster, request, conflict);
+    },
     recordEvent: async (cluster, rule, message) => {
       const event = { at: now(), rule, message };
       if (await recordClusterEvent(store, cluster, event)) operator.written(cluster);

@@ -57,6 +57,8 @@ export interface GitSyncPorts {
   readonly accept: (offer: Omit<SpecSubmission, 'now' | 'digest'>) => Promise<AcceptSpecResult>;
   /** Marks a cluster for deletion. Rejects with `stale` if its Git origin or policy has changed. */
   readonly remove: (cluster: string, followed: AppliedGitRevision | null) => Promise<void>;
+  /** Returns why the table of conflicts refuses the cluster's deletion, or null. */
+  readonly findDeletionRefusal: (cluster: string) => Promise<string | null>;
   /** Adds an event to the cluster's history. */
   readonly recordEvent: (cluster: string, rule: string, message: string) => Promise<void>;
 }
@@ -143,7 +145,12 @@ async function act(
       const problem = { reason, message };
       return [fileOutcome(context, followed?.path ?? '', { outcome: 'held', message, problem })];
     }
-    case 'delete':
+    case 'delete': {
+      const refusal = await ports.findDeletionRefusal(cluster);
+      if (refusal !== null) {
+        const because = `the cluster file was removed from Git, but the deletion is postponed. ${refusal}`;
+        return await act(context, { kind: 'hold', reason: 'Orphaned', because });
+      }
       await ports.recordEvent(
         cluster,
         'git-delete',
@@ -154,6 +161,7 @@ async function act(
       return [
         fileOutcome(context, followed?.path ?? '', { outcome: 'deleted', message: action.because }),
       ];
+    }
   }
 }
 

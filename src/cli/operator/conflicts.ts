@@ -1,0 +1,49 @@
+/** Consults the table of conflicts before the operators are replaced. */
+import { describeOperation, findWait } from '../../core/operations/conflicts';
+import { listRecordedOperations } from '../../core/operations/recorded';
+import { readImageVersion } from '../../core/swarm/image-name';
+import { isNewerVersion } from '../../core/versions';
+import { listClusterNames, readState } from '../cluster';
+import { createCommandError } from '../exit';
+import { type CliPorts } from '../ports';
+import { assertNoConflict } from '../submit-request';
+import { createProgressPrinter } from '../text/progress';
+
+/** The wait is limited, because an operation may be stuck until the operators are replaced. */
+const MAX_WAIT_MS = 60_000;
+const POLL_INTERVAL_MS = 1000;
+
+/** Throws if an operation forbids running this image, and waits briefly for those that it would delay. */
+export async function awaitOperatorReplacement(ports: CliPorts, image: string): Promise<void> {
+  const show = createProgressPrinter(ports);
+  const startedMs = ports.clock.monotonicMs();
+  for (;;) {
+    const why = await findReasonToWait(ports, image);
+    if (why === null) return;
+    if (ports.clock.monotonicMs() - startedMs >= MAX_WAIT_MS) {
+      ports.output.note(`Continuing although ${why}. The new operators will resume it.`);
+      return;
+    }
+    show(`waiting because ${why}`);
+    if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
+      throw createCommandError('Interrupted', 'Interrupted. The operators were not changed.');
+    }
+  }
+}
+
+async function findReasonToWait(ports: CliPorts, image: string): Promise<string | null> {
+  const { store } = ports.connect();
+  const isDowngrade = isNewerVersion('0.3', readImageVersion(image) ?? '') === true;
+  const request = { kind: isDowngrade ? 'downgrade' : 'operatorUpgrade' } as const;
+  let reason: string | null = null;
+  for (const cluster of await listClusterNames(store)) {
+    const state = (await readState(store, cluster))?.value;
+    if (state === undefined) continue;
+    assertNoConflict(state, request);
+    const { operation } = findWait(request, listRecordedOperations(state)) ?? {};
+    if (operation !== undefined) {
+      reason ??= `in cluster ${cluster}, ${describeOperation(operation)}`;
+    }
+  }
+  return reason;
+}

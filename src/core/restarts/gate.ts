@@ -1,0 +1,95 @@
+/**
+ * Decides which server a rolling update may stop now. The same checks apply whether PostgreSQL is
+ * restarted for a parameter or its container is replaced.
+ */
+import { findOperationBlocker } from '../operations/active';
+import { isReplicatingAsConfigured } from '../servers/following';
+import { isIdleOnSharedStorage } from '../shared-storage/shared-storage';
+import { type ClusterView, type ServerView } from '../situation';
+import {
+  findServiceDrifts,
+  hasServiceDrifted,
+  isContainerBeingReplaced,
+  isHealthyPrimary,
+  wasServiceRecentlyUpdated,
+} from '../swarm/drift';
+import { isSwitchoverRequiredForRestart, nextServerToRestart } from './order';
+import { findRestartBlocker } from './rollout';
+
+/** Returns why an automatic restart of a working server must be postponed, or null. */
+export const findUpdateBlocker = (view: ClusterView, server: string): string | null =>
+  findOperationBlocker(view, 'update') ?? findRestartBlocker(view, server);
+
+/** Returns why the recorded restart may not stop this server now, or null. */
+export const findRecordedRestartBlocker = (view: ClusterView, server: string): string | null =>
+  view.state.restart?.rollout === undefined
+    ? findOperationBlocker(view, 'restart')
+    : findUpdateBlocker(view, server);
+
+/** The ID of the restart request that this server should execute now, or null. */
+export function activeRestartId(view: ClusterView, server: ServerView): string | null {
+  const { restart } = view.state;
+  if (restart === null || nextServerToRestart(view.state) !== server.name) return null;
+  // No separate restart is needed, because the pending service update replaces the container.
+  if (hasServiceDrifted(server, view)) return null;
+  if (isSwitchoverRequiredForRestart(view.state) && server === view.primary) return null;
+  const blocker = hasRole(server)
+    ? findRecordedRestartBlocker(view, server.name)
+    : findOperationBlocker(view, restart.rollout === undefined ? 'restart' : 'update');
+  return blocker === null ? restart.id : null;
+}
+
+const hasRole = ({ asPrimary, asStandby }: ServerView): boolean =>
+  (asPrimary ?? asStandby) !== null;
+
+/** Whether a user requested this server's restart, which ignores the state of the other servers. */
+export const isRestartRequested = ({ name }: ServerView, { state }: ClusterView): boolean =>
+  state.restart !== null &&
+  state.restart.rollout === undefined &&
+  nextServerToRestart(state) === name;
+
+/**
+ * Returns why the server's container may not be replaced now, or null. A server that has failed
+ * does not wait for other operations, because the update may be what repairs it.
+ */
+export function findReplacementBlocker(server: ServerView, view: ClusterView): string | null {
+  const { name, report } = server;
+  const { state } = view;
+  if (state.systemIdentifier === null) return null;
+  if (server === view.primary && !isPrimarysTurn(server, view)) {
+    return 'the primary is updated last';
+  }
+  if (report === null) return findBusyPeer(server, view, wasServiceRecentlyUpdated);
+  // A move to new storage is itself carried out by replacing the container.
+  if (report.problem !== null || state.storageMove?.server === name) {
+    return findBusyPeer(server, view, isStartingOrReplaced);
+  }
+  return server.asPrimary !== null || isReplicatingAsConfigured(server, view)
+    ? findUpdateBlocker(view, name)
+    : (findOperationBlocker(view, 'update') ?? findBusyPeer(server, view, isStartingOrReplaced));
+}
+
+/** A healthy primary is replaced only by a recorded rollout, which first tries a switchover. */
+function isPrimarysTurn(primary: ServerView, view: ClusterView): boolean {
+  const { state } = view;
+  const isLast = findServiceDrifts(view).length === 1;
+  if (!isHealthyPrimary(primary, view)) return isLast || primary.report?.problem !== null;
+  const rollout = state.restart?.rollout;
+  const isInPlace = rollout !== undefined && rollout.primary !== 'relieved';
+  return isLast && isInPlace && nextServerToRestart(state) === primary.name;
+}
+
+function findBusyPeer(
+  server: ServerView,
+  view: ClusterView,
+  isBusy: (other: ServerView, view: ClusterView) => boolean,
+): string | null {
+  const busy = view.servers.find((other) => other !== server && isBusy(other, view));
+  return busy === undefined ? null : `${busy.name} is starting or is not running`;
+}
+
+function isStartingOrReplaced(server: ServerView, view: ClusterView): boolean {
+  if (server.service === null) return false;
+  const isOperational = hasRole(server) || isIdleOnSharedStorage(server, view);
+  return !isOperational || isContainerBeingReplaced(server, view);
+}
