@@ -52,6 +52,10 @@ export const FIXED_LIVES: readonly FixedLife[] = [
     'lost-primary',
     'a major upgrade can be undone if the primary is lost before a standby is cloned',
   ),
+  majorUpgrade('standby-snapshot', 'a synchronous standby from a snapshot is not promoted'),
+  majorUpgrade('holder-snapshot', 'a major upgrade is not undone with data from a snapshot'),
+  majorUpgrade('restore-delayed', 'a delayed standby does not replay what a restore discarded'),
+  majorUpgrade('restore-log-shipping', 'a log-shipping standby is repaired after a restore'),
   ...versionsSince('0.3.0').flatMap((version) => [
     majorUpgrade(
       `undo-${version}`,
@@ -67,6 +71,7 @@ export const FIXED_LIVES: readonly FixedLife[] = [
     ),
   ]),
   ...['3', '4', '5', '6', '7'].map((seed) => life(`seed-${seed}`, 'random steps', '--seed', seed)),
+  steps('interrupted-load', 'interrupted loads', 'load+switchover.1 load+kill-primary.1'),
   steps('refused-uploads', 'a bucket that refuses uploads', 'refuse-put.1'),
   steps('upload-alarm', 'a bucket that refuses uploads for over a minute', 'alarm.1'),
   steps('stale-record', 'a state record that missed a failover', 'stale-record.1'),

@@ -39,6 +39,8 @@ export class Life {
   readonly #say: (text: string) => void;
   model: Model;
   wanted: Wanted;
+  /** The pairs of a request or fault and a running operation that have occurred. */
+  readonly covered = new Set<string>();
 
   constructor(place: Place, start: { model: Model; wanted: Wanted }, say: (text: string) => void) {
     this.place = place;

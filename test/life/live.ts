@@ -28,6 +28,7 @@ export interface Outcome {
   readonly seconds: number;
   /** The trace, with one line per action. */
   readonly story: readonly string[];
+  readonly covered: readonly string[];
 }
 
 export interface LifeOptions {
@@ -73,7 +74,8 @@ export async function live(course: Course, options: LifeOptions): Promise<Outcom
     writeFileSync(join(logs, 'seen'), await place.examine());
   }
   await place.close(difference === null ? null : logs);
-  return { steps, difference, seconds: (performance.now() - beganMs) / 1000, story };
+  const seconds = (performance.now() - beganMs) / 1000;
+  return { steps, difference, seconds, story, covered: [...life.covered] };
 }
 
 async function perform(life: Life, { verb, seed }: Step): Promise<void> {

@@ -68,6 +68,8 @@ async function main(): Promise<number> {
   const failed = outcomes.filter(({ difference }) => difference !== null).length;
   const count = outcomes.reduce((sum, outcome) => sum + outcome.steps.length, 0);
   const minutes = ((performance.now() - beganMs) / 60_000).toFixed(1);
+  const covered = [...new Set(outcomes.flatMap((outcome) => outcome.covered))].toSorted();
+  if (covered.length > 0) console.log(`Overlaps covered: ${covered.join(', ')}`);
   console.log(
     `${outcomes.length} lives, ${count} steps, ${minutes} minutes: ${failed} with a difference`,
   );

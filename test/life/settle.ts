@@ -30,7 +30,7 @@ export async function settle(life: Life): Promise<void> {
 }
 
 /** Waits for a healthy status and a new report from every server. */
-async function untilWell(life: Life): Promise<void> {
+export async function untilWell(life: Life): Promise<void> {
   const { place, wanted } = life;
   const sinceMs = performance.now();
   place.ask();

@@ -4,11 +4,12 @@ import { join, resolve } from 'node:path';
 import { keptPlace } from '../kept';
 import { Place } from '../place/place';
 import { UpgradeLife } from './upgrade-life';
+import { OUTDATED_SCENARIOS } from './outdated';
 import { SCENARIOS } from './scenarios';
 import { STORED_SCENARIOS } from './stored';
 
 const repository = resolve(__dirname, '../../..');
-const ALL = { ...SCENARIOS, ...STORED_SCENARIOS };
+const ALL = { ...SCENARIOS, ...OUTDATED_SCENARIOS, ...STORED_SCENARIOS };
 
 async function runScenario(name: string): Promise<boolean> {
   const scenario = ALL[name];

@@ -8,12 +8,12 @@ import { archiveSpec, document, TIMEOUT_MS, WAIT, type Wanted } from '../life';
 import { CLUSTER, Place } from '../place/place';
 import { patiently, type UpgradeLife } from './upgrade-life';
 
-interface Scenario {
+export interface Scenario {
   readonly wanted: Wanted;
   readonly run: (life: UpgradeLife) => Promise<void>;
 }
 
-const PAIR: Wanted = {
+export const PAIR: Wanted = {
   primary: 'pg1',
   servers: ['pg1', 'pg2'],
   parameters: { shared_buffers: '16MB', max_connections: 40, max_prepared_transactions: 2 },

@@ -1,5 +1,5 @@
 /** A local cluster with a client that writes continuously and remembers its acknowledged rows. */
-import { existsSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect } from 'chai';
@@ -132,6 +132,11 @@ export class UpgradeLife extends Life {
 
   hasFile(server: string, path: string): boolean {
     return existsSync(join(this.place.swarm.volume(dataVolumeName(CLUSTER, server)), path));
+  }
+
+  hasRewound(server: string): boolean {
+    const log = readFileSync(join(this.place.root, 'logs', server), 'utf8');
+    return /"action":"(rewind|reclone)"/.test(log);
   }
 
   /** Lists the system identifiers in a server's archive. */

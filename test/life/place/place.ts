@@ -44,6 +44,8 @@ const HASTE = 2;
 
 /** Short enough for a step to wait until expired objects are noticed. */
 const LIST_BUCKET_EVERY_MS = 10_000;
+const STATUS_POLL_MS = 10;
+const STATUS_TIMEOUT_MS = 240_000;
 const BUCKET_FILE = 'volumes/bucket';
 const INVALID_PASSWORD = '28P01';
 
@@ -207,6 +209,24 @@ export class Place {
       await store.update((await store.read(name))!, value);
       await operator.startLeading(value.leaderEpoch, false);
     };
+  }
+
+  /** Simulates a change of the operator leader, which forgets everything but the records. */
+  async replaceLeader(meanwhile?: () => Promise<void>): Promise<void> {
+    const { store, operator } = this.#local;
+    const { value } = (await store.read<ClusterState>(stateRecordName(CLUSTER)))!;
+    operator.stopLeading();
+    await meanwhile?.();
+    await operator.startLeading(value.leaderEpoch, false);
+  }
+
+  /** Polls often enough to see a phase that lasts for a fraction of a second. */
+  async untilStatus(isReached: (status: ClusterStatus) => boolean): Promise<void> {
+    for (const endMs = performance.now() + STATUS_TIMEOUT_MS; ; await pause(STATUS_POLL_MS)) {
+      const status = this.status();
+      if (status !== null && isReached(status)) return;
+      if (performance.now() > endMs) throw new Error(`timed out waiting for ${String(isReached)}`);
+    }
   }
 
   /** Triggers an immediate report from every connected server. */

@@ -5,6 +5,7 @@ import { BACKING } from './backups';
 import { FAILOVERS } from './failovers';
 import { FEEDING } from './feed';
 import { OFF_SITE } from './off-site';
+import { OVERLAPS } from './overlaps';
 import { PASSWORDS } from './passwords';
 import { RESTORING } from './restores';
 import { SERVING } from './servers';
@@ -22,6 +23,7 @@ export const VERBS: Readonly<Record<string, Verb>> = {
   ...OFF_SITE,
   ...PASSWORDS,
   ...ROLLBACKS,
+  ...OVERLAPS,
 };
 
 /** A step, written as `restore.4711` on the command line. */

@@ -1,0 +1,42 @@
+/** A database that takes seconds to load, so that other operations can interrupt its load. */
+import { Difference, WAIT, type Life } from '../life';
+import { CLUSTER } from '../place/place';
+
+export const SLOW_DATABASE = 'slow';
+
+const ROWS = 100;
+/** Table `delay` is loaded first, so an interrupted load lacks the rows and the index of `items`. */
+const SCHEMA = `
+create table delay (seconds int check (pg_sleep(seconds) is not null));
+insert into delay values (4);
+create table items (id int primary key);
+insert into items select generate_series(1, ${ROWS})`;
+const SUMMARY = `
+select (select count(*) from items) || ' rows, ' || count(*) || ' index' as summary
+  from pg_index where indrelid = 'items'::regclass`;
+
+/** Returns the ID of a dump that every server has. */
+export async function prepareSlowDump(life: Life): Promise<string> {
+  await life.sql('postgres', `create database ${SLOW_DATABASE}`);
+  await life.sql(SLOW_DATABASE, SCHEMA);
+  await life.type('backup', CLUSTER, '--method', 'dump', '--server', life.primary, ...WAIT);
+  const dumps = life.place.status()!.backups.filter(({ method }) => method === 'dump');
+  const id = dumps
+    .map((dump) => dump.id)
+    .toSorted()
+    .at(-1)!;
+  await life.until('the copies of the dump', ({ backups }) =>
+    backups.some((backup) => backup.id === id && backup.on.length === life.wanted.servers.length),
+  );
+  return id;
+}
+
+/** The database must be complete whether or not the load succeeded. */
+export async function checkSlowDump(life: Life): Promise<void> {
+  const [row] = await life.sql(SLOW_DATABASE, SUMMARY);
+  if (row?.['summary'] !== `${ROWS} rows, 1 index`) {
+    throw new Difference(`after the load, the table has ${String(row?.['summary'])}`);
+  }
+  await life.place.sessions.close();
+  await life.sql('postgres', `drop database ${SLOW_DATABASE} with (force)`);
+}
