@@ -10,6 +10,7 @@ import { type Rule, type RuleSection } from '../src/core/rules/rule';
 import { renderCliReference } from '../src/cli/reference';
 import { createClusterStateMachine } from '../src/operator/cluster/cluster-machine';
 import { lifecycleMachine } from '../src/instance/lifecycle-machine';
+import { renderOperations } from './operations-reference';
 import { renderMetrics } from './metrics-reference';
 import { workerMachine } from '../src/instance/workers/worker-machine';
 
@@ -23,6 +24,7 @@ export interface GeneratedDocument {
 
 export const generateDocuments = (): readonly GeneratedDocument[] => [
   { path: 'docs/reference/rules.md', text: renderRules() },
+  { path: 'docs/reference/operations.md', text: renderOperations() },
   { path: 'docs/reference/machines.md', text: renderMachines() },
   { path: 'docs/reference/cli.md', text: renderCliReference() },
   { path: 'docs/reference/metrics.md', text: renderMetrics() },
