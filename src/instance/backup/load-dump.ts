@@ -49,6 +49,7 @@ interface LoadContext extends DumpLoadOptions {
 
 /** Starts the ID of every load of a backup. Only one of them runs at a time. */
 const ID_PREFIX = 'backup_';
+const TOC_FILE = 'toc.dat';
 
 export async function loadDump(
   order: DumpLoadInstruction,
@@ -83,7 +84,9 @@ export async function loadDump(
       async (staging) => await fill(staging, order, { ...options, folder, runner }),
     );
   } catch (error) {
-    throw error === signal.reason ? error : explainBackupFailure(error, attempted);
+    if (error === signal.reason) throw error;
+    const isFromPsql = error instanceof OperatingError && error.code === 'LoadFailed';
+    throw explainBackupFailure(isFromPsql ? new Error(error.message) : error, attempted);
   } finally {
     lease.release();
   }
@@ -117,7 +120,7 @@ async function fill(
   await staging.drop(
     staging.leftovers.filter((name) => name.startsWith(STAGING_DATABASE_PREFIX + ID_PREFIX)),
   );
-  const database = await createDatabase(staging, context);
+  const database = await createDatabase(staging, target, context);
   const { socketDirectory, port } = machine;
   const address = { socketDirectory, port };
   const backup = await catalogue.get(id);
@@ -151,7 +154,11 @@ async function fill(
 }
 
 /** Creates a temporary database with the locale, settings and privileges that the dump records. */
-async function createDatabase(staging: Staging, context: LoadContext): Promise<string> {
+async function createDatabase(
+  staging: Staging,
+  name: string,
+  context: LoadContext,
+): Promise<string> {
   const { databases } = await new ScriptLoader({
     staging,
     runner: context.runner,
@@ -160,27 +167,30 @@ async function createDatabase(staging: Staging, context: LoadContext): Promise<s
     keepsOwners: true,
     keepsTablespaces: true,
     allowsSuperusers: false,
-  }).run(Readable.from([await readDatabaseDefinition(context)]));
+  }).run(Readable.from([await readDatabaseDefinition(name, context)]));
   const [database] = databases.values();
   if (database === undefined) throw new Error('the dump does not define a database');
   return database;
 }
 
 /** Returns the SQL with which `pg_restore --create` would begin. */
-async function readDatabaseDefinition({
-  folder,
-  machine,
-  binDirectory,
-  signal,
-}: LoadContext): Promise<Buffer> {
+async function readDatabaseDefinition(
+  name: string,
+  { folder, machine, binDirectory, signal }: LoadContext,
+): Promise<Buffer> {
+  const temporary = await mkdtemp(join(machine.socketDirectory, 'definition-'));
+  const [list, script] = [join(temporary, 'list'), join(temporary, 'script')];
+  const archive = /[\r\n]/.test(name) ? temporary : folder;
   const pgRestore = async (...options: string[]): Promise<string> =>
-    await runPostgresClient('pg_restore', ['--create', ...options, folder], {
+    await runPostgresClient('pg_restore', ['--create', ...options, archive], {
       binDirectory,
       signal,
     });
-  const temporary = await mkdtemp(join(machine.socketDirectory, 'definition-'));
-  const [list, script] = [join(temporary, 'list'), join(temporary, 'script')];
   try {
+    if (archive !== folder) {
+      const contents = await readFile(join(folder, TOC_FILE));
+      await writeFile(join(archive, TOC_FILE), replaceLineBreaksInName(contents, name));
+    }
     const entries = (await pgRestore('--list')).split('\n').filter(isDatabaseTocEntry);
     await writeFile(list, `${entries.join('\n')}\n`);
     await pgRestore(`--use-list=${list}`, `--file=${script}`);
@@ -188,4 +198,17 @@ async function readDatabaseDefinition({
   } finally {
     await rm(temporary, { recursive: true, force: true });
   }
+}
+
+/**
+ * pg_restore refuses to write a script for a database whose name contains a line break. The name is
+ * not needed, so it is replaced by one of the same length, which keeps the file valid.
+ */
+function replaceLineBreaksInName(contents: Buffer, name: string): Buffer {
+  const bytes = Buffer.from(name).toString('latin1');
+  const text = [bytes, bytes.replaceAll('"', '""')].reduce(
+    (before, form) => before.replaceAll(form, () => form.replaceAll(/[\r\n]/g, '_')),
+    contents.toString('latin1'),
+  );
+  return Buffer.from(text, 'latin1');
 }
