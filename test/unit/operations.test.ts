@@ -202,7 +202,8 @@ describe('a rolling update of containers', () => {
     expect(decide(withSpec(required, { resources }))).to.include({ rule: 'update-postponed' });
   });
 
-  it('stops that standby for `pgswarm upgrade`', () => {
+  it('stops that standby for a new image', () => {
+    expect(acts('service-update')(viewOf(withSpec(required, { image: 'own:new' })))).to.equal(true);
     expect(acts('service-update')(viewOf(withState(required, { image: 'pgswarm:new' })))).to.equal(
       true,
     );

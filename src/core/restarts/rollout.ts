@@ -92,8 +92,8 @@ function isBehindLimits({ state, servers, primary }: ClusterView, name: string):
 }
 
 /**
- * Whether a command or the update window, and not an edit of the spec, is replacing the server's
- * container. The user has then chosen the time at which commits wait.
+ * Whether the server's container is being replaced for a new image or root key. Commands wait for
+ * these updates, so requesting one accepts that commits pause.
  */
 function isUpdateRequested(
   { spec, state, servers, situation }: ClusterView,
@@ -101,10 +101,6 @@ function isUpdateRequested(
 ): boolean {
   if (state.key !== undefined || situation.fingerprints?.next !== undefined) return true;
   const image = readServiceImage(servers.find((each) => each.name === name)?.service ?? undefined);
-  return (
-    spec.image === null &&
-    state.image !== undefined &&
-    image != null &&
-    !isSameImage(state.image, image)
-  );
+  const wanted = spec.image ?? state.image;
+  return wanted !== undefined && image != null && !isSameImage(wanted, image);
 }
