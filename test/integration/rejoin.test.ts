@@ -286,7 +286,24 @@ describe('a rejoining server', function () {
   }
 
   it('stops replaying at the fork if it can query the primary at startup', async () => {
-    await forkBehindStandby('behind');
+    const [old, next] = [primary, other(primary)];
+    await write(old, 1);
+    await untilReplayed(next, old);
+    await cutOff(next);
+    await servers.pg3.sql('select pg_wal_replay_pause()');
+    await eventually(
+      async () => (await servers.pg3.sql('select pg_get_wal_replay_pause_state()')) === 'paused',
+    );
+    await write(old, 3);
+    await servers[old].sql('select pg_switch_wal()');
+    await write(old, 1);
+    const end = await servers[old].sql('select pg_current_wal_flush_lsn()');
+    await eventually(
+      async () => (await servers.pg3.sql(`select pg_last_wal_receive_lsn() >= '${end}'`)) === 't',
+    );
+    await crash('pg3');
+    await crash(old);
+    await promote(next, [old, 'pg3']);
     await supplyHistory('pg3');
     assignStandby('pg3');
     await comesBack(other(primary), null);
