@@ -89,7 +89,7 @@ export function buildAssignment(view: ClusterView, server: ServerView): Assignme
 
 function withImport(
   assignment: Assignment,
-  { state }: ClusterView,
+  { state, spec }: ClusterView,
   server: ServerView,
 ): Assignment {
   if (state.import === undefined) return assignment;
@@ -99,6 +99,9 @@ function withImport(
     ...assignment,
     ...(isClosedForImport(state) ? { settings: closeForImport(assignment.settings) } : {}),
     ...(order === null ? {} : { import: order }),
+    ...(order !== null && spec.replication.synchronous !== null
+      ? { isImportSynchronous: true }
+      : {}),
   };
 }
 
@@ -329,12 +332,11 @@ function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined)
  * drops any publications and subscriptions that pgswarm created earlier.
  */
 function buildLogicalSettings(
-  { publications = [], subscriptions = [], replication, bootstrap }: Spec,
+  { publications = [], subscriptions = [], replication }: Spec,
   { lastReport }: ServerView,
 ): Pick<InstanceSettings, 'logical'> {
   if ((lastReport?.protocol ?? 1) < MIN_PROTOCOL_FOR_LOGICAL_REPLICATION) return {};
-  const maySubscribe = subscriptions.length > 0 || bootstrap?.import?.follow === true;
-  const isSynchronous = maySubscribe && replication.synchronous !== null;
+  const isSynchronous = subscriptions.length > 0 && replication.synchronous !== null;
   return {
     logical: { publications, subscriptions, ...(isSynchronous ? { isSynchronous: true } : {}) },
   };

@@ -733,6 +733,8 @@ export interface Assignment {
   readonly load?: DumpLoadInstruction | null;
   /** What the primary should do with an import's source; absent once the import has ended. */
   readonly import?: ImportOrder;
+  /** Like `LogicalReplicationSettings.isSynchronous`, for the subscriptions of an import. */
+  readonly isImportSynchronous?: true;
   /** Background work that follows a major upgrade; absent if there is none. */
   readonly upgradeFollowUp?: UpgradeFollowUp;
   /** The report interval, which is shorter while a role change is waiting for this instance. */

@@ -286,8 +286,10 @@ function assemble(
     log,
     onInterruption: (reason, message) => state.interrupted(reason, message),
     holdSubscriptions: async () => {
-      if (state.values.assignment?.settings.logical?.isSynchronous !== true) return;
-      await removeApplyWorkerPassfiles(machine);
+      const { assignment } = state.values;
+      const isSynchronous =
+        assignment?.isImportSynchronous ?? assignment?.settings.logical?.isSynchronous;
+      if (isSynchronous === true) await removeApplyWorkerPassfiles(machine);
     },
     isDiskHung: () => isDiskHung(diskHealth.report().dataDisk),
     onCheckpointProgress: (isCheckpointing) => state.set({ isCheckpointing }),

@@ -170,7 +170,7 @@ describe('a followed import', function () {
   it('confirms no change to the source before a synchronous standby has it, even after a crash', async () => {
     const sync = { number: 1, names: ['pg_receivewal'] };
     const slots = "from pg_replication_slots where database = 'shop'";
-    await copyAndFollow('admin');
+    await copyAndFollow();
     await server.order({ kind: 'follow' }, ['following'], sync);
     await eventually(async () => {
       expect(await server.sql('select distinct subsynccommit from pg_subscription')).to.equal('on');
@@ -184,7 +184,7 @@ describe('a followed import', function () {
 
     const { home, port, volume } = server.instance;
     const [pid] = readFileSync(join(volume, 'pgdata/postmaster.pid'), 'utf8').split('\n');
-    process.kill(Number(pid), 'SIGKILL');
+    process.kill(Number(pid), 'SIGQUIT');
     await server.leader.until(server.name, ({ import: report }) =>
       /waiting for the synchronous standbys/.test(report?.message ?? ''),
     );

@@ -139,7 +139,7 @@ export class Importer implements InstanceComponent {
 
   follow({ assignment, postgres }: AssignmentUpdate): void {
     this.#responses += 1;
-    this.#isSynchronous = assignment.settings.logical?.isSynchronous === true;
+    this.#isSynchronous = assignment.isImportSynchronous === true;
     const isPrimary = assignment.task.kind === 'primary' && postgres.state === 'primary';
     const order = isPrimary ? (assignment.import ?? null) : null;
     // A slow status query must not interrupt a long verification.

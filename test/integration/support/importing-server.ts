@@ -75,10 +75,9 @@ export class ImportingServer {
     states: readonly ImportReport['state'][],
     sync: typeof PRIMARY.sync = null,
   ): Promise<ImportReport> {
-    const logical = { publications: [], subscriptions: [], isSynchronous: true } as const;
-    const open = sync === null ? SETTINGS : { ...SETTINGS, logical };
-    const settings = order.kind === 'finish' ? open : closeForImport(open);
-    this.leader.assign(this.name, { ...PRIMARY, sync }, { settings, import: order });
+    const settings = order.kind === 'finish' ? SETTINGS : closeForImport(SETTINGS);
+    const mode = sync === null ? {} : ({ isImportSynchronous: true } as const);
+    this.leader.assign(this.name, { ...PRIMARY, sync }, { settings, import: order, ...mode });
     const { report } = await this.leader.until(
       this.name,
       ({ import: each }) =>
