@@ -17,10 +17,13 @@ import {
   RESERVED_DATABASES,
   type Staging,
 } from '../../adapters/postgres/load/staging';
-import { LocalConnection } from '../../adapters/postgres/local-connection';
+import {
+  LocalConnection,
+  type LocalPostgresAddress,
+} from '../../adapters/postgres/local-connection';
 import { IS_READ_ONLY_SQL } from '../../adapters/postgres/sql';
 import { subscriptionSlotName } from '../../adapters/postgres/subscriptions';
-import { isDatabaseTocEntry } from '../../core/backup/dump';
+import { isDatabaseTocEntry, parseTocEntry } from '../../core/backup/dump';
 import { describeDumpLoad, type DumpLoadInstruction } from '../../core/backup/load';
 import { STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
 import { OperatingError } from '../../core/errors';
@@ -117,12 +120,11 @@ async function fill(
 ): Promise<ReadonlyMap<string, string>> {
   const { catalogue, folder, machine, binDirectory, signal, onProgress } = context;
   await staging.checkTarget(target);
-  await staging.drop(
-    staging.leftovers.filter((name) => name.startsWith(STAGING_DATABASE_PREFIX + ID_PREFIX)),
-  );
-  const database = await createDatabase(staging, target, context);
   const { socketDirectory, port } = machine;
   const address = { socketDirectory, port };
+  await dropLeftovers(staging, address);
+  const database = await createDatabase(staging, target, context);
+  if (await hasCronExtension(context)) await staging.createCronExtension(database);
   const backup = await catalogue.get(id);
   const connection = new LocalConnection(address);
   try {
@@ -151,6 +153,25 @@ async function fill(
   }
   onProgress('analyzing the tables');
   return new Map([[database, target]]);
+}
+
+async function dropLeftovers(staging: Staging, address: LocalPostgresAddress): Promise<void> {
+  const prefix = STAGING_DATABASE_PREFIX + ID_PREFIX;
+  const leftovers = staging.leftovers.filter((name) => name.startsWith(prefix));
+  const connection = new LocalConnection(address);
+  try {
+    for (const database of leftovers) {
+      await dropRestoredSubscriptions(connection, { ...address, database });
+    }
+  } finally {
+    connection.close();
+  }
+  await staging.drop(leftovers);
+}
+
+async function hasCronExtension({ folder, binDirectory, signal }: LoadContext): Promise<boolean> {
+  const list = await runPostgresClient('pg_restore', ['--list', folder], { binDirectory, signal });
+  return list.split('\n').some((line) => parseTocEntry(line)?.trim() === 'EXTENSION - pg_cron');
 }
 
 /** Creates a temporary database with the locale, settings and privileges that the dump records. */

@@ -47,6 +47,8 @@ interface ServerFacts {
 export const ADMIN_DATABASE = 'template1';
 export const RESERVED_DATABASES: readonly string[] = ['postgres', 'template0', 'template1'];
 
+const CRON_TEST_DATABASE = 'contrib_regression';
+
 const FACTS_SQL = `
 select extract(epoch from pg_postmaster_start_time())::text as "startedAt",
        (select json_agg(rolname) from pg_roles) as roles,
@@ -137,6 +139,16 @@ export class Staging {
   /** Disables TimescaleDB's hooks and jobs until the commit, in case the file has that extension. */
   async beginRestore(name: string): Promise<void> {
     if (name !== ADMIN_DATABASE) await this.#run(buildRestoreModeSql(name, true));
+  }
+
+  /** pg_cron can be created only in the database that runs its jobs, or in that of its own tests. */
+  async createCronExtension(name: string): Promise<void> {
+    await this.#run(`alter database ${name} rename to ${CRON_TEST_DATABASE}`);
+    try {
+      await runSql(this.#options.runner, CRON_TEST_DATABASE, 'create extension pg_cron');
+    } finally {
+      await this.#run(`alter database ${CRON_TEST_DATABASE} rename to ${name}`);
+    }
   }
 
   async isEmpty(database: string): Promise<boolean> {
