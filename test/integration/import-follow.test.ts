@@ -224,6 +224,18 @@ describe('a followed import', function () {
     await eventually(async () => expect(await server.sql('table total')).to.equal('2'));
   });
 
+  it('does not mistake dropped subscriptions for a cutover', async () => {
+    await copyAndFollow('admin');
+    await server.order({ kind: 'cancel' }, ['complete']);
+    for (const database of DATABASES) {
+      const name = await server.sql(`select subname from pg_subscription
+        where subdbid = (select oid from pg_database where datname = '${database}')`);
+      await server.sql(`drop subscription ${name}`, database);
+    }
+    const report = await server.order({ kind: 'follow' }, ['failed', 'complete']);
+    expect(report.state).to.equal('failed');
+  });
+
   it('follows a database whose name has a different encoding than its contents', async () => {
     const name = 'Café & Co';
     await source.sql(`create database "${name}" owner shop encoding latin1 template template0`);

@@ -33,20 +33,29 @@ export async function openControlSession({
   return control;
 }
 
-/** Whether a cutover has not completed yet. A cancelled import keeps its subscriptions. */
-export async function hasSubscriptions({
+/**
+ * Whether a cutover has not completed yet. Only a cutover removes both the subscriptions and their
+ * schemas, even if the import is cancelled or a user drops a subscription.
+ */
+export async function hasImportObjects({
   sessions,
   machine,
   followed,
 }: TargetContext): Promise<boolean> {
-  const target = await sessions.openTarget(machine, 'template1');
+  const admin = await sessions.openTarget(machine, 'template1');
   try {
-    for (const { name } of followed.databases) {
-      if ((await readSubscription(target, name)) !== undefined) return true;
+    for (const { database, name } of followed.databases) {
+      if ((await readSubscription(admin, name)) !== undefined) return true;
+      const open = 'select from pg_database where datname = $1 and datallowconn';
+      if ((await admin.query(open, [database])).length === 0) continue;
+      const target = await sessions.openTarget(machine, database);
+      const schemas = await target.query('select from pg_namespace where nspname = $1', [name]);
+      target.close();
+      if (schemas.length > 0) return true;
     }
     return false;
   } finally {
-    target.close();
+    admin.close();
   }
 }
 

@@ -29,7 +29,7 @@ import {
   cancelFollowing,
   checkFollowing,
   dropSlots,
-  hasSubscriptions,
+  hasImportObjects,
   openControlSession,
   removeSubscriptions,
   type ImportProgress,
@@ -106,6 +106,8 @@ export class Importer implements InstanceComponent {
   #isSynchronous = false;
   /** The result of checking the source after it was drained; null until there is one. */
   #finalCheck: 'closed' | 'reopened' | null = null;
+  /** Whether the data shows the cutover, so that no later primary can revert it. */
+  #isCutOver = false;
 
   constructor(options: ImporterOptions) {
     this.#options = options;
@@ -132,7 +134,7 @@ export class Importer implements InstanceComponent {
 
   /** The order to open the cluster may be old, so it takes effect only after a check of the source. */
   restrict(assignment: Assignment): Assignment {
-    return assignment.import?.kind === 'finish' && this.#finalCheck !== 'closed'
+    return assignment.import?.kind === 'finish' && !this.#isCutOver
       ? { ...assignment, settings: closeForImport(assignment.settings) }
       : assignment;
   }
@@ -271,14 +273,14 @@ export class Importer implements InstanceComponent {
     this.#notes = notes;
     const local = followed === undefined ? null : { sessions, machine, followed };
     if (local === null) {
-      this.#finalCheck = 'closed';
+      this.#isCutOver = true;
       this.#publish(order, COMPLETE);
       return;
     }
     // Only a cutover removes the subscriptions. Any other order comes from a rolled-back record.
-    const isCutOver = !(await hasSubscriptions(local));
+    const isCutOver = !(await hasImportObjects(local));
+    this.#isCutOver = isCutOver;
     if (isCutOver && order.kind !== 'finish') {
-      this.#finalCheck = 'closed';
       this.#publish(order, { ...COMPLETE, isCutOver });
       return;
     }
@@ -286,9 +288,15 @@ export class Importer implements InstanceComponent {
     if (this.#report === null) this.#publish(order, STARTING);
     if (order.kind === 'finish') {
       if (!(await this.#mayOpen(async () => await this.#openControlSession(local), local))) return;
-      await removeSubscriptions(local);
+      await this.#open(local);
     }
     await this.#useSource(order, local, signal);
+  }
+
+  async #open(local: TargetContext): Promise<void> {
+    await removeSubscriptions(local);
+    this.#isCutOver = true;
+    this.#publish({ kind: 'finish' }, { state: 'working', message: 'cleaning up the source' });
   }
 
   async #openControlSession(local: TargetContext): Promise<SqlSession> {
@@ -400,7 +408,7 @@ export class Importer implements InstanceComponent {
       await waitUntil(() => this.#order?.kind === 'finish', CLOSED_CHECK_INTERVAL_MS, signal);
     }
     if (!(await this.#mayOpen(async () => await Promise.resolve(control), context))) return;
-    await removeSubscriptions(context);
+    await this.#open(context);
     await dropSlots(control, context);
     // Only the sessions that were opened before the fence can still reach the publications.
     for (const { source, name } of databases) await dropPublication(source, name);
