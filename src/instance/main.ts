@@ -37,7 +37,7 @@ import { ScratchRestoreRunner } from './restore/scratch-restores';
 import { WalSegmentSwitcher } from './restore/wal-switcher';
 import { createRolesWorker } from './postgres/roles';
 import { DeclaredObjectsReconciler } from './postgres/declared-objects-reconciler';
-import { LogicalReplicationReconciler } from './postgres/logical-reconciler';
+import { holdSubscriptions, LogicalReplicationReconciler } from './postgres/logical-reconciler';
 import { ServerCertificate } from './server-certificate';
 import { DiskSpaceMonitor } from './volume/disk-space-monitor';
 import { RestoreMonitor } from './restore/restore-monitor';
@@ -59,7 +59,6 @@ import { openLedgerFile } from './rollback/ledger-file';
 import { Importer } from './import/importer';
 import { UpgradeFollowUpRunner } from './major-upgrade/follow-up';
 import { InstalledPrograms } from './major-upgrade/installed-programs';
-import { removeApplyWorkerPassfiles } from '../adapters/postgres/apply-workers';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
@@ -285,12 +284,7 @@ function assemble(
     meter: metrics,
     log,
     onInterruption: (reason, message) => state.interrupted(reason, message),
-    holdSubscriptions: async () => {
-      const { assignment } = state.values;
-      const isSynchronous =
-        assignment?.isImportSynchronous ?? assignment?.settings.logical?.isSynchronous;
-      if (isSynchronous === true) await removeApplyWorkerPassfiles(machine);
-    },
+    holdSubscriptions: async () => await holdSubscriptions(state, machine),
     isDiskHung: () => isDiskHung(diskHealth.report().dataDisk),
     onCheckpointProgress: (isCheckpointing) => state.set({ isCheckpointing }),
     withClientsPaused: async (stop) => {

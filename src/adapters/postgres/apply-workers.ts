@@ -4,10 +4,10 @@
  * publisher, even if no standby has the commit, so a failover would lose the rows for good. PostgreSQL
  * cannot suspend apply workers without a write, so pgswarm withholds their password files instead.
  */
-import { readdir, rm } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { streamingPassfilePath, type ServerEnvironment } from '../../core/postgres/settings';
+import { type ServerEnvironment } from '../../core/postgres/settings';
 import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 
 const QUERY_TIMEOUT_MS = 5000;
@@ -26,17 +26,14 @@ export const subscriptionPassfilePath = (passfile: string, slot: string): string
 export const importPassfilePath = (runDirectory: string): string =>
   join(runDirectory, 'import.pgpass');
 
+/** Removes the password files of an import, and of the subscriptions that use these slots. */
 export async function removeApplyWorkerPassfiles(
-  machine: Pick<ServerEnvironment, 'passfile' | 'socketDirectory'>,
+  { passfile, socketDirectory }: Pick<ServerEnvironment, 'passfile' | 'socketDirectory'>,
+  slots: readonly string[],
 ): Promise<void> {
-  await rm(importPassfilePath(machine.socketDirectory), { force: true });
-  const directory = dirname(machine.passfile);
-  const prefix = basename(subscriptionPassfilePath(machine.passfile, ''));
-  const streaming = basename(streamingPassfilePath(machine));
-  for (const name of await readdir(directory)) {
-    if (name.startsWith(prefix) && name !== streaming) {
-      await rm(join(directory, name), { force: true });
-    }
+  const declared = slots.map((slot) => subscriptionPassfilePath(passfile, slot));
+  for (const path of [importPassfilePath(socketDirectory), ...declared]) {
+    await rm(path, { force: true });
   }
 }
 

@@ -6,12 +6,16 @@
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { type Log } from '../../adapters/log';
-import { haveSynchronousStandbysCaughtUp } from '../../adapters/postgres/apply-workers';
+import {
+  haveSynchronousStandbysCaughtUp,
+  removeApplyWorkerPassfiles,
+} from '../../adapters/postgres/apply-workers';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { ensurePublications } from '../../adapters/postgres/publications';
 import {
   ensureSubscriptions,
   isAnyPassfileMissing,
+  subscriptionSlotName,
   writeSubscriptionPassfiles,
   type SubscriptionCheckResult,
 } from '../../adapters/postgres/subscriptions';
@@ -49,6 +53,18 @@ export interface LogicalReplicationReconcilerOptions {
   readonly state: LocalState;
   readonly postgres: Pick<LocalPostgres, 'report' | 'subscriptionErrors'>;
   readonly log: Log;
+}
+
+/** Suspends the subscriptions of a synchronous cluster until its standbys have caught up. */
+export async function holdSubscriptions(
+  { values: { assignment, volume } }: LocalState,
+  machine: ServerEnvironment,
+): Promise<void> {
+  if (assignment === null || volume.kind !== 'tagged') return;
+  const { subscriptions = [], isSynchronous } = assignment.settings.logical ?? {};
+  if ((assignment.isImportSynchronous ?? isSynchronous) !== true) return;
+  const slots = subscriptions.map((each) => subscriptionSlotName(volume.tag, each));
+  await removeApplyWorkerPassfiles(machine, slots);
 }
 
 export class LogicalReplicationReconciler implements Worker {
