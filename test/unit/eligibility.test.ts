@@ -226,6 +226,7 @@ describe('a synchronous standby that has lost WAL', () => {
       standbys: [{ server: 'pg2', state: 'streaming', sentLsn: mb(90), flushedLsn, replayedLsn }],
     },
   });
+  const disconnectedAt = (lsn: Lsn): StandbyReport => ({ ...standbyAt(lsn), receiver: null });
   const observe = (...reports: Report[]): ClusterSnapshot => {
     const primaryPosition = reports.reduce<PrimaryPosition | null>(
       (before, report) => advancePrimaryPosition(before, report, synchronous.state),
@@ -236,13 +237,17 @@ describe('a synchronous standby that has lost WAL', () => {
 
   it('is not promoted below the position that it has confirmed', () => {
     const seen = observe(confirming(mb(81), mb(80)), confirming(mb(50), mb(50)));
-    expect(rejection(seen, standbyAt(mb(79)))).to.include(`it had confirmed ${mb(80)}`);
-    expect(rejection(seen, standbyAt(mb(80)))).to.equal(null);
+    expect(rejection(seen, disconnectedAt(mb(79)))).to.include(`it had confirmed ${mb(80)}`);
+    expect(rejection(seen, disconnectedAt(mb(80)))).to.equal(null);
+  });
+
+  it("is not confused with a streaming standby whose report is older than the primary's", () => {
+    expect(rejection(observe(confirming(mb(80), mb(80))), standbyAt(mb(79)))).to.equal(null);
   });
 
   it('is also rejected by a new operator leader', () => {
     const { state } = afterRecord(observe(confirming(mb(80), mb(80))));
-    expect(rejection({ ...synchronous, state }, standbyAt(mb(79)))).to.include('has lost WAL');
+    expect(rejection({ ...synchronous, state }, disconnectedAt(mb(79)))).to.include('has lost WAL');
   });
 
   it('causes no further write while the cluster is idle', () => {

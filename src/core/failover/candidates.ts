@@ -304,7 +304,9 @@ function checkStandbyData(
  * because it may have been the only standby with some commits.
  */
 function checkConfirmedWal(server: ServerView, view: ClusterView): PromotionBlocker | null {
-  const { sync, request } = view.state;
+  const { sync, request, change } = view.state;
+  // The report of a standby that is still streaming can be older than the primary's.
+  if (change === null && server.asStandby?.receiver?.status === 'streaming') return null;
   const lsn = highestReceivedLsn(server);
   if (lsn === null || sync.guaranteed === null || request?.acceptsLoss === true) return null;
   const confirmed = findLostConfirmation(getConfirmedLsns(view), server.name, lsn);
