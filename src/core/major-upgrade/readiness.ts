@@ -20,7 +20,7 @@ import { buildOffSiteStatus, findOffSiteProblem } from '../remote/status';
 import { formatMegabytes } from '../spec/quantities';
 import { MIN_PROTOCOL_FOR_MEASURED_STOP } from '../protocol';
 import { type WalPosition } from '../replication/timelines';
-import { getDataPosition } from '../servers/data-position';
+import { getDataPosition, isWalEndReportPending } from '../servers/data-position';
 
 export interface UpgradeBlocker {
   readonly because: string;
@@ -186,6 +186,22 @@ export function chooseUndoTarget(view: ClusterView): ServerView | null {
     .filter((server) => hasAllOldData(server, original) && hasVersion(server, task.from))
     .toSorted((a, b) => rank(b) - rank(a));
   return best ?? null;
+}
+
+/** Whether a holder of the old data is still stopping, or is determining the end of its WAL. */
+export function isUndoTargetPending({ state, servers }: ClusterView): boolean {
+  const original = state.majorUpgrade?.original;
+  return servers.some((server) => {
+    const isHolder =
+      original?.holders.includes(server.name) === true &&
+      getServerVolumeTag(server)?.systemIdentifier === original.systemIdentifier;
+    const { report } = server;
+    if (!isHolder || report?.problem !== null) return false;
+    if ((report.protocol ?? 1) < MIN_PROTOCOL_FOR_MEASURED_STOP) return false;
+    return (
+      ['starting', 'stopping'].includes(report.postgres.state) || isWalEndReportPending(server)
+    );
+  });
 }
 
 export const describeMissingUndoTarget = ({ from, original }: MajorUpgradeTask): string =>

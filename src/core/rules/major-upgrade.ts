@@ -4,6 +4,7 @@ import { haveAllLeaseHoldersExited } from '../failover/primary-failure';
 import {
   chooseUndoTarget,
   describeMissingUndoTarget,
+  isUndoTargetPending,
   findUpgradeBlocker,
   hasDumpBackup,
   listCompleteStandbys,
@@ -292,7 +293,7 @@ export const majorUpgradeRules: readonly Rule[] = [
     when: (view) => {
       const task = findInPhase(view, 'undoing');
       if (task === null || !hasReportGracePeriodElapsed(view)) return null;
-      return chooseUndoTarget(view) === null ? task : null;
+      return chooseUndoTarget(view) === null && !isUndoTargetPending(view) ? task : null;
     },
     because: describeMissingUndoTarget,
     steps: (task, { state }) =>
