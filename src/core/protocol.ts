@@ -65,6 +65,8 @@ import type {
 export const PROTOCOL_VERSION = 18;
 /** First protocol version that reports the end of its WAL when it is stopped for a major upgrade. */
 export const MIN_PROTOCOL_FOR_MEASURED_STOP = 18;
+/** First protocol version that can cancel the load of a backup. */
+export const MIN_PROTOCOL_FOR_LOAD_CANCELLATION = 18;
 /** First protocol version that supports recloning a standby that still has data. */
 export const MIN_PROTOCOL_FOR_RECLONE = 3;
 /** First protocol version that supports off-site uploads. */

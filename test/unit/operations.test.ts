@@ -157,7 +157,7 @@ describe('the table of conflicts', () => {
         const { postgres } = before.observation.reports[server]!.report;
         return withReport(before, server, { postgres: { ...postgres, receiver: null } as never });
       },
-      withReport(withSpec(idle, { failover }), 'pg1', null),
+      withReport(running({ failover, servers: idle.record.spec.servers }), 'pg1', null),
     );
     const lease = {
       grants: [{ taskId: 't1', endsAtMs: NOW_MS - 1 }],
@@ -179,6 +179,17 @@ describe('the table of conflicts', () => {
       const busy = withState(failed, { restart, reclones, backup, rehearsal, load, fileLoads });
       expect(decide(busy).rule).to.equal('failover-begin');
     }
+  });
+
+  it('holds up only the restart of the primary during a load', () => {
+    const restartId = (server: string): string | null => {
+      const view = viewOf(withState(RUNNING.load[0]!, { restart: { id: 'r', servers: [server] } }));
+      return activeRestartId(
+        view,
+        view.servers.find(({ name }) => name === server)!,
+      );
+    };
+    expect(['pg1', 'pg3'].map(restartId)).to.deep.equal([null, 'r']);
   });
 
   it('holds up a planned switchover and a new operator leader during a load', () => {
@@ -215,6 +226,13 @@ describe('a rolling update of containers', () => {
     expect(decide(withReport(edited, 'pg3', { problem })).because).to.include(
       'the service for pg3 differs',
     );
+  });
+
+  it('repairs a failed server although its restart is waiting', () => {
+    const [loading] = RUNNING.load as [ClusterSnapshot];
+    const waiting = withState(loading, { restart: { id: 'r', servers: ['pg1'] } });
+    const failed = withReport(withSpec(waiting, { resources }), 'pg3', { problem });
+    expect(decide(failed).because).to.include('the service for pg3 differs');
   });
 
   it('does not hold up backups once it is stuck', () => {

@@ -11,7 +11,7 @@ import { isBackupId } from '../../core/backup/names';
 import { type Spec } from '../../core/spec/spec';
 import { type BackupStatus, type ClusterStatus } from '../../core/status';
 import { recordDumpLoadRequest } from '../../core/transitions/backups';
-import { readSpec } from '../cluster';
+import { readSpec, readState } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
@@ -21,6 +21,7 @@ import { assertHasPrimary, assertNoConflict, submitRequest } from '../submit-req
 import { loadLocalFile } from './load-file';
 import { addOperationInProgressHint, describeDiscardedRequest, waitForCluster } from '../wait';
 import { cancelOperations } from '../../core/transitions/cancellation';
+import { MIN_PROTOCOL_FOR_LOAD_CANCELLATION } from '../../core/protocol';
 
 export interface LoadDumpOptions {
   readonly database?: string;
@@ -118,6 +119,7 @@ function assertNoSubscriptions({ subscriptions = [] }: Spec, database: string): 
 export async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
   const { user } = ports;
   const because = `${user} cancelled it`;
+  await assertCanCancel(ports, cluster);
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'load',
     message: `${user} cancelled the load`,
@@ -132,6 +134,14 @@ export async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode
       : `The load is being cancelled. Unless it was already complete, no database is changed. See: pgswarm events ${cluster}`,
   );
   return EXIT_SUCCESS;
+}
+
+async function assertCanCancel(ports: CliPorts, cluster: string): Promise<void> {
+  if ((await readState(ports.connect().store, cluster))?.value.load?.begun == null) return;
+  const report = (await loadClusterWithReports(ports, cluster)).view.primary?.report;
+  if (report == null || (report.protocol ?? 1) >= MIN_PROTOCOL_FOR_LOAD_CANCELLATION) return;
+  const text = 'Could not cancel the load, because the primary runs a version before 0.4.0.';
+  throw createCommandError('VersionTooOld', text);
 }
 
 async function waitForLoad(

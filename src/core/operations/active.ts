@@ -3,13 +3,14 @@
  * update or reclone never holds up backups.
  */
 import { isSwitchoverRequiredForRestart, nextServerToRestart } from '../restarts/order';
-import { findRestartBlocker } from '../restarts/rollout';
+import { findRestartBlocker, promotableStandbys } from '../restarts/rollout';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { type ClusterView, type ServerView } from '../situation';
 import { findServiceDrifts, hasServiceDrifted, isContainerBeingReplaced } from '../swarm/drift';
 import { describeOperation, findWait } from './conflicts';
 import { type Operation, type OperationKind, type RequestKind } from './kinds';
 import { listRecordedOperations, REVERT_UPDATE } from './recorded';
+import { findSwitchoverBlocker } from '../failover/switchover-blocker';
 
 /** A server that is not back this long after its service was updated is considered stuck. */
 const CONTAINER_START_TIMEOUT_MS = 5 * 60_000;
@@ -23,8 +24,12 @@ export function listOperations(view: ClusterView): readonly Operation[] {
 }
 
 /** Returns why the request may not begin or continue now, or null if it may. */
-export function findOperationBlocker(view: ClusterView, kind: RequestKind): string | null {
-  const conflict = findWait({ kind }, listOthers(listOperations(view), kind));
+export function findOperationBlocker(
+  view: ClusterView,
+  kind: RequestKind,
+  server = '',
+): string | null {
+  const conflict = findWait({ kind, server }, listOthers(listOperations(view), kind));
   return conflict === null ? null : describeOperation(conflict.operation);
 }
 
@@ -60,7 +65,11 @@ function canContinue(
   operations: readonly Operation[],
   view: ClusterView,
 ): boolean {
-  if (request !== undefined && findWait({ kind: request }, listOthers(operations, request))) {
+  const [next = ''] = servers;
+  if (
+    request !== undefined &&
+    findWait({ kind: request, server: next }, listOthers(operations, request))
+  ) {
     return false;
   }
   const isReclone = kind === 'reclone';
@@ -89,6 +98,11 @@ function isStuck(server: ServerView, { state, swarm }: ClusterView): boolean {
 
 function isRolloutPostponed(server: ServerView, view: ClusterView): boolean {
   const { state } = view;
+  if (isSwitchoverRequiredForRestart(state) && server === view.primary && state.change === null) {
+    const targets = promotableStandbys(view);
+    const hasNoTarget = targets.every((target) => findSwitchoverBlocker(view, target) !== null);
+    if (targets.length > 0 && hasNoTarget) return true;
+  }
   if (isSwitchoverRequiredForRestart(state) && state.refusal !== null) return true;
   const isRunning = (server.asPrimary ?? server.asStandby) !== null;
   const hasRestarted = server.report?.restartedFor === state.restart?.id;

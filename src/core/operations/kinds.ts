@@ -32,6 +32,7 @@ export const REQUEST_ACTIONS = {
   promote: 'promote a server',
   evacuation: 'move the primary off a node that is drained, full or stopping',
   update: 'update the servers',
+  repair: 'update a standby that is not replicating',
   restart: 'restart PostgreSQL',
   reclone: 'reclone a standby',
   move: 'move a standby to new storage',

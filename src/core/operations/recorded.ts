@@ -160,7 +160,8 @@ const findDrill: Finder = ({ cluster, rehearsal }) => {
   ];
 };
 
-const findLoads: Finder = ({ cluster, load, fileLoads = [] }) => {
+const findLoads: Finder = ({ cluster, primary, load, fileLoads = [] }) => {
+  const servers = primary === null ? [] : [primary];
   const cancel = cancelWith(`load ${cluster} --cancel`);
   return [
     ...(load === null ? [] : [load]).map(({ request, begun }): Operation => ({
@@ -169,6 +170,7 @@ const findLoads: Finder = ({ cluster, load, fileLoads = [] }) => {
       request: 'load',
       id: request.at,
       description: `a load of ${describeDumpLoad(request)}`,
+      servers,
       cancel,
     })),
     ...fileLoads.map(({ id, by, hasBegun }): Operation => ({
@@ -177,6 +179,7 @@ const findLoads: Finder = ({ cluster, load, fileLoads = [] }) => {
       request: 'fileLoad',
       id,
       description: `a load of a file by ${by}`,
+      servers,
       cancel,
     })),
   ];

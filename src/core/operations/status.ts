@@ -16,12 +16,12 @@ export interface OperationStatus {
 
 export function buildOperationStatuses(view: ClusterView): readonly OperationStatus[] {
   const operations = listOperations(view);
-  return operations.map(({ kind, stage, description, request, cancel }) => {
+  return operations.map(({ kind, stage, description, request, servers = [], cancel }) => {
     const isRunning = stage === 'running';
     const conflict =
       isRunning || request === undefined
         ? null
-        : findWait({ kind: request }, listOthers(operations, request));
+        : findWait({ kind: request, server: servers[0] ?? '' }, listOthers(operations, request));
     return {
       kind,
       state: isRunning ? 'running' : 'waiting',

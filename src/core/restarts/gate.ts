@@ -23,7 +23,7 @@ export const findUpdateBlocker = (view: ClusterView, server: string): string | n
 /** Returns why the recorded restart may not stop this server now, or null. */
 export const findRecordedRestartBlocker = (view: ClusterView, server: string): string | null =>
   view.state.restart?.rollout === undefined
-    ? findOperationBlocker(view, 'restart')
+    ? findOperationBlocker(view, 'restart', server)
     : findUpdateBlocker(view, server);
 
 /** The ID of the restart request that this server should execute now, or null. */
@@ -35,7 +35,7 @@ export function activeRestartId(view: ClusterView, server: ServerView): string |
   if (isSwitchoverRequiredForRestart(view.state) && server === view.primary) return null;
   const blocker = hasRole(server)
     ? findRecordedRestartBlocker(view, server.name)
-    : findOperationBlocker(view, restart.rollout === undefined ? 'restart' : 'update');
+    : findOperationBlocker(view, restart.rollout === undefined ? 'restart' : 'update', server.name);
   return blocker === null ? restart.id : null;
 }
 
@@ -66,7 +66,7 @@ export function findReplacementBlocker(server: ServerView, view: ClusterView): s
   }
   return server.asPrimary !== null || isReplicatingAsConfigured(server, view)
     ? findUpdateBlocker(view, name)
-    : (findOperationBlocker(view, 'update') ?? findBusyPeer(server, view, isStartingOrReplaced));
+    : (findOperationBlocker(view, 'repair') ?? findBusyPeer(server, view, isStartingOrReplaced));
 }
 
 /** A healthy primary is replaced only by a recorded rollout, which first tries a switchover. */

@@ -10,6 +10,9 @@ import { isReplicatingAsConfigured } from '../servers/following';
 import { deferredParameters, pendingRestartParameters } from './pending';
 import { type ServerView, type ClusterView } from '../situation';
 import { isSameImage, readServiceImage } from '../swarm/image';
+import { findImportSource } from '../import/task';
+import { IMPORT_SECRET_FILE } from '../names';
+import { type ObservedService } from '../observation';
 
 /**
  * Returns the standbys that are not fenced and are allowed to become primary, even if they are not
@@ -92,15 +95,28 @@ function isBehindLimits({ state, servers, primary }: ClusterView, name: string):
 }
 
 /**
- * Whether the server's container is being replaced for a new image or root key. Commands wait for
- * these updates, so requesting one accepts that commits pause.
+ * Whether the server's container is being replaced for a new image or root key, or because an import
+ * has ended. Requesting one of these accepts that commits pause.
  */
 function isUpdateRequested(
   { spec, state, servers, situation }: ClusterView,
   name: string,
 ): boolean {
   if (state.key !== undefined || situation.fingerprints?.next !== undefined) return true;
-  const image = readServiceImage(servers.find((each) => each.name === name)?.service ?? undefined);
+  const service = servers.find((each) => each.name === name)?.service ?? undefined;
+  const hasImportEnded = findImportSource(spec, state).importSource === undefined;
+  if (hasImportEnded && mountsSecret(service, IMPORT_SECRET_FILE)) return true;
+  const image = readServiceImage(service);
   const wanted = spec.image ?? state.image;
   return wanted !== undefined && image != null && !isSameImage(wanted, image);
+}
+
+function mountsSecret(service: ObservedService | undefined, file: string): boolean {
+  type Secrets = readonly { readonly File?: { readonly Name?: string } }[];
+  const spec = service?.spec as
+    | { readonly TaskTemplate?: { readonly ContainerSpec?: { readonly Secrets?: Secrets } } }
+    | undefined;
+  return (
+    spec?.TaskTemplate?.ContainerSpec?.Secrets?.some(({ File }) => File?.Name === file) === true
+  );
 }

@@ -33,8 +33,8 @@ function nextUpdate(view: ClusterView): ServiceDrift | null {
     ({ desired }) => !isAwaitingImage(view, desired.name),
   );
   const requested = drifts.find(({ server }) => isRestartRequested(server, view));
-  if (requested !== undefined) {
-    return findRecordedRestartBlocker(view, requested.server.name) === null ? requested : null;
+  if (requested !== undefined && findRecordedRestartBlocker(view, requested.server.name) === null) {
+    return requested;
   }
   // Wait for the servers to report. A new operator leader would otherwise consider all of them
   // down.
