@@ -51,7 +51,7 @@ async function standbySnapshot(life: UpgradeLife): Promise<void> {
   startStandby();
   await life.until(
     'a decision about the failover',
-    (status) => status.primary !== 'pg1' || status.decision?.because.includes('lost WAL') === true,
+    (status) => status.primary !== 'pg1' || status.decision.because.includes('lost WAL'),
   );
   expect(life.primary).to.equal('pg1');
   startPrimary();
@@ -75,7 +75,7 @@ async function holderSnapshot(life: UpgradeLife): Promise<void> {
     '--yes',
     ...WAIT,
   );
-  expect(text).to.match(/outdated|before the upgrade/);
+  expect(text).to.include('no responding server has both the complete old data');
   expect(code, text).to.equal(1);
   await life.expectData(18);
 }

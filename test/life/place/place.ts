@@ -212,21 +212,21 @@ export class Place {
   }
 
   /** Simulates a change of the operator leader, which forgets everything but the records. */
-  async replaceLeader(meanwhile?: () => Promise<void>): Promise<void> {
+  async replaceLeader(): Promise<void> {
     const { store, operator } = this.#local;
     const { value } = (await store.read<ClusterState>(stateRecordName(CLUSTER)))!;
     operator.stopLeading();
-    await meanwhile?.();
     await operator.startLeading(value.leaderEpoch, false);
   }
 
   /** Polls often enough to see a phase that lasts for a fraction of a second. */
   async untilStatus(isReached: (status: ClusterStatus) => boolean): Promise<void> {
-    for (const endMs = performance.now() + STATUS_TIMEOUT_MS; ; await pause(STATUS_POLL_MS)) {
+    for (const endMs = performance.now() + STATUS_TIMEOUT_MS; performance.now() < endMs;) {
       const status = this.status();
       if (status !== null && isReached(status)) return;
-      if (performance.now() > endMs) throw new Error(`timed out waiting for ${String(isReached)}`);
+      await pause(STATUS_POLL_MS);
     }
+    throw new Error(`timed out waiting for ${String(isReached)}`);
   }
 
   /** Triggers an immediate report from every connected server. */
