@@ -230,13 +230,15 @@ export class Deployment {
 
   /**
    * Also waits for the standbys to stream, because the phase can be Ready before they reconnect.
+   * Ignores the forecast of a full disk, because other labs write to the same disk.
    */
   async ready(cluster: string, primary?: string): Promise<ClusterStatus> {
     return this.until(
       cluster,
       `Ready${primary === undefined ? '' : ` with ${primary} as primary`}`,
-      ({ phase, primary: now, servers }) =>
-        phase === 'Ready' &&
+      ({ phase, conditions, primary: now, servers }) =>
+        ['Ready', 'Degraded'].includes(phase) &&
+        conditions.every(({ status, reason }) => status === 'True' || reason === 'FillingUp') &&
         (primary === undefined || now === primary) &&
         servers.every(({ name, state, late }) => name === now || state === 'streaming' || late),
     );
