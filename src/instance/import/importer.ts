@@ -70,6 +70,7 @@ const MAX_CHECK_AGE_MS = 20_000;
 const CLOSED_CHECK_INTERVAL_MS = 200;
 const MAX_CLOSED_CHECK_AGE_MS = 2000;
 const WAITING_FOR_STANDBYS = 'waiting for the synchronous standbys to catch up';
+const CONFIRMING = 'waiting for the standbys to confirm a commit';
 const REOPENED = 'the source accepts connections again, so the cluster was not opened';
 
 const isSameOrder = (one: ImportOrder | null | undefined, other: ImportOrder | null): boolean =>
@@ -383,8 +384,13 @@ export class Importer implements InstanceComponent {
     const { log } = this.#options;
     const onProgress = (message: string): void =>
       this.#publish(order, { state: 'working', message });
+    // Synchronous subscriptions would otherwise block the comparison while a standby is missing.
+    onProgress(CONFIRMING);
+    const admin = await context.sessions.openTarget(context.machine, 'template1');
+    await assertCanCommit(admin, order.timeoutMs);
+    admin.close();
     const databases = await prepareCutover(context, onProgress);
-    onProgress('waiting for the standbys to confirm a commit');
+    onProgress(CONFIRMING);
     if (databases[0] !== undefined) await assertCanCommit(databases[0].target, order.timeoutMs);
     const control = await openControlSession(context);
     const responses = this.#responses;
