@@ -5,7 +5,7 @@
  * During a cutover, the primary disallows connections to the source and reports that it has applied
  * all changes. The commit point is the operator's next write of the state record. Before that write,
  * any failure reopens the source. After it, pgswarm never reopens the source, and the primary admits
- * clients only after it has checked that nobody else has.
+ * clients only after it has checked that the source is still closed.
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type ClusterState } from '../state';

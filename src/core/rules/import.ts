@@ -68,7 +68,7 @@ function findUnrecordedCutover(view: ClusterView): Transition | null {
     : null;
 }
 
-/** The primary does not admit clients if somebody has reopened the source since it was drained. */
+/** The primary does not admit clients if a user has reopened the source since it was drained. */
 function findReopenedSource(view: ClusterView): Transition | null {
   const report = findCurrentImportReport(view);
   if (view.state.import?.phase !== 'opened' || report?.isSourceOpen !== true) return null;
