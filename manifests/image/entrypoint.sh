@@ -38,9 +38,14 @@ is_on_mounted_disk() {
   return $result
 }
 
+# Succeeds if the directory $1 holds no data yet and would lose its contents when the node restarts.
+is_new_in_memory() {
+  [[ $(stat -f -c %T "$1") == @(tmpfs|ramfs) && -z $(ls -A -I .lock "$1") ]]
+}
+
 # Redirects both volumes to a path that cannot be created, so that nothing is written to them.
 refuse_disk() {
-  report "No disk is mounted at $2 (storage.$1.path). Mount the disk on the node, or set the path to its mount point."
+  report "${3:-No disk is mounted} at $2 (storage.$1.path). Mount the disk on the node, or set the path to its mount point."
   export PGSWARM_DATA_DIR=/unmounted/data PGSWARM_ARCHIVE_DIR=/unmounted/archive
 }
 
@@ -54,6 +59,8 @@ if [ "${1:-}" = instance ]; then
   [ -z "${PGSWARM_SHARED_DIR:-}" ] || (umask 077 && mkdir -p "$data") 2> /dev/null || true
   if [ -n "${PGSWARM_DATA_DISK:-}" ] && ! is_on_mounted_disk "$data"; then
     refuse_disk data "$PGSWARM_DATA_DISK"
+  elif [ -n "${PGSWARM_DATA_DISK:-}" ] && is_new_in_memory "$data"; then
+    refuse_disk data "$PGSWARM_DATA_DISK" 'A tmpfs, which loses its contents when the node restarts, is mounted'
   elif [ -n "${PGSWARM_ARCHIVE_DISK:-}" ] && ! is_on_mounted_disk "$archive"; then
     refuse_disk archive "$PGSWARM_ARCHIVE_DISK"
   elif [ ! -d "$data" ]; then

@@ -20,6 +20,8 @@ export interface VolumeSpace {
    */
   readonly fullInMs: number | null;
   readonly stage: DiskSpaceLevel;
+  /** Set if the file system loses its contents when the node restarts. */
+  readonly isInMemory?: true;
 }
 
 export interface VolumeMeasurement {

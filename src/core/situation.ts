@@ -31,6 +31,7 @@ import { resolveJoinedNetworks } from './swarm/joined-networks';
 import { findImportSource } from './import/task';
 import { hasSupersededData, withoutSupersededEvidence } from './major-upgrade/superseded-data';
 import { getDataVersion, withPostgresVersion } from './major-upgrade/task';
+import { listServersWithoutArchive } from './storage/archive-disk';
 
 /** All inputs of `decide`, including the time, IDs and key fingerprints. */
 export interface ClusterSnapshot {
@@ -166,6 +167,7 @@ function desiredFor(
     ...findImportSource(spec, state),
     ...findProxySubnet(spec, situation.observation.swarm),
     joinedNetworks: resolveJoinedNetworks(spec, situation.observation.swarm).networks,
+    withoutArchive: listServersWithoutArchive(situation, state, servers),
     fingerprints,
     first:
       state.systemIdentifier === null

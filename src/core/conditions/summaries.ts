@@ -163,6 +163,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
       FillingUp: 'archive volume is filling up',
       RoomShort: 'archive volume is almost full',
       RoomGone: 'archive volume is full',
+      DiskMissing: 'archive disk is not mounted',
     },
   },
   Collations: { subject: 'collation versions', fallback: 'collation versions do not match' },

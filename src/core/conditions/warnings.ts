@@ -20,6 +20,7 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
     ...checkDatabase(view),
     ...checkSubscriptions(view),
     ...checkBackups(view),
+    ...checkDataDisks(view),
     ...listEndpointWarnings(view),
     ...(quorum === null ? [] : [{ reason: 'TooFewManagers', message: quorum.message }]),
   ];
@@ -36,6 +37,14 @@ const checkSubscriptions = ({ primary }: ClusterView): readonly ClusterWarning[]
     reason: 'SubscriptionDisabled',
     message: describeDisabledSubscription(subscription),
   }));
+
+const checkDataDisks = ({ servers }: ClusterView): readonly ClusterWarning[] =>
+  servers
+    .filter(({ report }) => report?.dataVolume?.isInMemory === true)
+    .map(({ name }) => ({
+      reason: 'DataInMemory',
+      message: `The data of ${name} is on a tmpfs, and will be lost when its node restarts. Set storage.data to a disk, and reclone the server.`,
+    }));
 
 function checkBackups(view: ClusterView): readonly ClusterWarning[] {
   const { spec } = view;

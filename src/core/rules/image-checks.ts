@@ -9,6 +9,7 @@ import {
   type NeededImage,
 } from '../swarm/image-checks';
 import { rule, type Rule } from './rule';
+import { listDiskChecks } from '../storage/archive-disk';
 
 const nonEmpty = <T>(list: readonly T[]): readonly T[] | null => (list.length === 0 ? null : list);
 
@@ -21,14 +22,15 @@ export const imageCheckRules: readonly Rule[] = [
     id: 'image-check-end',
     section: 'images',
     about:
-      'Removes an image check once its node has been updated, or the image is no longer wanted.',
+      'Removes an image check or disk check once its node has been updated, or the image is no longer wanted.',
     when: (view) => {
       const checks = view.desired === null ? [] : (view.swarm?.imageChecks ?? []);
-      return nonEmpty(
-        checks.filter((check) => !listNeededImages(view).some((each) => isCheckFor(check, each))),
-      );
+      const isNeeded = (check: ObservedImageCheck): boolean =>
+        listNeededImages(view).some((each) => isCheckFor(check, each)) ||
+        listDiskChecks(view).some(({ name }) => name === check.name);
+      return nonEmpty(checks.filter((check) => !isNeeded(check)));
     },
-    because: () => 'an image check is no longer needed',
+    because: () => 'an image check or disk check is no longer needed',
     steps: (checks) => checks.map(({ id, name }) => ({ kind: 'remove-service', id, name })),
   }),
   rule<readonly NeededImage[]>({

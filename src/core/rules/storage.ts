@@ -12,6 +12,8 @@ import {
 import { hasServiceDrifted, isContainerBeingReplaced } from '../swarm/drift';
 import { clearStorageMove, commitStorageMove, recordStorage } from '../transitions/storage';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { type DesiredService } from '../steps';
+import { findDiskPath, hasArchivePlaceholder, listDiskChecks } from '../storage/archive-disk';
 
 interface StorageChange {
   readonly server: ServerView;
@@ -91,6 +93,9 @@ function describeRequiredReclone(
   return `${name} still uses its previous storage. To move ${text}, ${name === state.primary ? switchover : ''}run: pgswarm reclone ${spec.cluster} ${name}`;
 }
 
+const describeMissingDisk = (server: ServerView, { spec }: ClusterView): string =>
+  `${server.name} is running without its archive, so WAL accumulates on its data volume. Mount the disk at ${findDiskPath(server, 'archive') ?? ''} on ${server.nodeName ?? 'its node'}; pgswarm restarts the server once the disk contains ${volumeSource(spec.cluster, server.spec, 'archive')}`;
+
 export const storageRules: readonly Rule[] = [
   rule<StorageChange>({
     id: 'storage-record',
@@ -157,5 +162,27 @@ export const storageRules: readonly Rule[] = [
     because: (changes, view) =>
       changes.map((each) => describeRequiredReclone(each, view)).join('; '),
     condition: { type: 'UpToDate', reason: 'RecloneRequired' },
+  }),
+  rule<DesiredService>({
+    id: 'archive-disk-check',
+    section: 'storage',
+    about: "Starts a service that detects when a server's archive disk is mounted again.",
+    when: (view) =>
+      listDiskChecks(view).find(
+        ({ name }) => view.swarm?.imageChecks?.some((check) => check.name === name) === false,
+      ) ?? null,
+    because: ({ server }) => `watching for the archive disk on ${server}`,
+    steps: (service) => [{ kind: 'create-service', service }],
+  }),
+  rule<readonly ServerView[]>({
+    id: 'archive-disk-missing',
+    section: 'storage',
+    about: 'A server runs without its archive, because the disk was not mounted when it started.',
+    when: ({ servers }) => {
+      const found = servers.filter(hasArchivePlaceholder);
+      return found.length === 0 ? null : found;
+    },
+    because: (servers, view) => servers.map((each) => describeMissingDisk(each, view)).join('; '),
+    condition: { type: 'ArchiveVolume', reason: 'DiskMissing' },
   }),
 ];

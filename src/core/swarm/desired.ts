@@ -63,6 +63,14 @@ const SHARED_MEMORY_BYTES = 1024 ** 3;
 /** World-writable with the sticky bit, the standard mode of `/dev/shm`. */
 const SHARED_MEMORY_MODE = 0o1777;
 
+/** Only root can open this directory, so it is never mistaken for an empty archive. */
+const ARCHIVE_PLACEHOLDER = {
+  Type: 'tmpfs',
+  Target: ARCHIVE_MOUNT_PATH,
+  ReadOnly: true,
+  TmpfsOptions: { Mode: 0o700 },
+};
+
 /** The UID and GID of `postgres` in the image. Docker requires a string. */
 const POSTGRES_UID = '999';
 const SECRET_MODE = 0o400;
@@ -126,6 +134,8 @@ export interface DesiredSwarmObjectInputs {
   readonly joinedNetworks?: readonly EndpointNetworkSpec[];
   /** The secret and network of an import's source, for as long as the servers need them. */
   readonly importSource?: Pick<ImportSpec, 'secret' | 'network'>;
+  /** The servers that run without their archive, because its disk is not mounted. */
+  readonly withoutArchive?: readonly string[];
   readonly fingerprints: KeyFingerprints;
   /** The server that is initialized first, or null once the cluster has data. */
   readonly first: string | null;
@@ -293,11 +303,13 @@ function containerOf(
     ...ulimitsOf(spec),
     Mounts: [
       dataMount(spec, server, identity),
-      buildVolumeMount(cluster, server, {
-        kind: 'archive',
-        target: ARCHIVE_MOUNT_PATH,
-        labels: identity,
-      }),
+      inputs.withoutArchive?.includes(server.name) === true
+        ? ARCHIVE_PLACEHOLDER
+        : buildVolumeMount(cluster, server, {
+            kind: 'archive',
+            target: ARCHIVE_MOUNT_PATH,
+            labels: identity,
+          }),
       ...bootstrapSourceMounts(spec, server, inputs),
       ...remoteVolume(spec),
       {

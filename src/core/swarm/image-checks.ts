@@ -10,8 +10,10 @@ import { type DesiredService } from '../steps';
 import { isPinnedToNode } from './endpoints';
 import { isSameImage, readServiceImage } from './image';
 
-/** Marks the service of an image check. Its value is the node's ID. */
+/** Marks the service of an image check or disk check. Its value is the node's ID. */
 export const IMAGE_CHECK_LABEL = 'dev.pgswarm.image-check';
+/** Ends the name of a disk check. See `core/storage/archive-disk.ts`. */
+export const DISK_CHECK_SUFFIX = '_disk';
 
 export interface NeededImage {
   readonly nodeId: string;
@@ -49,7 +51,9 @@ const imageOf = ({ spec }: DesiredService): string =>
   String(spec.TaskTemplate.ContainerSpec['Image']);
 
 export const isCheckFor = (check: ObservedImageCheck, { nodeId, image }: NeededImage): boolean =>
-  check.nodeId === nodeId && isSameImage(check.image, image);
+  check.nodeId === nodeId &&
+  isSameImage(check.image, image) &&
+  !check.name.endsWith(DISK_CHECK_SUFFIX);
 
 export const findImageCheck = (
   { swarm }: ClusterView,
@@ -65,11 +69,18 @@ export function isAwaitingImage(view: ClusterView, service: string): boolean {
   );
 }
 
-export function buildImageCheckService(
+export function buildImageCheckService(cluster: string, needed: NeededImage): DesiredService {
+  const name = `${serviceName(cluster, needed.nodeId.slice(0, NODE_ID_PREFIX_LENGTH))}_image`;
+  return buildCheckService(cluster, name, needed, { Healthcheck: { Test: ['NONE'] } });
+}
+
+/** Builds a service that keeps an idle container on one node. */
+export function buildCheckService(
   cluster: string,
-  { nodeId, hostname, image }: NeededImage,
+  name: string,
+  { nodeId, hostname, image }: Omit<NeededImage, 'services'>,
+  container: Readonly<Record<string, unknown>>,
 ): DesiredService {
-  const name = `${serviceName(cluster, nodeId.slice(0, NODE_ID_PREFIX_LENGTH))}_image`;
   return {
     name,
     server: hostname,
@@ -82,8 +93,8 @@ export function buildImageCheckService(
           Command: ['sleep', 'infinity'],
           User: '65534:65534',
           CapabilityDrop: ['ALL'],
-          Healthcheck: { Test: ['NONE'] },
           StopGracePeriod: SECOND_NS,
+          ...container,
         },
         Placement: { Constraints: [`node.id==${nodeId}`] },
         RestartPolicy: { Condition: 'any', Delay: 5 * SECOND_NS, MaxAttempts: 0 },

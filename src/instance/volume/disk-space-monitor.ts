@@ -28,6 +28,8 @@ export interface DiskSpaceMonitorOptions {
 }
 
 const CHECK_INTERVAL_MS = 1000;
+/** The file system type that statfs(2) returns for a tmpfs. */
+const TMPFS_MAGIC = 0x01021994;
 /**
  * How long disk usage must be observed before its growth rate is estimated, so that a checkpoint
  * spike is not mistaken for sustained growth.
@@ -116,7 +118,10 @@ export class DiskSpaceMonitor implements Worker {
     const bytesPerSecond = known.length === 0 ? null : Math.max(...known);
     const measurement = { sizeBytes: blocks * bsize, freeBytes: bavail * bsize, bytesPerSecond };
     const before = this.#space?.stage ?? 'ample';
-    this.#space = classifyVolumeSpace(measurement, before);
+    this.#space = {
+      ...classifyVolumeSpace(measurement, before),
+      ...(found.type === TMPFS_MAGIC ? { isInMemory: true } : {}),
+    };
     if (this.#space.stage === before) return;
     this.#options.log.warn('Disk space status changed on the data volume', {
       before,

@@ -1,0 +1,103 @@
+import { spawnSync } from 'node:child_process';
+import { expect } from 'chai';
+import { collectWarnings } from '../../src/core/conditions/warnings';
+import { decide } from '../../src/core/decide';
+import { simulateStep } from '../../src/core/model';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type DesiredService } from '../../src/core/steps';
+import { MOUNTED_DISK_PATTERN } from '../../src/core/storage/archive-disk';
+import { type ServerStorage } from '../../src/core/storage/location';
+import { running, spec, withReport, withSwarm } from '../support/world';
+
+const SOURCE = '/mnt/bulk/pgswarm.orders.pg2.archive';
+const ERROR = `invalid mount config for type "bind": bind source path does not exist: ${SOURCE}`;
+
+const placed = (storage: ServerStorage): ClusterSnapshot =>
+  withSwarm(
+    running({
+      servers: spec().servers.map((each) => (each.name === 'pg2' ? { ...each, storage } : each)),
+    }),
+    { imageChecks: [] },
+  );
+
+/** Replaces the tasks of pg2, oldest first. A task without an error is being prepared. */
+function withTasks(situation: ClusterSnapshot, ...errors: (string | null)[]): ClusterSnapshot {
+  const { tasks, services } = situation.observation.swarm!;
+  const service = services.find(({ name }) => name.endsWith('pg2'))!.name;
+  const { pg2: _, ...reports } = situation.observation.reports;
+  const own = errors.map((error, index) => ({
+    ...{ id: `t${index}`, service, nodeId: null, desiredState: 'running', error },
+    state: error === null ? 'preparing' : 'rejected',
+    createdAt: `2030-01-01T00:00:0${index}Z`,
+  }));
+  return withSwarm(
+    { ...situation, observation: { ...situation.observation, reports } },
+    { tasks: [...tasks.filter((task) => task.service !== service), ...own] },
+  );
+}
+
+const archiveMountOf = (situation: ClusterSnapshot): unknown => {
+  const { services } = buildClusterView(situation, situation.state!).desired!;
+  return (services[1]!.spec.TaskTemplate.ContainerSpec['Mounts'] as unknown[])[1];
+};
+
+describe('a missing archive disk', () => {
+  const healthy = placed({ archive: { path: '/mnt/bulk' } });
+  const failed = withTasks(healthy, ERROR);
+  const detached = (): ClusterSnapshot => simulateStep(failed, decide(failed).steps[0]!);
+  const withCheck = (situation: ClusterSnapshot, isRunning: boolean): ClusterSnapshot => {
+    const { service } = decide(detached()).steps[0] as { service: DesiredService };
+    const check = { id: 'c', name: service.name, nodeId: 'n', image: 'i', isRunning, error: null };
+    return withSwarm(situation, { imageChecks: [check] });
+  };
+
+  it('is replaced with a placeholder if Docker or the entrypoint reports it', () => {
+    const detail = 'No disk is mounted at /mnt/bulk (storage.archive.path).';
+    const unmounted = withReport(healthy, 'pg2', { volume: { kind: 'unusable', detail } });
+    expect(decide(failed).steps.map(({ kind }) => kind)).to.deep.equal(['update-service']);
+    expect(archiveMountOf(failed)).to.include({ Type: 'tmpfs', ReadOnly: true });
+    expect(archiveMountOf(unmounted)).to.include({ Type: 'tmpfs' });
+  });
+
+  it('is not replaced for an old error, or if the data is on the same disk', () => {
+    const shared = placed({ data: { path: '/mnt/bulk' }, archive: { path: '/mnt/bulk' } });
+    expect(archiveMountOf(withTasks(healthy, ERROR, null))).to.include({ Source: SOURCE });
+    expect(archiveMountOf(withTasks(shared, ERROR))).to.include({ Source: SOURCE });
+  });
+
+  it('is reported until the disk check passes, and is then mounted again', () => {
+    expect(decide(detached()).rule).to.equal('archive-disk-check');
+    const waiting = withCheck(detached(), false);
+    expect(decide(waiting).steps).to.deep.equal([]);
+    expect(decide(waiting).findings.map(({ condition }) => condition)).to.deep.include({
+      type: 'ArchiveVolume',
+      reason: 'DiskMissing',
+    });
+    expect(archiveMountOf(waiting)).to.include({ Type: 'tmpfs' });
+    expect(archiveMountOf(withCheck(detached(), true))).to.include({ Source: SOURCE });
+    expect(decide(withCheck(healthy, true)).rule).to.equal('image-check-end');
+  });
+
+  it('counts as mounted only at the top level of a file system or subvolume', () => {
+    const isMounted = (root: string, options: string): boolean =>
+      spawnSync('grep', ['-Eq', MOUNTED_DISK_PATTERN], {
+        input: `36 35 98:0 ${root} /disk ro,relatime - btrfs /dev/sda ${options}\n`,
+      }).status === 0;
+    expect([
+      isMounted('/archive', 'rw'),
+      isMounted('/@bulk/archive', 'rw,subvol=/@bulk'),
+      isMounted('/mnt/bulk/archive', 'rw'),
+      isMounted('/@/mnt/bulk/archive', 'rw,subvol=/@'),
+    ]).to.deep.equal([true, true, false, false]);
+  });
+});
+
+describe('existing data on a tmpfs', () => {
+  it('causes a warning, but no step', () => {
+    const space = { sizeBytes: 9e9, freeBytes: 8e9, fullInMs: null, stage: 'ample' } as const;
+    const situation = withReport(running(), 'pg2', { dataVolume: { ...space, isInMemory: true } });
+    const warnings = collectWarnings(buildClusterView(situation, situation.state!));
+    expect(warnings.find(({ reason }) => reason === 'DataInMemory')?.message).to.include('of pg2');
+    expect(decide(situation).steps).to.deep.equal([]);
+  });
+});
