@@ -59,6 +59,7 @@ import { openLedgerFile } from './rollback/ledger-file';
 import { Importer } from './import/importer';
 import { UpgradeFollowUpRunner } from './major-upgrade/follow-up';
 import { InstalledPrograms } from './major-upgrade/installed-programs';
+import { ensureArchiveOpen } from './postgres/starting';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
@@ -352,6 +353,7 @@ function assemble(
     archive,
     present,
     backups,
+    ensureArchiveOpen: async () => await ensureArchiveOpen({ archive, backups, environment }),
     postgres,
     restored,
     unreachedRestoreId,

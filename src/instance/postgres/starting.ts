@@ -206,3 +206,18 @@ export async function openArchive({
   );
   await archive.prepare();
 }
+
+/** Unlike `openArchive`, this may run beside an action, because it leaves an open archive alone. */
+export async function ensureArchiveOpen({
+  environment: { dataVolume, binDirectory },
+  archive,
+  backups,
+}: ActionDependencies<'archive' | 'backups' | 'environment'>): Promise<void> {
+  const isOpen = (): boolean => archive.database !== null;
+  if (isOpen()) return;
+  const directory = dataDirectory(dataVolume);
+  const { systemIdentifier, segmentBytes } = await readControlFields(directory, binDirectory);
+  if (isOpen()) return;
+  archive.use({ systemIdentifier, segmentBytes: Number(segmentBytes) });
+  backups.use(systemIdentifier);
+}

@@ -34,6 +34,8 @@ export interface RestoreMonitorOptions {
   readonly binDirectory: string;
   readonly present: Pick<WalSegmentSwitcher, 'archive'>;
   readonly backups: Pick<BackupManager, 'catalogue' | 'runWorkersOnce' | 'ensureIntact'>;
+  /** Opens the archive if PostgreSQL has not been started in this container yet. */
+  readonly ensureArchiveOpen: () => Promise<void>;
   /** The data volume. */
   readonly volume: string;
   readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
@@ -168,6 +170,7 @@ export class RestoreMonitor implements Worker {
   async #checkFeasibility(order: InPlaceRestoreRequest, signal: AbortSignal): Promise<void> {
     const { id } = order;
     try {
+      await this.#options.ensureArchiveOpen();
       // Archive the latest WAL only if the server is still running on the original data. A restored
       // copy has archiving disabled, and its WAL is not needed.
       if (this.#options.restored() === null) await this.#options.present.archive();
