@@ -47,6 +47,7 @@ const MUST_MATCH_SOURCE = refuse('the data must match the source until the cutov
 const DATA_CHANGING = refuse('the data directories are being replaced');
 const NO_WRITER = refuse('clients could be left without a writable database');
 const NOT_ACTING = refuse('the operator is not making changes');
+const OLDER_RULES = wait('the older version would continue it under different rules');
 const ENDS_WORK = cancel('PostgreSQL is stopped, and its data is replaced');
 
 const PROMOTING = ['promoting'];
@@ -63,7 +64,11 @@ const SWITCHOVER: Row = {
   restore: except(INTERRUPTS, PROMOTING, ROLES_CHANGING),
   ...cells(INTERRUPTS, 'restart', 'reclone', 'load', 'fileLoad', 'cutover', 'upgrade'),
   ...cells(RESUMES, 'drill'),
-  ...cells(ALLOW, 'backup', 'import', 'undecidedUpgrade'),
+  backup: {
+    verdict: 'allow',
+    because: 'a backup can take hours; it fails if its server changes role',
+  },
+  ...cells(ALLOW, 'import', 'undecidedUpgrade'),
 };
 
 const PROMOTE: Row = { ...SWITCHOVER, ...cells(URGENT, 'update', 'restart', 'reclone') };
@@ -218,13 +223,14 @@ export const CONFLICTS: Readonly<Record<RequestKind, Row>> = {
     ...cells(wait('the operator is not making changes'), 'pause', 'deletion', 'rollback'),
     ...cells(NEEDS_SERVERS, 'failover', 'switchover', 'restore', 'cutover', 'upgrade'),
     fileLoad: wait("the load's password is derived from the old key"),
-    ...cells(ALLOW, 'update', 'restart', 'reclone', 'backup', 'drill', 'load'),
-    ...cells(ALLOW, 'import', 'undecidedUpgrade'),
+    ...cells(INTERRUPTS, 'update', 'restart', 'reclone', 'backup', 'load'),
+    ...cells(ALLOW, 'drill', 'import', 'undecidedUpgrade'),
   },
   handover: HANDOVER,
   operatorUpgrade: OPERATOR_UPGRADE,
   downgrade: {
     ...OPERATOR_UPGRADE,
+    ...cells(OLDER_RULES, 'update', 'restart', 'reclone', 'backup', 'drill', 'load', 'restore'),
     ...cells(refuse('the older version would open the cluster to clients'), 'import', 'cutover'),
     ...cells(refuse('the older version would ignore it'), 'upgrade', 'undecidedUpgrade'),
     rollback: refuse('the older version would start the outdated primary'),
