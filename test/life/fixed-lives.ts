@@ -31,6 +31,16 @@ const majorUpgrade = (scenario: string, title: string): FixedLife => ({
   success: `${scenario}: passed`,
 });
 
+const overlaps = (name: string, title: string, pairs: string): FixedLife => ({
+  name,
+  title,
+  command: [
+    resolve(__dirname, 'major-upgrade/run.sh'),
+    ...[resolve(__dirname, 'overlaps/main.ts'), '--pairs', pairs],
+  ],
+  success: ': 0 with a difference\n',
+});
+
 /** The first life creates the template cluster, while the major upgrades, which need none, run. */
 export const FIXED_LIVES: readonly FixedLife[] = [
   // Without a third server, the standby can only repair its archive from the replaced primary.
@@ -72,6 +82,11 @@ export const FIXED_LIVES: readonly FixedLife[] = [
   ]),
   ...['3', '4', '5', '6', '7'].map((seed) => life(`seed-${seed}`, 'random steps', '--seed', seed)),
   steps('interrupted-load', 'interrupted loads', 'load+switchover.1 load+kill-primary.1'),
+  overlaps(
+    'reopened-source',
+    'a source that is reopened during a cutover',
+    'cutover+reopen-source',
+  ),
   steps('refused-uploads', 'a bucket that refuses uploads', 'refuse-put.1'),
   steps('upload-alarm', 'a bucket that refuses uploads for over a minute', 'alarm.1'),
   steps('stale-record', 'a state record that missed a failover', 'stale-record.1'),

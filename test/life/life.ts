@@ -30,6 +30,8 @@ export interface Wanted {
   readonly openFiles?: number;
   /** The major version; 17 by default. */
   readonly version?: number;
+  /** Further fields of single servers, by name. */
+  readonly serverFields?: Readonly<Record<string, Readonly<Record<string, unknown>>>>;
   /** Further fields of the spec. */
   readonly more?: Readonly<Record<string, unknown>>;
 }
@@ -41,6 +43,8 @@ export class Life {
   wanted: Wanted;
   /** The pairs of a request or fault and a running operation that have occurred. */
   readonly covered = new Set<string>();
+  /** Those of the pairs in which the request failed for a reason of its own. */
+  readonly refused = new Set<string>();
 
   constructor(place: Place, start: { model: Model; wanted: Wanted }, say: (text: string) => void) {
     this.place = place;
@@ -140,6 +144,7 @@ export const document = ({
   isSubscribed,
   openFiles,
   version = 17,
+  serverFields = {},
   more,
 }: Wanted): unknown => ({
   apiVersion: 'pgswarm.dev/v1',
@@ -150,7 +155,11 @@ export const document = ({
     failover: { ttl: '8s' },
     network: { subnet: '10.0.200.0/24' },
     primary,
-    servers: servers.map((name) => ({ name, node: { hostname: name.replace('pg', 'n') } })),
+    servers: servers.map((name) => ({
+      name,
+      node: { hostname: name.replace('pg', 'n') },
+      ...serverFields[name],
+    })),
     ...archiveSpec(keys),
     ...(isSubscribed === true ? { subscriptions: [DECLARED] } : {}),
     ...(openFiles === undefined ? {} : { ulimits: { nofile: openFiles } }),

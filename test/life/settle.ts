@@ -58,7 +58,7 @@ const isWell = (status: ClusterStatus, servers: readonly string[]): boolean =>
   }) &&
   status.servers.length === servers.length &&
   status.servers.every(({ name, state }) =>
-    name === status.primary ? state === 'running' : state === 'streaming',
+    name === status.primary ? state === 'running' : state.startsWith('streaming'),
   );
 
 const KEPT = 'PrimaryDiverged';

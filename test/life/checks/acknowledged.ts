@@ -1,27 +1,42 @@
-/** Writes to every server that accepts writes, and checks the acknowledged rows afterwards. */
+/** Writes to every database that accepts writes, and checks the acknowledged rows afterwards. */
+import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
+import { eventually } from '../../support/eventually';
 import { Difference, type Life } from '../life';
+import { OWNER_PASSWORD } from '../place/secrets';
 
 const TABLE = 'acknowledged';
+export const CREATE_ACKNOWLEDGED = `create table ${TABLE} (id text primary key)`;
+export const DROP_ACKNOWLEDGED = `drop table ${TABLE}`;
+
+const VERSION = "current_setting('server_version_num')::int / 10000 as version";
 const WRITE_INTERVAL_MS = 100;
 
 export class AcknowledgedRows {
   readonly #life: Life;
-  readonly #firstTerm: number;
-  readonly #ids: number[] = [];
-  readonly #writers: readonly Promise<void>[];
-  #nextId = 0;
+  /** The socket of the import's source, or null if the cluster is not imported. */
+  readonly #source: string | null;
+  /** The major version that acknowledged each row, by ID. */
+  readonly #rows = new Map<string, number>();
+  #writers: readonly Promise<void>[] = [];
+  #firstTerm = 0;
   #isStopped = false;
+  /** Whether applications can connect to the cluster. The superuser's sessions always can. */
+  #isOpen: boolean;
 
-  private constructor(life: Life) {
+  constructor(life: Life, source: string | null = null) {
     this.#life = life;
-    this.#firstTerm = life.place.status()!.term;
-    this.#writers = life.wanted.servers.map(async (server) => await this.#write(server));
+    this.#source = source;
+    this.#isOpen = source === null;
   }
 
-  static async start(life: Life): Promise<AcknowledgedRows> {
-    await life.sql('app', `create table ${TABLE} (id int primary key)`);
-    return new AcknowledgedRows(life);
+  async start(): Promise<void> {
+    const { place, wanted, primary } = this.#life;
+    this.#firstTerm = place.status()!.term;
+    this.#isStopped = false;
+    await eventually(() => this.#insert(this.#isOpen ? primary : this.#source!));
+    const targets = [...wanted.servers, ...(this.#source === null ? [] : [this.#source])];
+    this.#writers = targets.map(async (target) => await this.#write(target));
   }
 
   async stop(): Promise<void> {
@@ -29,39 +44,72 @@ export class AcknowledgedRows {
     await Promise.all(this.#writers);
   }
 
-  /** A second writable server is detected too, because its rows do not reach the primary. */
-  async check(): Promise<void> {
+  /**
+   * A second writable database is detected too, because its rows do not reach the primary. Rows may be
+   * missing only if `mayLose` is set and the status reports a loss.
+   */
+  async check({ mayLose }: { readonly mayLose: boolean }): Promise<void> {
     const life = this.#life;
-    const found = new Set((await life.sql('app', `table ${TABLE}`)).map(({ id }) => id));
-    const missing = this.#ids.filter((id) => !found.has(id));
-    const isReported = life.place
-      .status()!
-      .losses.some((loss) => loss.term >= this.#firstTerm && loss.isUnacknowledged !== true);
-    life.say(`${this.#ids.length} rows were acknowledged, and ${missing.length} are missing`);
-    if (this.#ids.length === 0) throw new Difference('no server accepted a write');
-    if (missing.length > 0 && !isReported) {
-      const text = await life.statusText();
-      throw new Difference(
-        `acknowledged rows were lost without a report: ${missing.join()}\n${text}`,
-      );
+    const { losses, import: task } = life.place.status()!;
+    const [row] = await life.sql('app', `select ${VERSION}`);
+    // An undo discards what the new major version has written.
+    for (const [id, version] of this.#rows) {
+      if (version > Number(row!['version'])) this.#rows.delete(id);
     }
-    await life.sql('app', `drop table ${TABLE}`);
+    if (task?.phase === 'following') await this.#untilReceived(life.primary);
+    const missing = await this.#findMissing(life.primary);
+    life.say(`${this.#rows.size} rows were acknowledged, and ${missing.length} are missing`);
+    const isReported = losses.some(
+      (loss) => loss.term >= this.#firstTerm && loss.isUnacknowledged !== true,
+    );
+    if (missing.length > 0 && !(mayLose && isReported)) {
+      const text = await life.statusText();
+      throw new Difference(`${missing.length} acknowledged rows were lost:\n${text}`);
+    }
+    for (const id of missing) this.#rows.delete(id);
+    for (const standby of life.standbys) await this.#untilReceived(standby);
   }
 
-  async #write(server: string): Promise<void> {
+  /** After a cancelled import, the source must have every row. */
+  async checkSource(): Promise<void> {
+    const missing = await this.#findMissing(this.#source!);
+    if (missing.length > 0) throw new Difference(`the source lacks ${missing.length} rows`);
+  }
+
+  async #findMissing(target: string): Promise<readonly string[]> {
+    const rows = await this.#life.place.sessions.query(target, 'app', `table ${TABLE}`);
+    const found = new Set(rows.map(({ id }) => id));
+    return [...this.#rows.keys()].filter((id) => !found.has(id));
+  }
+
+  async #untilReceived(server: string): Promise<void> {
+    await eventually(async () => {
+      const { length } = await this.#findMissing(server);
+      if (length > 0) throw new Difference(`${server} has not received ${length} rows`);
+    });
+  }
+
+  async #write(target: string): Promise<void> {
+    const { place } = this.#life;
     while (!this.#isStopped) {
-      const { probes } = this.#life.place;
-      const id = (this.#nextId += 1);
       try {
-        const [role] = await probes.query(server, 'app', 'select pg_is_in_recovery() as standby');
-        if (role?.['standby'] === false) {
-          await probes.query(server, 'app', `insert into ${TABLE} values (${id})`);
-          this.#ids.push(id);
+        const isSource = target === this.#source;
+        const [role] = await place.probes.query(target, 'app', 'select pg_is_in_recovery() as is');
+        if (role?.['is'] === false) {
+          if (!isSource) this.#isOpen ||= await place.acceptsLogin(target, 'app', OWNER_PASSWORD);
+          if (isSource || this.#isOpen) await this.#insert(target);
         }
       } catch {
         // A failed write is not acknowledged, so its row may or may not exist.
       }
       await pause(WRITE_INTERVAL_MS);
     }
+  }
+
+  async #insert(target: string): Promise<void> {
+    const id = randomUUID();
+    const insert = `insert into ${TABLE} values ('${id}') returning ${VERSION}`;
+    const [row] = await this.#life.place.probes.query(target, 'app', insert);
+    this.#rows.set(id, Number(row!['version']));
   }
 }

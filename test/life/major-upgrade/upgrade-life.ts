@@ -33,11 +33,11 @@ export class UpgradeLife extends Life {
   #isWriting = false;
   #fingerprint = '';
 
-  constructor(place: Place, wanted: Wanted) {
+  constructor(place: Place, wanted: Wanted, print: (line: string) => void = console.log) {
     const model = { fresh: 0, contents: {}, prepared: {}, points: [], restored: null };
     const startedMs = performance.now();
     super(place, { model: { ...model, published: {} }, wanted }, (text) =>
-      console.log(`${((performance.now() - startedMs) / 1000).toFixed(1).padStart(6)}  ${text}`),
+      print(`${((performance.now() - startedMs) / 1000).toFixed(1).padStart(6)}  ${text}`),
     );
   }
 

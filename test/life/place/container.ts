@@ -5,8 +5,10 @@
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createWriteStream, readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { fallbackIfNotFound } from '../../../src/adapters/files/missing';
 import { eventually } from '../../support/eventually';
 import { SERVER_VARIABLES } from '../../support/loader';
 
@@ -98,10 +100,20 @@ export class Container {
   async #signal(signal: NodeJS.Signals): Promise<void> {
     if (!this.isRunning) return;
     try {
-      process.kill(await this.#first(), signal);
+      const pid = await this.#first();
+      if (signal !== 'SIGKILL') await this.#untilInitRuns(pid);
+      process.kill(pid, signal);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
     }
+  }
+
+  /** The kernel drops a signal to PID 1 while the shell that mounts the volumes has no handler. */
+  async #untilInitRuns(pid: number): Promise<void> {
+    await eventually(async () => {
+      const name = await readFile(`/proc/${pid}/comm`, 'utf8').catch(fallbackIfNotFound(null));
+      if (name !== null && !name.startsWith('tini')) throw new Error('tini has not started yet');
+    });
   }
 
   /** Returns the host PID of the container's init process. */

@@ -21,11 +21,13 @@ import { runCli } from '../../../src/cli/main';
 import { type CliPorts } from '../../../src/cli/ports';
 import { errorMessage } from '../../../src/core/errors';
 import { type Store, type StoredRecord } from '../../../src/core/ports';
-import { LEADER_RECORD_NAME, stateRecordName } from '../../../src/core/names';
+import { LEADER_RECORD_NAME, specRecordName, stateRecordName } from '../../../src/core/names';
 import { type Report } from '../../../src/core/protocol';
 import { type ClusterStatus } from '../../../src/core/status';
 import { recordingOutput } from '../../support/cli-ports';
+import { eventually } from '../../support/eventually';
 import { Bucket, type Objects } from './bucket';
+import { executeLocally, LOCAL_SUPERUSER } from './execute';
 import { Network } from './network';
 import { IMAGE, startOperator, type LocalOperator } from './operator';
 import { OUTSIDE, Outside } from './outside';
@@ -212,11 +214,12 @@ export class Place {
   }
 
   /** Simulates a change of the operator leader, which forgets everything but the records. */
-  async replaceLeader(): Promise<void> {
+  async replaceLeader(meanwhile?: () => Promise<unknown>): Promise<void> {
     const { store, operator } = this.#local;
-    const { value } = (await store.read<ClusterState>(stateRecordName(CLUSTER)))!;
+    const state = await store.read<ClusterState>(stateRecordName(CLUSTER));
     operator.stopLeading();
-    await operator.startLeading(value.leaderEpoch, false);
+    await meanwhile?.();
+    await operator.startLeading(state?.value.leaderEpoch ?? 1, false);
   }
 
   /** Polls often enough to see a phase that lasts for a fraction of a second. */
@@ -227,6 +230,13 @@ export class Place {
       await pause(STATUS_POLL_MS);
     }
     throw new Error(`timed out waiting for ${String(isReached)}`);
+  }
+
+  async untilDeleted(): Promise<void> {
+    await eventually(async () => {
+      const record = await this.#local.store.read(specRecordName(CLUSTER));
+      if (record !== null) throw new Error('the cluster has not been deleted');
+    });
   }
 
   /** Triggers an immediate report from every connected server. */
@@ -353,7 +363,7 @@ export class Place {
           history: async (name, since) => await operator.controller(name).history(since ?? ''),
           recordings: never,
           credentials: never,
-          superuser: never,
+          superuser: () => Promise.resolve(LOCAL_SUPERUSER),
           authority: never,
           nextRootKey: never,
           version: () => Promise.resolve(version()),
@@ -368,7 +378,11 @@ export class Place {
         collectDiagnostics: never,
         createSecret: never,
         attachedTo: () => Promise.resolve(null),
-        execute: never,
+        execute: (request) =>
+          executeLocally(request, (server) => ({
+            folder: this.swarm.runFolder(server),
+            port: portsOf(this.#ports, server).postgres,
+          })),
       }),
       signal: new AbortController().signal,
       now: () => new Date(),

@@ -73,6 +73,8 @@ export class LocalSwarm implements Swarm {
   #secrets: ObservedSwarm['secrets'] = [];
   #tasks = 0;
   #isOver = false;
+  /** How long it takes to remove a service. */
+  removalDelayMs = 0;
 
   constructor(options: SwarmOptions) {
     this.#options = options;
@@ -102,9 +104,9 @@ export class LocalSwarm implements Swarm {
     return () => this.#listeners.delete(changed);
   }
 
-  apply(step: SwarmStep): Promise<void> {
+  async apply(step: SwarmStep): Promise<void> {
+    if (step.kind === 'remove-service' && this.removalDelayMs > 0) await pause(this.removalDelayMs);
     this.#apply(step);
-    return Promise.resolve();
   }
 
   /** Returns a server's most recent container, even if it has exited. */

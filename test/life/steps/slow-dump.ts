@@ -1,4 +1,6 @@
 /** A database that takes seconds to load, so that other operations can interrupt its load. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { Difference, WAIT, type Life } from '../life';
 import { CLUSTER } from '../place/place';
 
@@ -15,10 +17,25 @@ const SUMMARY = `
 select (select count(*) from items) || ' rows, ' || count(*) || ' index' as summary
   from pg_index where indrelid = 'items'::regclass`;
 
-/** Returns the ID of a dump that every server has. */
-export async function prepareSlowDump(life: Life): Promise<string> {
+const EXISTS = `select from pg_database where datname = '${SLOW_DATABASE}'`;
+
+async function ensureSlowDatabase(life: Life): Promise<void> {
+  if ((await life.sql('postgres', EXISTS)).length > 0) return;
   await life.sql('postgres', `create database ${SLOW_DATABASE}`);
   await life.sql(SLOW_DATABASE, SCHEMA);
+}
+
+/** Returns the path of a file that has the contents of the database. */
+export async function prepareSlowFile(life: Life): Promise<string> {
+  await ensureSlowDatabase(life);
+  const path = join(life.place.root, 'slow.sql');
+  writeFileSync(path, `${SCHEMA};\n`);
+  return path;
+}
+
+/** Returns the ID of a dump that every server has. */
+export async function prepareSlowDump(life: Life): Promise<string> {
+  await ensureSlowDatabase(life);
   await life.type('backup', CLUSTER, '--method', 'dump', '--server', life.primary, ...WAIT);
   const dumps = life.place.status()!.backups.filter(({ method }) => method === 'dump');
   const id = dumps
