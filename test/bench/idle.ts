@@ -30,7 +30,7 @@ const script = `for p in /proc/[0-9]*; do
   line=$(tr '\\0' ' ' < $p/cmdline 2> /dev/null) || continue
   case $line in
     node\\ */dist/main.js\\ operator*) program=operator ;;
-    node\\ */dist/main.js\\ instance*) program=instance ;;
+    *node\\ */dist/main.js\\ instance*) program=instance ;;
     *) continue ;;
   esac
   resident=$(awk '/^VmRSS/ { print $2 }' $p/status)

@@ -107,7 +107,8 @@ describe('a server on a host path', function () {
     await untilHealthy('pg1', ['Ready', 'ServersReady']);
     await deployment.mustPgswarm('promote', CLUSTER, 'pg2', '--wait=120');
     await deployment.sql(CLUSTER, 'insert into marks values (1000)');
-    const segment = await deployment.sql(CLUSTER, 'select pg_walfile_name(pg_switch_wal() - 1)');
+    const query = ['--superuser', '--', '-Atc', 'select pg_walfile_name(pg_switch_wal() - 1)'];
+    const segment = (await deployment.mustPgswarm('psql', CLUSTER, ...query)).trim();
 
     await onNode(mountDisk(ARCHIVE_DISK, 'archive'));
     await untilHealthy('pg2', [

@@ -14,7 +14,7 @@ const FOLLOWS = / --watch\b| -f --tail/;
 const ENDED_BY_TIMEOUT = 124;
 /** The errors that these commands may legitimately produce on a healthy cluster. */
 const REFUSALS: Readonly<Record<string, RegExp>> = {
-  'pgswarm load orders 20261121T050000Z --database app': /exists/,
+  'pgswarm load orders 20261121T050000Z --database app': /is not empty; use --replace/,
   'pgswarm resolve orders --keep pg2 --accept-data-loss': /[Nn]o rollback/,
   'pgswarm promote orders pg1': /is already the primary of orders/,
   'pgswarm promote orders pg2 --accept-data-loss': /A switchover without data loss is possible/,

@@ -82,7 +82,7 @@ async function actorAt(
   return {
     ...place,
     container,
-    managerPid: pidOf(/^\d+ +node .*main\.js instance/),
+    managerPid: pidOf(/^\d+ +\S*node .*main\.js instance/),
     postmasterPid: pidOf(/^\d+ +\S*postgres +-D/),
     addresses: addresses.trim().split(/\s+/),
     published: status.servers.find(({ name }) => name === place.server)?.address ?? '',
