@@ -1,5 +1,6 @@
 /** Moves a standby to disks that are initially not mounted, and later takes its archive disk away. */
 import { expect } from 'chai';
+import { eventually } from '../support/eventually';
 import { Deployment } from './deployment';
 
 const CLUSTER = 'pinned';
@@ -111,7 +112,8 @@ describe('a server on a host path', function () {
     const segment = (await deployment.mustPgswarm('psql', CLUSTER, ...query)).trim();
 
     await onNode(mountDisk(ARCHIVE_DISK, 'archive'));
-    await untilHealthy('pg2', [
+    // The rolling update ends on the declared primary.
+    await untilHealthy('pg1', [
       'Ready',
       'ServersReady',
       'ArchiveVolume',
@@ -119,6 +121,8 @@ describe('a server on a host path', function () {
       'UpToDate',
     ]);
     expect(await deployment.sql(CLUSTER, 'select sum(id) from marks')).to.equal('6050');
-    expect(await onNode(`find ${ARCHIVE} -name '${segment}*'`)).to.include(segment);
+    await eventually(async () =>
+      expect(await onNode(`find ${ARCHIVE} -name '${segment}*'`)).to.include(segment),
+    );
   });
 });
