@@ -127,10 +127,7 @@ export async function overlap(life: Life, names: Pair, options: OverlapOptions):
     await rows.stop();
   }
   await life.place.sessions.close();
-  if (has('abandonsImport')) await rows.checkSource();
-  else
-    await rows.check({
-      mayLose: has('isLossy') && life.wanted.more?.['replication'] === undefined,
-    });
+  const mayLose = has('isLossy') && life.wanted.more?.['replication'] === undefined;
+  await (has('abandonsImport') ? rows.checkSource() : rows.check({ mayLose }));
   if (has('loads')) await checkSlowDump(life);
 }
