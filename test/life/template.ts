@@ -1,5 +1,5 @@
 /** Creates the template cluster once. Every run starts from a copy of it. */
-import { createHash } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import {
   existsSync,
   mkdirSync,
@@ -51,7 +51,7 @@ export async function begin(program: string, say: (text: string) => void): Promi
   const note = join(folder, 'beginning.json');
   if (!existsSync(note)) {
     removeOld();
-    const fresh = `${folder}.${process.pid}`;
+    const fresh = `${folder}.${randomUUID()}`;
     mkdirSync(fresh, { recursive: true });
     const beginning = await liveFirstHour(program, join(fresh, 'volumes'), say);
     writeFileSync(join(fresh, 'beginning.json'), JSON.stringify(beginning));
