@@ -104,6 +104,7 @@ export const createInstanceComponents = (
         backups.setPeers(isTimelineForkRequested(assignment) ? [] : others);
         backups.setRetentionContext({ ...buildRetentionContext(settings, postgres), leaderMs });
         backups.applyOrder(backup);
+        backups.followRole(postgres.state === 'primary');
         backups.load(load ?? null);
       },
     },

@@ -224,6 +224,10 @@ export class BackupManager {
     this.#loads.applyOrder(order);
   }
 
+  followRole(isPrimary: boolean): void {
+    this.#loads.followRole(isPrimary);
+  }
+
   /** All backups, including those too old to appear in a report. */
   get listed(): readonly BackupSummary[] {
     return this.#listed;

@@ -9,7 +9,7 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { truncate } from '../../core/truncate';
 import { type BackupCatalogue } from './catalogue';
-import { loadDump } from './load-dump';
+import { dropInterruptedLoads, loadDump } from './load-dump';
 
 export interface DumpLoaderOptions {
   readonly machine: ServerEnvironment;
@@ -24,6 +24,8 @@ export class DumpLoader {
   readonly #closed = new AbortController();
   #progress: DumpLoadProgress | null = null;
   #cancellation = new AbortController();
+  /** The clean-up since this server last became the primary. A load waits for it. */
+  #cleanUp: Promise<void> | null = null;
 
   constructor(options: DumpLoaderOptions) {
     this.#options = options;
@@ -31,6 +33,20 @@ export class DumpLoader {
 
   get work(): DumpLoadProgress | null {
     return this.#progress;
+  }
+
+  /** A new primary drops what a load left behind when its server failed or was demoted. */
+  followRole(isPrimary: boolean): void {
+    if (this.#progress?.state === 'running') return;
+    const { machine, binDirectory, log } = this.#options;
+    this.#cleanUp = isPrimary
+      ? (this.#cleanUp ??
+        dropInterruptedLoads(machine, binDirectory).catch((error: unknown) => {
+          log.warn('Could not drop the temporary databases of interrupted loads', {
+            error: errorMessage(error),
+          });
+        }))
+      : null;
   }
 
   /** Starts loading a dump unless a load is already in progress. */
@@ -72,6 +88,7 @@ export class DumpLoader {
     log.info('Loading a dump', { backup, database });
     setProgress('running', 'starting');
     try {
+      await this.#cleanUp;
       setProgress('running', 'verifying checksums');
       await this.#requireIntact(backup, signal);
       await loadDump(order, {

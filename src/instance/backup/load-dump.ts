@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
-import { queryRows, type ClientRunner } from '../../adapters/postgres/load/client';
+import { runSql, queryRows, type ClientRunner } from '../../adapters/postgres/load/client';
 import { createLocalClient } from '../../adapters/postgres/load/local-client';
 import { ScriptLoader } from '../../adapters/postgres/load/script';
 import { loadWithStaging } from '../../adapters/postgres/load/staged-load';
@@ -17,15 +17,12 @@ import {
   RESERVED_DATABASES,
   type Staging,
 } from '../../adapters/postgres/load/staging';
-import {
-  LocalConnection,
-  type LocalPostgresAddress,
-} from '../../adapters/postgres/local-connection';
+import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { IS_READ_ONLY_SQL } from '../../adapters/postgres/sql';
 import { subscriptionSlotName } from '../../adapters/postgres/subscriptions';
 import { isDatabaseTocEntry, parseTocEntry } from '../../core/backup/dump';
 import { describeDumpLoad, type DumpLoadInstruction } from '../../core/backup/load';
-import { STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
+import { buildDropDatabaseSql, STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
 import { OperatingError } from '../../core/errors';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { BACKUP_DATA_DIRECTORY, type BackupCatalogue } from './catalogue';
@@ -52,6 +49,8 @@ interface LoadContext extends DumpLoadOptions {
 
 /** Starts the ID of every load of a backup. Only one of them runs at a time. */
 const ID_PREFIX = 'backup_';
+const LEFTOVERS_SQL = `select datname as database from pg_database where starts_with(datname, '${STAGING_DATABASE_PREFIX}${ID_PREFIX}')`;
+const LEFTOVERS_TIMEOUT_MS = 30_000;
 const TOC_FILE = 'toc.dat';
 
 export async function loadDump(
@@ -122,7 +121,7 @@ async function fill(
   await staging.checkTarget(target);
   const { socketDirectory, port } = machine;
   const address = { socketDirectory, port };
-  await dropLeftovers(staging, address);
+  await dropInterruptedLoads(machine, binDirectory);
   const database = await createDatabase(staging, target, context);
   if (await hasCronExtension(context)) await staging.createCronExtension(database);
   const backup = await catalogue.get(id);
@@ -155,18 +154,25 @@ async function fill(
   return new Map([[database, target]]);
 }
 
-async function dropLeftovers(staging: Staging, address: LocalPostgresAddress): Promise<void> {
-  const prefix = STAGING_DATABASE_PREFIX + ID_PREFIX;
-  const leftovers = staging.leftovers.filter((name) => name.startsWith(prefix));
+/** Drops the temporary databases of earlier loads of backups. No such load may be filling one. */
+export async function dropInterruptedLoads(
+  machine: DumpLoadOptions['machine'],
+  binDirectory: string,
+): Promise<void> {
+  const address = { socketDirectory: machine.socketDirectory, port: machine.port };
   const connection = new LocalConnection(address);
   try {
-    for (const database of leftovers) {
+    const leftovers = await connection.query<{ database: string }>(LEFTOVERS_SQL, {
+      timeoutMs: LEFTOVERS_TIMEOUT_MS,
+    });
+    for (const { database } of leftovers) {
       await dropRestoredSubscriptions(connection, { ...address, database });
+      const runner = createLocalClient(machine, binDirectory);
+      await runSql(runner, ADMIN_DATABASE, buildDropDatabaseSql(database));
     }
   } finally {
     connection.close();
   }
-  await staging.drop(leftovers);
 }
 
 async function hasCronExtension({ folder, binDirectory, signal }: LoadContext): Promise<boolean> {
