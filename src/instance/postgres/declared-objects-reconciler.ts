@@ -80,7 +80,11 @@ export class DeclaredObjectsReconciler implements Worker {
   async #reconcile(settings: InstanceSettings): Promise<void> {
     const { machine, secrets, state, log } = this.#options;
     const { roles = [], databases = [], logins = {} } = settings;
-    if (roles.length + databases.length + Object.keys(logins).length === 0) return;
+    if (roles.length + databases.length + Object.keys(logins).length === 0) {
+      // Publications and subscriptions wait for this result, even if a list is present but empty.
+      state.set({ declared: { settings, problem: null, passwordsChanged: [] } });
+      return;
+    }
     const own = await this.#readPasswordSecrets(roles);
     const passwordOf = (role: string, number?: number): string =>
       own.get(role) ?? deriveRolePassword(secrets.control, role, number);
