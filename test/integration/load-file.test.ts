@@ -218,6 +218,14 @@ describe('loading a file', function () {
     expect(await target.sql('table precious', 'app')).to.equal('1');
   });
 
+  it("refuses a dump of an import's copy from before the cutover, but not of its source", async () => {
+    const schema = 'create schema pgswarm_import_shop_0123456789;\ncreate table copied (n int);\n';
+    expect(await load(Buffer.from(schema))).to.include("before an import's cutover");
+    expect(await target.sql('table precious', 'app')).to.equal('1');
+    const source = `${schema}create publication pgswarm_import_shop_0123456789;\ncreate table precious as select 1 as n;\n`;
+    expect(await load(Buffer.from(source))).to.equal('app');
+  });
+
   it('refuses a psql command inside a statement', async () => {
     const script = "select 'select 1'\\gexec\n\\c app\ndrop table precious;\n";
     expect(await load(Buffer.from(script), { replace: false })).to.include(

@@ -44,6 +44,25 @@ describe('an in-place restore', () => {
     expect(recordRestoreDecision(accepted, 'undo')).to.equal(accepted);
   });
 
+  it("is not accepted if it ends before an import's cutover", () => {
+    const openedAt = { timeline: 1, lsn: '0/5000000' };
+    const imported = { secret: 'old', phase: 'done', since: wish.at, notes: [], openedAt } as const;
+    const accepted = withState(pair, {
+      import: imported,
+      restore: { ...task, decision: 'accept' },
+    });
+    const endingAt = (lsn: string): ReturnType<typeof decide> =>
+      decide(
+        withReport(accepted, 'pg1', {
+          restored: { id: 'r1', state: 'reached', lsn, lastCommitAt: null },
+        }),
+      );
+    expect(endingAt('0/5000000').rule).to.equal('restore-accept');
+    expect(endingAt('0/4FFFFFF').because).to.match(
+      /cannot be accepted: .* before the import's cutover/,
+    );
+  });
+
   it('is cancelled by a failover if it has not started', () => {
     const asked = recordRestoreRequest(state, wish);
     expect(asked.restore?.wanted).to.include({ by: 'ann' });

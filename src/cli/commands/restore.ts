@@ -20,6 +20,7 @@ import {
   type RestorePreviewCommandOptions,
 } from './preview';
 import { findCancellation } from '../../core/transitions/cancellation';
+import { describeIncompleteImport } from '../../core/import/task';
 
 export interface RestoreOptions extends RestorePreviewCommandOptions {
   readonly accept?: boolean;
@@ -93,7 +94,12 @@ async function startRestore(
   const restored = view.servers.flatMap(({ report }) => report?.restored ?? []);
   for (const { remark } of restored) if (remark !== undefined) output.print(`Note: ${remark}.`);
   output.print(`Inspect: pgswarm psql ${cluster}`);
-  output.print(`Accept:  pgswarm restore ${cluster} --accept`);
+  const incomplete = describeIncompleteImport(view.state, restored[0]?.lsn ?? null);
+  output.print(
+    incomplete === null
+      ? `Accept:  pgswarm restore ${cluster} --accept`
+      : `The restore cannot be accepted: ${incomplete}.`,
+  );
   output.print(`Undo:    pgswarm restore ${cluster} --undo`);
   return EXIT_SUCCESS;
 }
@@ -145,6 +151,11 @@ async function accept(
       if (progress?.state !== 'reached' || progress.id !== state.restore?.current?.id) {
         const sentence = `Cannot accept the restore: the recovery target has not been reached. See: pgswarm why ${cluster}`;
         throw createCommandError('NotRestored', sentence);
+      }
+      const incomplete = describeIncompleteImport(state, progress.lsn);
+      if (incomplete !== null) {
+        const sentence = `Cannot accept the restore: ${incomplete}. Choose a later recovery target, or run: pgswarm restore ${cluster} --undo`;
+        throw createCommandError('BeforeCutover', sentence);
       }
       return recordRestoreDecision(state, 'accept');
     },

@@ -101,6 +101,17 @@ export const isClosedForImport = ({ import: task }: ClusterState): boolean =>
 export const isBeforeCutover = ({ import: task, timeline }: ClusterState, lsn: Lsn): boolean =>
   task?.openedAt?.timeline === timeline && compareLsn(lsn, task.openedAt.lsn) < 0;
 
+/** Explains why data that ends at `lsn` must not be opened to clients; null if it may be. */
+export function describeIncompleteImport(
+  { import: task }: ClusterState,
+  lsn: Lsn | null,
+): string | null {
+  const cutover = task?.openedAt?.lsn;
+  return cutover === undefined || lsn === null || compareLsn(lsn, cutover) >= 0
+    ? null
+    : `the recovery target is before the import's cutover at ${cutover}, so the data lacks the source's sequence values and still subscribes to the source`;
+}
+
 /** Whether the servers need the source's secret and network. */
 const usesImportSource = ({ phase }: ImportTask): boolean =>
   phase !== 'done' && phase !== 'cancelled';

@@ -19,6 +19,7 @@ import { hasPersistentDiskFault } from '../servers/disk-health';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
 import { findOperationBlocker } from '../operations/active';
+import { describeIncompleteImport } from '../import/task';
 
 interface ActiveRestore {
   readonly task: RestoreTask;
@@ -136,7 +137,9 @@ export const restoreRules: readonly Rule[] = [
       'Promotes the restored server after a user accepts the restore. This starts a new term and a new timeline.',
     when: (view) => {
       const found = attemptWithDecision(view, 'accept');
-      return found !== null && progressOf(found)?.state === 'reached' ? found : null;
+      const progress = found === null ? null : progressOf(found);
+      if (progress?.state !== 'reached') return null;
+      return describeIncompleteImport(view.state, progress.lsn) === null ? found : null;
     },
     because: ({ order }) => `the restore to ${describeRecoveryTarget(order.target)} was accepted`,
     steps: ({ order, server }, view) => {
@@ -251,6 +254,10 @@ function progressText(found: RestoreAttempt, view: ClusterView): string {
   const remark = progress.remark === undefined ? '' : `; ${progress.remark}`;
   if (progress.state === 'ended') {
     return `${server.name} replayed all available WAL without reaching ${point}: ${where}${remark}. Choose a different recovery target, or run: ${command} --undo`;
+  }
+  const incomplete = describeIncompleteImport(view.state, progress.lsn);
+  if (incomplete !== null) {
+    return `${server.name} has been restored to ${point}, but the restore cannot be accepted: ${incomplete}. Copy the data that you need with \`pgswarm psql ${view.spec.cluster}\` and run \`${command} --undo\`, or choose a later recovery target`;
   }
   return `${server.name} has been restored to ${point}: ${where}${remark}. Inspect the data with \`pgswarm psql ${view.spec.cluster}\`. Then run \`${command} --accept\` or \`${command} --undo\`, or choose a different recovery target`;
 }

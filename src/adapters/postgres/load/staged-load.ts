@@ -4,7 +4,8 @@
  */
 import { errorMessage } from '../../../core/errors';
 import { END_TIMESCALEDB_RESTORE_SQL } from '../../../core/postgres/timescaledb';
-import { runSql } from './client';
+import { IMPORT_OBJECT_PREFIX } from '../import/sql';
+import { createLoadError, queryRows, runSql } from './client';
 import { Staging, type StagingOptions } from './staging';
 
 export interface StagedLoadOptions extends StagingOptions {
@@ -23,6 +24,7 @@ export async function loadWithStaging(
   const staging = await Staging.begin(options);
   try {
     const targets = await fill(staging);
+    for (const [name, target] of targets) await assertNotImporting(name, target, options);
     await staging.commit(targets);
     for (const name of targets.values()) await restartJobs(name, options);
     return [...targets.values()];
@@ -34,6 +36,24 @@ export async function loadWithStaging(
       );
     });
   }
+}
+
+/**
+ * A cluster that follows an import's source receives the sequence values only at the cutover. The
+ * source has the import's schema too, but also a publication with the same name.
+ */
+async function assertNotImporting(
+  database: string,
+  target: string,
+  { runner }: StagedLoadOptions,
+): Promise<void> {
+  const sql = `select nspname from pg_namespace where starts_with(nspname, '${IMPORT_OBJECT_PREFIX}')
+    except select pubname from pg_publication`;
+  if ((await queryRows(runner, database, sql)).length === 0) return;
+  throw createLoadError(
+    `the dump of database ${target} was taken before an import's cutover, so it lacks the source's sequence values. Load a dump that was taken after the cutover`,
+    'BeforeCutover',
+  );
 }
 
 /** The swap terminates TimescaleDB's job scheduler, which does not restart automatically. */
