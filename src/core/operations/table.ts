@@ -193,7 +193,8 @@ export const CONFLICTS: Readonly<Record<RequestKind, Row>> = {
     ...HALTED,
     cutover: cancel('the import is cancelled'),
     ...cells(ALLOW, 'failover', 'switchover', 'update', 'restart', 'reclone', 'backup', 'drill'),
-    ...cells(ALLOW, 'load', 'fileLoad', 'restore', 'import', 'upgrade', 'undecidedUpgrade'),
+    restore: DATA_CHANGING,
+    ...cells(ALLOW, 'load', 'fileLoad', 'import', 'upgrade', 'undecidedUpgrade'),
   },
   pause: {
     ...cells(except(URGENT, PROMOTING, NO_WRITER), 'failover', 'restore'),
@@ -231,6 +232,7 @@ export const CONFLICTS: Readonly<Record<RequestKind, Row>> = {
   downgrade: {
     ...OPERATOR_UPGRADE,
     ...cells(OLDER_RULES, 'update', 'restart', 'reclone', 'backup', 'drill', 'load', 'restore'),
+    ...cells(OLDER_RULES, 'pause', 'deletion'),
     ...cells(refuse('the older version would open the cluster to clients'), 'import', 'cutover'),
     ...cells(refuse('the older version would ignore it'), 'upgrade', 'undecidedUpgrade'),
     rollback: refuse('the older version would start the outdated primary'),

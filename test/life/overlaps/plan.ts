@@ -16,8 +16,6 @@ const SPECIAL: Readonly<Record<string, Pair | null>> = {
   'decision during import': ['import', 'cancel-import'],
   'deletion during import': ['cancelled-import', 'delete'],
   'restore during restore': ['restored', 'restore'],
-  // A restore is refused while there is an import or a major upgrade to decide.
-  'decision during restore': null,
   // All servers are stopped, so `update` already repairs standbys that are not replicating.
   'repair during rollback': null,
 };
