@@ -39,6 +39,7 @@ const SECTIONS: Readonly<Record<RuleSection, string>> = {
   contract:
     'These rules maintain the lease settings and record the results of a change of primary.',
   synchronous: 'These rules select the synchronous standbys and maintain the durability guarantee.',
+  members: 'These rules keep a server where its data is, and remove it once it is not needed.',
   objects: "These rules reconcile the cluster's Swarm networks, secrets and services.",
   images: 'These rules check that the nodes have a new image before it is rolled out.',
   import: 'These rules open a cluster after an import, and run its cutover.',

@@ -12,13 +12,14 @@ import { type UpstreamConnections } from '../core/memory/upstream-connections';
 import { specRecordName, stateRecordName, type KeyPurpose } from '../core/names';
 import { type ClusterObservation, type ObservedSwarm } from '../core/observation';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../core/situation';
-import { type SpecRecord } from '../core/spec/spec';
+import { type Spec, type SpecRecord } from '../core/spec/spec';
 import { createInitialClusterState, type ClusterState } from '../core/state';
 import { buildClusterStatus, type ClusterStatus } from '../core/status';
 import { type ClusterStatusResponse } from '../operator/operator';
 import { type Store, type StoredRecord } from '../core/ports';
 import { createCommandError } from './exit';
 import { type CliPorts, type SwarmConnection } from './ports';
+import { withActiveMembers } from '../core/membership/members';
 
 /** The dependencies needed to load a cluster. */
 type ClusterLoadPorts = Pick<CliPorts, 'connect' | 'now'>;
@@ -67,6 +68,13 @@ export async function readState(
 ): Promise<StoredRecord<ClusterState> | null> {
   const record = await store.read<ClusterState>(stateRecordName(cluster));
   return record;
+}
+
+/** Reads the spec with all of the cluster's members, including those that are being removed. */
+export async function readActiveSpec(store: Store, cluster: string): Promise<Spec> {
+  const { spec } = (await readSpec(store, cluster)).value;
+  const state = await readState(store, cluster);
+  return state === null ? spec : withActiveMembers(spec, state.value);
 }
 
 /** Loads a cluster using its stored spec. */

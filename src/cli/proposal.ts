@@ -12,6 +12,8 @@ import { wrapText, type TextStyler } from './text/output';
 import { type CliPorts } from './ports';
 import { listSpecChanges, type SpecChange } from './text/spec-changes';
 import { type ObservedNode } from '../core/observation';
+import { assertImagePostgresVersion } from './image-version';
+import { assertOperatorSupports } from './operator-support';
 
 export interface SpecProposal {
   readonly outcome: 'created' | 'changed' | 'unchanged';
@@ -52,6 +54,16 @@ export async function buildSpecProposal(
   const proposal = { ...compare(record, proposed), nodes };
   const consequences = [...staleFileWarnings(file, record), ...proposal.consequences];
   return proposal.outcome === 'changed' ? { ...proposal, consequences } : proposal;
+}
+
+/** Throws if the image or the operator cannot run the spec. `plan` and `apply` both check this. */
+export async function assertProposalApplicable(
+  ports: CliPorts,
+  { outcome, record: { spec, dataVersion } }: SpecProposal,
+): Promise<void> {
+  if (outcome === 'unchanged') return;
+  if (spec.image !== null) await assertImagePostgresVersion(ports, spec.image, spec, dataVersion);
+  await assertOperatorSupports(ports, spec);
 }
 
 /** Tolerated clock skew between machines. */

@@ -43,12 +43,7 @@ import {
   usesSharedStorage,
   buildTakeoverTask,
 } from './shared-storage/shared-storage';
-import {
-  endpointNodes,
-  findPrimaryMissingFromSpec,
-  type ServerView,
-  type ClusterView,
-} from './situation';
+import { endpointNodes, type ServerView, type ClusterView } from './situation';
 import { type DelayedStandbySpec, type ServerSpec, type Spec } from './spec/spec';
 import { type ClusterState } from './state';
 import { isRecoverySourceMissing } from './recovery/identity';
@@ -121,7 +116,7 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
       ),
       ...endpointField(effective, view),
       ...buildPasswordSettings(state),
-      ...buildLogicalSettings(spec, server),
+      ...buildLogicalSettings(view.situation.record.spec, server),
       ...buildKeySettings(view),
       ...(runsRestoredCopy(state, server.name) ? { isIsolated: true } : {}),
     },
@@ -275,15 +270,10 @@ function listProxyNames(view: ClusterView): readonly string[] {
   ];
 }
 
-/**
- * Looks up an assignment by server name. Returns null for a server that is not in the spec, unless
- * it is the primary.
- */
+/** Looks up an assignment by server name. Returns null for a server that is not a member. */
 export function findAssignment(view: ClusterView | null, name: string): Assignment | null {
-  if (view === null) return null;
-  const unlisted = name === view.state.primary ? findPrimaryMissingFromSpec(view) : null;
-  const server = view.servers.find((each) => each.name === name) ?? unlisted;
-  return server === null ? null : buildAssignment(view, server);
+  const server = view?.servers.find((each) => each.name === name);
+  return view === null || server === undefined ? null : buildAssignment(view, server);
 }
 
 /**

@@ -48,6 +48,7 @@ import { importRules, importWaitRules } from './rules/import';
 import { imageCheckRules } from './rules/image-checks';
 import { majorUpgradeRules } from './rules/major-upgrade';
 import { pendingMajorUpgradeRules } from './rules/major-upgrade-pending';
+import { membershipRules, pendingMembershipRules } from './rules/membership';
 
 /** All rules, in evaluation order. */
 export const RULES: readonly Rule[] = [
@@ -66,6 +67,7 @@ export const RULES: readonly Rule[] = [
   ...leaseContractRules,
   ...synchronousReplicationRules,
   ...dataLossRules,
+  ...membershipRules,
   ...imageRules,
   ...imageCheckRules,
   ...storageRules,
@@ -91,6 +93,7 @@ export const RULES: readonly Rule[] = [
   ...dumpLoadRules,
   ...switchoverRequestRules,
   ...pendingMajorUpgradeRules,
+  ...pendingMembershipRules,
 ];
 
 export interface Decision {
@@ -154,9 +157,14 @@ function decideOn(view: ClusterView): Decision {
 
 const isRollbackRule = (id: string): boolean => rollbackRules.some((rule) => rule.id === id);
 
-/** A cutover must end, because neither the source nor the cluster accepts clients until it does. */
+/**
+ * A cutover must end, because neither the source nor the cluster accepts clients until it does. A
+ * pause does not stop the work that a server has begun, so its result is recorded too.
+ */
 const mayActWhilePaused = (id: string): boolean =>
-  ['cutover-found', 'cutover-revert', 'cutover-end'].includes(id) || isRollbackRule(id);
+  ['cutover-found', 'cutover-revert', 'cutover-end'].includes(id) ||
+  ['load-end', 'backup-end', 'rehearsal-end'].includes(id) ||
+  isRollbackRule(id);
 
 function applicableRules({ situation, state }: ClusterView): readonly Rule[] {
   if (situation.record.deletion !== null) return deletionRules;
@@ -166,7 +174,7 @@ function applicableRules({ situation, state }: ClusterView): readonly Rule[] {
 
 /**
  * Evaluates the rules. If the cluster is paused, problems are still reported, but the only rules
- * that may act are those that handle a rollback or end a cutover.
+ * that may act are those that handle a rollback, end a cutover or record a result.
  */
 function evaluate(view: ClusterView): Decision {
   const rules = applicableRules(view);

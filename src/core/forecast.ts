@@ -11,6 +11,7 @@ import { buildClusterView, type ClusterSnapshot } from './situation';
 import { type LastRoleChange } from './state';
 import { describeStep } from './steps';
 import { describeUpgradeImpact } from './major-upgrade/status';
+import { describeBlockedCommits } from './restarts/rollout';
 
 export interface ReconciliationPlan {
   readonly lines: readonly ReconciliationPlanStep[];
@@ -29,7 +30,7 @@ export interface ReconciliationPlanStep {
 }
 
 /** The simulation is assumed to be in an infinite loop if it exceeds this many rounds. */
-const ROUNDS_MAX = 200;
+const ROUNDS_MAX = 1000;
 
 /**
  * The typical switchover downtime, taken from benchmarks. It is shown if no downtime was measured
@@ -38,18 +39,28 @@ const ROUNDS_MAX = 200;
 const SWITCHOVER_GAP = 'about 0.4 s (measured: 0.3 to 1.8 s; no transaction is lost)';
 const IN_PLACE_GAP = 'the duration of a PostgreSQL restart';
 const RESTART_GAP = "about 10 s (Swarm replaces the primary's container)";
+const STANDBY_GAP = 'about 10 s each time that commits wait for a synchronous standby to restart';
 
 export function planReconciliation(situation: ClusterSnapshot): ReconciliationPlan {
   const lines: ReconciliationPlanStep[] = [];
+  const pauses = new Set<string>();
   let now = withoutImageChecks(situation);
   for (let round = 0; round < ROUNDS_MAX; round += 1) {
     const decision = decide(now);
     for (const step of decision.steps) {
-      lines.push({ rule: decision.rule, text: describeStep(step) });
+      if (decision.rule !== 'members-record') {
+        lines.push({ rule: decision.rule, text: describeStep(step) });
+      }
+      if (step.kind === 'update-service' && step.service.isEndpoint !== true) {
+        for (const pause of describePause(now, step.service.server, RESTART_GAP)) pauses.add(pause);
+      }
       now = simulateStep(now, step);
     }
     const acted = simulateInstances(now);
-    for (const { text } of acted.actions) {
+    for (const { server, text, isRestart } of acted.actions) {
+      for (const pause of isRestart ? describePause(now, server, IN_PLACE_GAP) : []) {
+        pauses.add(pause);
+      }
       // Omit an action that the preceding step already describes.
       if (text !== null && text !== lines.at(-1)?.text) lines.push({ rule: null, text });
     }
@@ -57,7 +68,7 @@ export function planReconciliation(situation: ClusterSnapshot): ReconciliationPl
     const isForgotten = decision.steps.some(({ kind }) => kind === 'forget');
     const isIdle = decision.steps.length === 0 && acted.actions.length === 0;
     if (isIdle || isForgotten) {
-      const writeGap = estimateWriteDowntime(lines, situation);
+      const writeGap = estimateWriteDowntime(lines, [...pauses], situation);
       const lost = includesSwitchover(lines)
         ? describeMissingObjects(situation, now.state?.primary)
         : [];
@@ -99,23 +110,27 @@ function describeMissingObjects(
   return buildSwitchoverWarnings(view, target?.name ?? '');
 }
 
+/** Describes the write downtime that restarting a server causes, if any. */
+function describePause(
+  situation: ClusterSnapshot,
+  server: string,
+  ofPrimary: string,
+): readonly string[] {
+  if (situation.state === null) return [];
+  if (server === situation.state.primary) return [ofPrimary];
+  const isAwaited = describeBlockedCommits(buildClusterView(situation, situation.state), server);
+  return isAwaited === null ? [] : [STANDBY_GAP];
+}
+
 function estimateWriteDowntime(
   lines: readonly ReconciliationPlanStep[],
-  { state, record }: ClusterSnapshot,
+  pauses: readonly string[],
+  { state }: ClusterSnapshot,
 ): string | null {
-  const switchovers = lines.filter(({ rule }) => rule === 'switchover-stop').length;
-  if (switchovers > 0) {
-    return `${estimateSwitchoverDowntime(state?.lastChange)}${switchovers > 1 ? `, ${switchovers} times` : ''}`;
-  }
-  const primary = state?.primary;
-  if (lines.some(({ text }) => text === `restart PostgreSQL on ${primary ?? ''}`)) {
-    return IN_PLACE_GAP;
-  }
-  const isRestarted = lines.some(
-    ({ rule, text }) =>
-      rule === 'service-update' && text.includes(`-${record.spec.cluster}-${primary ?? ''}:`),
-  );
-  return isRestarted ? RESTART_GAP : null;
+  const count = lines.filter(({ rule }) => rule === 'switchover-stop').length;
+  const times = count > 1 ? `, ${count} times` : '';
+  const switchovers = count === 0 ? [] : [estimateSwitchoverDowntime(state?.lastChange) + times];
+  return [...switchovers, ...pauses].join('; and ') || null;
 }
 
 function estimateSwitchoverDowntime(last: LastRoleChange | null | undefined): string {

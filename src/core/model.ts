@@ -28,6 +28,9 @@ import {
 import { type ReconcileStep } from './steps';
 import { chooseUpstream } from './replication/cascade';
 import { renderSynchronousStandbyNames } from './replication/sync';
+import { serviceName } from './names';
+import { readPlacement } from './membership/placement';
+import { activeRestartId } from './restarts/gate';
 
 /** The system identifier of a database cluster that the model has initialised. */
 const NEW_SYSTEM_IDENTIFIER = '7000000000000000001';
@@ -49,7 +52,7 @@ export function simulateStep(situation: ClusterSnapshot, step: ReconcileStep): C
       if (step.service.isEndpoint === true) return after;
       return withReport(after, step.service.server, initialReport(situation, step.service.server));
     case 'update-service':
-      return step.service.isEndpoint === true ? after : simulateMove(after, step.service.server);
+      return step.service.isEndpoint === true ? after : simulateUpdate(situation, after, step);
     case 'remove-service':
       return withoutReport(after, step.name);
     case 'remove-volumes': {
@@ -61,13 +64,34 @@ export function simulateStep(situation: ClusterSnapshot, step: ReconcileStep): C
   }
 }
 
-/** Simulates moving a server to new storage, which restarts it with an empty data volume. */
-function simulateMove(situation: ClusterSnapshot, server: string): ClusterSnapshot {
-  if (situation.state?.storageMove?.server !== server) return situation;
-  return withReport(situation, server, {
-    ...initialReport(situation, server),
-    volume: { kind: 'empty' },
-  });
+/**
+ * Simulates the replacement of a server's container, which applies its pending parameters. On new
+ * storage or a different node, the server starts with an empty data volume.
+ */
+function simulateUpdate(
+  before: ClusterSnapshot,
+  after: ClusterSnapshot,
+  { id, service: { server } }: Extract<ReconcileStep, { kind: 'update-service' }>,
+): ClusterSnapshot {
+  const nodeOf = ({ observation }: ClusterSnapshot): string | null =>
+    readPlacement(observation.swarm?.services.find((each) => each.id === id) ?? null).nodeId;
+  const isRecloned = after.state?.volumes[server] === undefined && nodeOf(before) !== nodeOf(after);
+  const isShared = after.record.spec.sharedStorage !== undefined;
+  if (after.state?.storageMove?.server === server || (isRecloned && !isShared)) {
+    return withReport(after, server, {
+      ...initialReport(after, server),
+      volume: { kind: 'empty' },
+    });
+  }
+  const view = after.state === null ? null : buildClusterView(after, after.state);
+  const updated = view?.servers.find(({ name }) => name === server);
+  if (view === null || updated?.report == null) return after;
+  const done = { ...updated.report, text: null };
+  const { postgres } =
+    withPendingRestart(done, { view, server: updated, isRestarted: true }) ?? done;
+  const starting = { ...updated, asPrimary: null, asStandby: null };
+  const restartedFor = activeRestartId(view, starting) ?? updated.report.restartedFor;
+  return withReport(after, server, { ...updated.report, postgres, restartedFor });
 }
 
 /** Stands for a subnet that Swarm will allocate. It is reserved for documentation (RFC 5737). */
@@ -184,9 +208,12 @@ function withReport(situation: ClusterSnapshot, server: string, report: Report):
 }
 
 function withoutReport(situation: ClusterSnapshot, service: string): ClusterSnapshot {
-  const gone = situation.record.spec.servers.find(({ name }) => service.endsWith(`-${name}`));
-  if (gone === undefined) return situation;
-  const { [gone.name]: _, ...reports } = situation.observation.reports;
+  const { cluster } = situation.record.spec;
+  const reports = Object.fromEntries(
+    Object.entries(situation.observation.reports).filter(
+      ([server]) => serviceName(cluster, server) !== service,
+    ),
+  );
   return { ...situation, observation: { ...situation.observation, reports } };
 }
 
@@ -209,6 +236,8 @@ export interface SimulatedAction {
   readonly server: string;
   /** A user-facing description; null if the action is omitted from plans. */
   readonly text: string | null;
+  /** Whether a running PostgreSQL server is restarted. */
+  readonly isRestart: boolean;
 }
 
 /** Simulates one round in which each reporting instance manager carries out its assignment. */
@@ -219,18 +248,20 @@ export function simulateInstances(situation: ClusterSnapshot): {
   if (situation.state === null) return { situation, actions: [] };
   let after = situation;
   const actions: SimulatedAction[] = [];
-  for (const { name } of situation.record.spec.servers) {
+  for (const { name } of buildClusterView(situation, situation.state).servers) {
     const view = buildClusterView(after, situation.state);
     const server = view.servers.find((each) => each.name === name);
     if (server?.report == null) continue;
     const done = simulateAssignment(view, server, server.report);
     if (done === null) continue;
-    actions.push({ server: name, text: done.text });
+    actions.push({ server: name, text: done.text, isRestart: done.text === describeRestart(name) });
     after = withReport(after, name, done.report);
     if (server === view.primary) after = withLimitsReplayed(after, done.report);
   }
   return { situation: after, actions };
 }
+
+const describeRestart = (server: string): string => `restart PostgreSQL on ${server}`;
 
 interface AssignmentResult {
   readonly report: Report;
@@ -267,6 +298,7 @@ function simulateAssignment(
     ...simulateSlotSync(view, server, task),
     ...simulateLogicalReplication(view, report),
     ...simulateSharedStorage(view, task),
+    ...simulateArchiveCopies(view, server),
   };
   const isSame =
     report.follows === through?.server &&
@@ -275,7 +307,7 @@ function simulateAssignment(
     );
   if (isSame) return null;
   const isRecloned = requests.reclonedFor !== report.reclonedFor;
-  const restart = isRestarted ? `restart PostgreSQL on ${server.name}` : null;
+  const restart = isRestarted ? describeRestart(server.name) : null;
   const isMoved = server.asStandby !== null && report.follows !== through?.server;
   const moved = isMoved
     ? `change the upstream of ${server.name} to ${through?.server ?? view.state.primary ?? ''}`
@@ -315,6 +347,22 @@ function simulateSharedStorage({ state }: ClusterView, task: AssignedTask): Pick
   if (task.kind !== 'idle') return {};
   const volumeId = state.volumes[task.holder]?.volumeId ?? null;
   return { shared: { volumeId, canClone: true, bytes: 0 } };
+}
+
+/** Models the copying of backups and WAL from the servers that are being removed. */
+function simulateArchiveCopies(
+  { servers }: ClusterView,
+  { report, isRemoved, asPrimary, asStandby }: ServerView,
+): Partial<Pick<Report, 'archive' | 'backups'>> {
+  const sources = servers.flatMap((each) => (each.isRemoved ? (each.report ?? []) : []));
+  if (report === null || isRemoved || (asPrimary ?? asStandby) === null) return {};
+  const archive = report.archive ?? sources.find((each) => each.archive !== null)?.archive;
+  if (sources.length === 0 || archive == null) return {};
+  const all = [...sources, report].flatMap(({ backups }) => backups);
+  return {
+    archive: { ...archive, hasWalOf: sources.map(({ server }) => server) },
+    backups: [...new Map(all.map((backup) => [backup.id, backup])).values()],
+  };
 }
 
 /** Models the reconciliation of publications and subscriptions. */

@@ -32,6 +32,13 @@ import { findImportSource } from './import/task';
 import { hasSupersededData, withoutSupersededEvidence } from './major-upgrade/superseded-data';
 import { getDataVersion, withPostgresVersion } from './major-upgrade/task';
 import { listServersWithoutArchive } from './storage/archive-disk';
+import { isDeclaredServer, withActiveMembers } from './membership/members';
+import {
+  canHostServer,
+  choosePublishedPort,
+  findDataNode,
+  readPlacement,
+} from './membership/placement';
 
 /** All inputs of `decide`, including the time, IDs and key fingerprints. */
 export interface ClusterSnapshot {
@@ -57,8 +64,8 @@ export interface ClusterSnapshot {
 export interface ClusterView {
   readonly situation: ClusterSnapshot;
   /**
-   * The spec, with its storage locations and major version replaced by the ones currently in use.
-   * For the declared values, see `situation.record`.
+   * The spec, with its servers, durability, storage locations and major version replaced by the
+   * ones currently in use. For the declared values, see `situation.record`.
    */
   readonly spec: Spec;
   readonly generation: number;
@@ -81,7 +88,12 @@ export interface DesiredSwarmState extends DesiredSwarmObjects {
 export interface ServerView {
   readonly name: string;
   readonly spec: ServerSpec;
-  /** The node that the server is pinned to; null if unresolved (see `nodeProblem`). */
+  /** Whether the server has been removed from the spec, and remains only while it is needed. */
+  readonly isRemoved: boolean;
+  /**
+   * The node that holds the server's data, or else the declared node. Null if it is unresolved (see
+   * `nodeProblem`).
+   */
   readonly nodeId: string | null;
   readonly nodeName: string | null;
   readonly nodeProblem: string | null;
@@ -118,8 +130,9 @@ export function buildClusterView(situation: ClusterSnapshot, state: ClusterState
   const swarm =
     observed !== null && nowMs - observed.seenAtMs <= SWARM_STATE_MAX_AGE_MS ? observed : null;
   const version = getDataVersion(record, state);
-  const spec = withPostgresVersion(withActiveStorage(record.spec, state), version);
-  const servers = spec.servers.map((server) => serverView(situation, server, swarm));
+  const active = withActiveStorage(withActiveMembers(record.spec, state), state);
+  const spec = withPostgresVersion(active, version);
+  const servers = spec.servers.map((server) => serverView(situation, state, server, swarm));
   let desired: DesiredSwarmState | null | undefined;
   return {
     situation,
@@ -129,7 +142,7 @@ export function buildClusterView(situation: ClusterSnapshot, state: ClusterState
     swarm,
     // The desired Swarm objects are computed lazily, because most callers do not need them.
     get desired() {
-      return (desired ??= desiredFor(situation, state, servers));
+      return (desired ??= desiredFor(situation, { spec: active, state, servers, swarm }));
     },
     servers,
     primary: servers.find((server) => server.name === state.primary) ?? null,
@@ -139,22 +152,22 @@ export function buildClusterView(situation: ClusterSnapshot, state: ClusterState
 
 function desiredFor(
   situation: ClusterSnapshot,
-  state: ClusterState,
-  servers: readonly ServerView[],
+  view: Pick<ClusterView, 'spec' | 'state' | 'servers' | 'swarm'>,
 ): DesiredSwarmState | null {
+  const { spec, state, servers } = view;
   const { fingerprints } = situation;
   // If this operator does not have the root key that the servers use, it cannot compute the correct
   // secrets and services.
   const isKnown =
     state.key === undefined || [fingerprints?.control, fingerprints?.next].includes(state.key);
   if (fingerprints === null || !isKnown) return null;
-  const spec = withActiveStorage(situation.record.spec, state);
   const inputs = {
     uid: state.uid,
     image: getRecordedImage(state, situation.observation.swarm?.services ?? [], situation.image),
     nodeIds: Object.fromEntries(
       servers.flatMap((server) => (server.nodeId === null ? [] : [[server.name, server.nodeId]])),
     ),
+    ports: Object.fromEntries(servers.map((each) => [each.name, choosePublishedPort(each, view)])),
     nodeNames: Object.fromEntries(
       servers.flatMap(({ name, nodeId }) => {
         const node = situation.observation.swarm?.nodes.find(({ id }) => id === nodeId);
@@ -191,16 +204,23 @@ export const endpointNodes = (
 
 function serverView(
   situation: ClusterSnapshot,
+  state: ClusterState,
   spec: ServerSpec,
   swarm: ObservedSwarm | null,
 ): ServerView {
-  return {
+  const declared = situation.record.spec;
+  const server = {
     name: spec.name,
     spec,
+    isRemoved: !isDeclaredServer(declared, spec.name),
     ...reportFields(situation, spec.name),
-    ...nodeFields(spec, swarm),
-    ...serviceFields(serviceName(situation.record.spec.cluster, spec.name), swarm),
+    ...serviceFields(serviceName(declared.cluster, spec.name), swarm),
   };
+  if (swarm === null) return { ...server, nodeId: null, nodeName: null, nodeProblem: null };
+  const dataNode = declared.sharedStorage === undefined ? findDataNode(server, state, swarm) : null;
+  const { nodeId, nodeProblem } = chooseNode(server, dataNode, swarm);
+  const nodeName = swarm.nodes.find(({ id }) => id === nodeId)?.hostname ?? null;
+  return { ...server, nodeId, nodeName, nodeProblem };
 }
 
 function reportFields(
@@ -229,17 +249,18 @@ function reportFields(
   };
 }
 
-function nodeFields(
-  spec: ServerSpec,
-  swarm: ObservedSwarm | null,
-): Pick<ServerView, 'nodeId' | 'nodeName' | 'nodeProblem'> {
-  if (swarm === null) return { nodeId: null, nodeName: null, nodeProblem: null };
+/** A server stays with its data for as long as that node can run it. */
+function chooseNode(
+  { spec, isRemoved, service }: Pick<ServerView, 'spec' | 'isRemoved' | 'service'>,
+  dataNode: string | null,
+  swarm: ObservedSwarm,
+): Pick<ServerView, 'nodeId' | 'nodeProblem'> {
+  if (isRemoved) return { nodeId: dataNode ?? readPlacement(service).nodeId, nodeProblem: null };
+  const kept = dataNode !== null && canHostServer(dataNode, swarm) ? dataNode : null;
   const resolved = resolveNode(spec.node, swarm.nodes);
-  if ('problem' in resolved) {
-    return { nodeId: null, nodeName: null, nodeProblem: resolved.problem };
-  }
-  const node = swarm.nodes.find(({ id }) => id === resolved.nodeId);
-  return { nodeId: resolved.nodeId, nodeName: node?.hostname ?? null, nodeProblem: null };
+  return 'problem' in resolved
+    ? { nodeId: kept, nodeProblem: resolved.problem }
+    : { nodeId: kept ?? resolved.nodeId, nodeProblem: null };
 }
 
 function serviceFields(
@@ -271,20 +292,6 @@ export function findTaskError(tasks: readonly ObservedTask[]): string | null {
 export function isStreaming(server: ServerView, view: ClusterView): boolean {
   const stream = view.primary?.asPrimary?.standbys.find((row) => row.server === server.name);
   return server.asStandby !== null && stream?.state === 'streaming';
-}
-
-/**
- * Returns the current primary if it has been removed from the spec. The server keeps running until
- * another server is promoted. Its placement is not reconciled, because the spec no longer defines
- * its node or port.
- */
-export function findPrimaryMissingFromSpec({
-  primary,
-  state,
-  situation,
-}: ClusterView): ServerView | null {
-  if (primary !== null || state.primary === null) return null;
-  return serverView(situation, { name: state.primary, node: { hostname: '' }, port: 0 }, null);
 }
 
 /**

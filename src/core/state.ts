@@ -15,6 +15,7 @@ import { type ImportTask } from './import/task';
 import { type MajorUpgradeTask, type RetiredSystem } from './major-upgrade/task';
 import { type CancelledRequest } from './operations/kinds';
 import { type ConfirmedLsns } from './replication/confirmed';
+import { type DelayedStandbySpec, type SyncReplicationSpec } from './spec/spec';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator restart and cannot
@@ -68,6 +69,13 @@ export interface ClusterState {
    * been initialized.
    */
   readonly volumes: Readonly<Record<string, RegisteredVolume>>;
+  /** The declared servers, and the removed servers that are still needed. Absent before 0.4.0. */
+  readonly members?: readonly Member[];
+  /**
+   * The durability that was last in force, or null for asynchronous replication. Read it with
+   * `getActiveDurability`. Absent before 0.4.0.
+   */
+  readonly durability?: SyncReplicationSpec | null;
   /** The current storage locations. Servers that use only ordinary Docker volumes have no entry. */
   readonly storage?: readonly ServerWithStorage[];
   /**
@@ -186,6 +194,11 @@ export interface ClusterState {
   readonly synchronousTerms?: readonly number[];
   /** The recorded data losses, newest last and limited to `MAX_DATA_LOSS_RECORDS` entries. */
   readonly losses: readonly DataLoss[];
+  /**
+   * The directories of diverged WAL that the adopted volumes already had. These losses belong to the
+   * cluster that was deleted.
+   */
+  readonly earlierDivergences?: readonly string[];
   /** A counter that provides unique IDs for role changes, rollouts and restores. */
   readonly changes: number;
   /** The role change in progress. */
@@ -214,6 +227,18 @@ export interface StorageMove {
 
 export interface RegisteredVolume {
   readonly volumeId: string;
+  /** The node on which the volume was last seen. Absent before 0.4.0. */
+  readonly nodeId?: string;
+}
+
+/** The settings that a server keeps after its entry has been removed from the spec. */
+export interface Member {
+  readonly name: string;
+  readonly port: number;
+  readonly late?: DelayedStandbySpec;
+  readonly priority?: number;
+  /** Set if the server is removed, and last reported WAL or backups that no other server had. */
+  readonly hasOnlyCopies?: true;
 }
 
 /**

@@ -60,6 +60,7 @@ import {
 import { isClosedForImport } from './import/task';
 import { buildMajorUpgradeStatus, type MajorUpgradeStatus } from './major-upgrade/status';
 import { buildOperationStatuses, type OperationStatus } from './operations/status';
+import { readPlacement } from './membership/placement';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
@@ -205,6 +206,8 @@ export interface ServerStatus {
    * the spec.
    */
   readonly follows?: UpstreamStatus;
+  /** Present if the server has been removed from the spec, and remains only while it is needed. */
+  readonly removed?: true;
   /** Whether this is a delayed standby. */
   readonly late: boolean;
   readonly timeline: number | null;
@@ -344,7 +347,8 @@ function phaseOf(view: ClusterView, conditions: readonly Condition[]): ClusterPh
   return isImporting ? 'Creating' : 'Degraded';
 }
 
-function synchronousOf({ state, spec }: ClusterView): SyncReplicationStatus | null {
+function synchronousOf({ state, situation }: ClusterView): SyncReplicationStatus | null {
+  const { spec } = situation.record;
   const { wanted, guaranteed } = state.sync;
   const isConcerned =
     wanted !== null || guaranteed !== null || spec.replication.synchronous !== null;
@@ -377,9 +381,12 @@ export const findUnmetRequiredCondition = ({ conditions }: ClusterStatus): Condi
     .filter(({ reason }) => reason !== 'MajorUpgradeUnconfirmed')
     .find(({ status, reason }) => status === 'False' || reason === AWAITING_EVIDENCE_REASON);
 
-function endpointsOf({ spec: { endpoint, servers }, swarm }: ClusterView): readonly string[] {
+function endpointsOf({ spec: { endpoint }, servers, swarm }: ClusterView): readonly string[] {
   if (endpoint === undefined) return [];
-  const nodes = endpointNodes(endpoint.nodes ?? servers.map(({ node }) => node), swarm);
+  const nodes =
+    endpoint.nodes === undefined
+      ? servers.flatMap(({ nodeId }) => swarm?.nodes.find(({ id }) => id === nodeId) ?? [])
+      : endpointNodes(endpoint.nodes, swarm);
   return [...new Set(nodes.map(({ address }) => `${address}:${endpoint.port}`))];
 }
 
@@ -396,6 +403,7 @@ function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
     known: server.report !== null,
     streaming: isReceivingWal(server, view),
     ...(follows === null ? {} : { follows }),
+    ...(server.isRemoved ? { removed: true as const } : {}),
     late: hasDelayedReplay(server.spec),
     ...positionsOf(view, server),
     ...replicationOf(view, server),
@@ -413,9 +421,11 @@ function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
 const findingMessage = (wanted: string, { findings }: Decision): string | null =>
   findings.find(({ rule }) => rule === wanted)?.because ?? null;
 
-function addressOf(view: ClusterView, { nodeId, spec }: ServerView): string | null {
-  const node = view.swarm?.nodes.find(({ id }) => id === nodeId);
-  return node === undefined ? null : `${node.address}:${String(spec.port)}`;
+/** The address in use, which differs from the declared one until the service has been updated. */
+function addressOf(view: ClusterView, { nodeId, spec, service }: ServerView): string | null {
+  const actual = service === null ? { nodeId, port: spec.port } : readPlacement(service);
+  const node = view.swarm?.nodes.find(({ id }) => id === (actual.nodeId ?? nodeId));
+  return node === undefined || actual.port === null ? null : `${node.address}:${actual.port}`;
 }
 
 function roleOf({ asPrimary, asStandby }: ServerView): ServerStatus['role'] {

@@ -10,6 +10,9 @@ import { alertRules } from '../support/monitoring';
 import { spec } from '../support/world';
 import { specsRead } from './spec';
 
+/** These rules described a state that can no longer occur. */
+const OBSOLETE_RULES = ['unlisted-primary-silent', 'primary-not-among-servers'];
+
 export interface Names {
   /** Rule IDs appear in events, logs, `pgswarm why` and `pgswarm plan`. */
   readonly rules: readonly string[];
@@ -23,7 +26,7 @@ export interface Names {
 }
 
 export const namesOffered = (version: string): Names => ({
-  rules: RULES.map(({ id }) => id),
+  rules: [...RULES.map(({ id }) => id), ...OBSOLETE_RULES],
   alerts: alertRules().map(({ alert }) => alert),
   stacks: Object.fromEntries(
     ['pgswarm', 'gitops', 'page'].map((name) => [`${name}.yaml`, stackIn(`${name}.yaml`)]),

@@ -10,6 +10,8 @@ export interface FarmOptions {
   readonly from: number;
   readonly seeds: number;
   readonly servers: 2 | 3 | null;
+  /** Runs pairs of cluster files instead of faults. */
+  readonly edits?: boolean;
   readonly onViolation: (violation: Violation) => void;
 }
 
@@ -66,7 +68,11 @@ async function runWorker(
   const end = options.from + options.seeds;
   const step = SEEDS_PER_PROCESS * workers;
   for (let from = options.from + index; from < end; from += step) {
-    await runProgram([from, Math.min(from + step, end), workers, options.servers ?? 0], take);
+    const { servers, edits = false } = options;
+    await runProgram(
+      [from, Math.min(from + step, end), workers, servers ?? 0, Number(edits)],
+      take,
+    );
   }
 }
 

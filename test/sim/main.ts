@@ -1,7 +1,8 @@
 /** `npm run sim` runs a range of seeds, or replays one seed with an optional trace. */
 import { parseArgs } from 'node:util';
-import { runSeedsInParallel } from './farm';
-import { runSeed, type RunOptions, type Violation } from './run';
+import { runEditSeed } from './edits/run';
+import { runSeedsInParallel, type FarmOptions } from './farm';
+import { runSeed, type Outcome, type RunOptions, type Violation } from './run';
 
 async function main(): Promise<number> {
   const { values } = parseArgs({
@@ -11,33 +12,35 @@ async function main(): Promise<number> {
       servers: { type: 'string' },
       replay: { type: 'string' },
       trace: { type: 'boolean', default: false },
+      edits: { type: 'boolean', default: false },
     },
   });
   const servers = values.servers === undefined ? null : values.servers === '2' ? 2 : 3;
+  const { edits } = values;
+  const run: Run = async (seed, trace) =>
+    await (edits
+      ? runEditSeed(seed, trace)
+      : runSeed(seed, { servers, trace, storage: 'some', managers: 'some' }));
   return values.replay === undefined
-    ? await runMany(Number(values.from), Number(values.seeds), servers)
-    : await replay(Number(values.replay), {
-        servers,
-        trace: values.trace ? print : null,
-        storage: 'some',
-        managers: 'some',
-      });
+    ? await runMany({ from: Number(values.from), seeds: Number(values.seeds), servers, edits }, run)
+    : await replay(Number(values.replay), run, values.trace ? print : null);
 }
 
-async function replay(seed: number, options: RunOptions): Promise<number> {
-  const { violation, faults } = await runSeed(seed, options);
+type Run = (seed: number, trace: RunOptions['trace']) => Promise<Outcome>;
+
+async function replay(seed: number, run: Run, trace: RunOptions['trace']): Promise<number> {
+  const { violation, faults } = await run(seed, trace);
   console.log(`seed ${seed}: ${faults.join(', ')}`);
   console.log(violation === null ? 'no invariant was violated' : formatViolation(violation));
   return violation === null ? 0 : 1;
 }
 
-async function runMany(from: number, seeds: number, servers: 2 | 3 | null): Promise<number> {
+async function runMany(options: Omit<FarmOptions, 'onViolation'>, run: Run): Promise<number> {
+  const { seeds } = options;
   const beganAtMs = performance.now();
   const onViolation = (violation: Violation): void => console.log(formatViolation(violation));
   const { violations, events, simulatedMs } = await runSeedsInParallel({
-    from,
-    seeds,
-    servers,
+    ...options,
     onViolation,
   });
   const seconds = (performance.now() - beganAtMs) / 1000;
@@ -46,20 +49,20 @@ async function runMany(from: number, seeds: number, servers: 2 | 3 | null): Prom
     `${seeds} seeds in ${seconds.toFixed(0)} s: ${hours.toFixed(1)} simulated hours, ${perSeed} events per seed, ${violations.length} violations`,
   );
   const [first] = violations;
-  if (first !== undefined) await showLast(first, servers);
+  if (first !== undefined) await showLast(first, run, options.edits === true ? '--edits ' : '');
   return violations.length === 0 ? 0 : 1;
 }
 
 /** Prints the end of a seed's trace. */
-async function showLast({ seed }: Violation, servers: 2 | 3 | null): Promise<void> {
+async function showLast({ seed }: Violation, run: Run, flags: string): Promise<void> {
   const last: (readonly [number, string, string])[] = [];
   const trace: RunOptions['trace'] = (...line) => {
     last.push(line);
     if (last.length > LAST_LINES) last.shift();
   };
-  await runSeed(seed, { servers, trace, storage: 'some', managers: 'some' });
+  await run(seed, trace);
   console.log(
-    `\nLast events of seed ${seed}; for the full trace, run: npm run sim -- --replay ${seed} --trace`,
+    `\nLast events of seed ${seed}; for the full trace, run: npm run sim -- ${flags}--replay ${seed} --trace`,
   );
   for (const line of last) print(...line);
 }

@@ -1,10 +1,17 @@
 /**
  * Runs a range of seeds and prints a JSON line for each. Arguments: from, to (exclusive), step,
- * servers.
+ * servers, and 1 to run edits.
  */
+import { runEditSeed } from './edits/run';
 import { runSeed } from './run';
 
-async function main([from = 1, to = 2, step = 1, servers = 0]: readonly number[]): Promise<void> {
+async function main([
+  from = 1,
+  to = 2,
+  step = 1,
+  servers = 0,
+  edits = 0,
+]: readonly number[]): Promise<void> {
   for (let seed = from; seed < to; seed += step) {
     const options = {
       servers: servers === 2 || servers === 3 ? servers : null,
@@ -12,7 +19,9 @@ async function main([from = 1, to = 2, step = 1, servers = 0]: readonly number[]
       storage: 'some',
       managers: 'some',
     } as const;
-    const { violation, events, simulatedMs } = await runSeed(seed, options);
+    const { violation, events, simulatedMs } = await (edits === 1
+      ? runEditSeed(seed, null)
+      : runSeed(seed, options));
     console.log(JSON.stringify({ violation, events, simulatedMs }));
   }
   // Exit explicitly, because leftover handles could keep the process alive.

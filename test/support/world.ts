@@ -125,6 +125,13 @@ export function withSpec(situation: ClusterSnapshot, changes: Partial<Spec>): Cl
   return { ...situation, record: { ...record, generation, spec: { ...record.spec, ...changes } } };
 }
 
+/** Declares a durability, and records that it is already in force. */
+export const withDurability = (
+  situation: ClusterSnapshot,
+  synchronous: Spec['replication']['synchronous'],
+): ClusterSnapshot =>
+  withState(withSpec(situation, { replication: { synchronous } }), { durability: synchronous });
+
 export function withState(
   situation: ClusterSnapshot,
   changes: Partial<ClusterState>,

@@ -15,7 +15,7 @@ import { type ClusterSnapshot } from '../../src/core/situation';
 import { type ClusterState, type RoleChange } from '../../src/core/state';
 import { portsOf, recordingOutput, world, type World } from '../support/cli-ports';
 import { type MemoryStore } from '../support/memory-store';
-import { running, spec, withReport, withSpec, withState } from '../support/world';
+import { running, spec, withDurability, withReport, withSpec, withState } from '../support/world';
 
 const pair = running();
 
@@ -211,9 +211,7 @@ const REFUSED: readonly Refused[] = [
   {
     name: 'a required synchronous standby, unconfirmed',
     command: 'fence orders pg2',
-    situation: withSpec(pair, {
-      replication: { synchronous: { mode: 'any', number: 1, durability: 'required' } },
-    }),
+    situation: withDurability(pair, { mode: 'any', number: 1, durability: 'required' }),
     says: /0 would remain without pg2\. All writes will block/,
   },
   {

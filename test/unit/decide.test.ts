@@ -496,8 +496,7 @@ const CASES: readonly Case[] = [
   {
     name: 'the primary was removed from the spec',
     situation: withSpec(pair, { primary: 'pg2', servers: pair.record.spec.servers.slice(1) }),
-    rule: 'primary-not-among-servers',
-    because: /pg1 is the primary but is missing from spec\.servers.*declare pg2/,
+    rule: 'switchover-begin',
   },
   {
     name: 'the primary was removed from the spec and is not reporting',
@@ -505,7 +504,7 @@ const CASES: readonly Case[] = [
       primary: 'pg2',
       servers: pair.record.spec.servers.slice(1),
     }),
-    rule: 'unlisted-primary-silent',
+    rule: 'primary-silent',
   },
   { name: 'nothing in Swarm', situation: round(empty()).situation, rule: 'network-create' },
   {
@@ -1612,6 +1611,7 @@ const ELSEWHERE: readonly RuleSection[] = [
   'endpoints',
   'keys',
   'storage',
+  'members',
 ];
 
 describe('decide', () => {

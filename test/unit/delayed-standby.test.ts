@@ -17,7 +17,7 @@ import { syncStateForNewPrimary } from '../../src/core/replication/sync-candidat
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
 import { type DelayedStandbySpec, type Spec } from '../../src/core/spec/spec';
 import { buildClusterStatus } from '../../src/core/status';
-import { NOW_MS, running, spec, withReport, withSpec, withState } from '../support/world';
+import { NOW_MS, running, spec, withDurability, withReport, withState } from '../support/world';
 
 const HOUR_MS = 3_600_000;
 const SHIPPED: DelayedStandbySpec = { replication: 'archive', hotStandby: true, applyDelayMs: 0 };
@@ -89,9 +89,7 @@ const KINDS: readonly { readonly name: string; readonly late: DelayedStandbySpec
 describe('a delayed standby', () => {
   it('would be a candidate, a peer and a synchronous standby without the delay', () => {
     const plain = trio(null);
-    const some = withSpec(plain, {
-      replication: { synchronous: { mode: 'any', number: 1, durability: 'required' } },
-    });
+    const some = withDurability(plain, { mode: 'any', number: 1, durability: 'required' });
     expect(isFit(withReport(plain, 'pg1', null), 'pg3')).to.equal(true);
     expect(desiredLeaseContract(view(plain))?.peers).to.deep.equal(['pg2', 'pg3']);
     expect(syncStateForNewPrimary(view(some), 'pg1').wanted?.names).to.deep.equal(['pg2', 'pg3']);
@@ -115,12 +113,12 @@ describe('a delayed standby', () => {
       });
 
       it('is never synchronous, even if no other standby is available', () => {
-        const asking = withSpec(cluster, {
-          replication: { synchronous: { mode: 'any', number: 1, durability: 'required' } },
-        });
+        const asking = withDurability(cluster, { mode: 'any', number: 1, durability: 'required' });
         expect(syncStateForNewPrimary(view(asking), 'pg1').wanted?.names).to.deep.equal(['pg2']);
-        const preferring = withSpec(cluster, {
-          replication: { synchronous: { mode: 'any', number: 1, durability: 'preferred' } },
+        const preferring = withDurability(cluster, {
+          mode: 'any',
+          number: 1,
+          durability: 'preferred',
         });
         const seen = decide(withPrimary(preferring, ({ server }) => server !== 'pg2'));
         expect(seen.steps).to.deep.equal([]);

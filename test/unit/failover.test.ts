@@ -25,6 +25,7 @@ import {
   spec,
   stoppedReport,
   withReport,
+  withDurability,
   withSpec,
   withState,
   withSwarm,
@@ -50,6 +51,7 @@ const LEASED: readonly LeaseGrant[] = [{ taskId: 't1', endsAtMs: NOW_MS + 4000 }
 const OVER: readonly LeaseGrant[] = [{ taskId: 't1', endsAtMs: NOW_MS - 1 }];
 
 const trio = granted(withReport(running(automatic), 'pg1', { taskId: 't1' }), LEASED);
+const REQUIRED = { mode: 'any', number: 1, durability: 'required' } as const;
 const sync = { wanted: { number: 1, names: ['pg2', 'pg3'] }, barrier: null };
 const synchronous = withState(trio, { sync: { ...sync, guaranteed: sync.wanted } });
 /** Disconnects both standbys from the primary. */
@@ -578,8 +580,18 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'synchronous replication is not guaranteed yet',
-    situation: withState(answered, { sync: { ...sync, guaranteed: null } }),
+    situation: withDurability(
+      withState(answered, { sync: { ...sync, guaranteed: null } }),
+      REQUIRED,
+    ),
     rule: 'failover-no-candidate',
+  },
+  {
+    name: 'an edit has declared synchronous replication, which is not in force yet',
+    situation: withSpec(withState(answered, { sync: { ...sync, guaranteed: null } }), {
+      replication: { synchronous: REQUIRED },
+    }),
+    rule: 'failover-promote',
   },
   {
     name: 'all synchronous standbys have answered, one is ahead',
@@ -718,7 +730,7 @@ const CASES: readonly Case[] = [
   {
     name: 'a peer is removed and the primary must first stop skipping peers',
     situation: withSpec(trio, { servers: automatic.servers.slice(0, 2) }),
-    rule: 'steady',
+    rule: 'member-retained',
   },
   {
     name: 'a peer is removed and the primary has stopped skipping peers',

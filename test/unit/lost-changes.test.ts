@@ -10,7 +10,7 @@ import { type ClusterState, type DataLoss } from '../../src/core/state';
 import { buildClusterView } from '../../src/core/situation';
 import { buildClusterStatus } from '../../src/core/status';
 import { beginFailover, recordNewPrimary } from '../../src/core/transitions/roles';
-import { afterRecord, switchover, withReport, withSpec, withState } from '../support/world';
+import { afterRecord, switchover, withReport, withDurability, withState } from '../support/world';
 
 const { pair } = switchover();
 const OID = 16_400;
@@ -55,7 +55,7 @@ describe('changes that a subscriber has lost', () => {
     const replication = {
       synchronous: { number: 1, mode: 'any', durability: 'preferred' },
     } as const;
-    const safe = withSpec(back(divergence), { replication });
+    const safe = withDurability(back(divergence), replication.synchronous);
     const { primary, ...view } = buildClusterView(safe, safe.state!);
     expect(primary?.report?.logical).to.equal(logical);
     const told = (state: Partial<ClusterState>): readonly number[] =>

@@ -111,7 +111,9 @@ const rows: readonly Row[] = [
   },
   {
     name: 'a standby that was removed from the spec',
-    situation: withSpec(asked, { servers: pair.record.spec.servers.slice(0, 1) }),
+    situation: withSpec(withState(asked, { members: [] }), {
+      servers: pair.record.spec.servers.slice(0, 1),
+    }),
     rule: 'restart-next',
     because: /^pg2 is no longer in the spec; pg1 is next$/,
     left: ['pg1'],

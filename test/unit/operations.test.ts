@@ -25,6 +25,7 @@ import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { failureOf } from '../support/failure';
 import { DUMP, FOLLOWING, idle, RUNNING } from '../support/operations';
 import { NOW_MS, running, spec, withReport, withSpec, withState } from '../support/world';
+import { findServiceDrifts } from '../../src/core/swarm/drift';
 
 const viewOf = (situation: ClusterSnapshot): ClusterView =>
   buildClusterView(situation, situation.state!);
@@ -123,7 +124,10 @@ describe('the table of conflicts', () => {
         const edited = viewOf(withSpec(situation, edit));
         // A requested restart replaces the container of its own server.
         const isOwn = kind === 'update' && name === 'restart';
-        expect(acts(rule)(edited), name).to.equal(isOwn || findWait({ kind }, operations) === null);
+        // The target of a switchover first gets the secret of an import.
+        const isUpdatedFirst = kind === 'switchover' && findServiceDrifts(edited).length > 0;
+        const isAllowed = findWait({ kind }, operations) === null && !isUpdatedFirst;
+        expect(acts(rule)(edited), name).to.equal(isOwn || isAllowed);
       }
     });
   }

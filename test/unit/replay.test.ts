@@ -11,9 +11,9 @@ import { readRecordings } from '../replay/read';
 
 const FOLDER = join(__dirname, '../replay/recordings');
 
-/** The recordings predate this rule, which acts only where the recorded operator did nothing. */
+/** The recordings predate these rules, which act only where the recorded operator did nothing. */
 const isNewBookkeeping = ({ rule, recorded }: ReplayedDecision): boolean =>
-  rule === 'primary-position-store' && recorded.steps === 0;
+  ['primary-position-store', 'members-record'].includes(rule) && recorded.steps === 0;
 
 describe('operator recordings', () => {
   for (const file of readdirSync(FOLDER)) {

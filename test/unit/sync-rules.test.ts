@@ -15,7 +15,15 @@ import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation
 import { type SyncReplicationSpec } from '../../src/core/spec/spec';
 import { type ClusterState, type SyncReplicationState } from '../../src/core/state';
 import { renderSynchronousStandbyNames } from '../../src/core/replication/sync';
-import { running, settle, spec, withReport, withSpec, withState } from '../support/world';
+import {
+  running,
+  settle,
+  spec,
+  withDurability,
+  withReport,
+  withSpec,
+  withState,
+} from '../support/world';
 
 const LSN = '0/3000000';
 const SERVERS = ['pg1', 'pg2', 'pg3'].map((name, index) => ({
@@ -36,7 +44,7 @@ function withSynchronous(
   situation: ClusterSnapshot,
   synchronous: SyncReplicationSpec | null,
 ): ClusterSnapshot {
-  return withSpec(situation, { replication: { synchronous } });
+  return withDurability(situation, synchronous);
 }
 
 function laterBy(milliseconds: number, situation: ClusterSnapshot): ClusterSnapshot {
@@ -62,9 +70,7 @@ function inForce(situation: ClusterSnapshot, sync: SyncReplicationState): Cluste
 
 /** Returns a two-server cluster with synchronous replication. */
 function pairOn(synchronous: SyncReplicationSpec): ClusterSnapshot {
-  const pair = withSpec(withSynchronous(asynchronous, synchronous), {
-    servers: SERVERS.slice(0, 2),
-  });
+  const pair = withSynchronous(laterBy(60_000, running()), synchronous);
   return inForce(pair, { wanted: ONE, guaranteed: ONE, barrier: null });
 }
 
@@ -214,6 +220,13 @@ const CASES: readonly Case[] = [
     situation: streaming(withSynchronous(asynchronous, REQUIRED), {}),
     rule: 'sync-change',
     sync: begun,
+  },
+  {
+    name: 'an edit has declared required, and no standby is streaming',
+    situation: streaming(withSpec(asynchronous, { replication: { synchronous: REQUIRED } }), {}),
+    rule: 'sync-raise-waits',
+    because: /takes effect once 1 standby has caught up; until then, commits wait for no standby/,
+    reasons: ['SyncChanging'],
   },
 
   // Standbys come and go.

@@ -15,8 +15,8 @@ import { validateClusterFile, printFindings } from '../documents';
 import { EXIT_SUCCESS, EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
 import { formatReliabilityEstimates, formatQuorumWarning } from '../text/expectations-text';
 import { type CliPorts } from '../ports';
-import { assertImagePostgresVersion } from '../image-version';
 import {
+  assertProposalApplicable,
   formatSpecChanges,
   formatSpecChangeImpacts,
   buildSpecProposal,
@@ -24,7 +24,6 @@ import {
 } from '../proposal';
 import { waitUntilReady } from '../wait';
 import { storeNewClusterSpec } from '../subnet-claim';
-import { assertOperatorSupports } from '../operator-support';
 import {
   lacksManagerFaultTolerance,
   layoutAfterApply,
@@ -140,6 +139,7 @@ async function apply(
   const { ifGeneration } = options;
   const expected = ifGeneration === undefined ? {} : { replaces: ifGeneration };
   assertExpectedGeneration({ spec: proposal.record.spec, ...expected }, proposal.before ?? 0);
+  await assertProposalApplicable(ports, proposal);
   const estimates = await estimate(ports, proposal);
   if (options.dryRun === true) {
     printResult(ports, proposal, estimates, {
@@ -151,10 +151,6 @@ async function apply(
   }
   const { spec, document, source, appliedAt } = proposal.record;
   const { outcome } = proposal;
-  if (outcome !== 'unchanged' && spec.image !== null) {
-    await assertImagePostgresVersion(ports, spec.image, spec, proposal.record.dataVersion);
-  }
-  if (outcome !== 'unchanged') await assertOperatorSupports(ports, spec);
   const offer = { spec, document, source, digest: null, now: appliedAt, ...expected };
   const acceptance =
     outcome === 'created'

@@ -5,7 +5,7 @@
 import { MAX_ARCHIVE_PAUSE_MS } from '../../core/archive/pause';
 import { formatDuration } from '../../core/spec/quantities';
 import { setArchivePause, clearArchivePause } from '../../core/transitions/maintenance';
-import { readSpec } from '../cluster';
+import { readActiveSpec } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
@@ -71,7 +71,7 @@ async function selectServers(
   cluster: string,
   server: string | undefined,
 ): Promise<readonly string[]> {
-  const { spec } = (await readSpec(ports.connect().store, cluster)).value;
+  const spec = await readActiveSpec(ports.connect().store, cluster);
   return server === undefined
     ? spec.servers.map(({ name }) => name)
     : [requireServer(spec, server).name];

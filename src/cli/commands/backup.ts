@@ -8,7 +8,7 @@ import { type BackupStatus, type ScheduleStatus, type ClusterStatus } from '../.
 import { findBackupResult } from '../../core/request-outcome';
 import { type ClusterState } from '../../core/state';
 import { recordBackupResult, recordBackupRequest } from '../../core/transitions/backups';
-import { readSpec } from '../cluster';
+import { readActiveSpec } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { describeUnlistedBackups } from '../text/unlisted-backups';
@@ -36,7 +36,7 @@ export async function runBackup(
   cluster: string,
   options: BackupOptions,
 ): Promise<ExitCode> {
-  const { spec } = (await readSpec(ports.connect().store, cluster)).value;
+  const spec = await readActiveSpec(ports.connect().store, cluster);
   if (options.cancel === true) return await cancel(ports, cluster);
   if (options.server !== undefined) requireServer(spec, options.server);
   const request: BackupRequest = {

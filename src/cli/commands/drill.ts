@@ -11,7 +11,7 @@ import {
 import { findScratchRestoreResult } from '../../core/request-outcome';
 import { type ClusterState } from '../../core/state';
 import { recordScratchRestoreRequest } from '../../core/transitions/backups';
-import { readSpec } from '../cluster';
+import { readActiveSpec } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { assertHasPrimary, submitRequest } from '../submit-request';
@@ -33,7 +33,7 @@ export async function run(
   cluster: string,
   { server, wait, remote, cancel }: DrillOptions,
 ): Promise<ExitCode> {
-  const { spec } = (await readSpec(ports.connect().store, cluster)).value;
+  const spec = await readActiveSpec(ports.connect().store, cluster);
   if (cancel === true) return await cancelDrill(ports, cluster);
   if (server !== undefined) requireServer(spec, server);
   const isRemote = remote ?? spec.backup.drill?.remote ?? false;

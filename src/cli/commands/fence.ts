@@ -5,7 +5,7 @@
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { markServerFenced, markServerUnfenced } from '../../core/transitions/maintenance';
-import { readSpec, readState } from '../cluster';
+import { readActiveSpec, readState } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
@@ -23,7 +23,7 @@ export async function runFence(
   options: FenceOptions,
 ): Promise<ExitCode> {
   const { store } = ports.connect();
-  const { spec } = (await readSpec(store, cluster)).value;
+  const spec = await readActiveSpec(store, cluster);
   requireServer(spec, server);
   const state = (await readState(store, cluster))?.value ?? null;
   const warning = state === null ? null : fencingWarning(state, spec, server);
@@ -52,7 +52,7 @@ export async function runUnfence(
   server: string,
 ): Promise<ExitCode> {
   const { store } = ports.connect();
-  const { spec } = (await readSpec(store, cluster)).value;
+  const spec = await readActiveSpec(store, cluster);
   // Allow unfencing a server that has been removed from the spec, so that the server is not still
   // fenced if it is added back later.
   const fenced = (await readState(store, cluster))?.value.fenced ?? [];

@@ -1,6 +1,6 @@
 /** `pgswarm logs`: fetches the logs of servers and endpoints from any node through a Swarm manager. */
 import { isEndpointService, serviceName } from '../../core/names';
-import { readSpec } from '../cluster';
+import { readActiveSpec } from '../cluster';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { formatLogLine } from '../text/log-lines';
 import { streamServiceLog } from '../operator/log-stream';
@@ -18,7 +18,7 @@ export async function run(
   server: string | undefined,
   options: LogsOptions,
 ): Promise<ExitCode> {
-  const { spec } = (await readSpec(ports.connect().store, cluster)).value;
+  const spec = await readActiveSpec(ports.connect().store, cluster);
   const servers = server === undefined ? spec.servers : [requireServer(spec, server)];
   const hasEndpoints = server === undefined && spec.endpoint !== undefined;
   const { services = [] } = hasEndpoints ? await ports.connect().observe(cluster) : {};

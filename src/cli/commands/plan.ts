@@ -19,6 +19,7 @@ import { wrapText, serializeOutput, type OutputFormat, type CliOutput } from '..
 import { type CliPorts } from '../ports';
 import { formatRuleIdSuffix } from '../verbose';
 import {
+  assertProposalApplicable,
   formatSpecChanges,
   formatSpecChangeImpacts,
   buildSpecProposal,
@@ -72,6 +73,7 @@ async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null>
   if (proposal.record.deletion !== null) {
     throw deletionInProgressError(proposal.record.spec.cluster);
   }
+  await assertProposalApplicable(ports, proposal);
   const known = await loadClusterWithSpec(ports, proposal.record);
   const before = (proposal.present ?? proposal.record.spec).postgres.parameters;
   const plan = planReconciliation(simulateParameterChange(known.situation, before));

@@ -13,7 +13,7 @@ import { findScratchRestoreResult } from '../../core/request-outcome';
 import { type ClusterView } from '../../core/situation';
 import { type ClusterState } from '../../core/state';
 import { recordScratchRestoreRequest } from '../../core/transitions/backups';
-import { readSpec } from '../cluster';
+import { readActiveSpec } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { assertHasPrimary, submitRequest } from '../submit-request';
@@ -32,7 +32,7 @@ export async function startRestorePreview(
   cluster: string,
   options: RestorePreviewCommandOptions,
 ): Promise<ExitCode> {
-  const { spec } = (await readSpec(ports.connect().store, cluster)).value;
+  const spec = await readActiveSpec(ports.connect().store, cluster);
   const { server = null, backup = null, wait } = options;
   const target = parseRecoveryTargetOptions(options);
   if (server !== null) requireServer(spec, server);

@@ -51,6 +51,7 @@ export async function run(
   assertNoConflict(loaded.view.state, { kind: 'promote' });
   assertCanPromote(loaded.view, server);
   if (loaded.view.state.primary === server) return withdrawPendingRequest(ports, loaded, server);
+  assertNotRemoved(loaded.view, server);
   const warning = promotionWarning(loaded.view, server, options);
   if (warning !== null && options.yes !== true) {
     await requireConfirmation(ports, { warning, expectedInput: server });
@@ -316,4 +317,12 @@ function printResult({ output }: CliPorts, { view }: LoadedCluster, server: stri
   }
   const { from } = state.lastChange ?? {};
   if (from != null) output.print(`Switch back with: pgswarm promote ${cluster} ${from}`);
+}
+
+/** A removed server may replace a failed primary. Otherwise, the operator would switch back at once. */
+function assertNotRemoved({ servers, primary }: LoadedCluster['view'], server: string): void {
+  const isRemoved = servers.some((each) => each.name === server && each.isRemoved);
+  if (!isRemoved || primary?.asPrimary == null) return;
+  const text = `Cannot promote ${server}: it has been removed from the cluster file. Restore its entry first.`;
+  throw createCommandError('ServerRemoved', text);
 }

@@ -13,6 +13,7 @@ import { type CliPorts } from '../ports';
 import { submitRequest, type UserRequest } from '../submit-request';
 import { requireServer, explainBlockedCommits } from '../servers';
 import { requestStorageMove } from './move-storage';
+import { findPendingNode } from '../../core/membership/placement';
 
 export interface RecloneOptions {
   readonly yes?: boolean;
@@ -56,7 +57,7 @@ async function recloneInPlace(
   else assertVolumeRecorded(state, server);
   const warning = isReplacing
     ? `PostgreSQL on ${server} will be stopped and its data replaced with a fresh copy from the primary. Any data that exists only on ${server} will be lost.${blockedCommitsWarning(state, spec, server)}`
-    : `${server} will be recloned from the primary. Any data that exists only on its old volume will be lost.`;
+    : `${server} will be recloned from the primary. Any data that exists only on its old volume will be lost.${await describeNodeChange(ports, { spec, state }, server)}`;
   if (options.yes !== true) await requireConfirmation(ports, { warning, expectedInput: server });
   await submitRequest(
     ports,
@@ -124,6 +125,20 @@ async function cancel(ports: CliPorts, cluster: string, server: string): Promise
       : `Reclone cancelled. ${server} will keep its existing data unless the new copy has already replaced it.`,
   );
   return EXIT_SUCCESS;
+}
+
+/** Warns that a running server will be stopped, because its declared node has changed. */
+async function describeNodeChange(
+  ports: CliPorts,
+  { spec, state }: { readonly spec: Spec; readonly state: ClusterState | null },
+  name: string,
+): Promise<string> {
+  const { view } = await loadCluster(ports, spec.cluster);
+  const server = view.servers.find((each) => each.name === name);
+  const node = server === undefined ? null : findPendingNode(server, view);
+  return node === null
+    ? ''
+    : ` ${name} will be stopped and moved to ${node.hostname}.${blockedCommitsWarning(state, spec, name)}`;
 }
 
 function blockedCommitsWarning(state: ClusterState | null, spec: Spec, server: string): string {

@@ -5,7 +5,7 @@ import { type ClusterView } from '../../core/situation';
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState, type RollingRestart } from '../../core/state';
 import { recordRestartRequest } from '../../core/transitions/maintenance';
-import { readSpec, type LoadedCluster } from '../cluster';
+import { readActiveSpec, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { assertHasPrimary, submitRequest } from '../submit-request';
@@ -30,7 +30,7 @@ export async function run(
   server: string | undefined,
   options: RestartOptions,
 ): Promise<ExitCode> {
-  const { spec } = (await readSpec(ports.connect().store, cluster)).value;
+  const spec = await readActiveSpec(ports.connect().store, cluster);
   if (options.cancel === true) return await cancel(ports, cluster);
   if (server !== undefined) requireServer(spec, server);
   const id = `${ports.now().toISOString()} ${randomUUID().slice(0, 8)}`;

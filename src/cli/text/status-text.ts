@@ -344,7 +344,7 @@ function serverTable({ servers }: ClusterStatus, paint: TextStyler): string {
     server.name,
     server.role ?? '-',
     server.node ?? '-',
-    paint(stateTone(server), server.state),
+    paint(stateTone(server), server.removed === true ? `${server.state}, leaving` : server.state),
     String(server.timeline ?? '-'),
     server.lagBytes === null ? '-' : formatByteCount(server.lagBytes),
     server.address ?? '-',

@@ -2,7 +2,7 @@
 import { describeSyncSet } from '../replication/sync';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
-import { findPrimaryMissingFromSpec, type ServerView } from '../situation';
+import { type ServerView } from '../situation';
 import { WORKER_STALLED_CODE } from '../workers';
 import { DATA_VOLUME_SPACE_MEASUREMENT, NO_PRIMARY_RESULT } from './evidence';
 import {
@@ -20,7 +20,7 @@ export const checkReady: ConditionCheck = (view, context) => {
   if (change?.phase === 'electing') {
     return createFailedResult('Electing', `a failover from ${change.from} is in progress`);
   }
-  const primary = view.primary ?? findPrimaryMissingFromSpec(view);
+  const { primary } = view;
   if (primary?.asPrimary == null) {
     return createFailedResult('PrimaryUnknown', NO_PRIMARY_RESULT.message);
   }

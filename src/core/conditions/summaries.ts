@@ -175,7 +175,8 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
       KeysWait: 'root key rotation is pending',
       ParameterRefused: 'a parameter was rejected',
       RestartPending: 'restart is pending',
-      RecloneRequired: 'storage change requires a reclone',
+      RecloneRequired: 'storage or node change requires a reclone',
+      RemovalPending: 'removed server is still needed',
       UpdatePending: 'service update is pending',
     },
   },
@@ -193,7 +194,6 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
   SpecValid: {
     subject: 'the cluster file',
     fallback: 'cluster file is invalid',
-    reasons: { PrimaryNotAmongServers: 'current primary is missing from the cluster file' },
   },
   SourceFollowed: {
     subject: 'the Git repository',

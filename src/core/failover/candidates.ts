@@ -117,8 +117,8 @@ const replayBacklog = ({ server, receivedLsn }: FailoverCandidate): number =>
   );
 
 /**
- * Ranks by highest received LSN, then fewest lost logical slots, then priority, then smallest
- * replay backlog, then name.
+ * Ranks by highest received LSN, then fewest lost logical slots, then priority, then declared before
+ * removed servers, then smallest replay backlog, then name.
  */
 const byRank =
   (view: ClusterView) =>
@@ -126,6 +126,7 @@ const byRank =
     compareLsn(b.receivedLsn, a.receivedLsn) ||
     countMissingFailoverSlots(view, a.server) - countMissingFailoverSlots(view, b.server) ||
     b.priority - a.priority ||
+    Number(a.server.isRemoved) - Number(b.server.isRemoved) ||
     replayBacklog(a) - replayBacklog(b) ||
     a.server.name.localeCompare(b.server.name);
 
@@ -357,7 +358,9 @@ function checkDataLoss(
   if (isBeforeCutover(view.state, receivedLsn)) return BEFORE_CUTOVER;
   const end = cleanShutdownLsn(view);
   if (end !== null && compareLsn(receivedLsn, end) >= 0) return null;
-  if (sync.wanted === null && sync.guaranteed === null) {
+  // Replication counts as asynchronous until a higher durability has taken effect.
+  const isAsynchronous = sync.wanted === null || view.spec.replication.synchronous === null;
+  if (isAsynchronous && sync.guaranteed === null) {
     return isPossiblyBehindSubscribers(view, server.name)
       ? BEHIND_SUBSCRIBERS
       : checkLag(receivedLsn, knownLsn, view.spec.failover.lagBytesMax);

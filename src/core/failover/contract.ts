@@ -10,6 +10,7 @@ import { MIN_PROTOCOL_FOR_PEER_QUORUM, type LeaseContract } from '../protocol';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ServerSpec } from '../spec/spec';
+import { isRetiring } from '../membership/removal';
 
 /** A server that has not reported for this long is removed from `LeaseContract.peers`. */
 const PEER_REPORT_TIMEOUT_MS = 60_000;
@@ -143,6 +144,7 @@ function isPeer(server: ServerView, view: ClusterView): boolean {
   const { name, spec, lastSeenMs } = server;
   const { state, nowMs, situation, primary } = view;
   if (name === state.primary || !isCandidate(name, spec, view)) return false;
+  if (isRetiring(server, view)) return false;
   const lastContactMs = lastSeenMs ?? situation.observation.leadingSinceMs;
   const isGone = primary?.asPrimary != null && nowMs - lastContactMs > PEER_REPORT_TIMEOUT_MS;
   return !isGone && (isKnownPeer(name, view) || isReceivingWal(server, view));

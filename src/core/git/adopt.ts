@@ -1,6 +1,7 @@
 /** Decides when `failback: adopt` should write the current primary to a cluster file. */
 import { type SpecRecord } from '../spec/spec';
 import { type ClusterState } from '../state';
+import { isDeclaredServer } from '../membership/members';
 
 export interface GitWriteBack {
   readonly cluster: string;
@@ -28,5 +29,7 @@ export function planGitWriteBack(
   const { cluster } = spec;
   const { from, reason, at, to } = override;
   const message = `${cluster}: set primary to ${primary}\n\n${primary} replaced ${from} as primary at ${at}: ${reason}.\npgswarm updated this file because spec.failover.failback is set to adopt.\n`;
-  return to === primary ? { cluster, from: spec.primary, to: primary, message } : null;
+  return to === primary && isDeclaredServer(spec, to)
+    ? { cluster, from: spec.primary, to: primary, message }
+    : null;
 }

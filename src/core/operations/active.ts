@@ -11,6 +11,8 @@ import { describeOperation, findWait } from './conflicts';
 import { type Operation, type OperationKind, type RequestKind } from './kinds';
 import { listRecordedOperations, REVERT_UPDATE } from './recorded';
 import { findSwitchoverBlocker } from '../failover/switchover-blocker';
+import { isSwitchoverDeclared } from '../membership/succession';
+import { isServerStuck } from '../servers/unresponsive';
 
 /** A server that is not back this long after its service was updated is considered stuck. */
 const CONTAINER_START_TIMEOUT_MS = 5 * 60_000;
@@ -76,7 +78,7 @@ function canContinue(
   if (!isReclone && view.state.restart === null) return true;
   const name = isReclone ? servers[0] : nextServerToRestart(view.state);
   const server = view.servers.find((each) => each.name === name);
-  if (server === undefined || isStuck(server, view)) return false;
+  if (server === undefined || isServerStuck(server, view)) return false;
   // A move ends as soon as its new container reports an empty volume.
   if (view.state.storageMove?.server === name && isReclone) {
     return (
@@ -86,14 +88,6 @@ function canContinue(
     );
   }
   return kind !== 'update' || !isRolloutPostponed(server, view);
-}
-
-function isStuck(server: ServerView, { state, swarm }: ClusterView): boolean {
-  const node = swarm?.nodes.find(({ id }) => id === server.nodeId);
-  if (state.fenced.includes(server.name)) return true;
-  return server.report === null
-    ? server.taskError !== null || node?.state !== 'ready'
-    : server.report.problem !== null;
 }
 
 function isRolloutPostponed(server: ServerView, view: ClusterView): boolean {
@@ -111,7 +105,7 @@ function isRolloutPostponed(server: ServerView, view: ClusterView): boolean {
 
 function isReturningFromUpdate(server: ServerView, view: ClusterView): boolean {
   const atMs = view.situation.observation.updates?.[server.name]?.atMs ?? -Infinity;
-  if (view.nowMs - atMs > CONTAINER_START_TIMEOUT_MS || isStuck(server, view)) return false;
+  if (view.nowMs - atMs > CONTAINER_START_TIMEOUT_MS || isServerStuck(server, view)) return false;
   const isBack = server.asPrimary !== null || isReplicatingAsConfigured(server, view);
   return !isBack || isContainerBeingReplaced(server, view);
 }
@@ -135,18 +129,21 @@ function findContainerUpdate(view: ClusterView): readonly Operation[] {
   ];
 }
 
-function findDeclaredSwitchover({ spec, state }: ClusterView): readonly Operation[] {
-  const { primary, override, change, request } = state;
-  const isKept =
-    primary === null || primary === spec.primary || override?.declared === spec.primary;
-  if (isKept || change !== null || request !== null) return [];
+function findDeclaredSwitchover(view: ClusterView): readonly Operation[] {
+  const { spec, state } = view;
+  const { primary, change, request } = state;
+  if (primary === null || !isSwitchoverDeclared(view) || change !== null || request !== null) {
+    return [];
+  }
+  const restoration =
+    view.primary?.isRemoved === true ? `restore the entry for ${primary} and ` : '';
   return [
     {
       kind: 'switchover',
       stage: 'due',
       request: 'switchover',
       description: `a switchover from ${primary} to ${spec.primary}`,
-      cancel: `To cancel it, set spec.primary to ${primary}.`,
+      cancel: `To cancel it, ${restoration}set spec.primary to ${primary}.`,
     },
   ];
 }

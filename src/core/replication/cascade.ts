@@ -177,11 +177,12 @@ function directStreamingReason(view: ClusterView, server: ServerView): string | 
  */
 function checkDirectStandbyCount(view: ClusterView, server: ServerView): string | null {
   const isCurrentUpstream = getReportedUpstream(server, view) !== null;
-  const needed = Math.max(1, view.spec.replication.synchronous?.number ?? 0);
+  const needed = Math.max(1, view.situation.record.spec.replication.synchronous?.number ?? 0);
   const tree = replicationTree(view);
   const direct = view.servers.filter(
-    ({ name, spec }) =>
+    ({ name, spec, isRemoved }) =>
       name !== tree.primary &&
+      !isRemoved &&
       getUpstreamChain(name, tree).length === 0 &&
       !hasDelayedReplay(spec) &&
       view.spec.failover.priorities[name] !== 0 &&

@@ -59,7 +59,10 @@ export function describeRecloneOutcome(
   { name, id, server }: PendingReclone,
   view: ClusterView,
 ): string | null {
-  if (server === null) return `${name} is no longer in the spec`;
+  const isRequired = view.state.reclones?.[name]?.isRequired === true;
+  if (server === null || (server.isRemoved && !isRequired)) {
+    return `${name} is no longer in the spec`;
+  }
   if (name === view.state.primary) {
     return `${name} has become the primary, so the reclone was cancelled`;
   }

@@ -25,6 +25,7 @@ export function syncStateForNewPrimary(view: ClusterView, primary: string): Sync
   const returning = change?.kind === 'switchover' ? change.from : null;
   const standbys = eligibleSyncStandbys(view, primary).map((server) => ({
     ...toSyncCandidate(server, view, null),
+    ...lastResortField(server, view, primary),
     isRunning: isWorkingStandby(server) || server.name === returning,
   }));
   return initialSyncState(initialSyncSet(view.spec.replication.synchronous, standbys));
@@ -44,6 +45,21 @@ export function eligibleSyncStandbys(
   const consistent = standbys.filter(({ report }) => report?.strayLsn === undefined);
   const mustWait = spec.replication.synchronous?.durability === 'required';
   return consistent.length === 0 && mustWait ? standbys : consistent;
+}
+
+/** Marks a standby that is to become delayed, or that shares the node of `primary`. */
+export function lastResortField(
+  { name, nodeId }: ServerView,
+  { servers, situation }: ClusterView,
+  primary: string | null,
+): Pick<SyncCandidate, 'isLastResort'> {
+  const isWithPrimary = servers.some(
+    (each) => each.name === primary && nodeId !== null && each.nodeId === nodeId,
+  );
+  const isDelayDeclared = situation.record.spec.servers.some(
+    (each) => each.name === name && hasDelayedReplay(each),
+  );
+  return isWithPrimary || isDelayDeclared ? { isLastResort: true } : {};
 }
 
 export function toSyncCandidate(

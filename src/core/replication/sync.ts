@@ -57,10 +57,7 @@ export function describeSyncSet(set: SyncStandbySet | null): string {
   return number >= names.length ? names.join(' and ') : `${number} of ${names.join(', ')}`;
 }
 
-/**
- * Whether the server is listed in `sync.wanted` or `sync.guaranteed`. If so, its service must not
- * be removed.
- */
+/** Whether the server is listed in `sync.wanted` or `sync.guaranteed`. */
 export const isInSyncSet = (state: ClusterState, server: string): boolean =>
   listSyncSetMembers(state).includes(server);
 
@@ -144,6 +141,11 @@ export interface SyncCandidate {
    * failover.
    */
   readonly isRunning: boolean;
+  /**
+   * Set if the standby should be used only when there are too few others: it is about to be removed
+   * or delayed, or would fail together with the primary.
+   */
+  readonly isLastResort?: true;
 }
 
 /**
@@ -176,6 +178,21 @@ export function targetSyncSet(
 }
 
 /**
+ * Like `targetSyncSet`, for a cluster whose declared durability is not in force yet. Only standbys
+ * that have caught up are added to those that the active durability requires.
+ */
+export function raisedSyncSet(
+  { active, declared }: Readonly<Record<'active' | 'declared', SyncReplicationSpec | null>>,
+  candidates: readonly SyncCandidate[],
+  current: SyncStandbySet | null,
+): SyncStandbySet | null {
+  const required = targetSyncSet(active, candidates, current);
+  if (declared === null || declared === active) return required;
+  const available = targetSyncSet({ ...declared, durability: 'preferred' }, candidates, current);
+  return (available?.number ?? 0) > (required?.number ?? 0) ? available : required;
+}
+
+/**
  * The synchronous set with which a new primary starts. It assumes that all running standbys will
  * begin streaming shortly.
  */
@@ -201,15 +218,17 @@ const matchesSpec = ({ number, names }: SyncStandbySet, spec: SyncReplicationSpe
   (spec.mode === 'any' ? names.length >= number : names.length === number);
 
 /**
- * Chooses the synchronous standbys. Standbys with priority 0 are used only if there are too few
- * promotable ones.
+ * Chooses the synchronous standbys. Last resorts and standbys with priority 0 are used only if there
+ * are too few others.
  */
 function choose(
   { mode, number }: SyncReplicationSpec,
   from: readonly SyncCandidate[],
 ): SyncStandbySet {
-  const promotable = from.filter(({ priority }) => priority > 0);
-  const pool = promotable.length >= number ? promotable : from;
+  const regular = from.filter(({ isLastResort }) => isLastResort !== true);
+  const suitable = regular.length >= number ? regular : from;
+  const promotable = suitable.filter(({ priority }) => priority > 0);
+  const pool = promotable.length >= number ? promotable : suitable;
   const chosen = mode === 'any' ? pool : pool.toSorted(byPreference).slice(0, number);
   return { number, names: chosen.map(({ name }) => name).sort() };
 }

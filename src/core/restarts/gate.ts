@@ -4,7 +4,7 @@
  */
 import { findOperationBlocker } from '../operations/active';
 import { isReplicatingAsConfigured } from '../servers/following';
-import { isIdleOnSharedStorage } from '../shared-storage/shared-storage';
+import { isIdleOnSharedStorage, usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterView, type ServerView } from '../situation';
 import {
   findServiceDrifts,
@@ -14,7 +14,8 @@ import {
   wasServiceRecentlyUpdated,
 } from '../swarm/drift';
 import { isSwitchoverRequiredForRestart, nextServerToRestart } from './order';
-import { findRestartBlocker } from './rollout';
+import { findRestartBlocker, promotableStandbys } from './rollout';
+import { isChangingNode } from '../membership/placement';
 
 /** Returns why an automatic restart of a working server must be postponed, or null. */
 export const findUpdateBlocker = (view: ClusterView, server: string): string | null =>
@@ -31,7 +32,7 @@ export function activeRestartId(view: ClusterView, server: ServerView): string |
   const { restart } = view.state;
   if (restart === null || nextServerToRestart(view.state) !== server.name) return null;
   // No separate restart is needed, because the pending service update replaces the container.
-  if (hasServiceDrifted(server, view)) return null;
+  if (hasServiceDrifted(server, view) || isContainerBeingReplaced(server, view)) return null;
   if (isSwitchoverRequiredForRestart(view.state) && server === view.primary) return null;
   const blocker = hasRole(server)
     ? findRecordedRestartBlocker(view, server.name)
@@ -60,8 +61,11 @@ export function findReplacementBlocker(server: ServerView, view: ClusterView): s
     return 'the primary is updated last';
   }
   if (report === null) return findBusyPeer(server, view, wasServiceRecentlyUpdated);
-  // A move to new storage is itself carried out by replacing the container.
-  if (report.problem !== null || state.storageMove?.server === name) {
+  // A move that a user has confirmed is itself carried out by replacing the container.
+  const isMoving =
+    state.storageMove?.server === name ||
+    (state.volumes[name] === undefined && isChangingNode(server, view) && !usesSharedStorage(view));
+  if (report.problem !== null || isMoving) {
     return findBusyPeer(server, view, isStartingOrReplaced);
   }
   return server.asPrimary !== null || isReplicatingAsConfigured(server, view)
@@ -75,7 +79,10 @@ function isPrimarysTurn(primary: ServerView, view: ClusterView): boolean {
   const isLast = findServiceDrifts(view).length === 1;
   if (!isHealthyPrimary(primary, view)) return isLast || primary.report?.problem !== null;
   const rollout = state.restart?.rollout;
-  const isInPlace = rollout !== undefined && rollout.primary !== 'relieved';
+  const isInPlace =
+    rollout !== undefined &&
+    rollout.primary !== 'relieved' &&
+    promotableStandbys(view).length === 0;
   return isLast && isInPlace && nextServerToRestart(state) === primary.name;
 }
 

@@ -30,15 +30,14 @@ export const findFencedSwitchoverCandidate = (view: ClusterView): ServerView | n
 
 const candidatesOf = (view: ClusterView): readonly ServerView[] =>
   view.servers.filter(
-    ({ name }) => name !== view.state.primary && failoverPriority(name, view) > 0,
+    ({ name, isRemoved }) =>
+      name !== view.state.primary && !isRemoved && failoverPriority(name, view) > 0,
   );
 
 /** Returns the reason why the server's restart must be postponed, or null if it can proceed. */
 export function findRestartBlocker(view: ClusterView, server: string): string | null {
-  const { state, primary, spec } = view;
-  const others = view.servers.filter(
-    ({ name }) => name !== server && name !== state.primary && !state.fenced.includes(name),
-  );
+  const { state, primary } = view;
+  const others = listOtherStandbys(view, server);
   if (server !== state.primary && primary?.asPrimary == null) {
     return 'the primary is not accepting writes';
   }
@@ -54,12 +53,30 @@ export function findRestartBlocker(view: ClusterView, server: string): string | 
   if (beingReplaced !== undefined) {
     return `the container for ${beingReplaced.name} is being replaced`;
   }
-  const { synchronous } = spec.replication;
-  if (server === state.primary || synchronous?.durability !== 'required') return null;
-  const left = others.filter((each) => !hasDelayedReplay(each.spec)).length;
-  return left >= synchronous.number || isUpdateRequested(view, server)
+  return isUpdateRequested(view, server) ? null : describeBlockedCommits(view, server);
+}
+
+export const listOtherStandbys = (
+  { servers, state }: ClusterView,
+  server: string,
+): readonly ServerView[] =>
+  servers.filter(
+    ({ name }) => name !== server && name !== state.primary && !state.fenced.includes(name),
+  );
+
+/** Explains that commits would wait while this standby restarts; null if they would not. */
+export function describeBlockedCommits(view: ClusterView, server: string): string | null {
+  const {
+    cluster,
+    replication: { synchronous },
+  } = view.spec;
+  if (server === view.state.primary || synchronous?.durability !== 'required') return null;
+  const left = listOtherStandbys(view, server).filter(
+    (each) => !hasDelayedReplay(each.spec),
+  ).length;
+  return left >= synchronous.number
     ? null
-    : `restarting ${server} would block commits because synchronous.durability is "required" (standbys needed: ${synchronous.number}, remaining: ${left}). To restart anyway, run: pgswarm restart ${spec.cluster} ${server}`;
+    : `restarting ${server} would block commits because synchronous.durability is "required" (standbys needed: ${synchronous.number}, remaining: ${left}). To restart anyway, run: pgswarm restart ${cluster} ${server}`;
 }
 
 /**
@@ -98,7 +115,7 @@ function isBehindLimits({ state, servers, primary }: ClusterView, name: string):
  * Whether the server's container is being replaced for a new image or root key, or because an import
  * has ended. Requesting one of these accepts that commits pause.
  */
-function isUpdateRequested(
+export function isUpdateRequested(
   { spec, state, servers, situation }: ClusterView,
   name: string,
 ): boolean {

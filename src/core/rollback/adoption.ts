@@ -32,7 +32,13 @@ export function inheritTermHistory(
   );
   const term = nextTerm(view);
   const terms = appendTerm(base.terms, { term, primary: primary.name }, { at: view.situation.now });
-  const state = { ...adopted, term, lineage: { ...base, terms } };
+  const earlierDivergences = view.servers.flatMap(({ report }) => report?.divergence?.keptIn ?? []);
+  const state = {
+    ...adopted,
+    term,
+    lineage: { ...base, terms },
+    ...(earlierDivergences.length === 0 ? {} : { earlierDivergences }),
+  };
   const rollback =
     detectRollback({ ...view, state }) ??
     (hasForgottenMark(primary, view) ? createPrimaryRollbackFinding(primary) : null);

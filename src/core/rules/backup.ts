@@ -123,7 +123,10 @@ export function chooseBackupServer(
   }
   if (wanted.method === 'dump') return view.primary?.asPrimary == null ? null : view.primary;
   const all = view.servers.filter(
-    (server) => canTakeBackup(server, view) && !hasDelayedReplay(server.spec),
+    (server) =>
+      canTakeBackup(server, view) &&
+      !hasDelayedReplay(server.spec) &&
+      (!server.isRemoved || server === view.primary),
   );
   const preferred = all.filter(isPreferred);
   const candidates = preferred.length > 0 ? preferred : all;
@@ -143,12 +146,14 @@ export function describeTaskWait(
 
 /**
  * Whether the server can take a backup. It must be the primary, or a standby that accepts
- * connections and is replicating as configured. With shared storage, only the primary qualifies.
+ * connections, is replicating as configured and is not about to be recloned. With shared storage, only the primary qualifies.
  */
 const canTakeBackup = (server: ServerView, view: ClusterView): boolean =>
   server.asPrimary !== null ||
   (server.asStandby !== null &&
     isReplicatingAsConfigured(server, view) &&
+    view.state.reclones?.[server.name] === undefined &&
+    view.state.storageMove?.server !== server.name &&
     server.asStandby.isWarm !== true);
 
 function orderFor(

@@ -4,7 +4,13 @@
  * and the rollout stops if a server fails to start with them.
  */
 import { type ServerProblem } from '../protocol';
-import { findFencedSwitchoverCandidate, promotableStandbys } from '../restarts/rollout';
+import {
+  describeBlockedCommits,
+  findFencedSwitchoverCandidate,
+  isUpdateRequested,
+  listOtherStandbys,
+  promotableStandbys,
+} from '../restarts/rollout';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState, type RollingRestart, type Rollout } from '../state';
 import {
@@ -13,10 +19,19 @@ import {
   beginRollout,
 } from '../transitions/maintenance';
 import { isSwitchoverRequiredForRestart, nextServerToRestart } from '../restarts/order';
-import { findPrimaryServiceDrift, findServiceDrifts } from '../swarm/drift';
+import {
+  findPrimaryServiceDrift,
+  findServiceDrifts,
+  hasServiceDrifted,
+  isContainerBeingReplaced,
+} from '../swarm/drift';
 import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
 import { deferredParameters, pendingRestartParameters } from '../restarts/pending';
 import { findReplacementBlocker, findUpdateBlocker } from '../restarts/gate';
+import { isSwitchoverDeclared } from '../membership/succession';
+import { isFailing } from '../membership/removal';
+import { isReplicatingAsConfigured } from '../servers/following';
+import { hasImageCheckFailed } from '../swarm/image-checks';
 
 const notApplied = (reason: string): FailedCondition => ({ type: 'UpToDate', reason });
 
@@ -52,8 +67,6 @@ const findRejections = ({ servers }: ClusterView): readonly Refusal[] =>
     return problem === null ? [] : [{ server: name, problem }];
   });
 
-const isFenced = ({ state }: ClusterView, name: string): boolean => state.fenced.includes(name);
-
 // ── required restarts ────────────────────────────────────────────────────────────────────────
 
 interface RestartPlan {
@@ -79,12 +92,15 @@ export function planRollingRestart(view: ClusterView): RestartPlan | null {
   if (primary === null) return null;
   const pending = (server: ServerView): readonly string[] =>
     pendingRestartParameters(server).filter((name) => !waitingFor(primary, server).includes(name));
-  const standbys = view.servers.filter((each) => each !== primary && !isFenced(view, each.name));
+  const standbys = listOtherStandbys(view, primary.name).filter(({ isRemoved }) => !isRemoved);
   const own = standbys.filter((each) => pending(each).length > 0);
   const waiting = standbys.filter((each) => waitingFor(primary, each).length > 0);
   const isLowered = waiting.length > 0;
+  // A primary that is about to be replaced restarts as a standby.
   const isPrimaryAllowed =
-    spec.update.primary === 'automatic' && pendingRestartParameters(primary).length > 0;
+    spec.update.primary === 'automatic' &&
+    pendingRestartParameters(primary).length > 0 &&
+    !isSwitchoverDeclared(view);
   const primaries = isPrimaryAllowed ? [primary] : [];
   const isPrimaryFirst = isLowered && own.length === 0;
   const isPrimaryLater =
@@ -111,18 +127,36 @@ interface RolloutStart {
 
 /** Returns the reason why a rolling restart must be postponed, or null if it can start. */
 function rolloutDelayReason(view: ClusterView, rolloutStart: RolloutStart): string | null {
-  const { state, situation, generation } = view;
-  const { rollouts } = state;
   if (findRejections(view).length > 0) return 'a server rejected the new settings';
   const outdated = view.servers.find((each) => !hasCurrentSettings(view, each));
   if (outdated !== undefined) return `${outdated.name} has not received the new settings yet`;
-  const isBackingOff =
-    rollouts?.generation === generation &&
-    Date.parse(situation.now) - Date.parse(rollouts.since) < rolloutBackoffMs(rollouts.count);
-  if (isBackingOff) {
-    return `the configuration change has not taken effect after ${rollouts.count} rolling restarts`;
+  if (isBackingOff(view)) {
+    return `the configuration change has not taken effect after ${view.state.rollouts?.count ?? 0} rolling restarts`;
   }
   return whyNotInPlace(view, rolloutStart) ?? findUpdateBlocker(view, rolloutStart.server);
+}
+
+const isBackingOff = ({ state: { rollouts }, situation, generation }: ClusterView): boolean =>
+  rollouts?.generation === generation &&
+  Date.parse(situation.now) - Date.parse(rollouts.since) < rolloutBackoffMs(rollouts.count);
+
+/**
+ * Whether the operator is going to restart this standby without a user's help. A declared switchover
+ * to it waits for that, because restarting it afterwards would take two more switchovers.
+ */
+export function isUpdateExpected(view: ClusterView, standby: ServerView): boolean {
+  const { name } = standby;
+  if (findRejections(view).length > 0 || isBackingOff(view)) return false;
+  if (!hasCurrentSettings(view, standby)) return true;
+  const isDue =
+    (hasServiceDrifted(standby, view) && !hasImageCheckFailed(view)) ||
+    planRollingRestart(view)?.servers.includes(name) === true;
+  const isPossible =
+    (describeBlockedCommits(view, name) === null || isUpdateRequested(view, name)) &&
+    listOtherStandbys(view, name).every(
+      (other) => isReplicatingAsConfigured(other, view) || !isFailing(other, view),
+    );
+  return isDue && isPossible;
 }
 
 /**
@@ -160,7 +194,9 @@ const canPlanRollout = ({ state, primary }: ClusterView): boolean =>
 function rolloutStart(view: ClusterView): (RestartPlan & { readonly because: string }) | null {
   const plan = canPlanRollout(view) ? planRollingRestart(view) : null;
   const [first] = plan?.servers ?? [];
-  if (plan === null || first === undefined || findPrimaryServiceDrift(view) !== null) return null;
+  if (plan === null || first === undefined || updateOfPrimary(view) !== null) return null;
+  // Replacing a container applies its parameters too.
+  if (findServiceDrifts(view).some(({ server }) => plan.servers.includes(server.name))) return null;
   if (rolloutDelayReason(view, { server: first, primary: plan.primary }) !== null) return null;
   return { ...plan, because: `${plan.parameters.join(', ')} changed` };
 }
@@ -173,7 +209,8 @@ interface Update {
 }
 
 function updateOfPrimary(view: ClusterView): Update | null {
-  const drift = canPlanRollout(view) ? findPrimaryServiceDrift(view) : null;
+  const isDue = canPlanRollout(view) && !isSwitchoverDeclared(view);
+  const drift = isDue ? findPrimaryServiceDrift(view) : null;
   return drift === null ? null : { name: drift.server.name, paths: drift.paths };
 }
 
@@ -193,6 +230,20 @@ function describePostponedStandby(view: ClusterView): string | null {
   return why === null
     ? null
     : `the service for ${drift.server.name} needs an update: ${drift.paths.join(', ')}; ${why}`;
+}
+
+/** Explains why the recorded restart of the primary is no longer the right one; null if it is. */
+function findOutdatedRollout(view: ClusterView): string | null {
+  const { primary, state } = view;
+  const { rollout, id } = state.restart ?? {};
+  if (primary?.asPrimary == null || rollout === undefined || state.change !== null) return null;
+  const isDue = nextServerToRestart(state) === primary.name && primary.report?.restartedFor !== id;
+  if (!isDue || isContainerBeingReplaced(primary, view)) return null;
+  // Stopping the primary's container would cause an unplanned switchover.
+  const isInPlace = rollout.primary !== 'relieved' && promotableStandbys(view).length > 0;
+  return isInPlace && hasServiceDrifted(primary, view)
+    ? `the container for ${primary.name} must be replaced`
+    : null;
 }
 
 // ── messages ─────────────────────────────────────────────────────────────────────────────────
@@ -319,6 +370,18 @@ export const configurationRules: readonly Rule[] = [
         message: `restarting PostgreSQL on ${servers.join(', then ')}, because ${because}`,
       }),
   }),
+  rule<string>({
+    id: 'restart-replanned',
+    section: 'configuration',
+    about: 'Ends a rolling restart that a later edit has outdated, so that it is planned again.',
+    when: findOutdatedRollout,
+    because: (because) => because,
+    steps: (because, view) =>
+      buildStateUpdateSteps(clearRollingRestart(view.state), {
+        summary: 'plan the rolling restart again',
+        message: `the rolling restart will be planned again, because ${because}`,
+      }),
+  }),
   rule<ServerView>({
     id: 'restart-in-place',
     section: 'configuration',
@@ -339,7 +402,9 @@ export const configurationRules: readonly Rule[] = [
     section: 'configuration',
     about: 'A changed setting takes effect only when PostgreSQL is restarted.',
     when: (view) => {
-      const pending = view.servers.filter((server) => pendingRestartParameters(server).length > 0);
+      const pending = view.servers.filter(
+        (server) => !server.isRemoved && pendingRestartParameters(server).length > 0,
+      );
       return pending.length === 0 || nextServerToRestart(view.state) !== null ? null : pending;
     },
     because: (pending, view) => describePendingRestarts(view, pending),

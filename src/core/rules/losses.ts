@@ -37,7 +37,9 @@ interface ServerDivergence {
 function findUnrecordedDivergence({ servers, state }: ClusterView): ServerDivergence | null {
   for (const server of servers) {
     const divergence = server.report?.divergence ?? null;
-    if (divergence === null) continue;
+    if (divergence === null || state.earlierDivergences?.includes(divergence.keptIn) === true) {
+      continue;
+    }
     const isKnown = state.losses.some(
       ({ term, server: name, measured }) =>
         measured?.fromLsn === divergence.fromLsn &&

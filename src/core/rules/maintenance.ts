@@ -45,7 +45,10 @@ function describeRestartOutcome(
   { name, server }: CurrentRestart,
   view: ClusterView,
 ): string | null {
-  if (server === null) return `${name} is no longer in the spec`;
+  const isAutomatic = view.state.restart?.rollout !== undefined;
+  if (server === null || (server.isRemoved && isAutomatic)) {
+    return `${name} is no longer in the spec`;
+  }
   if (view.state.fenced.includes(name)) return `${name} is fenced`;
   if (isIdleOnSharedStorage(server, view)) return `PostgreSQL is not running on ${name}`;
   if (server.report?.restartedFor !== view.state.restart?.id) return null;

@@ -10,11 +10,10 @@ import { findFreeSubnet, EMPTY_VALIDATION_CONTEXT, listUsedSubnets } from '../sp
 import { readServiceImage } from '../swarm/image';
 import { buildProxyNetwork, findProxyNetwork, needsProxyNetwork } from '../swarm/proxy-network';
 import { isLocalImage } from '../swarm/image-name';
-import { isEndpointService, networkName, serviceName } from '../names';
+import { isEndpointService, networkName } from '../names';
 import { hasReportGracePeriodElapsed, type ServerView, type ClusterView } from '../situation';
 import { cidrsOverlap } from '../spec/subnet';
 import { hasEndpointWithOldKey, findEndpointNodeProblem, isAwaitingReplacement } from './endpoints';
-import { listSyncSetMembers } from '../replication/sync';
 import {
   findRecordedRestartBlocker,
   findReplacementBlocker,
@@ -24,6 +23,7 @@ import { rule, type FailedCondition, type Rule } from './rule';
 import { isImageMissing } from '../servers/unresponsive';
 import { type ServiceDrift, findServiceDrifts } from '../swarm/drift';
 import { isAwaitingImage } from '../swarm/image-checks';
+import { findPendingNode } from '../membership/placement';
 
 const notReady = (reason: string): FailedCondition => ({ type: 'ObjectsReady', reason });
 
@@ -147,7 +147,11 @@ function findUnallocatedProxyNetwork({ spec, swarm }: ClusterView): ObservedNetw
 
 type PortConflict = readonly [ServerView, ServerView];
 
-function findPortConflict({ servers }: ClusterView): PortConflict | null {
+function findPortConflict(view: ClusterView): PortConflict | null {
+  // A server that is waiting to move will release its port.
+  const servers = view.servers.filter(
+    (each) => !each.isRemoved && findPendingNode(each, view) === null,
+  );
   for (const one of servers) {
     const other = servers.find(
       (each) =>
@@ -161,14 +165,9 @@ function findPortConflict({ servers }: ClusterView): PortConflict | null {
   return null;
 }
 
-/**
- * Whether the service belongs to a recorded failover candidate or synchronous standby. Such a
- * service must not be removed.
- */
-function isReliedOn(service: string, { state, spec }: ClusterView): boolean {
-  const names = [...(state.contract?.peers ?? []), ...listSyncSetMembers(state)];
-  return names.some((name) => serviceName(spec.cluster, name) === service);
-}
+/** A user gives up on a removed standby by removing its service. */
+const needsNewService = (server: ServerView, { primary }: ClusterView): boolean =>
+  server.service === null && (!server.isRemoved || server === primary);
 
 export const swarmObjectRules: readonly Rule[] = [
   rule<ObservedNetwork>({
@@ -269,7 +268,7 @@ export const swarmObjectRules: readonly Rule[] = [
       const isNew = view.state.systemIdentifier === null;
       if (isNew && findUnallocatedProxyNetwork(view) !== null) return null;
       const missing = (view.desired?.services ?? []).filter(({ server }) =>
-        view.servers.some(({ name, service }) => name === server && service === null),
+        view.servers.some((each) => each.name === server && needsNewService(each, view)),
       );
       return missing.length === 0 ? null : missing;
     },
@@ -319,18 +318,16 @@ export const swarmObjectRules: readonly Rule[] = [
     about: 'Removes a service that is no longer in the spec. Its volumes are kept.',
     when: (view) => {
       const { desired } = view;
-      if (desired === null || desired.services.length < view.servers.length) return null;
+      const isUnplaced = ({ nodeId, service, isRemoved }: ServerView): boolean =>
+        nodeId === null && (!isRemoved || service !== null);
+      if (desired === null || view.servers.some(isUnplaced)) return null;
       const services = [...desired.services, ...(desired.endpoints?.services ?? [])];
       const names = new Set(services.map(({ name }) => name));
       // A typo in a node name must not cause the removal of an endpoint that clients are using.
       const mustKeep = (name: string): boolean =>
         isEndpointService(name) &&
         (findEndpointNodeProblem(view) !== null || isAwaitingReplacement(name, view));
-      return (
-        view.swarm?.services.find(
-          ({ name }) => !names.has(name) && !isReliedOn(name, view) && !mustKeep(name),
-        ) ?? null
-      );
+      return view.swarm?.services.find(({ name }) => !names.has(name) && !mustKeep(name)) ?? null;
     },
     because: ({ name }) => `service ${name} is no longer in the spec; its volumes are kept`,
     steps: ({ id, name }) => [{ kind: 'remove-service', id, name }],

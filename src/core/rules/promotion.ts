@@ -12,7 +12,7 @@ import {
 } from '../state';
 import { recordWritesResumed, finishRoleChange, recordNewPrimary } from '../transitions/roles';
 import { isSwitchoverRequiredForRestart } from '../restarts/order';
-import { activePrimaryOverride } from './request';
+import { activePrimaryOverride, isSwitchoverDeclared } from '../membership/succession';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
 import { recordDataLossAssessment } from '../transitions/losses';
@@ -107,13 +107,13 @@ function overrideFor(
 }
 
 /**
- * Whether the switchover is only a temporary step in a rolling restart. If so, the cluster switches
+ * Whether the switchover is only a temporary step in applying an edit. If so, the cluster switches
  * back to the declared primary afterwards. Returns false if an override is already active.
  */
 const isForRollout = (view: ClusterView, { cause }: RoleChange): boolean =>
   cause === 'turn' &&
   activePrimaryOverride(view) === null &&
-  isSwitchoverRequiredForRestart(view.state);
+  (isSwitchoverRequiredForRestart(view.state) || isSwitchoverDeclared(view));
 
 /**
  * Returns the write downtime so far. For a restore, the downtime is measured with the wall clock,

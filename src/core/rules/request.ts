@@ -16,6 +16,11 @@ import { findSwitchoverBlocker, type SwitchoverBlocker } from '../failover/switc
 import { listOperations, listOthers } from '../operations/active';
 import { describeOperation, findWait } from '../operations/conflicts';
 import { type RequestKind } from '../operations/kinds';
+import { findPortHolder } from '../membership/placement';
+import { findUncopiedFiles, isFailing } from '../membership/removal';
+import { activePrimaryOverride, isSwitchoverDeclared } from '../membership/succession';
+import { usesSharedStorage } from '../shared-storage/shared-storage';
+import { isUpdateExpected } from './configuration';
 
 /** The initial retry delay after an aborted switchover. It doubles each time, up to an hour. */
 export const INITIAL_SWITCHOVER_RETRY_DELAY_MS = 60_000;
@@ -41,11 +46,76 @@ function findSwitchoverRequest(view: ClusterView): Request | null {
   const desired = manualRequest(view) ?? declared(view);
   const target = servers.find(({ name }) => name === desired?.to && name !== state.primary);
   if (desired === null || target === undefined) return handoverRequest(view);
-  const obstacle = findOtherOperation(view, state.request === null ? 'switchover' : 'promote');
+  const obstacle =
+    state.request === null
+      ? (findOtherOperation(view, 'switchover') ?? findUnfinishedEdit(view, target))
+      : findOtherOperation(view, 'promote');
   if (obstacle === null) {
     return { target, reason: desired.reason, obstacle: obstacleOf(view, target) };
   }
-  return handoverRequest(view) ?? { target, reason: desired.reason, obstacle };
+  const handover = handoverRequest(view) ?? portHandoverRequest(view);
+  return handover ?? { target, reason: desired.reason, obstacle };
+}
+
+const pending = (because: string): SwitchoverBlocker => ({ reason: 'SwitchoverPending', because });
+
+/** Finds work that must precede a declared switchover, so that no further switchover is needed. */
+function findUnfinishedEdit(view: ClusterView, target: ServerView): SwitchoverBlocker | null {
+  const cloning = findCloningServer(view);
+  if (cloning !== undefined) return pending(`${cloning.name} has not been cloned yet`);
+  if (isFailing(target, view)) return null;
+  const holder = findPortHolder(target, view);
+  const { primary } = view;
+  if (holder !== null && (holder !== primary?.service || listInterimPrimaries(view).length > 0)) {
+    return pending(`${holder.name} has not released port ${target.spec.port} yet`);
+  }
+  // Clients cannot reach the target directly until the old primary is gone, so that must be quick.
+  const uncopied =
+    holder !== null && primary?.isRemoved === true ? findUncopiedFiles(primary, [target]) : null;
+  if (uncopied !== null) return pending(`${primary?.name ?? ''} is still needed: ${uncopied}`);
+  if (isUpdateExpected(view, target)) return pending(`${target.name} is updated first`);
+  const blocker = primary?.isRemoved === true ? findSwitchoverBlocker(view, target) : null;
+  return blocker !== null && CATCHING_UP.includes(blocker.reason) ? pending(blocker.because) : null;
+}
+
+/** The obstacles that a new standby overcomes without help. */
+const CATCHING_UP = ['TargetUnknown', 'TargetNotStandby', 'TargetNotStreaming', 'TargetLagging'];
+
+/** A switchover would interrupt the clone. */
+const findCloningServer = (view: ClusterView): ServerView | undefined =>
+  view.servers.find(
+    (each) =>
+      !usesSharedStorage(view) &&
+      !each.isRemoved &&
+      view.state.volumes[each.name] === undefined &&
+      !isFailing(each, view),
+  );
+
+/** The standbys that can be the primary while the declared primary takes over the primary's port. */
+const listInterimPrimaries = (view: ClusterView): readonly ServerView[] =>
+  view.servers.filter(
+    (each) =>
+      ![view.spec.primary, view.state.primary].includes(each.name) &&
+      !each.isRemoved &&
+      failoverPriority(each.name, view) > 0 &&
+      !isFailing(each, view),
+  );
+
+/** Moves the primary out of the way if it publishes the port that the declared primary needs. */
+function portHandoverRequest(view: ClusterView): Request | null {
+  const declared = view.servers.find(({ name }) => name === view.spec.primary);
+  const holder = declared === undefined ? null : findPortHolder(declared, view);
+  const isDue = holder !== null && holder === view.primary?.service && isSwitchoverDeclared(view);
+  if (!isDue || view.state.request !== null || findCloningServer(view) !== undefined) return null;
+  const target = listInterimPrimaries(view).find(
+    (each) =>
+      findPortHolder(each, view) === null &&
+      !isUpdateExpected(view, each) &&
+      obstacleOf(view, each) === null,
+  );
+  if (target === undefined) return null;
+  const reason = `${view.spec.primary} needs the port of ${view.state.primary ?? ''}`;
+  return { target, reason, cause: 'turn', obstacle: findOtherOperation(view, 'switchover') };
 }
 
 /** A paused cluster still shows the switchover that would follow its resumption. */
@@ -90,15 +160,6 @@ function declared(view: ClusterView): DesiredPrimary | null {
 function origin({ situation }: ClusterView): string {
   const { source } = situation.record;
   return source.kind === 'git' ? ` (${describeCommit(source.commit)})` : '';
-}
-
-/**
- * Returns the active override of `spec.primary`, if any. The override is cleared for good when
- * `spec.primary` changes.
- */
-export function activePrimaryOverride({ spec, state }: ClusterView): PrimaryOverride | null {
-  const { override, primary } = state;
-  return override?.declared === spec.primary && primary !== spec.primary ? override : null;
 }
 
 function isFailbackDue({ spec, situation, nowMs }: ClusterView): boolean {
@@ -152,11 +213,15 @@ function handoverRequest(view: ClusterView): Request | null {
   if (handover === null) return null;
   const { isUrgent, isDiskFull, ...why } = handover;
   const obstacleTo = isUrgent ? findSwitchoverBlocker : findTargetObstacle;
+  const rank = ({ name, isRemoved }: ServerView): number => {
+    if (name === view.spec.primary && isSwitchoverDeclared(view)) return Number.MAX_SAFE_INTEGER;
+    return isRemoved ? 0 : failoverPriority(name, view);
+  };
   const target = view.servers
     .filter((server) => server !== primary && failoverPriority(server.name, view) > 0)
     .filter((server) => !isDiskFull || hasSpaceForSwitchover(server))
-    .filter((server) => obstacleTo(view, server) === null)
-    .toSorted((a, b) => failoverPriority(b.name, view) - failoverPriority(a.name, view))[0];
+    .filter((server) => (isUrgent || !server.isRemoved) && obstacleTo(view, server) === null)
+    .toSorted((a, b) => rank(b) - rank(a))[0];
   if (target === undefined) return null;
   const obstacle = isUrgent
     ? findOtherOperation(view, 'evacuation')
@@ -206,7 +271,7 @@ function failbackHint({ declared, to }: PrimaryOverride, { spec, situation }: Cl
     return `. Failback will start once ${declared} has been streaming for ${failbackAfterMs / 1000} s`;
   }
   if (failback === 'adopt' && situation.record.source.kind === 'git') {
-    return `. The operator will update the primary in ${situation.record.source.path} and commit the change (failback: adopt)`;
+    return `. The operator commits \`primary: ${to}\` to ${situation.record.source.path} (failback: adopt); if the push is refused, commit that change yourself`;
   }
   const hint = failback === 'adopt' ? ' (failback: adopt requires a cluster managed from Git)' : '';
   return `. Set \`primary: ${to}\` in the cluster file to keep the current primary, or run \`pgswarm promote ${spec.cluster} ${declared}\` to switch back${hint}`;
@@ -217,15 +282,19 @@ export const switchoverRequestRules: readonly Rule[] = [
     id: 'override-over',
     section: 'failover',
     about:
-      'Clears the failover override when the declared primary changes or matches the current primary, so that `spec.primary` is enforced again.',
+      'Clears the failover override when the declared primary changes or matches the current primary, or when the current primary is removed, so that `spec.primary` is enforced again.',
     when: (view) =>
       view.state.change === null && activePrimaryOverride(view) === null
         ? view.state.override
         : null,
-    because: ({ declared }, { spec, state }) =>
-      state.primary === spec.primary
-        ? `the current primary ${spec.primary} matches the cluster file`
-        : `the declared primary changed from ${declared} to ${spec.primary}`,
+    because: ({ declared }, { spec, state }) => {
+      if (state.primary === spec.primary) {
+        return `the current primary ${spec.primary} matches the cluster file`;
+      }
+      return declared === spec.primary
+        ? `the current primary ${state.primary ?? ''} was removed from the cluster file`
+        : `the declared primary changed from ${declared} to ${spec.primary}`;
+    },
     steps: (_, view) =>
       buildStateUpdateSteps(clearPrimaryOverride(view.state), {
         summary: 'clear the failover override so that spec.primary applies again',

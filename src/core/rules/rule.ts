@@ -22,6 +22,7 @@ export type RuleSection =
   | 'objects'
   | 'bootstrap'
   | 'import'
+  | 'members'
   | 'servers'
   | 'storage'
   | 'endpoints'

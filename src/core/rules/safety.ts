@@ -1,6 +1,5 @@
 /** Rules that check the preconditions for acting on a cluster. */
-import { isRestoring } from '../restore/task';
-import { findPrimaryMissingFromSpec, type ServerView } from '../situation';
+import { type ServerView } from '../situation';
 import { type RoleChangePhase, type RoleChange } from '../state';
 import { rule, type Rule } from './rule';
 
@@ -25,32 +24,6 @@ export const safetyRules: readonly Rule[] = [
     when: ({ swarm }) => (swarm === null ? true : null),
     because: () => 'Swarm is not responding; run `docker node ls` on a manager to check the nodes',
     condition: { type: 'ObjectsReady', reason: 'SwarmUnknown' },
-  }),
-  rule<ServerView>({
-    id: 'unlisted-primary-silent',
-    section: 'safety',
-    about:
-      'The primary is not accepting writes and has been removed from the spec. No standby is promoted until the primary is added back to `spec.servers`.',
-    when: (view) => {
-      const unlisted = findPrimaryMissingFromSpec(view);
-      return unlisted?.asPrimary === null && !isRestoring(view.state) ? unlisted : null;
-    },
-    because: ({ name, report }) =>
-      report === null
-        ? `the primary ${name} has not reported its status`
-        : `the primary ${name} is ${report.busy ?? report.postgres.state}`,
-    condition: { type: 'Ready', reason: 'PrimaryUnknown' },
-  }),
-  rule<string>({
-    id: 'primary-not-among-servers',
-    section: 'safety',
-    about:
-      'The current primary has been removed from the spec. The server keeps running, and the operator takes no action until the server is added back.',
-    when: ({ primary, state }) => (primary === null ? state.primary : null),
-    because: (name, { spec }) =>
-      `${name} is the primary but is missing from spec.servers. Add it back, declare ${spec.primary} as primary, and remove ${name} after the switchover`,
-    condition: { type: 'SpecValid', reason: 'PrimaryNotAmongServers' },
-    blocks: true,
   }),
   rule<RoleChange>({
     id: 'change-unknown',

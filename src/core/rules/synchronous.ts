@@ -6,18 +6,25 @@
 import { preferredUpstream } from '../replication/cascade';
 import { type PrimaryReport } from '../protocol';
 import { type ClusterView } from '../situation';
-import { type SyncReplicationState } from '../state';
+import { type SyncReplicationSpec } from '../spec/spec';
+import { type ClusterState, type SyncReplicationState } from '../state';
 import {
   describeSyncSet,
   isSameSyncSet,
   nextSyncStep,
-  targetSyncSet,
+  raisedSyncSet,
   type SyncStep,
 } from '../replication/sync';
 import { setSyncState } from '../transitions/roles';
 import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
-import { eligibleSyncStandbys, toSyncCandidate } from '../replication/sync-candidates';
+import {
+  eligibleSyncStandbys,
+  lastResortField,
+  toSyncCandidate,
+} from '../replication/sync-candidates';
 import { findDiskFault } from '../servers/disk-health';
+import { isRetiring } from '../membership/removal';
+import { chooseDurability, findDurabilityBlocker } from '../membership/durability';
 
 const notSynchronous = (reason: string): FailedCondition => ({ type: 'Synchronous', reason });
 
@@ -46,13 +53,23 @@ function stepOf(view: ClusterView): SyncStep | null {
   // both `sync.wanted` and `sync.guaranteed`.
   const candidates = eligibleSyncStandbys(view, primary)
     .filter((server) => preferredUpstream(view, server).server === primary)
-    .map((server) => toSyncCandidate(server, view, report));
-  return nextSyncStep(
-    sync,
-    targetSyncSet(view.spec.replication.synchronous, candidates, sync.wanted),
-    report,
-  );
+    .filter((server) => !isRetiring(server, view))
+    .map((server) => ({
+      ...toSyncCandidate(server, view, report),
+      ...lastResortField(server, view, primary),
+    }));
+  const durability = { active: view.spec.replication.synchronous, declared: declaredOf(view) };
+  return nextSyncStep(sync, raisedSyncSet(durability, candidates, sync.wanted), report);
 }
+
+const declaredOf = ({ situation }: ClusterView): SyncReplicationSpec | null =>
+  situation.record.spec.replication.synchronous;
+
+/** The durability is recorded together with the guarantee, which the next role change resets. */
+const withGuarantee = (view: ClusterView, sync: SyncReplicationState): ClusterState => ({
+  ...setSyncState(view.state, sync),
+  durability: chooseDurability(view, sync),
+});
 
 function nextOf(
   view: ClusterView,
@@ -114,7 +131,7 @@ export const synchronousReplicationRules: readonly Rule[] = [
     because: ({ wanted }) =>
       `every acknowledged commit is replicated to ${describeSyncSet(wanted)}`,
     steps: (next, view) =>
-      buildStateUpdateSteps(setSyncState(view.state, next), {
+      buildStateUpdateSteps(withGuarantee(view, next), {
         summary: `record that every acknowledged commit is replicated to ${describeSyncSet(next.wanted)}`,
         message: `every acknowledged commit is replicated to ${describeSyncSet(next.wanted)}`,
       }),
@@ -149,10 +166,26 @@ export const synchronousReplicationRules: readonly Rule[] = [
           ? `as soon as ${step.behind.join(' or ')} has caught up`
           : `once ${view.state.primary ?? 'the primary'} has applied the new synchronous_standby_names`;
       const meanwhile =
-        guaranteed === null ? '; until then, failover requires manual intervention' : '';
+        guaranteed === null && view.spec.replication.synchronous !== null
+          ? '; until then, failover requires manual intervention'
+          : '';
       return `every commit will be replicated to ${describeSyncSet(wanted)} ${until}${meanwhile}`;
     },
     because: (sentence) => sentence,
+    condition: notSynchronous('SyncChanging'),
+  }),
+  rule<SyncReplicationSpec>({
+    id: 'sync-raise-waits',
+    section: 'synchronous',
+    about:
+      'The spec declares a higher durability, which takes effect once enough standbys have caught up.',
+    when: (view) => {
+      const declared = declaredOf(view);
+      const isPending = declared !== view.spec.replication.synchronous;
+      return isPending && declared?.durability === 'required' ? declared : null;
+    },
+    because: (declared, view) =>
+      `durability: required takes effect once ${findDurabilityBlocker(declared, view) ?? 'the operator has recorded it'}; until then, commits wait for ${describeSyncSet(view.state.sync.wanted)}`,
     condition: notSynchronous('SyncChanging'),
   }),
   rule<number>({
@@ -160,8 +193,12 @@ export const synchronousReplicationRules: readonly Rule[] = [
     section: 'synchronous',
     about:
       'Too few standbys are streaming and durability is `preferred`, so commits wait only for the available standbys, if any.',
-    when: ({ state, spec }) => {
-      const number = spec.replication.synchronous?.number ?? 0;
+    when: (view) => {
+      const { state } = view;
+      const declared = declaredOf(view);
+      const isCounted =
+        declared?.durability === 'preferred' || declared === view.spec.replication.synchronous;
+      const number = isCounted ? (declared?.number ?? 0) : 0;
       return state.primary !== null && (state.sync.wanted?.number ?? 0) < number ? number : null;
     },
     because: (number, { state }) =>

@@ -64,3 +64,12 @@ function adviceFor(server: ServerView): string {
   const advice = ADVICE.find(([pattern]) => pattern.test(error));
   return advice === undefined ? error : `${error} (${advice[1](server)})`;
 }
+
+/** Whether the server is fenced, has reported a problem, or cannot be started. */
+export function isServerStuck(server: ServerView, { state, swarm }: ClusterView): boolean {
+  const node = swarm?.nodes.find(({ id }) => id === server.nodeId);
+  if (state.fenced.includes(server.name)) return true;
+  return server.report === null
+    ? server.taskError !== null || node?.state !== 'ready'
+    : server.report.problem !== null;
+}

@@ -106,7 +106,7 @@ function serverChanged(server: ServerSpec, after: Spec): readonly SpecChangeImpa
   if (JSON.stringify(now.node) === JSON.stringify(server.node)) return [];
   return [
     reversibleConsequence(
-      `the data on ${name} will not be moved: the existing volumes will remain on the old node, and the server will use separate volumes on the new node`,
+      `${name} keeps running where its data is. To move it while it is a standby, run: pgswarm reclone ${after.cluster} ${name}. Its volumes will remain on the old node`,
     ),
   ];
 }

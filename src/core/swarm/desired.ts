@@ -121,6 +121,8 @@ export interface DesiredSwarmObjectInputs {
   readonly image: string;
   /** The node ID of each server. No service is created for a server until it has an entry. */
   readonly nodeIds: Readonly<Record<string, string>>;
+  /** Replaces the declared ports. Null means that the server publishes none. */
+  readonly ports?: Readonly<Record<string, number | null>>;
   /** The host name and address of each server's node, if known. */
   readonly nodeNames?: Readonly<Record<string, readonly string[]>>;
   /**
@@ -184,6 +186,7 @@ function desiredService(
 ): DesiredService {
   const { cluster } = spec;
   const name = serviceName(cluster, server.name);
+  const { [server.name]: port = server.port } = inputs.ports ?? {};
   const identity = { [CLUSTER_LABEL]: cluster, [SERVER_LABEL]: server.name };
   return {
     name,
@@ -212,14 +215,17 @@ function desiredService(
       // that holds the data.
       EndpointSpec: {
         Mode: 'dnsrr',
-        Ports: [
-          {
-            Protocol: 'tcp',
-            TargetPort: POSTGRES_PORT,
-            PublishedPort: server.port,
-            PublishMode: 'host',
-          },
-        ],
+        Ports:
+          port === null
+            ? []
+            : [
+                {
+                  Protocol: 'tcp',
+                  TargetPort: POSTGRES_PORT,
+                  PublishedPort: port,
+                  PublishMode: 'host',
+                },
+              ],
       },
     },
   };

@@ -4,6 +4,7 @@ import { RESTORE_SOURCE_MOUNT_PATH } from './desired';
 import { diffServiceSpec, describeUnexpectedMount, type NetworkIds } from './diff';
 import { type ObservedNetwork, type ObservedService } from '../observation';
 import { type ServerView, type ClusterView } from '../situation';
+import { mustReleasePort } from '../membership/placement';
 
 export interface ServiceDrift {
   readonly server: ServerView;
@@ -36,9 +37,18 @@ const DRIFTS = new WeakMap<ClusterView, readonly ServiceDrift[]>();
 function driftOf(server: ServerView, view: ClusterView): ServiceDrift | null {
   const desired = view.desired?.services.find((service) => service.server === server.name);
   if (desired === undefined || server.service === null) return null;
+  if (server.isRemoved && !mustUpdateRemovedServer(server, view)) return null;
   const paths = differencesOf(desired, server.service, view.swarm?.networks ?? []);
   const isSame = paths.every((path) => path === LEFTOVER_SOURCE_MOUNT);
   return isSame ? null : { server, observed: server.service, desired, paths };
+}
+
+/** A removed server is restarted only if it or another server cannot work otherwise. */
+function mustUpdateRemovedServer(server: ServerView, view: ClusterView): boolean {
+  const { state, situation } = view;
+  const isKeyChanging = (state.key ?? situation.fingerprints?.next) !== undefined;
+  const hasFailed = (server.report === null ? server.taskError : server.report.problem) !== null;
+  return isKeyChanging || hasFailed || mustReleasePort(server, view);
 }
 
 /**

@@ -69,6 +69,12 @@ export function isAwaitingImage(view: ClusterView, service: string): boolean {
   );
 }
 
+export const hasImageCheckFailed = (view: ClusterView): boolean =>
+  listNeededImages(view).some((needed) => {
+    const check = findImageCheck(view, needed);
+    return check?.isRunning === false && check.error !== null;
+  });
+
 export function buildImageCheckService(cluster: string, needed: NeededImage): DesiredService {
   const name = `${serviceName(cluster, needed.nodeId.slice(0, NODE_ID_PREFIX_LENGTH))}_image`;
   return buildCheckService(cluster, name, needed, { Healthcheck: { Test: ['NONE'] } });

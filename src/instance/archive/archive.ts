@@ -517,6 +517,7 @@ export class Archive implements WalRetentionPort {
       }),
       ...(isPersistentArchiveGap(this.#gap) ? { missingFile: this.#gap.file } : {}),
       behindMs: openSegmentArchiver.measureLagMs(this.#walEnd()),
+      hasWalOf: this.#repair.copiedPeers,
     };
   }
 

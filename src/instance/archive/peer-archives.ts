@@ -73,6 +73,10 @@ export class PeerArchives {
     return [...this.#walInventories.values()];
   }
 
+  get walInventoriesByPeer(): ReadonlyMap<string, ArchivedWalInventory> {
+    return this.#walInventories;
+  }
+
   /**
    * Downloads a file to `destination` and verifies its hash. Peers whose listing lacks the file are
    * skipped, so that `absent` is returned without delay.

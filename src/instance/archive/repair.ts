@@ -49,6 +49,9 @@ export class ArchiveRepairer {
    */
   #retentionCutoffs: readonly WalRetentionDecision[] | null = null;
   #downloads = 0;
+  /** The peers that the previous pass compared with this archive. */
+  #comparedPeers: readonly string[] = [];
+  #copiedPeers: readonly string[] = [];
 
   constructor(options: ArchiveRepairerOptions) {
     this.#options = options;
@@ -56,6 +59,11 @@ export class ArchiveRepairer {
 
   setRetentionCutoffs(floors: readonly WalRetentionDecision[] | null): void {
     this.#retentionCutoffs = floors;
+  }
+
+  /** The peers whose retained WAL was all in this archive at the last pass. */
+  get copiedPeers(): readonly string[] {
+    return this.#copiedPeers;
   }
 
   /**
@@ -76,6 +84,7 @@ export class ArchiveRepairer {
     });
     const missing = this.#retentionCutoffs === null ? [] : segments;
     const due = intersectSegmentInventories(missing, this.#previouslyMissing);
+    this.#compareWithPeers(missing, due);
     const untilMs = performance.now() + REPAIR_MAX_MS;
     let first: string | null = null;
     for (const file of iterateMissingWalFiles({ timelines, segments: due }, segmentBytes)) {
@@ -89,6 +98,17 @@ export class ArchiveRepairer {
     if (first === null) return;
     const message = `could not fetch the missing WAL file ${first} from another server's archive`;
     throw new OperatingError('transient', 'PeerUnreachable', message);
+  }
+
+  /** Segments that have only just gone missing do not count, because they arrive by streaming. */
+  #compareWithPeers(missing: SegmentInventory, due: SegmentInventory): void {
+    const listings =
+      this.#retentionCutoffs === null ? [] : [...this.#options.peers.walInventoriesByPeer];
+    this.#copiedPeers = listings.flatMap(([peer, { ranges }]) => {
+      const lacking = this.#comparedPeers.includes(peer) ? due : missing;
+      return intersectSegmentInventories(lacking, ranges).length === 0 ? [peer] : [];
+    });
+    this.#comparedPeers = listings.map(([peer]) => peer);
   }
 
   async #fetchFile(

@@ -68,7 +68,9 @@ function unfitlyNamed({
     if (postgres?.state !== 'standby') {
       return `${decision.rule} chose ${primary}, which is ${postgres?.state ?? 'unknown'}`;
     }
+    // A synchronous standby becomes delayed only after another has taken its place.
     if (
+      situation.state.sync.wanted?.names.includes(primary) !== true &&
       situation.record.spec.servers.some((each) => each.name === primary && hasDelayedReplay(each))
     ) {
       return `${decision.rule} chose ${primary}, which is a delayed standby`;

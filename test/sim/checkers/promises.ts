@@ -65,7 +65,12 @@ export class Promises {
   }
 
   get #isRequired(): boolean {
-    return this.#truth.spec.replication.synchronous?.durability === 'required';
+    const { spec, state } = this.#truth;
+    // A higher durability applies only once the operator has recorded that it is in force.
+    const { durability = spec.replication.synchronous } = state ?? {};
+    return [spec.replication.synchronous, durability].every(
+      (each) => each?.durability === 'required',
+    );
   }
 
   /**

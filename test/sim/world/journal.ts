@@ -49,6 +49,7 @@ export type WorldEvent =
       readonly situation: ClusterSnapshot;
       readonly decision: Decision;
     }
+  | { readonly kind: 'cloned' | 'restarted' | 'updated'; readonly server: string }
   | { readonly kind: 'frozen' | 'thawed'; readonly server: string };
 
 export type Listener = (happening: WorldEvent, atMs: number) => void;

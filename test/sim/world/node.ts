@@ -1,22 +1,15 @@
-/** Simulates a Swarm node that runs at most one server, and an operator if it is a manager. */
-import { type ObservedTask } from '../../../src/core/observation';
+/** Simulates a Swarm node with its servers, and an operator if it is a manager. */
 import { type DesiredService } from '../../../src/core/steps';
-import { EMPTY_VOLUME_MARKERS } from '../../../src/instance/volume/volume';
 import { MachineClock, SimProcess } from '../kernel/process';
-import { Container, type Volume } from './container';
+import { type Container, type Volume } from './container';
 import { TICK_MS } from './watchdog';
 import { startOperator, type RunningOperator } from './operator';
-import { Postgres } from './postgres';
+import { type Postgres } from './postgres';
+import { RESTART_MS, SimServer } from './server';
 import { type World } from './world';
 
 const OPERATOR_BOOT_MS = { min: 300, max: 1_500 };
 const OPERATOR_STOP_MS = 3_000;
-/** Swarm's restart delay plus the container's startup time. */
-const RESTART_MS = { min: 2_000, max: 3_500 };
-const CREATE_MS = { min: 300, max: 1_500 };
-/** The time until a node's agent reports a container exit to the managers. */
-const TASK_REPORT_MS = { min: 50, max: 900 };
-const AGENT_RETRY_MS = 500;
 /** A node is marked `down` after it has been unreachable for this long. */
 const DOWN_AFTER_MS = 15_000;
 const LOOK_MS = 1_000;
@@ -29,14 +22,12 @@ export class SimNode {
   readonly #world: World;
   readonly #operatorAddress: string;
   #isUp = true;
+  #isDrained = false;
   #freezes = 0;
-  readonly #frozenContainers: (Container | null)[] = [];
+  readonly #frozenContainers: (readonly (readonly [SimServer, Container | null])[])[] = [];
   #operator: RunningOperator | null = null;
   #operatorProcess: SimProcess | null = null;
-  #service: DesiredService | null = null;
-  #volume: Volume | null = null;
-  #container: Container | null = null;
-  #isContainerWanted = false;
+  readonly #servers: SimServer[] = [];
   #silentMs = 0;
   #starts = 0;
 
@@ -59,16 +50,21 @@ export class SimNode {
     return this.#isUp;
   }
 
+  /** The servers that have ever run here, oldest first. Most faults affect only the first. */
+  get servers(): readonly SimServer[] {
+    return this.#servers;
+  }
+
   get container(): Container | null {
-    return this.#container?.isRunning === true ? this.#container : null;
+    return this.#servers[0]?.container ?? null;
   }
 
   get postgres(): Postgres | null {
-    return this.#volume?.postgres ?? null;
+    return this.volume?.postgres ?? null;
   }
 
   get volume(): Volume | null {
-    return this.#volume;
+    return this.#servers[0]?.volume ?? null;
   }
 
   get operator(): RunningOperator | null {
@@ -88,7 +84,7 @@ export class SimNode {
     this.#isUp = false;
     this.#note('loses power');
     this.#operatorProcess?.kill();
-    this.#container?.vanish();
+    for (const { container } of this.#servers) container?.vanish();
     this.#world.raft.reconsider();
   }
 
@@ -98,15 +94,15 @@ export class SimNode {
     this.#note('boots');
     this.#world.raft.reconsider();
     this.#startOperator();
-    this.#startLater(RESTART_MS);
+    for (const server of this.#servers) server.startLater(RESTART_MS);
   }
 
   freeze(): void {
     this.#freezes += 1;
     this.#note('is frozen');
     this.#operatorProcess?.freeze();
-    this.#frozenContainers.push(this.container);
-    this.freezeContainer();
+    this.#frozenContainers.push(this.#servers.map((server) => [server, server.container]));
+    for (const server of this.#servers) server.freeze();
     this.#world.raft.reconsider();
   }
 
@@ -115,8 +111,9 @@ export class SimNode {
     this.#freezes -= 1;
     this.#note('is thawed');
     this.#operatorProcess?.thaw();
-    const container = this.#frozenContainers.pop() ?? null;
-    if (container !== null) this.thawContainer(container, noticedInMs);
+    for (const [server, container] of this.#frozenContainers.pop() ?? []) {
+      if (container !== null) server.thaw(container, noticedInMs);
+    }
     this.#world.raft.reconsider();
   }
 
@@ -132,29 +129,30 @@ export class SimNode {
   }
 
   freezeContainer(): void {
-    this.container?.freeze();
-    if (this.#volume !== null) this.#world.frozen(this.#volume.postgres.server, true);
+    this.#servers[0]?.freeze();
   }
 
-  /** Thawing has no effect on a container that has exited in the meantime. */
   thawContainer(frozen: Container, noticedInMs = 0): void {
-    frozen.thaw();
-    if (this.#volume !== null) {
-      this.#world.frozen(this.#volume.postgres.server, false, noticedInMs);
-    }
+    this.#servers[0]?.thaw(frozen, noticedInMs);
   }
 
   /** Simulates `docker node update --availability drain`. */
   drain(): void {
-    this.#isContainerWanted = false;
+    this.#isDrained = true;
     this.#world.swarm.setNode(this.name, { availability: 'drain' });
-    this.container?.terminate();
+    for (const { container } of this.#servers) container?.terminate();
   }
 
   fill(): void {
-    this.#isContainerWanted = this.#service !== null;
+    this.#isDrained = false;
     this.#world.swarm.setNode(this.name, { availability: 'active' });
-    if (this.container === null) this.#startLater(RESTART_MS);
+    for (const server of this.#servers) {
+      if (server.container === null) server.startLater(RESTART_MS);
+    }
+  }
+
+  get isDrained(): boolean {
+    return this.#isDrained;
   }
 
   killOperator(): void {
@@ -198,7 +196,7 @@ export class SimNode {
   #startOperator(): void {
     if (!this.#world.isManager(this.name)) return;
     const { scheduler, random } = this.#world;
-    const process = this.#newProcess(`operator@${this.name}`, true);
+    const process = this.newProcess(`operator@${this.name}`, true);
     this.#operatorProcess = process;
     for (let count = 0; count < this.#freezes; count += 1) process.freeze();
     scheduler.after(random.between(OPERATOR_BOOT_MS.min, OPERATOR_BOOT_MS.max), () =>
@@ -220,88 +218,14 @@ export class SimNode {
     );
   }
 
-  // ── the instance ─────────────────────────────────────────────────────────────────────────
+  // ── the servers ──────────────────────────────────────────────────────────────────────────
 
   /** Schedules a service on this node. */
   run(service: DesiredService): void {
-    this.#service = service;
-    this.#isContainerWanted = true;
-    this.#volume ??= {
-      postgres: new Postgres(service.server, this.name, this.#world.postgresWorld(service.server)),
-      tag: null,
-      ledger: null,
-      markers: EMPTY_VOLUME_MARKERS,
-      divergence: null,
-      oldCopy: null,
-    };
-    if (this.container === null) this.#startLater(CREATE_MS);
-  }
-
-  #startLater({ min, max }: typeof CREATE_MS): void {
-    const { scheduler, random, raft } = this.#world;
-    scheduler.after(random.between(min, max), () => {
-      if (!this.#isContainerWanted || this.container !== null || !this.isPowered) return;
-      if (raft.isServing(this.name)) this.#startContainer();
-      else this.#startLater({ min, max });
-    });
-  }
-
-  #startContainer(): void {
-    const world = this.#world;
-    const service = this.#service;
-    const volume = this.#volume;
-    if (service === null || volume === null) return;
-    const taskId = world.newId('task');
-    const manager: { process: SimProcess | null } = { process: null };
-    this.#container = new Container({
-      cluster: world.cluster,
-      taskId,
-      bootId: world.newId('boot'),
-      volume,
-      operators: world.operatorAddresses,
-      address: world.addressOf(service.server),
-      addressOf: (server) => world.addressOf(server),
-      scheduler: world.scheduler,
-      exchange: world.exchange,
-      world: world.postgresWorld(service.server),
-      random: world.random.fork(taskId),
-      log: world.logOf(() => manager.process),
-      newProcess: (name, runsCode) => this.#newProcess(name, runsCode),
-      newSystemIdentifier: () => world.newId('system'),
-      onReport: (report) => world.happen({ kind: 'reported', report }),
-      onExit: () => this.#exited(taskId),
-    });
-    manager.process = this.#container.manager;
-    world.swarm.setTask({ ...this.#task(taskId), state: 'running' });
-  }
-
-  #exited(taskId: string): void {
-    this.#note(`the container of ${taskId} has exited`);
-    this.#reportExit(taskId, TASK_REPORT_MS);
-    if (this.#isUp) this.#startLater(RESTART_MS);
-  }
-
-  /** Reports a container exit as soon as the node can reach the managers. */
-  #reportExit(taskId: string, { min, max }: typeof TASK_REPORT_MS): void {
-    const { scheduler, random, raft, swarm } = this.#world;
-    scheduler.after(random.between(min, max), () => {
-      if (raft.isServing(this.name)) {
-        const task = swarm.task(taskId) ?? this.#task(taskId);
-        swarm.setTask({ ...task, state: 'failed', error: 'task: non-zero exit (137)' });
-      } else this.#reportExit(taskId, { min: AGENT_RETRY_MS, max: AGENT_RETRY_MS });
-    });
-  }
-
-  #task(id: string): ObservedTask {
-    return {
-      id,
-      service: this.#service?.name ?? '',
-      nodeId: `id-${this.name}`,
-      state: 'pending',
-      desiredState: 'running',
-      error: null,
-      createdAt: new Date(this.#world.scheduler.nowMs).toISOString(),
-    };
+    const known = this.#servers.find(({ name }) => name === service.server);
+    const server = known ?? new SimServer(service.server, this, this.#world);
+    if (known === undefined) this.#servers.push(server);
+    server.run(service);
   }
 
   /** Periodically updates the node's state as seen by the managers. */
@@ -318,14 +242,16 @@ export class SimNode {
         }
       } else if (isHeard && seen?.state === 'down') {
         swarm.setNode(this.name, { state: 'ready' });
-        const old = this.container;
-        scheduler.after(random.between(REPLACED_MS.min, REPLACED_MS.max), () => old?.terminate());
+        const old = this.#servers.map(({ container }) => container);
+        scheduler.after(random.between(REPLACED_MS.min, REPLACED_MS.max), () => {
+          for (const container of old) container?.terminate();
+        });
       }
       this.#lookForNode();
     });
   }
 
-  #newProcess(name: string, runsCode: boolean): SimProcess {
+  newProcess(name: string, runsCode: boolean): SimProcess {
     const { scheduler } = this.#world;
     const process = new SimProcess(scheduler, {
       name,

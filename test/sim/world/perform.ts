@@ -137,8 +137,10 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     const settings = performer.state.values.assignment?.settings ?? null;
     const { data } = performer.model;
     if (settings !== null && data !== null) data.parameters = settings.parameters;
-    performer.state.set({ settingsApplied: settings });
     await performer.postgres.reload();
+    // The real instance manager reports the settings only together with `pending_restart`.
+    await performer.postgres.refreshStatus();
+    performer.state.set({ settingsApplied: settings });
   },
   'ensure-roles': async (performer) => {
     await takes(performer, 5, 20);
@@ -167,7 +169,8 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     state.set({ synchronizedSlots: slots });
   },
   'drop-outdated-slots': notSubscribed,
-  restart: async ({ postgres, state }, { requestId }) => {
+  restart: async ({ postgres, state, world, model }, { requestId }) => {
+    world.happen({ kind: 'restarted', server: model.server });
     await postgres.stop();
     state.set({ restartedFor: requestId });
   },
@@ -261,7 +264,11 @@ async function clone(
   { volumeId, from }: Extract<InstanceAction, { kind: 'clone' }>,
   signal: AbortSignal,
 ): Promise<void> {
+  const { happen } = performer.world;
+  const cloneMs = performer.world.cloneMs?.() ?? 0;
+  if (cloneMs > 0) await pause(cloneMs, undefined, { signal });
   performer.model.data = await copyOf(performer, from, signal);
+  happen({ kind: 'cloned', server: performer.model.server });
   await fill(performer, volumeId);
   performer.state.set({ upstream: from });
 }

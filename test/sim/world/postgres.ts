@@ -56,6 +56,8 @@ export interface ServerBehavior {
 export interface PostgresWorld {
   readonly network: Network;
   readonly random: Random;
+  /** The additional time that each clone takes. */
+  readonly cloneMs?: () => number;
   /** Finds a server by its network name. */
   readonly find: (server: string) => Postgres | null;
   readonly happen: (happening: WorldEvent) => void;

@@ -26,9 +26,9 @@ export class SimSwarm {
   readonly #tasks = new Map<string, ObservedTask>();
   readonly #watchers = new Set<{ readonly process: SimProcess; readonly changed: Changed }>();
   readonly #raft: Raft;
-  readonly #onService: (desired: DesiredService) => void;
+  readonly #onService: (desired: DesiredService, isRemoved: boolean) => void;
 
-  constructor(raft: Raft, onService: (desired: DesiredService) => void) {
+  constructor(raft: Raft, onService: (desired: DesiredService, isRemoved: boolean) => void) {
     this.#raft = raft;
     this.#onService = onService;
   }
@@ -97,7 +97,7 @@ export class SimSwarm {
         name,
         cluster: network.cluster === cluster ? cluster : null,
         driver: 'overlay',
-        subnets: network.subnet === undefined ? [] : [network.subnet],
+        subnets: [network.subnet ?? '10.0.1.0/24'],
       })),
       secrets: [...this.#secrets].map((name) => ({ id: name, name })),
       tasks: [...this.#tasks.values()],
@@ -117,13 +117,20 @@ export class SimSwarm {
         const { name } = step.service;
         const version = (this.#services.get(name)?.version ?? 0) + 1;
         this.#services.set(name, { desired: step.service, version });
-        this.#onService(step.service);
+        this.#onService(step.service, false);
         this.announce('service', name);
         return;
       }
-      case 'remove-service':
+      case 'remove-service': {
+        const removed = this.#services.get(step.name);
         this.#services.delete(step.name);
+        if (removed !== undefined) this.#onService(removed.desired, true);
+        for (const [id, { service }] of this.#tasks) {
+          if (service === step.name) this.#tasks.delete(id);
+        }
+        this.announce('service', step.name);
         return;
+      }
       case 'remove-secret':
         this.#secrets.delete(step.name);
         return;

@@ -14,8 +14,16 @@ import { SimNode } from './node';
 import { type Postgres, type PostgresWorld } from './postgres';
 import { Raft } from './raft';
 import { SimSwarm } from './swarm';
+import { placementOf, type SimServer } from './server';
+import { type DesiredService } from '../../../src/core/steps';
 
 const NODES = ['n1', 'n2', 'n3'];
+const SERVER_CHANGES: readonly WorldEvent['kind'][] = [
+  'cloned',
+  'restarted',
+  'updated',
+  'writable',
+];
 
 export type Tracer = (atMs: number, who: string, text: string) => void;
 
@@ -37,9 +45,14 @@ export class World {
   readonly nodes: readonly SimNode[];
   readonly cluster: string;
   readonly operatorAddresses: readonly string[];
+  /** The additional time that each clone takes. */
+  cloneMs = 0;
+  /** When a server was last cloned, restarted, updated or made writable. */
+  lastChangeAtMs = 0;
   readonly #trace: Tracer | null;
   readonly #listeners: Listener[] = [];
   readonly #thawedAtMs = new Map<string, number>();
+  readonly #placed = new Map<string, SimServer>();
   #lastState: ClusterState | null = null;
   #managers: readonly string[];
   #ids = 0;
@@ -65,10 +78,9 @@ export class World {
       })),
       onChange: (name) => this.#recordChanged(name),
     });
-    this.swarm = new SimSwarm(this.raft, (service) => {
-      const node = this.nodes.find(({ name }) => name === nodeOf(service.server));
-      node?.run(service);
-    });
+    this.swarm = new SimSwarm(this.raft, (service, isRemoved) =>
+      this.#schedule(service, isRemoved),
+    );
     this.swarm.nodes.push(
       ...NODES.map((hostname, index) => ({
         id: `id-${hostname}`,
@@ -106,7 +118,12 @@ export class World {
 
   /** Returns null if the server has never been scheduled. */
   postgresOf(server: string): Postgres | null {
-    return this.nodes.find(({ postgres }) => postgres?.server === server)?.postgres ?? null;
+    return this.server(server)?.volume.postgres ?? null;
+  }
+
+  /** Returns the server on the node where it was last scheduled. */
+  server(name: string): SimServer | null {
+    return this.#placed.get(name) ?? null;
   }
 
   get state(): ClusterState | null {
@@ -121,19 +138,20 @@ export class World {
 
   /** Returns the true state of every server that has been scheduled. */
   servers(): readonly ServerTruth[] {
-    return this.nodes.flatMap(({ postgres }) => {
-      if (postgres === null) return [];
-      const isFrozen = postgres.process?.isFrozen === true;
-      return [
-        {
-          name: postgres.server,
-          canAcknowledge: postgres.isWritable && !isFrozen,
-          end: postgres.data?.end ?? null,
-          isFrozen,
-          thawedAtMs: this.#thawedAtMs.get(postgres.server) ?? -Infinity,
-        },
-      ];
-    });
+    return this.nodes
+      .flatMap(({ servers }) => servers)
+      .flatMap(({ volume: { postgres } }) => {
+        const isFrozen = postgres.process?.isFrozen === true;
+        return [
+          {
+            name: postgres.server,
+            canAcknowledge: postgres.isWritable && !isFrozen,
+            end: postgres.data?.end ?? null,
+            isFrozen,
+            thawedAtMs: this.#thawedAtMs.get(postgres.server) ?? -Infinity,
+          },
+        ];
+      });
   }
 
   // ── judging ──────────────────────────────────────────────────────────────────────────────
@@ -144,6 +162,7 @@ export class World {
 
   happen(happening: WorldEvent): void {
     if (this.#trace !== null) this.#traceHappening(happening);
+    if (SERVER_CHANGES.includes(happening.kind)) this.lastChangeAtMs = this.scheduler.nowMs;
     for (const listener of this.#listeners) listener(happening, this.scheduler.nowMs);
   }
 
@@ -191,7 +210,7 @@ export class World {
   }
 
   addressOf(server: string): string {
-    return `10.9.1.${server.slice(-1)}`;
+    return `10.9.${server.slice(-1)}.${(this.server(server)?.node.name ?? server).slice(-1)}`;
   }
 
   logOf(process: SimProcess | (() => SimProcess | null)): Log {
@@ -218,10 +237,33 @@ export class World {
     return {
       network: this.network,
       random: this.random.fork(`postgres ${server}`),
+      cloneMs: () => this.cloneMs,
       find: (name) => this.postgresOf(name),
       happen: (happening) => this.happen(happening),
       trace: (who, text) => this.trace(who, text),
     };
+  }
+
+  /** An endpoint has no container, so its task runs at once. */
+  #schedule(service: DesiredService, isRemoved: boolean): void {
+    const { nodeId } = placementOf(service);
+    if (service.isEndpoint === true) {
+      const { name } = service;
+      const createdAt = new Date(this.scheduler.nowMs).toISOString();
+      const state = isRemoved ? 'shutdown' : 'running';
+      const task = { id: name, service: name, nodeId, state, desiredState: state };
+      this.swarm.setTask({ ...task, error: null, createdAt });
+      return;
+    }
+    const node = this.nodes.find(({ name }) => !isRemoved && `id-${name}` === nodeId);
+    const before = this.server(service.server);
+    if (before?.isScheduled === true && !isRemoved) {
+      this.happen({ kind: 'updated', server: service.server });
+    }
+    if (before?.node !== node) before?.run(null);
+    node?.run(service);
+    const placed = node?.servers.find(({ name }) => name === service.server);
+    if (placed !== undefined) this.#placed.set(service.server, placed);
   }
 
   #recordChanged(name: string): void {
@@ -273,9 +315,6 @@ export const onSharedStorage = (spec: Spec): Spec =>
       };
 
 const operatorAddress = (index: number): string => `10.9.0.${String(index + 1)}`;
-
-/** Server `pg1` is pinned to node `n1`, and so on. */
-const nodeOf = (server: string): string => `n${server.slice(-1)}`;
 
 const recordOf = (spec: Spec, generation: number): SpecRecord => ({
   generation,

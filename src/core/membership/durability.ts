@@ -1,0 +1,32 @@
+/** Decides when a higher durability takes effect. */
+import { getActiveDurability } from '../replication/durability';
+import { type ClusterView } from '../situation';
+import { type SyncReplicationSpec } from '../spec/spec';
+import { type SyncReplicationState } from '../state';
+import { listRemainingStandbys } from './placement';
+import { isAnyUpdatePending } from './removal';
+
+/** Returns what the declared durability is waiting for, or null if it can take effect. */
+export function findDurabilityBlocker(
+  { number }: SyncReplicationSpec,
+  view: ClusterView,
+  { guaranteed }: SyncReplicationState = view.state.sync,
+): string | null {
+  if ((guaranteed?.number ?? 0) < number) {
+    return `${number} ${number === 1 ? 'standby has' : 'standbys have'} caught up`;
+  }
+  // Afterwards, the restart of a standby would block commits, and would wait for a user.
+  const hasSpare = listRemainingStandbys(view).length > number;
+  return !hasSpare && isAnyUpdatePending(view) ? 'the servers have been updated' : null;
+}
+
+/** The durability to record together with `sync`. */
+export function chooseDurability(
+  view: ClusterView,
+  sync: SyncReplicationState,
+): SyncReplicationSpec | null {
+  const declared = view.situation.record.spec.replication.synchronous;
+  const active = getActiveDurability(declared, { ...view.state, sync });
+  if (declared === null || declared === active) return active;
+  return findDurabilityBlocker(declared, view, sync) === null ? declared : active;
+}

@@ -1,0 +1,58 @@
+/** Runs random pairs of cluster files, and verifies that the checks detect known faults. */
+import { expect } from 'chai';
+import * as membersModule from '../../src/core/membership/members';
+import * as removalModule from '../../src/core/membership/removal';
+import * as configurationModule from '../../src/core/rules/configuration';
+import { type ClusterView, type ServerView } from '../../src/core/situation';
+import { type Spec } from '../../src/core/spec/spec';
+import { runEditSeed } from './edits/run';
+import { replaced } from './mutants';
+
+const SEEDS = 20;
+
+const MUTANTS = [
+  {
+    name: 'a removed primary is not a member',
+    invariant: 'E1',
+    seed: 1,
+    install: () => replaced(membersModule, { withActiveMembers: (spec: Spec) => spec }),
+  },
+  {
+    name: 'a removed standby leaves the synchronous set before its successor is cloned',
+    invariant: 'E5',
+    seed: 105,
+    install: () =>
+      replaced(removalModule, {
+        isRetiring: (server: ServerView, { primary }: ClusterView) =>
+          server.isRemoved && server !== primary,
+      }),
+  },
+  {
+    name: 'the switchover does not wait for the update of its target',
+    invariant: 'E4',
+    seed: 539,
+    install: () => replaced(configurationModule, { isUpdateExpected: () => false }),
+  },
+] as const;
+
+describe('simulated edits', function () {
+  // These tests can be very slow when other processes compete for the CPU.
+  this.timeout(1_800_000);
+
+  it(`satisfy E1 to E6 with ${SEEDS} seeds`, async () => {
+    for (let seed = 1; seed <= SEEDS; seed += 1) {
+      expect((await runEditSeed(seed, null)).violation).to.equal(null);
+    }
+  });
+
+  for (const { name, invariant, seed, install } of MUTANTS) {
+    it(`violate ${invariant} if ${name}`, async () => {
+      const restore = install();
+      try {
+        expect((await runEditSeed(seed, null)).violation?.invariant).to.equal(invariant);
+      } finally {
+        restore();
+      }
+    });
+  }
+});

@@ -1,0 +1,94 @@
+/** Generates valid cluster files, each as an edit of an earlier one. */
+import { validateDocument } from '../../../src/adapters/files/documents';
+import { type Spec } from '../../../src/core/spec/spec';
+import { type Random } from '../kernel/random';
+
+const NAMES = ['pg1', 'pg2', 'pg3', 'pg4', 'pg5', 'pg6'];
+const NODES = ['n1', 'n2', 'n3'];
+
+interface ServerEntry {
+  readonly name: string;
+  readonly node: { readonly hostname: string };
+  readonly port: number;
+  readonly upstream?: string;
+  readonly applyDelay?: string;
+}
+
+/** The alternatives for each section of the file. Null omits the section. */
+const SECTIONS: Readonly<Record<string, readonly unknown[]>> = {
+  replication: [
+    null,
+    null,
+    { synchronous: { number: 1, durability: 'preferred' } },
+    { synchronous: { number: 1, durability: 'required' } },
+    { synchronous: { number: 1, durability: 'required' } },
+    { synchronous: { mode: 'first', number: 1, durability: 'required' } },
+    { synchronous: { number: 2, durability: 'required' } },
+  ],
+  postgres: [{}, { shared_buffers: '256MB' }, { shared_buffers: '512MB' }].map((parameters) => ({
+    version: 17,
+    parameters,
+  })),
+  resources: [null, { limits: { memory: '2GB' } }, { limits: { memory: '4GB' } }],
+  tls: [null, { mode: 'required' }],
+  endpoint: [null, null, { port: 6432 }, { port: 6433, readOnlyPort: 6434 }],
+};
+
+export interface ClusterFile {
+  readonly servers: readonly ServerEntry[];
+  readonly primary: string;
+  readonly sections: Readonly<Record<string, unknown>>;
+  readonly spec: Spec;
+}
+
+/** Returns a valid file. If `before` is given, the file keeps some of its parts. */
+export function generateFile(random: Random, before: ClusterFile | null): ClusterFile {
+  for (;;) {
+    const servers = generateServers(random, before?.servers ?? []);
+    const keeps = (share: number): boolean => before !== null && random.chance(share);
+    const primary = (keeps(0.4) ? before?.primary : undefined) ?? random.pick(servers).name;
+    const sections = Object.fromEntries(
+      Object.entries(SECTIONS).map(([name, values]) => [
+        name,
+        keeps(0.6) ? before?.sections[name] : random.pick(values),
+      ]),
+    );
+    const document = {
+      apiVersion: 'pgswarm.dev/v1',
+      kind: 'PostgresCluster',
+      metadata: { name: 'orders' },
+      spec: { ...sections, primary, servers, network: { subnet: '10.0.200.0/24' } },
+    };
+    const { spec } = validateDocument(
+      JSON.parse(JSON.stringify(document, (_, value: unknown) => value ?? undefined)),
+    );
+    if (spec !== null) return { servers, primary, sections, spec };
+  }
+}
+
+function generateServers(random: Random, before: readonly ServerEntry[]): readonly ServerEntry[] {
+  const count = random.pick([1, 2, 2, 3, 3, 3]);
+  const keptShare = random.pick([0, 0.6, 0.6, 1]);
+  const servers = before
+    .filter(() => random.chance(keptShare))
+    .slice(0, count)
+    .map(({ name, node, port }) => ({
+      name,
+      node: random.chance(0.05) ? { hostname: random.pick(NODES) } : node,
+      port: random.chance(0.1) ? random.pick([5432, 5433]) : port,
+    }));
+  while (servers.length < count) {
+    const taken = [...before, ...servers].map(({ name }) => name);
+    const free = NODES.filter((each) => servers.every(({ node }) => node.hostname !== each));
+    servers.push({
+      name: random.pick(NAMES.filter((name) => !taken.includes(name))),
+      node: { hostname: random.pick(free) },
+      port: random.chance(0.2) ? 5433 : 5432,
+    });
+  }
+  return servers.map((server) => ({
+    ...server,
+    ...(random.chance(0.08) ? { upstream: random.pick(servers).name } : {}),
+    ...(random.chance(0.08) ? { applyDelay: '1m' } : {}),
+  }));
+}

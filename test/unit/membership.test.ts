@@ -1,0 +1,243 @@
+/** Edits that change the servers. test/sim/edits covers random ones, with faults and real timing. */
+import { expect } from 'chai';
+import { type BackupSummary } from '../../src/core/backup/task';
+import { decide } from '../../src/core/decide';
+import { planReconciliation } from '../../src/core/forecast';
+import { type ArchiveReport } from '../../src/core/protocol';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { simulateParameterChange } from '../../src/core/spec/parameter-changes';
+import { type ServerSpec, type Spec } from '../../src/core/spec/spec';
+import { buildClusterStatus, type ClusterStatus } from '../../src/core/status';
+import { unregisterVolume } from '../../src/core/transitions/roles';
+import {
+  afterRecord,
+  round,
+  running,
+  settle,
+  spec,
+  withReport,
+  withSpec,
+  withState,
+  withSwarm,
+} from '../support/world';
+
+const on = (name: string, hostname: string, port = 5432): ServerSpec => ({
+  name,
+  node: { hostname },
+  port,
+});
+const [pg1, pg2, pg3] = [on('pg1', 'n1'), on('pg2', 'n2'), on('pg3', 'n3')];
+const failover = { ...spec().failover, mode: 'automatic' } as const;
+const replication = { synchronous: { mode: 'any', number: 1, durability: 'required' } } as const;
+const resources = {
+  limits: { cpus: 0, memoryBytes: 2 ** 31 },
+  reservations: { cpus: 0, memoryBytes: 0 },
+};
+
+const pair = running({ failover });
+const synchronousPair = running({ failover, replication });
+
+const MAJOR_STEPS: readonly (readonly [RegExp, string])[] = [
+  [/^clone (\w+) .*/, 'clone $1'],
+  [/^record that (\w+) is the primary$/, 'primary $1'],
+  [/^update the service pgswarm-orders-([a-z0-9]+):.*/, 'update $1'],
+  [/^remove the service pgswarm-orders-([a-z0-9]+)$/, 'remove $1'],
+  [/^restart PostgreSQL on (\w+)$/, 'restart $1'],
+];
+
+function stepsOf(before: ClusterSnapshot, edit: Partial<Spec>): string {
+  const { parameters } = before.record.spec.postgres;
+  const { lines, end } = planReconciliation(
+    simulateParameterChange(withSpec(before, edit), parameters),
+  );
+  const steps = lines.flatMap(({ text }) =>
+    MAJOR_STEPS.flatMap(([pattern, short]) =>
+      pattern.test(text) ? text.replace(pattern, short) : [],
+    ),
+  );
+  return [...steps, end.rule].join(', ');
+}
+
+const statusOf = (situation: ClusterSnapshot): ClusterStatus =>
+  buildClusterStatus(buildClusterView(situation, situation.state!), decide(situation));
+
+const withParameters = (parameters: Record<string, string>): Partial<Spec> => ({
+  postgres: { ...spec().postgres, parameters },
+});
+
+describe('an edit that changes several things', () => {
+  it('replaces the primary with a new server', () => {
+    expect(stepsOf(pair, { servers: [pg2, pg3], primary: 'pg3' })).to.equal(
+      'clone pg3, primary pg3, remove pg1, steady',
+    );
+  });
+
+  it('removes a server that was promoted manually', () => {
+    const request = { to: 'pg2', at: '', by: 'ann', acceptsLoss: false, primaryIsDead: false };
+    const promoted = settle(
+      withState(running({ servers: [pg1, pg2, pg3] }), { request }),
+    ).situation;
+    expect(stepsOf(promoted, { servers: [pg1, pg3] })).to.equal('primary pg1, remove pg2, steady');
+  });
+
+  it('switches over once for a new primary with new resources or parameters', () => {
+    expect(stepsOf(pair, { primary: 'pg2', resources })).to.equal(
+      'update pg2, primary pg2, update pg1, steady',
+    );
+    expect(
+      stepsOf(pair, { primary: 'pg2', ...withParameters({ shared_buffers: '1GB' }) }),
+    ).to.equal('restart pg2, primary pg2, steady');
+  });
+
+  it("never replaces the primary's container for a restart that began before the edit", () => {
+    const rollout = { because: 'max_connections changed', primary: 'first' } as const;
+    const restarting = withState(pair, { restart: { id: 'r', servers: ['pg1', 'pg2'], rollout } });
+    expect(stepsOf(restarting, { resources })).to.equal(
+      'update pg2, primary pg2, update pg1, primary pg1, steady',
+    );
+  });
+
+  it('moves three synchronous servers to new names on the ports of the old ones', () => {
+    const trio = running({ failover, replication, servers: [pg1, pg2, pg3] });
+    const servers = [on('a', 'n2'), on('b', 'n3'), on('c', 'n1')];
+    const steps = stepsOf(trio, { servers, primary: 'a' });
+    expect(steps).to.match(
+      /^clone a, clone b, clone c, .*update a, .*primary a, .*remove pg1, update c, steady$/,
+    );
+    expect(steps.match(/primary/g)).to.have.length(1);
+  });
+
+  it("uses an interim primary if the new one needs the old one's port", () => {
+    expect(stepsOf(pair, { servers: [on('a', 'n1'), pg2], primary: 'a' })).to.equal(
+      'clone a, primary pg2, remove pg1, update a, primary a, steady',
+    );
+  });
+
+  for (const [name, before, edit] of [
+    ['replaces the synchronous standby', synchronousPair, { servers: [pg1, pg3] }],
+    [
+      'adds servers and durability',
+      running({ servers: [pg1] }),
+      { servers: [pg1, pg2, pg3], replication },
+    ],
+    [
+      'delays the synchronous standby',
+      synchronousPair,
+      {
+        servers: [
+          pg1,
+          { ...pg2, late: { replication: 'streaming', hotStandby: true, applyDelayMs: 1 } },
+          pg3,
+        ],
+      },
+    ],
+  ] as const) {
+    it(`never makes commits wait for a clone when it ${name}`, () => {
+      const { situation } = settle(withSpec(before, edit), (each, { steps }) => {
+        const awaited = steps.flatMap((step) =>
+          step.kind === 'record' ? (step.next.sync.wanted?.names ?? []) : [],
+        );
+        for (const server of awaited) {
+          expect(each.observation.reports[server]?.report.postgres.state).to.equal('standby');
+        }
+      });
+      expect(situation.state?.sync.guaranteed?.names).to.include('pg3');
+      expect(situation.state?.durability).to.deep.equal(replication.synchronous);
+    });
+  }
+
+  it('updates a pair before it requires the standby', () => {
+    expect(stepsOf(pair, { replication, resources })).to.match(/update pg1, primary pg1, steady$/);
+  });
+
+  it('counts the wait for a synchronous standby as downtime', () => {
+    const { writeGap } = planReconciliation(withSpec(synchronousPair, { image: 'pgswarm:new' }));
+    expect(writeGap).to.match(/2 times; and .* commits wait for a synchronous standby/);
+  });
+});
+
+describe('a server whose node has changed', () => {
+  const exchanged = withSpec(pair, { servers: [on('pg1', 'n2'), on('pg2', 'n1')] });
+  const moved = withSpec(running(), { servers: [pg1, on('pg2', 'n3')] });
+  const placesOf = (situation: ClusterSnapshot): readonly string[] =>
+    statusOf(settle(situation).situation).servers.map(({ node, address }) => `${node} ${address}`);
+
+  it('keeps running where its data is', () => {
+    expect(stepsOf(exchanged, {})).to.equal('node-differs');
+    expect(placesOf(exchanged)).to.deep.equal(['n1 10.9.0.1:5432', 'n2 10.9.0.2:5432']);
+    expect(placesOf(withReport(exchanged, 'pg2', null))[1]).to.equal('n2 10.9.0.2:5432');
+  });
+
+  it('moves once a reclone confirms it', () => {
+    const confirmed = { ...moved, state: unregisterVolume(moved.state!, 'pg2') };
+    expect(stepsOf(confirmed, {})).to.equal('update pg2, clone pg2, steady');
+    expect(settle(confirmed).situation.state?.volumes['pg2']?.nodeId).to.equal('id-n3');
+  });
+
+  it('moves at once if its node is down', () => {
+    const nodes = pair.observation.swarm!.nodes.map((node) =>
+      node.hostname === 'n2' ? { ...node, state: 'down' } : node,
+    );
+    const lost = withSwarm(withReport(moved, 'pg2', null), { nodes });
+    expect(decide(lost).because).to.match(/^the service for pg2 differs.*id-n3/);
+  });
+});
+
+describe('a removed server', () => {
+  const backup = { id: '20260101T000000Z', verification: null } as BackupSummary;
+  const archive = (hasWalOf: readonly string[]): ArchiveReport => ({
+    ...{ last: null, failure: null, waiting: 0, pausedLeftMs: null, room: null, window: null },
+    hasWalOf,
+  });
+  const removed = withSpec(running(), { servers: [pg1] });
+  const reasonOf = (situation: ClusterSnapshot): string | undefined =>
+    statusOf(situation).conditions.find(({ type }) => type === 'UpToDate')?.message;
+
+  it('stays until its backups and WAL have been copied', () => {
+    const holding = withReport(removed, 'pg2', { backups: [backup], archive: archive([]) });
+    expect(reasonOf(holding)).to.match(
+      /backup 20260101T000000Z has not been copied.*docker service rm pgswarm-orders-pg2/,
+    );
+    const copying = withReport(holding, 'pg1', { backups: [backup], archive: archive([]) });
+    expect(reasonOf(copying)).to.include('its archived WAL has not been copied');
+    expect(decide(withReport(copying, 'pg1', { archive: archive(['pg2']) })).rule).to.equal(
+      'member-release',
+    );
+  });
+
+  it('stays with the only copy of a backup when a new leader never hears from it', () => {
+    const lost = withReport(
+      afterRecord(withReport(removed, 'pg2', { backups: [backup] })),
+      'pg2',
+      null,
+    );
+    expect(reasonOf(lost)).to.include('has WAL or backups that no remaining server has');
+    const services = lost.observation.swarm!.services.filter(({ name }) => !name.endsWith('pg2'));
+    expect(decide(withSwarm(lost, { services })).rule).to.equal('member-release');
+  });
+
+  it('is released if it was lost before the edit', () => {
+    expect(decide(withReport(removed, 'pg2', null)).rule).to.equal('member-release');
+  });
+
+  it('is shown in the status, and stays if its entry is restored', () => {
+    const replacing = round(withSpec(pair, { servers: [pg1, pg3] })).situation;
+    expect(statusOf(replacing).servers.map(({ removed: isRemoved }) => isRemoved)).to.deep.equal([
+      undefined,
+      true,
+      undefined,
+    ]);
+    expect(stepsOf(replacing, { servers: [pg1, pg2] })).to.equal('remove pg3, steady');
+  });
+
+  it('is replaced as primary even if an earlier version did not record it', () => {
+    const { members: _, ...state } = pair.state!;
+    const volumes = Object.fromEntries(
+      Object.entries(state.volumes).map(([name, { volumeId }]) => [name, { volumeId }]),
+    );
+    const left = { ...pair, state: { ...state, volumes } };
+    expect(stepsOf(left, { servers: [pg2], primary: 'pg2' })).to.equal(
+      'primary pg2, remove pg1, steady',
+    );
+  });
+});
