@@ -21,6 +21,7 @@ import { waitForOperators } from '../operator/wait';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { createProgressPrinter } from '../text/progress';
+import { awaitOperatorReplacement } from '../operator/conflicts';
 
 export interface RootKeyOptions {
   readonly rotate?: boolean;
@@ -63,6 +64,7 @@ async function startRotation(ports: CliPorts, seconds: number): Promise<void> {
   const { spec } = await requireOperatorService(ports);
   if (findNextRootKeySecret(spec) === undefined) {
     await assertPreviousRotationComplete(ports);
+    await awaitOperatorReplacement(ports);
     const id = await ports.connect().operator.nextRootKey();
     output.note('Adding the new root key to the operators, one manager at a time.');
     await changeOperators(ports, seconds, (before) => withNextRootKey(before, id));
@@ -111,6 +113,7 @@ async function finishRotation(ports: CliPorts, seconds: number): Promise<void> {
     const sentence = `Cannot finish the rotation until all clusters use the new root key. ${formatPendingCluster(pending)}`;
     throw createCommandError('KeyNotUsed', sentence);
   }
+  await awaitOperatorReplacement(ports);
   for (const cluster of await listClusterNames(ports.connect().store)) {
     await revokeOldLogins(ports, cluster);
   }

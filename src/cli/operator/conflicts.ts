@@ -13,8 +13,11 @@ import { createProgressPrinter } from '../text/progress';
 const MAX_WAIT_MS = 60_000;
 const POLL_INTERVAL_MS = 1000;
 
-/** Throws if an operation forbids running this image, and waits briefly for those that it would delay. */
-export async function awaitOperatorReplacement(ports: CliPorts, image: string): Promise<void> {
+/**
+ * Throws if an operation forbids running this image, and waits briefly for those that it would delay.
+ * Without an image, the operators only restart.
+ */
+export async function awaitOperatorReplacement(ports: CliPorts, image = ''): Promise<void> {
   const show = createProgressPrinter(ports);
   const startedMs = ports.clock.monotonicMs();
   for (;;) {
