@@ -167,6 +167,15 @@ const addInstallOptions = (install: Command): Command =>
     .option('--git-branch <BRANCH>', 'branch to track; default main')
     .option('--git-path <PATH>', 'path to the cluster file or directory within the repository')
     .option('--git-poll <DURATION>', 'polling interval for new commits; default 30s')
+    .option(
+      '--git-token <SECRET>',
+      'Docker secret with the access token; default pgswarm-git-token',
+    )
+    .option('--git-key <SECRET>', 'Docker secret with the SSH key; default pgswarm-git-key')
+    .option(
+      '--git-ca <SECRET>',
+      'Docker secret with a private CA certificate; default pgswarm-git-ca',
+    )
     .option('--git-webhook [PORT]', 'listen for webhooks; default port 7703', parsePortOption)
     .option('--no-git-webhook', 'disable the webhook listener')
     .option('--git-status <URL>', 'post the status of each commit to this URL')

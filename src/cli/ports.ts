@@ -11,6 +11,7 @@ import { type InstallationClient } from '../adapters/swarm/installation';
 import { type CliClock } from './clock';
 import { type ExecRequest } from './operator/docker-exec';
 import { type CliOutput } from './text/output';
+import { type GitPollStatus } from '../core/git/poll';
 
 export interface CliPorts {
   readonly output: CliOutput;
@@ -103,6 +104,8 @@ export interface OperatorClient {
    * this request.
    */
   version(): Promise<string | null>;
+  /** Returns null if no Git repository is configured, or if the operator is older than 0.4.0. */
+  git(): Promise<GitPollStatus | null>;
   /** Returns the web UI's port and access token. Throws if the web UI is disabled. */
   page(): Promise<WebUiAccess>;
 }

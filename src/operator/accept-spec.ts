@@ -104,7 +104,10 @@ export async function withDataVersion(
 }
 
 /** Throws if another operator has applied a commit since this submission was prepared. */
-function requireOrder({ commit }: SpecSubmission, present: SpecRecord | null): void {
+function requireOrder(
+  { commit }: Pick<SpecSubmission, 'commit'>,
+  present: SpecRecord | null,
+): void {
   if (commit === undefined || isDeepStrictEqual(commit.after, present?.followed ?? null)) return;
   const message = 'another Git commit was applied concurrently; retrying';
   throw new OperatingError('stale', 'CommitOutrun', message);
@@ -170,6 +173,28 @@ async function updateSourceHistory(
   present: StoredRecord<SpecRecord>,
   submission: SpecSubmission,
 ): Promise<void> {
-  const next = { ...present.value, ...sourceHistory(submission, present.value) };
+  const { source, document } = submission;
+  // A file from Git becomes the source even if a user has already applied the same spec.
+  const origin = source.kind === 'git' ? { source, document } : {};
+  const next = { ...present.value, ...sourceHistory(submission, present.value), ...origin };
   if (!isDeepStrictEqual(next, present.value)) await store.update(present, next);
+}
+
+/**
+ * Records that the last applied file is unchanged, but has a new commit, path or repository. A spec
+ * that a user has applied since then stays in effect.
+ */
+export async function trackGitRevision(
+  store: Store,
+  cluster: string,
+  commit: NonNullable<SpecSubmission['commit']>,
+): Promise<void> {
+  const present = await store.read<SpecRecord>(specRecordName(cluster));
+  requireOrder({ commit }, present?.value ?? null);
+  if (present === null) return;
+  const { from: followed } = commit;
+  const { source } = present.value;
+  const moved =
+    source.kind === 'git' ? { ...source, path: followed.path, commit: followed.commit } : source;
+  await store.update(present, { ...present.value, followed, source: moved });
 }

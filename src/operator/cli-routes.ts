@@ -12,6 +12,7 @@ import { type Keyring } from './keyring';
 import { type Operator } from './operator';
 import { type WebUiAccess } from './page';
 import { requestSuperuserLogin, SuperuserLoginIds } from './superuser-access';
+import { type GitPoller } from './git/poller';
 
 /** Login details for a database role. `owner` is the login name. */
 export interface DatabaseCredentials {
@@ -100,11 +101,13 @@ export const GIT_PUSH_NOTIFICATION: ApiRequest = {
   body: null,
 };
 
-export const createGitPushRoute = (requestPoll: () => void): ApiRoute => ({
-  method: 'POST',
-  path: GIT_PUSH_NOTIFICATION.path,
-  handle: requestPoll,
-});
+/** `poller` is null if no repository is configured. */
+export const createGitRoutes = (
+  poller: Pick<GitPoller, 'requestPoll' | 'status'> | null,
+): readonly ApiRoute[] => [
+  { method: 'POST', path: GIT_PUSH_NOTIFICATION.path, handle: () => poller?.requestPoll() },
+  { method: 'GET', path: '/v1/git', handle: () => ({ git: poller?.status ?? null }) },
+];
 
 /**
  * Returns the credentials for a role declared in the spec. They use the first database that the

@@ -28,7 +28,7 @@ import { errorMessage } from '../core/errors';
 import { type GitSettingsResult as GitSource } from '../core/git/settings';
 import { OPERATOR_PORT, OPERATOR_SOCKET } from '../core/names';
 import { parseOperatorArguments, OPERATOR_USAGE } from './arguments';
-import { createCliRoutes, createNextRootKeyRoute, createGitPushRoute } from './cli-routes';
+import { createCliRoutes, createNextRootKeyRoute, createGitRoutes } from './cli-routes';
 import { parseOperatorEnvironment, type OperatorEnvironment } from './environment';
 import { createGitPoller } from './git/source';
 import { serveWebhook } from './git/webhook';
@@ -44,6 +44,7 @@ import { type Clock, type Swarm } from '../core/ports';
 import { resolveInstanceImage, retryUntilSuccess, waitForControlNetworkAddress } from './startup';
 import { watchSpecDirectory } from './folder/watched-folder';
 import { keepRootKeyMounted } from './root-key-mount';
+import { mayRestartOperators } from './restart-gate';
 
 const clock: Clock = { monotonicMs: () => elapsedMs(), now: () => new Date() };
 
@@ -141,6 +142,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     swarmLead: createSwarmLeaderMover(docker, log, environment.movesSwarmLead),
     ...(history === null ? {} : { journal: new FileEventJournal(history, log) }),
     fingerprints: (cluster, uid) => keyring.fingerprints(cluster, uid),
+    onRecords: (record, state) => repository?.noticeRecords(record, state),
   });
   const { allowed } = environment;
   const surroundings = { store, swarm, operator, log, clock, allowed };
@@ -153,7 +155,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   const routes = [
     ...createCliRoutes(operator, keyring, page),
     createNextRootKeyRoute(async () => await ensureNextRootKey(docker)),
-    createGitPushRoute(() => repository?.requestPoll()),
+    ...createGitRoutes(repository),
   ];
   const lead = async (epoch: number, haveLeasesExpired: boolean): Promise<void> => {
     if (keyring.rootKey === null) {
@@ -168,8 +170,10 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     void finishKeyRotation(keyring.rootKey);
   };
   const finishKeyRotation = async (rootKey: Buffer): Promise<void> => {
+    const attempt = async (): Promise<boolean> =>
+      (await mayRestartOperators(store)) && (await finishRootKeyRotation(docker, rootKey));
     while (leadership.isLeading()) {
-      const isDone = await finishRootKeyRotation(docker, rootKey).catch((error: unknown) => {
+      const isDone = await attempt().catch((error: unknown) => {
         log.warn('Could not check or clean up the root key secrets; retrying', {
           error: errorMessage(error),
         });

@@ -17,7 +17,7 @@ import { startHealthServer, type InstanceHealth } from '../../src/instance/healt
 import {
   createCliRoutes,
   createNextRootKeyRoute,
-  createGitPushRoute,
+  createGitRoutes,
 } from '../../src/operator/cli-routes';
 import { type Keyring } from '../../src/operator/keyring';
 import { type Operator } from '../../src/operator/operator';
@@ -104,7 +104,7 @@ function answered(status: number, body: string): Answered {
 async function questioned(): Promise<Answers> {
   const routes = [
     ...createCliRoutes(OPERATOR, KEYRING, { port: 1, token: TOKEN }),
-    createGitPushRoute(nothing),
+    ...createGitRoutes({ requestPoll: nothing, status: {} }),
     createNextRootKeyRoute(() => Promise.resolve('id')),
   ];
   const kinds: readonly ErrorKind[] = ['refused', 'stale', 'transient', 'fatal'];

@@ -1,5 +1,13 @@
 /** Tests with real Git servers that a pushed cluster file is either applied or rejected. */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { createHmac } from 'node:crypto';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
@@ -29,6 +37,12 @@ import {
   startHttp,
   type GitServer,
 } from './support/git-server';
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer as createTlsServer } from 'node:https';
+import { json } from 'node:stream/consumers';
+import { load } from 'js-yaml';
+import { validateDocument } from '../../src/adapters/files/documents';
 
 const file = (primary: string, more = ''): string => `# Notify the team before changing this file.
 apiVersion: pgswarm.dev/v1
@@ -56,6 +70,7 @@ const EMPTY_SWARM: ObservedSwarm = {
 };
 
 const ADOPT = '  failover: { mode: automatic, failback: adopt }\n';
+const DELETABLE = file('pg1', '  deletionPolicy: delete\n');
 
 describe('syncing with a Git repository', () => {
   let folder: string;
@@ -216,6 +231,141 @@ describe('syncing with a Git repository', () => {
     await world.until(() => world.troubles.get('orders') === null);
   });
 
+  for (const [name, change] of [
+    ['has an invalid name', () => jane.write('orders.yaml', DELETABLE.replace('orders', 'Orders'))],
+    [
+      'has a mistyped apiVersion',
+      () => jane.write('orders.yaml', DELETABLE.replace('pgswarm.dev', 'pg.dev')),
+    ],
+    ['has a different extension', () => jane.remove('orders.yaml').write('orders.bak', DELETABLE)],
+    [
+      'was renamed and is refused',
+      () => jane.remove('orders.yaml').write('new.yaml', DELETABLE.replace('orders', 'order')),
+    ],
+    [
+      'is a symbolic link',
+      () => symlinkSync('sales.yaml', join(jane.remove('orders.yaml').folder, 'orders.yaml')),
+    ],
+  ] as const) {
+    it(`keeps a deletable cluster whose file ${name}`, async () => {
+      jane.write('orders.yaml', DELETABLE).write('sales.yaml', other('sales', 1)).push('Begin');
+      world.follow();
+      await world.until(async () => (await world.spec('sales')) !== undefined);
+      change();
+      await world.untilPolled(jane.push('Oops'));
+      expect((await world.spec())?.deletion).to.equal(null);
+      expect(world.troubles.get('orders') ?? world.refusals.get('orders')).to.not.equal(null);
+    });
+  }
+
+  it("ignores other tools' files", async () => {
+    const crunchy = file('pg1').replace(
+      'pgswarm.dev/v1',
+      'postgres-operator.crunchydata.com/v1beta1',
+    );
+    const id = jane
+      .write('orders.yaml', file('pg1'))
+      .write('compose.yaml', '# Uses the PostgresCluster orders.\nservices: {}\n')
+      .write('crunchy.yaml', crunchy)
+      .write('chart.yaml', 'kind: PostgresCluster\n{{- if .Values.on }}\n')
+      .push('Begin');
+    world.follow();
+    expect(await world.untilPolled(id)).to.deep.equal(['orders.yaml']);
+  });
+
+  it('keeps a manually applied spec if an unchanged file is renamed or its commit is amended', async () => {
+    const id = jane.write('orders.yaml', file('pg1')).push('Begin');
+    world.follow();
+    await world.untilPolled(id);
+    await world.applyByHand({ primary: 'pg2' });
+    await world.untilPolled(
+      jane.remove('orders.yaml').write('db/orders.yaml', file('pg1')).push('Move'),
+    );
+    expect((await world.spec())?.followed?.path).to.equal('db/orders.yaml');
+    const later = `GIT_COMMITTER_DATE=${new Date(Date.now() + 60_000).toISOString()}`;
+    execFileSync(
+      'env',
+      [
+        later,
+        'git',
+        '-c',
+        'user.name=Jane',
+        '-c',
+        'user.email=jane@example.com',
+        'commit',
+        '-q',
+        '--amend',
+        '-m',
+        'Amended',
+      ],
+      { cwd: jane.folder },
+    );
+    git(jane.folder, 'push', '-q', '--force', 'origin', 'HEAD:main');
+    await world.untilNoted('git-rewritten', /was rewritten/);
+    expect((await world.spec())?.spec.primary).to.equal('pg2');
+  });
+
+  it('adopts a primary after a manually applied file has moved to Git', async () => {
+    const { spec, document } = validateDocument(load(file('pg1', ADOPT)));
+    const source = { kind: 'apply', by: 'jane' } as const;
+    await acceptSpec(world.store, { spec: spec!, document, source, digest: null, now: '' });
+    await world.failOver('pg1', 'pg2');
+    jane.write('orders.yaml', file('pg1', ADOPT)).push('Begin');
+    world.follow();
+    await world.until(async () => (await world.spec())?.spec.primary === 'pg2');
+  });
+
+  it("reports a refused push once, with the server's reason", async () => {
+    jane.write('orders.yaml', file('pg1', ADOPT)).push('Begin');
+    const hook = '#!/bin/sh\necho >> attempts; echo "main requires a review"; exit 1\n';
+    mkdirSync(join(bare, 'hooks'), { recursive: true });
+    writeFileSync(join(bare, 'hooks/pre-receive'), hook, { mode: 0o755 });
+    await world.failOver('pg1', 'pg2');
+    world.follow();
+    await world.untilTroubled(
+      'GitDenied',
+      /main requires a review.*Change `primary: pg1` to `primary: pg2`/,
+    );
+    // The polls are half a second apart, and commits in different seconds have different IDs.
+    await world.until(() => statSync(join(bare, 'attempts')).size >= 4);
+    expect((await world.state()).events.filter(({ rule }) => rule === 'git-adopt')).to.have.length(
+      1,
+    );
+  });
+
+  it('repeats a failed status request, and trusts a private CA for it', async () => {
+    const [key, cert] = [join(folder, 'key'), join(folder, 'cert')];
+    const request =
+      'req -x509 -newkey ed25519 -nodes -subj /CN=git -addext subjectAltName=IP:127.0.0.1';
+    execFileSync('openssl', [...request.split(' '), '-keyout', key, '-out', cert], {
+      stdio: 'ignore',
+    });
+    const states: unknown[] = [];
+    const listener = createTlsServer(
+      { key: readFileSync(key), cert: readFileSync(cert) },
+      (message, response) => {
+        void json(message).then((body) => {
+          states.push((body as { state: string }).state);
+          response.writeHead(states.length === 1 ? 503 : 201).end();
+        });
+      },
+    );
+    await once(listener.listen(0, '127.0.0.1'), 'listening');
+    try {
+      const { port } = listener.address() as AddressInfo;
+      jane.write('orders.yaml', file('pg7')).push('Begin');
+      world.follow({
+        statusUrl: `https://127.0.0.1:${port}/api/v4/projects/1/statuses/{commit}`,
+        caFile: cert,
+      });
+      await world.until(() => states.length === 2);
+      // GitLab's name for the state.
+      expect(states).to.deep.equal(['failed', 'failed']);
+    } finally {
+      listener.close().closeAllConnections();
+    }
+  });
+
   it('deletes nothing if the configured path is empty', async () => {
     jane.write('orders.yaml', file('pg1', '  deletionPolicy: delete\n')).push('Begin');
     world.follow();
@@ -297,7 +447,7 @@ describe('syncing with a Git repository', () => {
     world.follow();
     await world.until(async () => (await world.spec())?.generation === 1);
     await world.failOver('pg1', 'pg2');
-    await world.untilTroubled('AdoptionRefused', /edit the file manually/);
+    await world.untilTroubled('AdoptionRefused', /in the file yourself/);
     expect(git(bare, 'show', 'main:orders.yaml')).to.equal(text.trim());
   });
 
@@ -510,6 +660,17 @@ class World {
       await this.state();
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
+  }
+
+  /** Waits until a poll has read this commit, and returns the paths of the files that it found. */
+  async untilPolled(id: string): Promise<readonly string[]> {
+    const paths = (): readonly string[] | null => {
+      const { last } = this.#follower?.status ?? {};
+      const isOfCommit = last !== undefined && 'commit' in last && last.commit.id === id;
+      return isOfCommit ? last.files.map(({ path }) => path) : null;
+    };
+    await this.until(() => paths() !== null);
+    return paths() ?? [];
   }
 
   #shown(): string {

@@ -5,6 +5,7 @@ export const DIRECTORIES_WITHOUT_REASONS: readonly string[] = [
   'cli/',
   'endpoint/',
   'core/doctor/',
+  'core/git/poll.ts',
   'core/init/',
   'adapters/package/',
 ];
@@ -44,6 +45,6 @@ export const NON_REASONS: readonly string[] = [
   // Backup errors, which conditions report as BackupFailed, and errors from loading a dump.
   'LinkFound LockTableFull PromotedMeanwhile WalGone WalSendersExhausted DataDamaged',
   'FullPageWritesOff SummariesMissing RecoveryConflict RoleMissing DatabaseInUse NotPrimary',
-  'NothingReplayed DatabaseExists DatabaseUnknown DatabaseReplicated LoadFailed',
+  'NothingReplayed DatabaseExists DatabaseUnknown DatabaseReplicated LoadFailed BeforeCutover',
   'MethodUnsuitable OtherDatabase TrialFailed',
 ].flatMap((group) => group.split(' '));

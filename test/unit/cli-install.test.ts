@@ -14,6 +14,7 @@ import { type ClusterSnapshot } from '../../src/core/situation';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { DockerService } from '../support/docker-service';
 import { running, withState } from '../support/world';
+import { type GitPollStatus } from '../../src/core/git/poll';
 
 const REGISTRY = 'registry.example.com/pgswarm';
 const ROOT_KEY = 'pgswarm.root-key';
@@ -23,9 +24,11 @@ const imageOf = (spec: ServiceSpec | null): string | undefined =>
 
 describe('pgswarm install and upgrade', () => {
   let docker: DockerService;
+  let git: GitPollStatus | null;
   const config = process.env['DOCKER_CONFIG'];
 
   beforeEach(async () => {
+    git = null;
     process.env['DOCKER_CONFIG'] = '/nowhere';
     docker = new DockerService();
     docker.images = { [formatLocalImageName(version())]: 'running' };
@@ -49,6 +52,7 @@ describe('pgswarm install and upgrade', () => {
     const installation = new InstallationClient(connection, isPrivate);
     const connect = (): SwarmConnection => ({
       ...ports.connect(),
+      operator: { ...ports.connect().operator, git: () => Promise.resolve(git) },
       installation: () => installation,
       images: (signal) => new ImageClient(connection, signal),
     });
@@ -180,6 +184,24 @@ describe('pgswarm install and upgrade', () => {
 
   it('refuses to upgrade if pgswarm is not installed', async () => {
     expect(await pgswarm('upgrade')).to.match(/^1: .*Run: pgswarm install/);
+  });
+
+  it('shows the last poll of a Git repository, even if no cluster exists', async () => {
+    const at = '2026-01-01T00:00:00.000Z';
+    git = { last: { at, problem: { reason: 'GitBranchMissing', message: 'no such branch' } } };
+    const failure = 'Could not read the Git repository: no such branch';
+    expect(await pgswarm('install --git https://git.example.com/fleet.git')).to.include(failure);
+    expect(await pgswarm('status')).to.include(failure);
+    const commit = { id: 'a'.repeat(40), author: 'Jane', at, subject: 'Begin' };
+    git = { last: { at, commit, files: [] } };
+    expect(await pgswarm('install --git-branch prod')).to.include('no cluster files were found');
+    const files = [
+      { path: 'db/orders.yaml', cluster: 'orders', outcome: 'applied', message: null },
+    ];
+    git = { last: { at, commit, files } };
+    expect(await pgswarm('install --git-path db')).to.include(
+      'by Jane:\n  db/orders.yaml: applied',
+    );
   });
 
   it('rejects invalid options without making changes', async () => {

@@ -73,7 +73,7 @@ const CASES: readonly Case[] = [
     name: 'a renamed file',
     head: { files: [file({ blob: 'one', path: 'db/orders.yaml' })] },
     known: known(),
-    is: 'take',
+    is: 'track',
   },
   {
     name: 'a cluster that was previously applied manually',
@@ -111,8 +111,14 @@ const CASES: readonly Case[] = [
     name: 'rewritten history with an unchanged file',
     head: { files: [file({ blob: 'one' })] },
     known: known({ isDescendant: false }),
-    is: 'take',
+    is: 'track',
     says: /rewritten/,
+  },
+  {
+    name: 'a different URL with an unchanged file',
+    head: { repository: '/other.git', files: [file({ blob: 'one' })] },
+    known: known(),
+    is: 'track',
   },
   {
     name: 'a different repository',
@@ -179,7 +185,7 @@ const CASES: readonly Case[] = [
   {
     name: 'a file that now declares a different cluster',
     head: { files: [file({ cluster: 'sales' })] },
-    known: known(),
+    known: known({ deletionPolicy: 'delete' }),
     is: 'hold',
     says: /keeps running/,
   },

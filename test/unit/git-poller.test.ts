@@ -1,7 +1,10 @@
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { GitPoller, pollDelayMs } from '../../src/operator/git/poller';
+import { GitPoller, pollDelayMs, type GitPollerPorts } from '../../src/operator/git/poller';
 import { type GitSyncResult } from '../../src/operator/git/sync';
+import { stub } from 'sinon';
+import { type SpecSource } from '../../src/core/spec/spec';
+import { running, spec } from '../support/world';
 
 const ROUND = { commit: { id: 'a'.repeat(40) }, fileOutcomes: [], files: [], records: [] };
 
@@ -20,7 +23,8 @@ describe('the Git poller', () => {
       adopt: () => Promise.resolve({ hasBranchAdvanced: false, problems: new Map() }),
       onProblem: () => undefined,
       onPolled: () => undefined,
-      report: () => undefined,
+      report: () => Promise.resolve(true),
+      now: () => new Date(),
     });
     const begunMs = performance.now();
     follower.start();
@@ -39,6 +43,20 @@ describe('the Git poller', () => {
       follower.stop();
     }
     expect(performance.now() - begunMs).to.be.above(950);
+  });
+
+  it('polls once as soon as a failover has to be committed', () => {
+    const poller = new GitPoller({} as GitPollerPorts);
+    const requestPoll = stub(poller, 'requestPoll');
+    const { record, state } = running({ failover: { ...spec().failover, failback: 'adopt' } });
+    const fromGit = { ...record, source: { kind: 'git' } as SpecSource };
+    poller.noticeRecords(fromGit, state!);
+    expect(requestPoll.callCount).to.equal(0);
+    const override = { number: 1, declared: 'pg1', from: 'pg1', to: 'pg2', reason: '', at: '' };
+    const failedOver = { ...state!, term: 2, primary: 'pg2', override };
+    poller.noticeRecords(fromGit, failedOver);
+    poller.noticeRecords(fromGit, failedOver);
+    expect(requestPoll.callCount).to.equal(1);
   });
 
   it('waits for the configured interval and backs off after failures', () => {

@@ -46,6 +46,7 @@ function portsOf(refusal: OperatingError): GitSyncPorts {
       spec.cluster === 'large'
         ? Promise.reject(refusal)
         : Promise.resolve({ outcome: 'created', generation: 1 }),
+    track: () => Promise.resolve(),
     remove: () => Promise.resolve(),
     findDeletionRefusal: () => Promise.resolve(null),
     recordEvent: () => Promise.resolve(),

@@ -137,6 +137,14 @@ describe('updating an installation', () => {
     expect(chosen(chosen(before, GIT), { git: false })).to.deep.equal(before);
   });
 
+  it('replaces the Git token with another secret, and keeps it afterwards', () => {
+    const replaced = chosen(chosen(before, GIT), { gitToken: 'pgswarm-git-key' });
+    const after = chosen(replaced, GIT);
+    const names = after.TaskTemplate.ContainerSpec.Secrets?.map((each) => each.SecretName);
+    expect(names).to.include('pgswarm-git-key').and.not.include('pgswarm-git-token');
+    expect(environment(after)).to.include('PGSWARM_GIT_TOKEN_FILE=/run/secrets/pgswarm-git-key');
+  });
+
   it('changes both the container port and the published port of the page', () => {
     const { EndpointSpec: endpoint } = chosen(before, { page: 8080 });
     expect(endpoint?.Ports).to.deep.equal([
@@ -182,6 +190,7 @@ describe('an invalid installation option', () => {
     ['an invalid repository', { git: 'fleet' }, 'is not a valid repository'],
     ['a key that does not exist', { git: 'git@h:fleet' }, 'docker secret create pgswarm-git-key'],
     ['a webhook without a secret', { ...GIT, git: 'git://h/fleet' }, 'secret pgswarm-git-webhook'],
+    ['a CA that does not exist', { ...GIT, gitCa: 'ours' }, 'docker secret create ours'],
     ['a relative directory', { watch: 'clusters' }, 'not an absolute path'],
     ['a port conflict', { page: 7701 }, 'Port 7701 cannot be used for both metrics and the web UI'],
   ] as const) {

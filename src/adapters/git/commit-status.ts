@@ -1,4 +1,8 @@
 /** Posts the result of applying a commit to an external service as JSON. */
+import { request as httpRequest } from 'node:http';
+import { request as httpsRequest } from 'node:https';
+import { rootCertificates } from 'node:tls';
+import { type GitSettings } from '../../core/git/settings';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Commit } from '../../core/git/source';
 import { readGitSecretFile } from './repository';
@@ -17,37 +21,52 @@ export interface CommitStatus {
 
 const TIMEOUT_MS = 10_000;
 
+/** GitLab's API has this prefix, and calls the state `failed` instead of `failure`. */
+const GITLAB_PATH = '/api/v4/projects/';
+
+export function buildStatusPayload(url: string, commitStatus: CommitStatus): unknown {
+  const payload = { context: 'pgswarm', ...commitStatus };
+  if (!url.includes(GITLAB_PATH)) return payload;
+  const { state, branch } = commitStatus;
+  return { ...payload, state: state === 'failure' ? 'failed' : state, ref: branch };
+}
+
 /**
- * Posts the commit status, and throws if the request fails. A slow or failed request does not
- * affect any cluster.
+ * Posts the commit status, and throws if the request fails. The error is `refused` if repeating the
+ * request cannot help. Redirects are not followed, because they could leak the token.
  */
 export async function postCommitStatus(
   url: string,
-  headerFile: string | null,
+  { statusHeaderFile: headerFile, caFile }: Pick<GitSettings, 'statusHeaderFile' | 'caFile'>,
   commitStatus: CommitStatus,
 ): Promise<void> {
-  const to = url.replaceAll('{commit}', commitStatus.commit.id);
-  const response = await fetch(to, {
+  const body = JSON.stringify(buildStatusPayload(url, commitStatus));
+  const options = {
     method: 'POST',
     headers: {
       'content-type': 'application/json',
       'user-agent': 'pgswarm',
       ...(headerFile === null ? {} : parseHeader(await readGitSecretFile(headerFile), headerFile)),
     },
-    body: JSON.stringify({ context: 'pgswarm', ...commitStatus }),
-    // Reject redirects, because following one could leak the token to a different server.
-    redirect: 'error',
+    ...(caFile == null ? {} : { ca: [...rootCertificates, await readGitSecretFile(caFile)] }),
     signal: AbortSignal.timeout(TIMEOUT_MS),
-  }).catch((error: unknown) => {
-    const cause = error instanceof Error && error.cause !== undefined ? error.cause : error;
-    throw postError(errorMessage(cause));
+  };
+  const to = url.replaceAll('{commit}', commitStatus.commit.id);
+  const status = await new Promise<number>((resolve, reject) => {
+    (to.startsWith('https:') ? httpsRequest : httpRequest)(to, options, (response) => {
+      resolve(response.statusCode ?? 0);
+      response.destroy();
+    })
+      .on('error', (error) => reject(postError('transient', errorMessage(error))))
+      .end(body);
   });
-  await response.body?.cancel();
-  if (!response.ok) throw postError(`the server returned HTTP ${response.status}`);
+  if (status >= 200 && status < 300) return;
+  const isFinal = status === 400 || status === 422;
+  throw postError(isFinal ? 'refused' : 'transient', `the server returned HTTP ${status}`);
 }
 
-const postError = (because: string): OperatingError =>
-  new OperatingError('transient', 'StatusNotTaken', `could not post the commit status: ${because}`);
+const postError = (kind: 'refused' | 'transient', because: string): OperatingError =>
+  new OperatingError(kind, 'StatusNotTaken', `could not post the commit status: ${because}`);
 
 /** Parses one HTTP header line, such as `Authorization: Bearer …`. */
 function parseHeader(text: string, file: string): Record<string, string> {

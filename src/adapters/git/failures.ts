@@ -18,8 +18,18 @@ const KNOWN_ERRORS: readonly KnownGitError[] = [
     hint: "add the Git server's host key to the file specified by PGSWARM_GIT_KNOWN_HOSTS_FILE (use ssh-keyscan HOST to get the key)",
   },
   {
+    pattern: /server (certificate )?verification failed|ssl certificate problem|certificate verif/i,
+    code: 'GitCertificateUntrusted',
+    hint: 'if the server uses a private CA, store its certificate in a secret and run: pgswarm install --git-ca SECRET',
+  },
+  {
+    pattern: /not allowed to push|protected branch|hook declined/i,
+    code: 'GitDenied',
+    hint: "the server's rules for the branch do not allow the push",
+  },
+  {
     pattern:
-      /authentication failed|could not read (username|password)|permission denied|access denied|invalid (username|credentials)|returned error: 40[13]|not allowed to push|protected branch|pre-receive hook declined|access denied or repository not exported/i,
+      /authentication failed|could not read (username|password)|permission denied|access denied|invalid (username|credentials)|returned error: 40[13]|access denied or repository not exported/i,
     code: 'GitDenied',
     hint: 'check the access token or SSH key and its permissions on the repository',
   },
@@ -30,7 +40,7 @@ const KNOWN_ERRORS: readonly KnownGitError[] = [
   },
   {
     pattern:
-      /repository .*not found|does not appear to be a git repository|no such (repository|project)|returned error: (404|410)|unable to update url base|redirect|repository not exported/i,
+      /repository .*not found|does not appear to be a git repository|no such (repository|project)|returned error: (30[1278]|404|410)|unable to update url base|redirect|repository not exported/i,
     code: 'GitRepositoryMissing',
     hint: 'if the repository has moved, update PGSWARM_GIT_REPOSITORY',
   },
@@ -64,11 +74,21 @@ export function classifyGitError(command: string, stderr: string): OperatingErro
 export const isCorruptRepositoryError = (error: unknown): boolean =>
   error instanceof OperatingError && ['GitFailed', 'GitOutrun'].includes(error.code);
 
-/** Joins the last lines of git's error output, dropping prefixes and warnings. */
+/**
+ * Joins the server's own messages and the last lines of git's error output. Commit IDs are omitted,
+ * so that a repeated attempt yields the same text.
+ */
 function summarizeStderr(stderr: string): string {
-  const lines = stderr
-    .split(/[\r\n]+/)
-    .map((line) => line.replace(/^(remote|fatal|error|hint): */, '').trim())
-    .filter((line) => line !== '' && !/^(warning|hint):/.test(line));
-  return lines.slice(-4).join('; ').slice(0, 500);
+  const lines = stderr.split(/[\r\n]+/).filter((line) => !/^(warning|hint):/.test(line));
+  const tidy = (some: readonly string[]): readonly string[] =>
+    some
+      .map((line) =>
+        line
+          .replace(/^((remote|fatal|error): *)+/, '')
+          .replaceAll(/\b[0-9a-f]{40,64}\b ?/g, '')
+          .trim(),
+      )
+      .filter((line) => line !== '');
+  const fromServer = tidy(lines.filter((line) => line.startsWith('remote:'))).slice(0, 3);
+  return [...new Set([...fromServer, ...tidy(lines).slice(-4)])].join('; ').slice(0, 500);
 }

@@ -2,9 +2,9 @@
 import { setImmediate as others } from 'node:timers/promises';
 import { OperatingError } from '../../core/errors';
 import { type GitFile } from '../../core/git/follow';
-import { type ValidationFinding } from '../../core/spec/findings';
+import { createFieldError, type ValidationFinding } from '../../core/spec/findings';
 import { decodeDocument } from '../files/documents';
-import { type GitRepository, type GitTreeEntry } from './repository';
+import { LINK_MODE, type GitRepository, type GitTreeEntry } from './repository';
 
 /** A parsed pgswarm file. */
 export interface ParsedGitFile extends GitFile {
@@ -48,7 +48,9 @@ export class GitFileCache {
     ours: ReadonlySet<string>,
     signal: AbortSignal,
   ): Promise<readonly ParsedGitFile[]> {
-    const entries = await this.#repository.files(head, signal);
+    const entries = (await this.#repository.files(head, signal)).filter(
+      ({ mode, path }) => mode !== LINK_MODE || ours.has(path),
+    );
     await this.#read(entries, ours, signal);
     const files = entries.flatMap((entry): ParsedGitFile[] => {
       const content = this.#cache.get(cacheKey(entry, ours));
@@ -89,7 +91,7 @@ export class GitFileCache {
     if (Math.max(bytes, all) > TEXT_BYTES_MAX) throw sizeLimitError();
     for (const [index, [key, entry]] of missing.entries()) {
       const content = marked.get(entry.blob);
-      this.#cache.set(key, content === undefined ? null : parseContent(entry.path, content));
+      this.#cache.set(key, content === undefined ? null : parseContent(entry, content, ours));
       if (content !== undefined || index % FILES_PER_YIELD === 0) await others();
       signal.throwIfAborted();
     }
@@ -106,23 +108,39 @@ function sizeLimitError(): OperatingError {
  * messages. It also records whether the path is in `ours`, because those files are parsed even if
  * they contain none of the strings in MARKERS.
  */
-const cacheKey = ({ path, blob }: GitTreeEntry, ours: ReadonlySet<string>): string =>
-  `${blob} ${ours.has(path) ? 'ours' : ''} ${path}`;
+const cacheKey = ({ path, blob, mode }: GitTreeEntry, ours: ReadonlySet<string>): string =>
+  `${blob} ${mode} ${ours.has(path) ? 'ours' : ''} ${path}`;
 
-function parseContent(path: string, content: Buffer | null): Content | null {
+function parseContent(
+  { path, mode }: GitTreeEntry,
+  content: Buffer | null,
+  ours: ReadonlySet<string>,
+): Content | null {
+  if (mode === LINK_MODE) {
+    const finding = createFieldError(path, 'the file is a symbolic link', 'commit the file itself');
+    return { cluster: null, text: null, document: undefined, findings: [finding] };
+  }
   const { text, document, findings } = decodeDocument(content, path);
-  if (isForeign(document)) return null;
-  return { cluster: extractClusterName(document), text, document, findings };
+  if (!isForeign(document, content)) {
+    return { cluster: extractClusterName(document), text, document, findings };
+  }
+  // The file of an existing cluster is refused instead of ignored.
+  if (!ours.has(path)) return null;
+  const finding = createFieldError(
+    path,
+    'the file does not declare a pgswarm cluster',
+    'check `apiVersion` and `kind`',
+  );
+  return { cluster: null, text, document, findings: findings.length > 0 ? findings : [finding] };
 }
 
-/** Whether the document belongs to a different tool and merely mentions pgswarm. */
-function isForeign(document: unknown): boolean {
+/** Whether the file belongs to a different tool. Crunchy's operator uses the same `kind`. */
+function isForeign(document: unknown, content: Buffer | null): boolean {
+  if (document === undefined) return content?.includes('pgswarm.dev/') === false;
   const { apiVersion, kind } = (document ?? {}) as Record<string, unknown>;
-  return (
-    typeof apiVersion === 'string' &&
-    !apiVersion.startsWith('pgswarm.dev/') &&
-    kind !== 'PostgresCluster'
-  );
+  return typeof apiVersion === 'string'
+    ? !apiVersion.includes('pgswarm')
+    : kind !== 'PostgresCluster';
 }
 
 /** Returns the cluster name of an unvalidated document, or null if it has none. */

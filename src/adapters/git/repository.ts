@@ -19,6 +19,9 @@ export interface GitTreeEntry {
   readonly mode: string;
 }
 
+/** The Git file mode of a symbolic link. */
+export const LINK_MODE = '120000';
+
 export interface FileReplacement {
   readonly head: string;
   readonly entry: GitTreeEntry;
@@ -57,17 +60,21 @@ export class GitRepository {
     return this.#commit([`refs/remotes/origin/${this.#settings.branch}`], signal);
   }
 
-  /** Returns a sorted list of the YAML files under the configured path. */
-  async files(head: string, signal: AbortSignal): Promise<readonly GitTreeEntry[]> {
-    const { path } = this.#settings;
+  /** Lists the files, symbolic links and submodules below `path`, sorted by their paths. */
+  async tree(head: string, path: string, signal: AbortSignal): Promise<readonly GitTreeEntry[]> {
     const below = path === '' ? [] : ['--', path];
     const listed = await this.#git(['ls-tree', '-r', '-z', '--full-tree', head, ...below], signal);
-    const entries = listed.split('\0').flatMap((line) => {
-      const match = /^(100\d+) blob ([0-9a-f]+)\t(.+\.ya?ml)$/is.exec(line);
-      if (match === null) return [];
-      const [, mode = '', blob = '', name = ''] = match;
-      return [{ path: name, blob, mode }];
+    return listed.split('\0').flatMap((line) => {
+      const [, mode = '', blob = '', name] = /^(\d+) \w+ ([0-9a-f]+)\t(.+)$/s.exec(line) ?? [];
+      return name === undefined ? [] : [{ path: name, blob, mode }];
     });
+  }
+
+  /** Returns a sorted list of the YAML files and links under the configured path. */
+  async files(head: string, signal: AbortSignal): Promise<readonly GitTreeEntry[]> {
+    const entries = (await this.tree(head, this.#settings.path, signal)).filter(
+      ({ path, mode }) => /\.ya?ml$/i.test(path) && (mode.startsWith('100') || mode === LINK_MODE),
+    );
     if (entries.length <= FILES_MAX) return entries;
     const text = `the repository contains ${entries.length} YAML files, but the limit is ${FILES_MAX}; set PGSWARM_GIT_PATH to the directory that contains the cluster files`;
     throw new OperatingError('transient', 'GitTooManyFiles', text);
@@ -218,6 +225,7 @@ export class GitRepository {
       'pack.threads': '1',
       'core.bigFileThreshold': '1m',
       ...(await this.#authorization()),
+      ...(await this.#trustedAuthorities()),
     };
     return {
       GIT_DIR: cache,
@@ -251,9 +259,17 @@ export class GitRepository {
     return { [`http.${origin}/.extraHeader`]: `Authorization: Basic ${basic}` };
   }
 
+  /** `http.sslCAInfo` replaces the system's CA certificates, which suits a single server. */
+  async #trustedAuthorities(): Promise<Readonly<Record<string, string>>> {
+    const { caFile } = this.#settings;
+    if (caFile == null) return {};
+    await readGitSecretFile(caFile);
+    return { 'http.sslCAInfo': caFile };
+  }
+
   /**
    * Builds the ssh command. The command uses a private copy of the key, because ssh rejects a key
-   * file that other users can read or that lacks a final newline.
+   * file that other users can read, that has CRLF line endings or that lacks a final newline.
    */
   async #sshCommand(): Promise<string> {
     const { repository, sshKeyFile, knownHostsFile } = this.#settings;
@@ -261,7 +277,8 @@ export class GitRepository {
       return 'false';
     }
     const key = join(this.#directories.run, 'ssh-key');
-    await writeFile(key, `${(await readGitSecretFile(sshKeyFile)).trimEnd()}\n`, { mode: 0o600 });
+    const text = (await readGitSecretFile(sshKeyFile)).replaceAll('\r\n', '\n').trim();
+    await writeFile(key, `${text}\n`, { mode: 0o600 });
     await chmod(key, 0o600);
     const options = [
       `UserKnownHostsFile=${knownHostsFile}`,

@@ -92,9 +92,10 @@ function rejectionReason(
   const { 'x-hub-signature-256': signed, 'x-gitlab-token': token } = headers;
   if (secret === '') return 'Could not verify the request because the webhook secret is empty';
   if (typeof signed === 'string') {
-    return constantTimeEqual(signed, signature)
-      ? null
-      : 'The signature does not match the webhook secret';
+    if (constantTimeEqual(signed, signature)) return null;
+    // Gitea signs the payload of a form instead of the request body.
+    const isForm = headers['content-type']?.includes('x-www-form-urlencoded') === true;
+    return `The signature does not match the webhook secret${isForm ? ". Set the webhook's content type to application/json" : ''}`;
   }
   if (typeof token === 'string') {
     return constantTimeEqual(token, secret) ? null : 'The token does not match the webhook secret';

@@ -2,7 +2,7 @@
 import { version } from '../../adapters/version';
 import { runDoctorChecks } from '../../core/doctor/diagnose';
 import { type DiagnosticResults, type OperatorDiagnostics } from '../../core/doctor/diagnostics';
-import { type DoctorFinding, type Severity } from '../../core/doctor/finding';
+import { SEVERITIES, type DoctorFinding, type Severity } from '../../core/doctor/finding';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { listClusterNames, readSpec, readState } from '../cluster';
 import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
@@ -14,6 +14,8 @@ import {
   type TextStyle,
 } from '../text/output';
 import { type CliPorts, type SwarmConnection } from '../ports';
+import { diagnoseGitPoll } from '../../core/git/poll';
+import { findLastGitPoll } from '../operator/git-poll';
 
 export interface DoctorOptions {
   readonly output?: OutputFormat;
@@ -21,7 +23,13 @@ export interface DoctorOptions {
 
 export async function run(ports: CliPorts, options: DoctorOptions): Promise<ExitCode> {
   const { output } = ports;
-  const findings = runDoctorChecks(await collectDiagnostics(ports.connect()));
+  const results = await collectDiagnostics(ports.connect());
+  const hasOperator = 'value' in results.operator && results.operator.value.kind === 'answers';
+  const poll = hasOperator ? await findLastGitPoll(ports) : null;
+  const findings = [
+    ...runDoctorChecks(results),
+    ...(poll === null ? [] : [diagnoseGitPoll(poll)]),
+  ].toSorted((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
   if (options.output !== undefined) output.print(serializeOutput(findings, options.output));
   else output.print(formatDoctorFindings(findings, output));
   return findings.some(({ severity }) => severity === 'error') ? EXIT_FAILURE : EXIT_SUCCESS;

@@ -30,6 +30,7 @@ import { type CliPorts } from '../ports';
 import { findRegistryLogins } from '../operator/registry-logins';
 import { version } from '../../adapters/version';
 import { awaitOperatorReplacement } from '../operator/conflicts';
+import { reportFirstGitPoll } from '../operator/git-poll';
 
 export interface InstallOptions extends Omit<InstallationOptions, 'image'> {
   readonly image?: string;
@@ -60,6 +61,10 @@ export async function runInstall(
     const was = earlier.get(what) ?? is;
     output.print(`  ${what.padEnd(width)}  ${was === is ? is : `${was} → ${is}`}`);
   }
+  const hasGitOption = Object.entries(choices).some(
+    ([name, value]) => name.startsWith('git') && value !== false,
+  );
+  if (hasGitOption) await reportFirstGitPoll(ports, wait);
   return EXIT_SUCCESS;
 }
 

@@ -5,6 +5,8 @@ import { serializeOutput, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatReplicationStatus } from '../text/replication-text';
 import { formatClusterList, formatClusterStatus, type StatusView } from '../text/status-text';
+import { describeGitPoll } from '../../core/git/poll';
+import { findLastGitPoll } from '../operator/git-poll';
 
 export interface StatusOptions {
   readonly output?: OutputFormat;
@@ -48,11 +50,18 @@ async function renderStatus(
   const statuses = views.map(({ status }) => status);
   if (format !== undefined) return serializeOutput(statuses, format);
   const [only, ...others] = views;
-  if (only === undefined) return 'No clusters found. Create one with: pgswarm apply -f FILE';
+  if (only === undefined) return await describeNoClusters(ports);
   if (others.length === 0) return textOf(ports, only);
   if (replication) return views.map((view) => textOf(ports, view)).join('\n\n');
   const silence = only.operatorError === null ? '' : `\n\n${only.operatorError}`;
   return formatClusterList(statuses, ports.output.paint) + silence;
+}
+
+async function describeNoClusters(ports: CliPorts): Promise<string> {
+  const poll = await findLastGitPoll(ports);
+  return poll === null
+    ? 'No clusters found. Create one with: pgswarm apply -f FILE'
+    : ['No clusters found.', ...describeGitPoll(poll)].join('\n');
 }
 
 const renderFullStatus = ({ output, now }: CliPorts, view: StatusView): string =>

@@ -16,6 +16,7 @@ import { OPERATOR_SOCKET } from '../../core/names';
 import { type ClusterStatusResponse } from '../../operator/operator';
 import { type WebUiAccess } from '../../operator/page';
 import { type Credentials, type OperatorClient } from '../ports';
+import { type GitPollStatus } from '../../core/git/poll';
 
 /**
  * Timeout for operator requests. A response normally arrives within milliseconds if there is an
@@ -60,7 +61,9 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
       return (answer as { readonly pem: string }).pem;
     },
     nextRootKey: async () => ((await get('/v1/next-root-key')) as { readonly id: string }).id,
-    version: () => fetchVersion(get),
+    version: async () =>
+      (await getIfKnown<{ version: string }>(get, '/v1/version'))?.version ?? null,
+    git: async () => (await getIfKnown<{ git: GitPollStatus | null }>(get, '/v1/git'))?.git ?? null,
     page: async () => (await get('/v1/page')) as WebUiAccess,
   };
 }
@@ -68,9 +71,13 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
 const decodeRecording = (packed: string): DecisionRecording =>
   JSON.parse(gunzipSync(Buffer.from(packed, 'base64')).toString()) as DecisionRecording;
 
-async function fetchVersion(get: (path: string) => Promise<unknown>): Promise<string | null> {
+/** Returns null if the operator is too old to have the route. */
+async function getIfKnown<Answer>(
+  get: (path: string) => Promise<unknown>,
+  path: string,
+): Promise<Answer | null> {
   try {
-    return ((await get('/v1/version')) as { readonly version: string }).version;
+    return (await get(path)) as Answer;
   } catch (error) {
     if (error instanceof OperatingError && error.code === 'UnknownQuestion') return null;
     throw error;

@@ -1,11 +1,11 @@
 /**
  * Decides how a branch head affects one cluster, given the last applied commit:
  *
- * - The branch advanced: apply the file if it changed.
+ * - The file's content changed: apply it. Otherwise, only note where the file now is.
  * - The head is older (a stale copy of the repository, or a reset branch): apply nothing.
  *   This prevents a return to an earlier primary (decision 14).
- * - History was rewritten: apply the file and report the rewrite.
- * - The file was removed: keep the cluster unless its spec requests deletion.
+ * - History was rewritten: report the rewrite.
+ * - The file is gone: keep the cluster unless its spec requests deletion.
  */
 import { describeCommit, shortCommitId, type Commit, type AppliedGitRevision } from './source';
 
@@ -39,7 +39,8 @@ export interface ClusterGitState {
 export type GitSyncAction =
   | { readonly kind: 'settled' }
   | {
-      readonly kind: 'take';
+      /** `track` records the file's new commit, path or repository without applying it. */
+      readonly kind: 'take' | 'track';
       readonly file: GitFile;
       /** An additional notice for the user, or null. */
       readonly remark: string | null;
@@ -65,16 +66,14 @@ export function chooseGitSyncAction(
   const [file, ...more] = own;
   if (file === undefined) return handleMissingFile(head, known);
   if (more.length > 0) return declaredTwice(cluster, own);
-  if (left !== null) return { kind: 'take', file, remark: describeRewrite(head, left) };
-  return isAlreadyApplied(head, file, followed) ? SETTLED : { kind: 'take', file, remark: null };
+  const remark = left === null ? null : describeRewrite(head, left);
+  if (followed?.blob !== file.blob) return { kind: 'take', file, remark };
+  return left === null && isSamePlace(head, file, followed)
+    ? SETTLED
+    : { kind: 'track', file, remark };
 }
 
-const isAlreadyApplied = (
-  head: BranchHead,
-  file: GitFile,
-  followed: AppliedGitRevision | null,
-): boolean =>
-  followed?.blob === file.blob &&
+const isSamePlace = (head: BranchHead, file: GitFile, followed: AppliedGitRevision): boolean =>
   followed.path === file.path &&
   followed.repository === head.repository &&
   followed.branch === head.branch;
@@ -120,6 +119,11 @@ function handleMissingFile(head: BranchHead, known: ClusterGitState | null): Git
   const unreadable = head.files.filter((file) => file.cluster === null);
   if (unreadable.some((file) => file.path === path)) return { kind: 'refuse', path, because: null };
   const where = `${head.branch} at ${shortCommitId(head.commit.id)}`;
+  const other = head.files.find((file) => file.path === path)?.cluster;
+  if (other != null) {
+    const because = `${path} in ${where} declares ${JSON.stringify(other.slice(0, 100))} instead of ${cluster}. The cluster keeps running unchanged. Restore the name, or run \`pgswarm delete ${cluster}\``;
+    return { kind: 'hold', reason: 'Orphaned', because };
+  }
   if (head.files.length === 0) {
     const because = `no cluster files were found in ${where}; check the configured Git path`;
     return { kind: 'hold', reason: 'PathEmpty', because };
@@ -146,3 +150,28 @@ const isInTrackedPath = (
   repository === head.repository &&
   branch === head.branch &&
   (head.path === '' || path === head.path || path.startsWith(`${head.path}/`));
+
+/** An entry of any kind in a commit's tree. */
+export interface TreeEntry {
+  readonly path: string;
+  readonly blob: string;
+}
+
+/**
+ * Explains why a missing cluster file may not have been deleted, or returns null if it has been.
+ * `strays` are the paths of the refused files that belong to no existing cluster.
+ */
+export function findDeletionDoubt(
+  { path, blob }: Pick<AppliedGitRevision, 'path' | 'blob'>,
+  tree: readonly TreeEntry[],
+  strays: readonly string[],
+): string | null {
+  // A directory may have been replaced by a symbolic link or a submodule.
+  const holder = tree.find((entry) => path === entry.path || path.startsWith(`${entry.path}/`));
+  if (holder !== undefined) return `${holder.path} still exists`;
+  const copy = tree.find((entry) => entry.blob === blob);
+  if (copy !== undefined) return `it was renamed to ${copy.path}`;
+  return strays[0] === undefined
+    ? null
+    : `it may have been renamed to ${strays[0]}, which was refused`;
+}

@@ -12,6 +12,8 @@ export interface GitSettings {
   readonly tokenFile: string | null;
   readonly sshKeyFile: string | null;
   readonly knownHostsFile: string | null;
+  /** The certificate of a private CA for HTTPS, in PEM format. Absent if there is none. */
+  readonly caFile?: string;
   readonly webhook: WebhookSettings | null;
   /** The URL to which commit statuses are posted. `{commit}` is replaced by the commit ID. */
   readonly statusUrl: string | null;
@@ -48,6 +50,7 @@ export function parseGitSettings(environment: Environment): GitSettingsResult {
   if (poll.kind === 'problem') {
     return { kind: 'problem', message: `PGSWARM_GIT_POLL: ${poll.message}: ${poll.hint}` };
   }
+  const caFile = read('CA_FILE');
   const settings: GitSettings = {
     repository,
     branch: read('BRANCH') ?? 'main',
@@ -56,6 +59,7 @@ export function parseGitSettings(environment: Environment): GitSettingsResult {
     tokenFile: read('TOKEN_FILE'),
     sshKeyFile: read('SSH_KEY_FILE'),
     knownHostsFile: read('KNOWN_HOSTS_FILE'),
+    ...(caFile === null ? {} : { caFile }),
     webhook: parseWebhookSettings(read('WEBHOOK_SECRET_FILE'), read('WEBHOOK_PORT')),
     statusUrl: read('STATUS_URL'),
     statusHeaderFile: read('STATUS_HEADER_FILE'),

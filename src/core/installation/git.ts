@@ -25,6 +25,10 @@ export interface GitOpsOptions {
   readonly gitPoll?: string;
   readonly gitWebhook?: number | boolean;
   readonly gitStatus?: string | false;
+  /** The names of the Docker secrets that replace the default ones. */
+  readonly gitToken?: string;
+  readonly gitKey?: string;
+  readonly gitCa?: string;
 }
 
 /** Swarm secret IDs by name. */
@@ -35,6 +39,7 @@ export const GIT_SECRETS = {
   PGSWARM_GIT_TOKEN_FILE: 'pgswarm-git-token',
   PGSWARM_GIT_SSH_KEY_FILE: 'pgswarm-git-key',
   PGSWARM_GIT_KNOWN_HOSTS_FILE: 'pgswarm-git-known-hosts',
+  PGSWARM_GIT_CA_FILE: 'pgswarm-git-ca',
   PGSWARM_GIT_WEBHOOK_SECRET_FILE: 'pgswarm-git-webhook',
   PGSWARM_GIT_STATUS_HEADER_FILE: 'pgswarm-git-status',
 } as const;
@@ -47,6 +52,14 @@ const STATUS = 'PGSWARM_GIT_STATUS_URL';
 const STATUS_FILE = 'PGSWARM_GIT_STATUS_HEADER_FILE';
 const TOKEN: readonly GitFile[] = ['PGSWARM_GIT_TOKEN_FILE'];
 const KEYS: readonly GitFile[] = ['PGSWARM_GIT_SSH_KEY_FILE', 'PGSWARM_GIT_KNOWN_HOSTS_FILE'];
+const CA_FILE = 'PGSWARM_GIT_CA_FILE';
+
+/** The options that select a secret. Docker cannot change a secret, so a new one replaces it. */
+const SECRET_OPTIONS = [
+  ['gitToken', 'PGSWARM_GIT_TOKEN_FILE'],
+  ['gitKey', 'PGSWARM_GIT_SSH_KEY_FILE'],
+  ['gitCa', CA_FILE],
+] as const;
 
 export function buildGitServiceEdits(
   choices: GitOpsOptions,
@@ -60,19 +73,25 @@ export function buildGitServiceEdits(
     setEnvVariable('PGSWARM_GIT_POLL', choices.gitPoll),
     webhook(choices.gitWebhook, secrets),
     ...status(choices.gitStatus, secrets),
+    ...SECRET_OPTIONS.map(([option, file]) => replaceSecret(file, choices[option], secrets)),
   ];
 }
 
 /** Returns the options that reproduce the service's Git configuration. */
 export function readGitOptions(spec: ServiceSpec): GitOpsOptions {
-  const options = readEnvOptions(spec, {
+  const variables = readEnvOptions(spec, {
     git: GIT_REPOSITORY_VARIABLE,
     gitBranch: 'PGSWARM_GIT_BRANCH',
     gitPath: 'PGSWARM_GIT_PATH',
     gitPoll: 'PGSWARM_GIT_POLL',
     gitStatus: STATUS,
   });
-  if (options.git === undefined) return {};
+  if (variables.git === undefined) return {};
+  const replaced = SECRET_OPTIONS.flatMap(([option, file]) => {
+    const name = findMountedSecret(spec, file);
+    return name === null || name === GIT_SECRETS[file] ? [] : [[option, name] as const];
+  });
+  const options = { ...variables, ...Object.fromEntries(replaced) };
   if (getEnvVariable(spec, WEBHOOK_SECRET_FILE_VARIABLE) === null) return options;
   return { ...options, gitWebhook: getEnvPort(spec, WEBHOOK_PORT_VARIABLE) ?? true };
 }
@@ -92,6 +111,7 @@ function repository(
     setEnvVariable(GIT_REPOSITORY_VARIABLE, address),
     ...needed.map((file) => withSecret(file, secrets)),
     ...others.map(withoutSecret),
+    withSecret(CA_FILE, secrets),
   ];
 }
 
@@ -150,6 +170,29 @@ function withSecret(file: GitFile, secrets: SecretIdsByName): ServiceSpecEdit {
       : spec;
 }
 
+function findMountedSecret(spec: ServiceSpec, file: GitFile): string | null {
+  const path = getEnvVariable(spec, file);
+  const { Secrets: all } = spec.TaskTemplate.ContainerSpec;
+  return (
+    all?.find(({ File: at }) => `${SECRETS_DIRECTORY}${at?.Name ?? ''}` === path)?.SecretName ??
+    null
+  );
+}
+
+function replaceSecret(
+  file: GitFile,
+  name: string | undefined,
+  secrets: SecretIdsByName,
+): ServiceSpecEdit {
+  const id = name === undefined || !Object.hasOwn(secrets, name) ? undefined : secrets[name];
+  if (name === undefined || id === undefined) return noopServiceEdit;
+  return (spec) =>
+    setEnvVariable(
+      file,
+      `${SECRETS_DIRECTORY}${name}`,
+    )(withMountedSecret(withoutSecret(file)(spec), name, id, 0o444));
+}
+
 function withoutSecret(file: GitFile): ServiceSpecEdit {
   return (spec) => {
     const path = getEnvVariable(spec, file);
@@ -167,8 +210,14 @@ function withoutSecret(file: GitFile): ServiceSpecEdit {
 /** Returns an error message if the Git configuration is invalid, or null if it is valid. */
 export function validateGitOptions(spec: ServiceSpec, choices: GitOpsOptions): string | null {
   const { git: address, gitWebhook, gitBranch, gitPath, gitPoll, gitStatus } = choices;
-  const values = [address, gitBranch, gitPath, gitPoll, gitWebhook, gitStatus];
+  const named = SECRET_OPTIONS.map(([option]) => choices[option]);
+  const values = [address, gitBranch, gitPath, gitPoll, gitWebhook, gitStatus, ...named];
   if (values.every((each) => each === undefined || each === false)) return null;
+  for (const [option, file] of SECRET_OPTIONS) {
+    const name = choices[option];
+    if (name === undefined || findMountedSecret(spec, file) === name) continue;
+    return `Docker secret ${name} does not exist. Create it first: docker secret create ${name} FILE`;
+  }
   const missing = missingSecret(spec, choices);
   if (missing !== null) return missing;
   const parsed = parseGitSettings(Object.fromEntries(getServiceEnvironment(spec)));
@@ -182,7 +231,7 @@ export function validateGitOptions(spec: ServiceSpec, choices: GitOpsOptions): s
  */
 const SECRET_CREATION_COMMANDS: Readonly<Partial<Record<GitFile, string>>> = {
   PGSWARM_GIT_WEBHOOK_SECRET_FILE:
-    'openssl rand -hex 32 | docker secret create pgswarm-git-webhook -',
+    'openssl rand -hex 32 | tee /dev/stderr | docker secret create pgswarm-git-webhook -',
   PGSWARM_GIT_SSH_KEY_FILE: 'docker secret create pgswarm-git-key FILE',
   PGSWARM_GIT_KNOWN_HOSTS_FILE: 'ssh-keyscan HOST | docker secret create pgswarm-git-known-hosts -',
 };

@@ -77,6 +77,8 @@ export interface ControllerPorts {
   readonly journal?: EventJournal;
   /** Called when the cluster's records have been deleted. */
   readonly onDeleted: (cluster: string) => void;
+  /** Called whenever the cluster's records have been read or written. */
+  readonly onRecords?: (record: SpecRecord, state: ClusterState) => void;
   /** The recorder for reconciliation metrics. If absent, no metrics are collected. */
   readonly meter?: Pick<OperatorMetricsRecorder, 'recordIteration' | 'decided'>;
 }
@@ -140,6 +142,7 @@ export class ClusterController implements ClusterReconcileLoop {
       onRecordsUpdated: (record, state) => {
         this.#memory.applyEvent({ kind: 'records', record, state });
         this.#instances.wake();
+        if (record !== null && state !== null) ports.onRecords?.(record, state);
       },
     });
     const onObserved = (seen: ClusterObservation['swarm'] & object): void =>

@@ -53,7 +53,7 @@ export async function writePrimariesBackToGit(
       if (error instanceof OperatingError && error.code === 'GitOutrun') {
         return { hasBranchAdvanced: true, problems };
       }
-      const message = `could not set \`primary: ${adoption.to}\` in ${file.path} (failback: adopt): ${errorMessage(error)}`;
+      const message = `could not set \`primary: ${adoption.to}\` in ${file.path} (failback: adopt): ${errorMessage(error)}. Change \`primary: ${adoption.from}\` to \`primary: ${adoption.to}\` in the file yourself`;
       const reason = error instanceof OperatingError ? error.code : 'AdoptionFailed';
       await ports.recordEvent(cluster, 'git-adopt', message);
       problems.set(cluster, { reason, message });
@@ -73,8 +73,7 @@ async function adopt(
 ): Promise<void> {
   const edited = editDeclaredPrimary(file.text, from, to);
   if (edited.kind === 'refused') {
-    const text = `${edited.because}; edit the file manually`;
-    throw new OperatingError('refused', 'AdoptionRefused', text);
+    throw new OperatingError('refused', 'AdoptionRefused', edited.because);
   }
   const pushed = await repository.replace(
     { head, entry: file, text: edited.text, message },

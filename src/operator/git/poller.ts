@@ -11,6 +11,10 @@ import { type GitSourceProblem } from '../../core/status';
 import { type GitWriteBackResult } from './adopt';
 import { type FileSyncOutcome, type GitSyncResult } from './sync';
 import { ignoreAbortError } from '../../adapters/abort';
+import { type GitPoll, type GitPollStatus } from '../../core/git/poll';
+import { planGitWriteBack } from '../../core/git/adopt';
+import { type SpecRecord } from '../../core/spec/spec';
+import { type ClusterState } from '../../core/state';
 
 export interface GitPollerPorts {
   readonly log: Log;
@@ -21,8 +25,12 @@ export interface GitPollerPorts {
   readonly onProblem: (problem: GitSourceProblem) => void;
   /** Reports the per-cluster results of a successful poll. */
   readonly onPolled: (round: GitSyncResult, adopted: GitWriteBackResult) => void;
-  /** Publishes the sync result for a commit. Called only when the commit or the result changes. */
-  readonly report: (round: GitSyncResult) => void;
+  /**
+   * Publishes the sync result for a commit when the commit or the result changes. If it resolves to
+   * false, it is called again at the next poll.
+   */
+  readonly report: (round: GitSyncResult) => Promise<boolean>;
+  readonly now: () => Date;
 }
 
 const BACKOFF_MAX_MS = 5 * 60_000;
@@ -37,11 +45,15 @@ const MAX_CONFLICT_RETRIES = 5;
 
 export class GitPoller {
   readonly #ports: GitPollerPorts;
+  readonly #adoptedTerms = new Map<string, number>();
   #stop: AbortController | null = null;
   #wake: AbortController | null = null;
   #isPollRequested = false;
   #lastError: string | null = null;
   #reported: string | null = null;
+  /** The result for `#reported`, if publishing it has failed. */
+  #unpublished: GitSyncResult | null = null;
+  #lastPoll: GitPoll | null = null;
 
   constructor(ports: GitPollerPorts) {
     this.#ports = ports;
@@ -52,6 +64,7 @@ export class GitPoller {
     const stop = new AbortController();
     this.#stop = stop;
     this.#reported = null;
+    this.#lastPoll = null;
     void this.#run(stop.signal);
   }
 
@@ -60,10 +73,24 @@ export class GitPoller {
     this.#stop = null;
   }
 
+  get status(): GitPollStatus {
+    return this.#lastPoll === null ? {} : { last: this.#lastPoll };
+  }
+
   /** Requests an immediate poll after a push. */
   requestPoll(): void {
     this.#isPollRequested = true;
     this.#wake?.abort();
+  }
+
+  /** Polls once for each change of primary that `failback: adopt` has to commit. */
+  noticeRecords(record: SpecRecord, state: ClusterState): void {
+    const { cluster, term } = state;
+    if (this.#adoptedTerms.get(cluster) === term || planGitWriteBack(record, state) === null) {
+      return;
+    }
+    this.#adoptedTerms.set(cluster, term);
+    this.requestPoll();
   }
 
   async #run(signal: AbortSignal): Promise<void> {
@@ -91,13 +118,20 @@ export class GitPoller {
   }
 
   async #pollOnce(signal: AbortSignal): Promise<'done' | 'moved' | 'failed'> {
-    const { sync, adopt, onPolled, onProblem, log } = this.#ports;
+    const { sync, adopt, onPolled, onProblem, log, now } = this.#ports;
     try {
       const round = await sync(signal);
       const adopted = await adopt(round, signal);
       signal.throwIfAborted();
       onPolled(round, adopted);
       this.#reportOutcome(round);
+      const files = round.fileOutcomes.map(({ path, cluster, outcome, message }) => ({
+        path,
+        cluster,
+        outcome,
+        message,
+      }));
+      this.#lastPoll = { at: now().toISOString(), commit: round.commit, files };
       if (this.#lastError !== null) log.info('Resumed syncing with the Git repository');
       this.#lastError = null;
       return adopted.hasBranchAdvanced ? 'moved' : 'done';
@@ -114,6 +148,7 @@ export class GitPoller {
         });
       }
       this.#lastError = message;
+      this.#lastPoll = { at: now().toISOString(), problem: { reason, message } };
       onProblem({ reason, message });
       return 'failed';
     }
@@ -128,7 +163,10 @@ export class GitPoller {
       (fileResult) => isNews(fileResult) && fileResult.outcome !== 'applied',
     );
     const key = JSON.stringify([commit.id, notableOutcomes]);
-    if (key === this.#reported) return;
+    if (key === this.#reported) {
+      if (this.#unpublished !== null) void this.#publish(key, this.#unpublished);
+      return;
+    }
     this.#reported = key;
     for (const { cluster, path, outcome, generation, message } of fileOutcomes.filter(isNews)) {
       const fields = { cluster, path, commit: shortCommitId(commit.id), author: commit.author };
@@ -139,7 +177,13 @@ export class GitPoller {
         reason: message,
       });
     }
-    this.#ports.report(round);
+    void this.#publish(key, round);
+  }
+
+  async #publish(key: string, round: GitSyncResult): Promise<void> {
+    this.#unpublished = null;
+    const isDone = await this.#ports.report(round);
+    if (!isDone && key === this.#reported) this.#unpublished = round;
   }
 }
 

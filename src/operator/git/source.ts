@@ -14,7 +14,7 @@ import { type SpecAllowlists } from '../../core/spec/allowlists';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { type GitSourceProblem } from '../../core/status';
-import { acceptSpec, listExistingClusters } from '../accept-spec';
+import { acceptSpec, listExistingClusters, trackGitRevision } from '../accept-spec';
 import { writePrimariesBackToGit, type GitWriteBackResult } from './adopt';
 import { GitPoller } from './poller';
 import {
@@ -57,6 +57,7 @@ export function createGitPoller(
   return new GitPoller({
     ...idle,
     log: dependencies.log,
+    now: () => dependencies.clock.now(),
     sync: () => Promise.reject(problem),
     onProblem: (sourceProblem) => reportSourceProblem(dependencies, sourceProblem),
   });
@@ -66,7 +67,7 @@ const idle = {
   pollMs: 30_000,
   adopt: () => Promise.reject(new Error('the Git settings are invalid')),
   onPolled: () => undefined,
-  report: () => undefined,
+  report: () => Promise.resolve(true),
 };
 
 function buildPoller(settings: GitSettings, dependencies: GitSourceDependencies): GitPoller {
@@ -85,7 +86,8 @@ function buildPoller(settings: GitSettings, dependencies: GitSourceDependencies)
       writePrimariesBackToGit({ repository, state, recordEvent: ports.recordEvent }, round, signal),
     onProblem: (sourceProblem) => reportSourceProblem(dependencies, sourceProblem),
     onPolled: (round, adopted) => reportSyncResult(dependencies, round, adopted),
-    report: (round) => void report(settings, log, round),
+    report: (round) => report(settings, log, round),
+    now: () => dependencies.clock.now(),
   });
 }
 
@@ -106,6 +108,7 @@ function syncPorts(
         allowed,
       }),
     accept: async (offer) => acceptSpec(store, { ...offer, digest: null, now: now() }),
+    track: async (cluster, revision) => await trackGitRevision(store, cluster, revision),
     remove: async (cluster, followed) => markDeleted(store, cluster, followed),
     findDeletionRefusal: async (cluster) => {
       const state = (await store.read<ClusterState>(stateRecordName(cluster)))?.value;
@@ -182,12 +185,14 @@ function reportSyncResult(
 
 // ── commit status notifications ──────────────────────────────────────────────────────────────
 
+/** Returns false if the request should be repeated. */
 async function report(
-  { repository, branch, statusUrl, statusHeaderFile }: GitSettings,
+  settings: GitSettings,
   log: Log,
   { commit, fileOutcomes }: GitSyncResult,
-): Promise<void> {
-  if (statusUrl === null) return;
+): Promise<boolean> {
+  const { repository, branch, statusUrl } = settings;
+  if (statusUrl === null) return true;
   const files = fileOutcomes.map(({ problem: _, ...fileResult }) => fileResult);
   const commitStatus: CommitStatus = {
     repository,
@@ -197,10 +202,12 @@ async function report(
     files,
   };
   try {
-    await postCommitStatus(statusUrl, statusHeaderFile, commitStatus);
+    await postCommitStatus(statusUrl, settings, commitStatus);
+    return true;
   } catch (error) {
     const fields = { commit: shortCommitId(commit.id), message: errorMessage(error) };
     log.warn('Could not post the commit status', fields);
+    return error instanceof OperatingError && error.kind === 'refused';
   }
 }
 

@@ -13,6 +13,7 @@ import { OperatingError } from '../../core/errors';
 import { createFieldError, formatFindings } from '../../core/spec/findings';
 import {
   chooseGitSyncAction,
+  findDeletionDoubt,
   type BranchHead,
   type ClusterGitState,
   type GitSyncAction,
@@ -55,6 +56,11 @@ export interface GitSyncPorts {
   /** Validates a document, including the cross-cluster checks. */
   readonly validate: (document: unknown) => Promise<ValidationResult>;
   readonly accept: (offer: Omit<SpecSubmission, 'now' | 'digest'>) => Promise<AcceptSpecResult>;
+  /** Records the new place of an unchanged file. */
+  readonly track: (
+    cluster: string,
+    revision: NonNullable<SpecSubmission['commit']>,
+  ) => Promise<void>;
   /** Marks a cluster for deletion. Rejects with `stale` if its Git origin or policy has changed. */
   readonly remove: (cluster: string, followed: AppliedGitRevision | null) => Promise<void>;
   /** Returns why the table of conflicts refuses the cluster's deletion, or null. */
@@ -80,6 +86,7 @@ export async function syncRepository(
     ...files.flatMap(({ cluster }) => cluster ?? []),
     ...records.map(({ spec }) => spec.cluster),
   ]);
+  const deletions: (readonly [SyncContext, string])[] = [];
   for (const cluster of [...names].toSorted()) {
     const record = records.find(({ spec }) => spec.cluster === cluster);
     // Skip a cluster until its deletion has finished.
@@ -87,7 +94,17 @@ export async function syncRepository(
     const known =
       record === undefined ? null : await loadKnownCluster(ports, record, { commit, signal });
     const context = { ports, head, files, cluster, followed: record?.followed ?? null, signal };
-    fileOutcomes.push(...(await act(context, chooseGitSyncAction(head, cluster, known))));
+    const action = chooseGitSyncAction(head, cluster, known);
+    if (action.kind === 'delete') deletions.push([context, action.because]);
+    else fileOutcomes.push(...(await act(context, action)));
+  }
+  // Deletions come last, because a refused file may be the missing one under a new name.
+  const strays = listUnmatchedFiles(
+    fileOutcomes,
+    records.map(({ spec }) => spec.cluster),
+  ).map(({ path }) => path);
+  for (const [context, because] of deletions) {
+    fileOutcomes.push(...(await deleteCluster(context, because, strays)));
   }
   const handledPaths = new Set(fileOutcomes.map(({ path }) => path));
   const unnamedFiles = files.filter(
@@ -124,9 +141,9 @@ interface SyncContext {
 
 async function act(
   context: SyncContext,
-  action: GitSyncAction,
+  action: Exclude<GitSyncAction, { kind: 'delete' }>,
 ): Promise<readonly FileSyncOutcome[]> {
-  const { ports, head, cluster, followed, signal } = context;
+  const { ports, cluster, followed, signal } = context;
   signal.throwIfAborted();
   switch (action.kind) {
     case 'settled':
@@ -135,6 +152,8 @@ async function act(
         : [fileOutcome(context, followed.path, { outcome: 'unchanged' })];
     case 'take':
       return [await applyFile(context, action)];
+    case 'track':
+      return [await trackFile(context, action)];
     case 'refuse':
       return [
         await refuse(context, action.path, action.because ?? findingsAt(context, action.path)),
@@ -145,43 +164,72 @@ async function act(
       const problem = { reason, message };
       return [fileOutcome(context, followed?.path ?? '', { outcome: 'held', message, problem })];
     }
-    case 'delete': {
-      const refusal = await ports.findDeletionRefusal(cluster);
-      if (refusal !== null) {
-        const because = `the cluster file was removed from Git, but the deletion is postponed. ${refusal}`;
-        return await act(context, { kind: 'hold', reason: 'Orphaned', because });
-      }
-      await ports.recordEvent(
-        cluster,
-        'git-delete',
-        `${action.because} (${describe(head.commit)})`,
-      );
-      signal.throwIfAborted();
-      await ports.remove(cluster, followed);
-      return [
-        fileOutcome(context, followed?.path ?? '', { outcome: 'deleted', message: action.because }),
-      ];
-    }
   }
 }
 
-async function applyFile(
+async function deleteCluster(
   context: SyncContext,
-  action: GitSyncAction & { readonly kind: 'take' },
-): Promise<FileSyncOutcome> {
-  const { ports, head, files, cluster, followed, signal } = context;
-  const { path, blob } = action.file;
+  because: string,
+  strays: readonly string[],
+): Promise<readonly FileSyncOutcome[]> {
+  const { ports, head, cluster, followed, signal } = context;
+  if (followed === null) return [];
+  const hold = async (why: string): Promise<readonly FileSyncOutcome[]> =>
+    await act(context, { kind: 'hold', reason: 'Orphaned', because: why });
+  const tree = await ports.repository.tree(head.commit.id, '', signal);
+  const doubt = findDeletionDoubt(followed, tree, strays);
+  if (doubt !== null) {
+    return await hold(
+      `${followed.path} is missing, but ${doubt}. The cluster keeps running unchanged. Restore the file, or run \`pgswarm delete ${cluster}\``,
+    );
+  }
+  const refusal = await ports.findDeletionRefusal(cluster);
+  if (refusal !== null) {
+    return await hold(
+      `the cluster file was removed from Git, but the deletion is postponed. ${refusal}`,
+    );
+  }
+  await ports.recordEvent(cluster, 'git-delete', `${because} (${describe(head.commit)})`);
+  signal.throwIfAborted();
+  await ports.remove(cluster, followed);
+  return [fileOutcome(context, followed.path, { outcome: 'deleted', message: because })];
+}
+
+type FileAction = Extract<GitSyncAction, { file: unknown }>;
+
+async function readRevision(
+  { ports, head, signal }: SyncContext,
+  { file: { path, blob } }: FileAction,
+): Promise<AppliedGitRevision> {
+  const {
+    repository,
+    branch,
+    commit: { id, at },
+  } = head;
+  const commit = await ports.repository.lastChange(id, path, signal);
+  signal.throwIfAborted();
+  return { repository, branch, path, blob, head: { id, at }, commit };
+}
+
+async function trackFile(context: SyncContext, action: FileAction): Promise<FileSyncOutcome> {
+  const { ports, cluster, followed } = context;
+  const { file, remark } = action;
+  await ports.track(cluster, { from: await readRevision(context, action), after: followed });
+  if (remark !== null) await ports.recordEvent(cluster, 'git-rewritten', remark);
+  return fileOutcome(context, file.path, { outcome: 'unchanged', message: remark });
+}
+
+async function applyFile(context: SyncContext, action: FileAction): Promise<FileSyncOutcome> {
+  const { ports, files, cluster, followed } = context;
+  const { path } = action.file;
   const file = files.find((each) => each.path === path);
   if (file === undefined || file.findings.length > 0) {
     return refuse(context, path, findingsAt(context, path));
   }
   const { spec, document, findings } = await ports.validate(file.document);
   if (spec === null) return refuse(context, path, formatFindings(findings));
-  const commit = await ports.repository.lastChange(head.commit.id, path, signal);
-  const { repository, branch } = head;
-  const { id, at } = head.commit;
-  const from: AppliedGitRevision = { repository, branch, path, blob, head: { id, at }, commit };
-  signal.throwIfAborted();
+  const from = await readRevision(context, action);
+  const { commit } = from;
   const offer = { spec, document, source: { kind: 'git', path, commit } } as const;
   let accepted: AcceptSpecResult;
   try {
@@ -252,6 +300,14 @@ function rejectUnnamedFile({ path, findings, document }: ParsedGitFile): FileSyn
   return { cluster: null, path, generation: null, outcome, message, problem };
 }
 
+const listUnmatchedFiles = (
+  fileOutcomes: readonly FileSyncOutcome[],
+  clusters: readonly string[],
+): readonly FileSyncOutcome[] =>
+  fileOutcomes.filter(
+    ({ cluster, outcome }) => outcome === 'refused' && !clusters.includes(cluster ?? ''),
+  );
+
 /** The maximum number of rejected files to list in a condition message. */
 const MAX_LISTED_FILES = 10;
 
@@ -263,9 +319,7 @@ export function summarizeUnmatchedFiles(
   fileOutcomes: readonly FileSyncOutcome[],
   clusters: readonly string[],
 ): GitSourceProblem | null {
-  const unmatched = fileOutcomes.filter(
-    ({ cluster, outcome }) => outcome === 'refused' && !clusters.includes(cluster ?? ''),
-  );
+  const unmatched = listUnmatchedFiles(fileOutcomes, clusters);
   if (unmatched.length === 0) return null;
   const messages = unmatched
     .slice(0, MAX_LISTED_FILES)

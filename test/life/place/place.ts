@@ -366,6 +366,7 @@ export class Place {
           superuser: () => Promise.resolve(LOCAL_SUPERUSER),
           authority: never,
           nextRootKey: never,
+          git: () => Promise.resolve(null),
           version: () => Promise.resolve(version()),
           page: never,
         },
