@@ -11,7 +11,7 @@ import { isBackupId } from '../../core/backup/names';
 import { type Spec } from '../../core/spec/spec';
 import { type BackupStatus, type ClusterStatus } from '../../core/status';
 import { recordDumpLoadRequest } from '../../core/transitions/backups';
-import { readSpec, readState } from '../cluster';
+import { readActiveSpec, readState } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
@@ -39,7 +39,7 @@ export async function run(
   backup: string,
   options: LoadDumpOptions,
 ): Promise<ExitCode> {
-  const { spec } = (await readSpec(ports.connect().store, cluster)).value;
+  const spec = await readActiveSpec(ports.connect().store, cluster);
   const database = options.database ?? spec.postgres.database;
   const { status, view } = await loadClusterWithReports(ports, cluster);
   if (status.backups.every(({ id }) => id !== backup) && (backup === '-' || existsSync(backup))) {

@@ -8,7 +8,7 @@ import { POSTGRES_PORT, RESTORE_PREVIEW_PORT, serviceName } from '../../core/nam
 import { type ScratchRestoreTask } from '../../core/restore/scratch-restore';
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
-import { readSpec, readState } from '../cluster';
+import { readActiveSpec, readState } from '../cluster';
 import { EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
 import { type ExecStreams } from '../operator/docker-exec';
 import { queryLeaderWithRetry } from '../operator/leader';
@@ -49,7 +49,7 @@ export async function run(
   const { role, preview, superuser } = options;
   const access = ports.connect();
   const { store } = access;
-  const { spec } = (await readSpec(store, cluster)).value;
+  const spec = await readActiveSpec(store, cluster);
   const state = await readState(store, cluster);
   const server =
     preview === true

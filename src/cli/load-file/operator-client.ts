@@ -10,6 +10,9 @@ import { type CliPorts } from '../ports';
 import { type ClientRunner } from '../../adapters/postgres/load/client';
 
 const MAX_ERROR_BYTES = 4000;
+const KILLED_STATUS = 137;
+const KILLED_HINT =
+  "the program was killed, probably because the operator's container was replaced. Repeat the load";
 const LOGIN_RENEWAL_MS = 3 * 60_000;
 /** Detects a dead primary within a minute. libpq has no environment variables for these settings. */
 const SERVICE = '[load] keepalives_idle=10 keepalives_interval=5 tcp_user_timeout=60000';
@@ -50,7 +53,8 @@ export const createOperatorClient =
         user: PSQL_UID_GID,
       })
       .finally(() => clearInterval(renewal));
-    return { code, stdout: stdout.text(), stderr: stderr.text() };
+    const hint = code === KILLED_STATUS ? KILLED_HINT : '';
+    return { code, stdout: stdout.text(), stderr: stderr.text() + hint };
   };
 
 /** Keeps the last `maxBytes` that are written. */

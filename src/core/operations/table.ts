@@ -223,7 +223,7 @@ export const CONFLICTS: Readonly<Record<RequestKind, Row>> = {
   keyRotation: {
     ...cells(wait('the operator is not making changes'), 'pause', 'deletion', 'rollback'),
     ...cells(NEEDS_SERVERS, 'failover', 'switchover', 'restore', 'cutover', 'upgrade'),
-    fileLoad: wait("the load's password is derived from the old key"),
+    fileLoad: refuse("the load runs in an operator's container, with a password from the old key"),
     ...cells(INTERRUPTS, 'update', 'restart', 'reclone', 'backup', 'load'),
     ...cells(ALLOW, 'drill', 'import', 'undecidedUpgrade'),
   },
