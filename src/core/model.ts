@@ -171,9 +171,12 @@ const runningTask = (service: string): ObservedTask => ({
  * Builds the first report from a newly started instance manager. Any existing data on its volume is
  * preserved.
  */
-function initialReport({ record, observation }: ClusterSnapshot, server: string): Report {
+function initialReport({ record, state, observation }: ClusterSnapshot, server: string): Report {
   const before = observation.reports[server]?.report;
+  // A standby cannot start with lower limits than the primary has.
+  const heldBack = observation.reports[state?.primary ?? '']?.report.settings?.heldBack ?? [];
   return {
+    ...(heldBack.length === 0 ? {} : { settings: { heldBack, refused: null } }),
     cluster: record.spec.cluster,
     server,
     bootId: 'model',

@@ -20,6 +20,8 @@ import {
   withState,
   withSwarm,
 } from '../support/world';
+import { readPlacement } from '../../src/core/membership/placement';
+import { findRestartBlocker } from '../../src/core/restarts/rollout';
 
 const on = (name: string, hostname: string, port = 5432): ServerSpec => ({
   name,
@@ -150,6 +152,37 @@ describe('an edit that changes several things', () => {
     expect(stepsOf(pair, { replication, resources })).to.match(/update pg1, primary pg1, steady$/);
   });
 
+  it('updates one standby at a time even if the primary has not read the new limits yet', () => {
+    const trio = running({ failover, replication, servers: [pg1, pg2, pg3] });
+    const edited = simulateParameterChange(
+      withSpec(trio, { resources, ...withParameters({ max_connections: '200' }) }),
+      {},
+    );
+    const { postgres } = trio.observation.reports['pg1']!.report;
+    const settings = { heldBack: [], refused: null, generation: trio.record.generation };
+    const late = withReport(withReport(edited, 'pg1', { postgres, settings }), 'pg2', {
+      isLeaving: true,
+    });
+    expect(findRestartBlocker(buildClusterView(late, late.state!), 'pg3')).to.equal(
+      'the container for pg2 is being replaced',
+    );
+  });
+
+  it('is not up to date while a container is being replaced', () => {
+    const { conditions } = statusOf(withReport(pair, 'pg2', { isLeaving: true }));
+    expect(conditions.find(({ type }) => type === 'UpToDate')).to.include({
+      reason: 'UpdatePending',
+      message: 'the container for pg2 is being replaced',
+    });
+  });
+
+  it('plans the restart of a new primary that was cloned with the old limits', () => {
+    const edit = { servers: [pg2, pg3], primary: 'pg3' };
+    expect(stepsOf(pair, { ...edit, ...withParameters({ max_connections: '50' }) })).to.equal(
+      'clone pg3, primary pg3, remove pg1, restart pg3, restart pg2, steady',
+    );
+  });
+
   it('counts the wait for a synchronous standby as downtime', () => {
     const { writeGap } = planReconciliation(withSpec(synchronousPair, { image: 'pgswarm:new' }));
     expect(writeGap).to.match(/2 times; and .* commits wait for a synchronous standby/);
@@ -172,6 +205,19 @@ describe('a server whose node has changed', () => {
     const confirmed = { ...moved, state: unregisterVolume(moved.state!, 'pg2') };
     expect(stepsOf(confirmed, {})).to.equal('update pg2, clone pg2, steady');
     expect(settle(confirmed).situation.state?.volumes['pg2']?.nodeId).to.equal('id-n3');
+  });
+
+  it('exchanges nodes with a standby that has the same port', () => {
+    const trio = running({ failover, replication, servers: [pg1, pg2, pg3] });
+    const edited = withSpec(trio, { servers: [pg1, on('pg2', 'n3'), on('pg3', 'n2')] });
+    const state = unregisterVolume(unregisterVolume(edited.state!, 'pg2'), 'pg3');
+    const { situation } = settle({ ...edited, state }, ({ observation }) => {
+      const published = observation
+        .swarm!.services.map(readPlacement)
+        .flatMap(({ nodeId, port }) => (port === null ? [] : `${nodeId}:${port}`));
+      expect(published).to.have.length(new Set(published).size);
+    });
+    expect(placesOf(situation).slice(1)).to.deep.equal(['n3 10.9.0.3:5432', 'n2 10.9.0.2:5432']);
   });
 
   it('moves at once if its node is down', () => {

@@ -63,6 +63,16 @@ describe('an in-place restore', () => {
     );
   });
 
+  it('is not accepted if the data follows an import that the state record does not have', () => {
+    const accepted = withState(pair, { restore: { ...task, decision: 'accept' } });
+    const restored = { id: 'r1', state: 'reached', lsn: '0/4000000', lastCommitAt: null } as const;
+    const following = { ...restored, hasImportSubscription: true } as const;
+    expect(decide(withReport(accepted, 'pg1', { restored })).rule).to.equal('restore-accept');
+    expect(decide(withReport(accepted, 'pg1', { restored: following })).because).to.match(
+      /cannot be accepted: .* before the import's cutover/,
+    );
+  });
+
   it('is cancelled by a failover if it has not started', () => {
     const asked = recordRestoreRequest(state, wish);
     expect(asked.restore?.wanted).to.include({ by: 'ann' });

@@ -21,6 +21,7 @@ import {
 } from './preview';
 import { findCancellation } from '../../core/transitions/cancellation';
 import { describeIncompleteImport } from '../../core/import/task';
+import { buildInspectCommand } from '../../core/recovery/passwords';
 
 export interface RestoreOptions extends RestorePreviewCommandOptions {
   readonly accept?: boolean;
@@ -93,8 +94,8 @@ async function startRestore(
   const { view } = await loadCluster(ports, cluster);
   const restored = view.servers.flatMap(({ report }) => report?.restored ?? []);
   for (const { remark } of restored) if (remark !== undefined) output.print(`Note: ${remark}.`);
-  output.print(`Inspect: pgswarm psql ${cluster}`);
-  const incomplete = describeIncompleteImport(view.state, restored[0]?.lsn ?? null);
+  output.print(`Inspect: ${buildInspectCommand(view.state)}`);
+  const incomplete = describeIncompleteImport(view.state, restored[0] ?? { lsn: null });
   output.print(
     incomplete === null
       ? `Accept:  pgswarm restore ${cluster} --accept`
@@ -152,7 +153,7 @@ async function accept(
         const sentence = `Cannot accept the restore: the recovery target has not been reached. See: pgswarm why ${cluster}`;
         throw createCommandError('NotRestored', sentence);
       }
-      const incomplete = describeIncompleteImport(state, progress.lsn);
+      const incomplete = describeIncompleteImport(state, progress);
       if (incomplete !== null) {
         const sentence = `Cannot accept the restore: ${incomplete}. Choose a later recovery target, or run: pgswarm restore ${cluster} --undo`;
         throw createCommandError('BeforeCutover', sentence);

@@ -1,7 +1,7 @@
 /** Conditions that compare the cluster with its spec. */
 import { networkName } from '../names';
 import { pendingRestartParameters } from '../restarts/pending';
-import { findServiceDrifts } from '../swarm/drift';
+import { findServiceDrifts, isContainerBeingReplaced } from '../swarm/drift';
 import {
   checkRunningServers,
   NO_PRIMARY_RESULT,
@@ -93,6 +93,13 @@ export const checkUpToDate: ConditionCheck = (view) => {
     return createFailedResult(
       'UpdatePending',
       `the service for ${drift.server.name} needs an update: ${drift.paths.join(', ')}`,
+    );
+  }
+  const replaced = view.servers.find((server) => isContainerBeingReplaced(server, view));
+  if (replaced !== undefined) {
+    return createFailedResult(
+      'UpdatePending',
+      `the container for ${replaced.name} is being replaced`,
     );
   }
   const problem = checkRunningServers(view, ({ settings }, server) => {

@@ -10,6 +10,7 @@
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type ClusterState } from '../state';
 import { type Spec } from '../spec/spec';
+import { type RestoreProgress } from '../restore/task';
 
 /** `spec.bootstrap.import`, with defaults applied. */
 export interface ImportSpec {
@@ -101,15 +102,23 @@ export const isClosedForImport = ({ import: task }: ClusterState): boolean =>
 export const isBeforeCutover = ({ import: task, timeline }: ClusterState, lsn: Lsn): boolean =>
   task?.openedAt?.timeline === timeline && compareLsn(lsn, task.openedAt.lsn) < 0;
 
-/** Explains why data that ends at `lsn` must not be opened to clients; null if it may be. */
+/**
+ * Explains why restored data must not be opened to clients; null if it may be. The state record of
+ * a cluster that was deleted and applied again no longer has the import, so the data is checked too.
+ */
 export function describeIncompleteImport(
   { import: task }: ClusterState,
-  lsn: Lsn | null,
+  { lsn, hasImportSubscription }: Pick<RestoreProgress, 'lsn' | 'hasImportSubscription'>,
 ): string | null {
   const cutover = task?.openedAt?.lsn;
-  return cutover === undefined || lsn === null || compareLsn(lsn, cutover) >= 0
-    ? null
-    : `the recovery target is before the import's cutover at ${cutover}, so the data lacks the source's sequence values and still subscribes to the source`;
+  const isBefore =
+    cutover === undefined || lsn === null
+      ? hasImportSubscription === true
+      : compareLsn(lsn, cutover) < 0;
+  const position = cutover === undefined ? '' : ` at ${cutover}`;
+  return isBefore
+    ? `the recovery target is before the import's cutover${position}, so the data lacks the source's sequence values and still subscribes to the source`
+    : null;
 }
 
 /** Whether the servers need the source's secret and network. */

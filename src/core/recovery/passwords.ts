@@ -81,3 +81,7 @@ export const buildPasswordSettings = ({
   ...(logins === undefined ? {} : { logins }),
   ...(inheritedPasswords === undefined ? {} : { inheritedPasswords }),
 });
+
+/** The command that opens restored data. pgswarm may not know a password that came with the data. */
+export const buildInspectCommand = ({ cluster, inheritedPasswords }: ClusterState): string =>
+  `pgswarm psql ${cluster}${inheritedPasswords === undefined ? '' : ' --superuser'}`;

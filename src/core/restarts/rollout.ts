@@ -85,11 +85,13 @@ export function describeBlockedCommits(view: ClusterView, server: string): strin
  * be promoted until it restarts (see "Hot Standby" in the PostgreSQL manual).
  */
 function hasLowerLimitsThanPrimary(
-  { state, servers, primary }: ClusterView,
+  { state, servers, primary, generation }: ClusterView,
   name: string,
 ): boolean {
   const standby = servers.find((each) => each.name === name);
   if (standby === undefined || primary === null || name === state.primary) return false;
+  // A primary that has not yet read the new settings does not report them as pending.
+  if ((primary.report?.settings?.generation ?? generation) !== generation) return false;
   const awaited = pendingRestartParameters(primary);
   return pendingRestartParameters(standby).some(
     (each) => HOT_STANDBY_LIMIT_NAMES.includes(each) && !awaited.includes(each),

@@ -85,6 +85,8 @@ export interface RestoreProgress {
   readonly lastCommitAt: string | null;
   /** A notice that the user should read before accepting the restore. */
   readonly remark?: string;
+  /** Set if the restored data still follows the source of an import. */
+  readonly hasImportSubscription?: true;
 }
 
 /**

@@ -35,6 +35,8 @@ interface ServerDivergence {
  * `state.losses`.
  */
 function findUnrecordedDivergence({ servers, state }: ClusterView): ServerDivergence | null {
+  // Until the cluster has adopted its volumes, their divergences belong to its predecessor.
+  if (state.systemIdentifier === null) return null;
   for (const server of servers) {
     const divergence = server.report?.divergence ?? null;
     if (divergence === null || state.earlierDivergences?.includes(divergence.keptIn) === true) {

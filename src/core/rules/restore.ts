@@ -20,6 +20,7 @@ import { describeUnresponsiveServer } from '../servers/unresponsive';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
 import { findOperationBlocker } from '../operations/active';
 import { describeIncompleteImport } from '../import/task';
+import { buildInspectCommand } from '../recovery/passwords';
 
 interface ActiveRestore {
   readonly task: RestoreTask;
@@ -139,7 +140,7 @@ export const restoreRules: readonly Rule[] = [
       const found = attemptWithDecision(view, 'accept');
       const progress = found === null ? null : progressOf(found);
       if (progress?.state !== 'reached') return null;
-      return describeIncompleteImport(view.state, progress.lsn) === null ? found : null;
+      return describeIncompleteImport(view.state, progress) === null ? found : null;
     },
     because: ({ order }) => `the restore to ${describeRecoveryTarget(order.target)} was accepted`,
     steps: ({ order, server }, view) => {
@@ -255,9 +256,9 @@ function progressText(found: RestoreAttempt, view: ClusterView): string {
   if (progress.state === 'ended') {
     return `${server.name} replayed all available WAL without reaching ${point}: ${where}${remark}. Choose a different recovery target, or run: ${command} --undo`;
   }
-  const incomplete = describeIncompleteImport(view.state, progress.lsn);
+  const incomplete = describeIncompleteImport(view.state, progress);
   if (incomplete !== null) {
-    return `${server.name} has been restored to ${point}, but the restore cannot be accepted: ${incomplete}. Copy the data that you need with \`pgswarm psql ${view.spec.cluster}\` and run \`${command} --undo\`, or choose a later recovery target`;
+    return `${server.name} has been restored to ${point}, but the restore cannot be accepted: ${incomplete}. Copy the data that you need with \`${buildInspectCommand(view.state)}\` and run \`${command} --undo\`, or choose a later recovery target`;
   }
-  return `${server.name} has been restored to ${point}: ${where}${remark}. Inspect the data with \`pgswarm psql ${view.spec.cluster}\`. Then run \`${command} --accept\` or \`${command} --undo\`, or choose a different recovery target`;
+  return `${server.name} has been restored to ${point}: ${where}${remark}. Inspect the data with \`${buildInspectCommand(view.state)}\`. Then run \`${command} --accept\` or \`${command} --undo\`, or choose a different recovery target`;
 }

@@ -76,7 +76,7 @@ export function simulateParameterChange(
   situation: ClusterSnapshot,
   before: Parameters,
 ): ClusterSnapshot {
-  const { record, state, observation } = situation;
+  const { record, observation } = situation;
   const { parameters: after, version } = record.spec.postgres;
   const changed = [...new Set([...Object.keys(before), ...Object.keys(after)])]
     .filter((name) => before[name] !== after[name])
@@ -90,8 +90,7 @@ export function simulateParameterChange(
     const { postgres } = received.report;
     if (!('pendingRestart' in postgres)) return [server, received];
     const pendingRestart = [...new Set([...postgres.pendingRestart, ...changed])].toSorted();
-    const heldBack = server === state?.primary ? [] : lowered;
-    const settings = { heldBack, refused: null };
+    const settings = { heldBack: lowered, refused: null };
     const report = { ...received.report, settings, postgres: { ...postgres, pendingRestart } };
     return [server, { ...received, report }];
   };

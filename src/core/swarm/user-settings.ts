@@ -13,10 +13,11 @@ export const MANAGED_SETTINGS_LABEL = 'dev.pgswarm.from-spec';
 /**
  * Whether a service setting belongs exclusively to pgswarm, and must therefore be removed when it
  * is no longer wanted. `item` is a path as used by `diffServiceSpec`. The node ID constraint is
- * such a setting, because a server must run on the node that holds its data.
+ * such a setting, because a server must run on the node that holds its data. So is PostgreSQL's
+ * port, because another server may need it.
  */
 export const isReservedServiceSetting = (item: string): boolean =>
-  /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret (next|remote|tls)$|^env PGSWARM_((DATA|ARCHIVE)_DISK|PROXY_CLIENTS)$|^constraint node\.id ?==/.test(
+  /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret (next|remote|tls)$|^env PGSWARM_((DATA|ARCHIVE)_DISK|PROXY_CLIENTS)$|^constraint node\.id ?==|^port 5432$/.test(
     item,
   );
 

@@ -1,4 +1,5 @@
 /** Queries for monitoring a recovery and inspecting the restored data. */
+import { IMPORT_OBJECT_PREFIX } from '../../adapters/postgres/import/sql';
 
 /**
  * Queries the recovery status. After a promotion, the reported LSN remains at the last replayed
@@ -38,6 +39,11 @@ select datname as database, pg_database_size(oid)::text as bytes
  */
 export const INVALID_DATABASES_SQL = `
 select datname as database from pg_database where datconnlimit = -2 order by 1`;
+
+/** The subscriptions that still follow the source of an import. A cutover disables them. */
+export const IMPORT_SUBSCRIPTIONS_SQL = `
+select subname from pg_subscription
+ where subenabled and starts_with(subname, '${IMPORT_OBJECT_PREFIX}')`;
 
 export const HAS_AMCHECK_SQL = `
 select exists (select from pg_available_extensions where name = 'amcheck') as is_available`;

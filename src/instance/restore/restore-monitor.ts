@@ -24,7 +24,12 @@ import { type WalSegmentSwitcher } from './wal-switcher';
 import { detectIncompleteReplay } from './replay-end';
 import { withWalReader } from './wal-records';
 import { readRestoreState } from './in-place';
-import { INVALID_DATABASES_SQL, RECOVERY_STATUS_SQL, type RecoveryStatusRow } from './recovery-sql';
+import {
+  IMPORT_SUBSCRIPTIONS_SQL,
+  INVALID_DATABASES_SQL,
+  RECOVERY_STATUS_SQL,
+  type RecoveryStatusRow,
+} from './recovery-sql';
 import { type Worker } from '../workers/worker';
 
 export interface RestoreMonitorOptions {
@@ -244,11 +249,20 @@ export class RestoreMonitor implements Worker {
     if (row === undefined || restored() !== id) return;
     const before = JSON.stringify(this.#progress);
     const state = row.is_recovering ? 'replaying' : 'reached';
-    const remark = state === 'reached' ? await this.#describeWarnings() : '';
-    const remarkField = remark === '' ? {} : { remark };
-    const early =
-      state === 'reached' ? await detectIncompleteReplay(this.#options, row.timeline) : null;
-    this.#progress = { id, state, lsn: row.lsn, lastCommitAt: row.at, ...remarkField, ...early };
+    const findings = state === 'reached' ? await this.#inspectRestoredData(row) : {};
+    this.#progress = { id, state, lsn: row.lsn, lastCommitAt: row.at, ...findings };
     if (JSON.stringify(this.#progress) !== before) onChange();
+  }
+
+  async #inspectRestoredData({ timeline }: RecoveryStatusRow): Promise<Partial<RestoreProgress>> {
+    const remark = await this.#describeWarnings();
+    const subscriptions = await this.#options.postgres.connection.query(IMPORT_SUBSCRIPTIONS_SQL, {
+      timeoutMs: QUERY_MAX_MS,
+    });
+    return {
+      ...(remark === '' ? {} : { remark }),
+      ...(subscriptions.length === 0 ? {} : { hasImportSubscription: true }),
+      ...(await detectIncompleteReplay(this.#options, timeline)),
+    };
   }
 }

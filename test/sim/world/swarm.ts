@@ -9,6 +9,7 @@ import { isTerminalTaskState } from '../../../src/core/swarm/tasks';
 import { type DesiredService, type SwarmStep } from '../../../src/core/steps';
 import { type SimProcess } from '../kernel/process';
 import { type Raft } from './raft';
+import { mergeUserSettings } from '../../../src/core/swarm/user-settings';
 
 interface Service {
   readonly desired: DesiredService;
@@ -115,9 +116,14 @@ export class SimSwarm {
       case 'create-service':
       case 'update-service': {
         const { name } = step.service;
-        const version = (this.#services.get(name)?.version ?? 0) + 1;
-        this.#services.set(name, { desired: step.service, version });
-        this.#onService(step.service, false);
+        const before = this.#services.get(name);
+        const { spec } = step.service;
+        const desired = {
+          ...step.service,
+          spec: before === undefined ? spec : mergeUserSettings(spec, before.desired.spec),
+        };
+        this.#services.set(name, { desired, version: (before?.version ?? 0) + 1 });
+        this.#onService(desired, false);
         this.announce('service', name);
         return;
       }
