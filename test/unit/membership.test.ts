@@ -168,6 +168,28 @@ describe('an edit that changes several things', () => {
     );
   });
 
+  it("does not take the old container's port for a failure of the new one", () => {
+    const trio = running({ failover, replication, servers: [pg1, pg2, pg3] });
+    const { situation } = round(withSpec(trio, { resources, primary: 'pg3' }));
+    const error = 'no suitable node (host-mode port already in use on 1 node)';
+    const task = { id: 't', service: 'pgswarm-orders-pg2', nodeId: null, createdAt: '9', error };
+    const tasks = [{ ...task, state: 'pending', desiredState: 'ready' }];
+    const { observation } = withSwarm(withReport(situation, 'pg2', null), { tasks });
+    const ruleAfter = (ms: number): string => {
+      const updates = { pg2: { atMs: situation.nowMs - ms, bootId: 'old' } };
+      return settle({ ...situation, observation: { ...observation, updates } }).situation.state!
+        .primary!;
+    };
+    expect([ruleAfter(8_000), ruleAfter(60_000)]).to.deep.equal(['pg1', 'pg3']);
+  });
+
+  it('moves synchronous commits away from a standby before its container stops', () => {
+    const sharing = running({ replication, servers: [pg1, pg2, on('pg3', 'n1', 5433)] });
+    expect(sharing.state?.sync.wanted?.names).to.deep.equal(['pg2']);
+    const leaving = afterRecord(withReport(sharing, 'pg2', { isLeaving: true }));
+    expect(leaving.state?.sync.wanted?.names).to.deep.equal(['pg3']);
+  });
+
   it('is not up to date while a container is being replaced', () => {
     const { conditions } = statusOf(withReport(pair, 'pg2', { isLeaving: true }));
     expect(conditions.find(({ type }) => type === 'UpToDate')).to.include({

@@ -146,6 +146,8 @@ export interface SyncCandidate {
    * or delayed, or would fail together with the primary.
    */
   readonly isLastResort?: true;
+  /** Whether the standby's container is about to stop. Even a last resort is preferred to it. */
+  readonly isBeingReplaced?: boolean;
 }
 
 /**
@@ -217,18 +219,21 @@ const matchesSpec = ({ number, names }: SyncStandbySet, spec: SyncReplicationSpe
   number === spec.number &&
   (spec.mode === 'any' ? names.length >= number : names.length === number);
 
-/**
- * Chooses the synchronous standbys. Last resorts and standbys with priority 0 are used only if there
- * are too few others.
- */
+/** In this order, each preference narrows the candidates as long as enough of them remain. */
+const PREFERENCES: readonly ((candidate: SyncCandidate) => boolean)[] = [
+  ({ isBeingReplaced }) => isBeingReplaced !== true,
+  ({ isLastResort }) => isLastResort !== true,
+  ({ priority }) => priority > 0,
+];
+
 function choose(
   { mode, number }: SyncReplicationSpec,
   from: readonly SyncCandidate[],
 ): SyncStandbySet {
-  const regular = from.filter(({ isLastResort }) => isLastResort !== true);
-  const suitable = regular.length >= number ? regular : from;
-  const promotable = suitable.filter(({ priority }) => priority > 0);
-  const pool = promotable.length >= number ? promotable : suitable;
+  const pool = PREFERENCES.reduce((candidates, isPreferred) => {
+    const preferred = candidates.filter(isPreferred);
+    return preferred.length >= number ? preferred : candidates;
+  }, from);
   const chosen = mode === 'any' ? pool : pool.toSorted(byPreference).slice(0, number);
   return { number, names: chosen.map(({ name }) => name).sort() };
 }

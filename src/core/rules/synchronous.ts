@@ -25,6 +25,7 @@ import {
 import { findDiskFault } from '../servers/disk-health';
 import { isRetiring } from '../membership/removal';
 import { chooseDurability, findDurabilityBlocker } from '../membership/durability';
+import { isContainerBeingReplaced } from '../swarm/drift';
 
 const notSynchronous = (reason: string): FailedCondition => ({ type: 'Synchronous', reason });
 
@@ -57,6 +58,7 @@ function stepOf(view: ClusterView): SyncStep | null {
     .map((server) => ({
       ...toSyncCandidate(server, view, report),
       ...lastResortField(server, view, primary),
+      isBeingReplaced: isContainerBeingReplaced(server, view),
     }));
   const durability = { active: view.spec.replication.synchronous, declared: declaredOf(view) };
   return nextSyncStep(sync, raisedSyncSet(durability, candidates, sync.wanted), report);

@@ -65,11 +65,19 @@ function adviceFor(server: ServerView): string {
   return advice === undefined ? error : `${error} (${advice[1](server)})`;
 }
 
+/**
+ * After a service update, Swarm reports that the port is in use until the old container has exited,
+ * and the errors of earlier tasks remain the latest ones until the new container runs.
+ */
+const TASK_ERROR_GRACE_MS = 30_000;
+
 /** Whether the server is fenced, has reported a problem, or cannot be started. */
-export function isServerStuck(server: ServerView, { state, swarm }: ClusterView): boolean {
-  const node = swarm?.nodes.find(({ id }) => id === server.nodeId);
+export function isServerStuck(server: ServerView, view: ClusterView): boolean {
+  const { state, swarm, situation, nowMs } = view;
   if (state.fenced.includes(server.name)) return true;
-  return server.report === null
-    ? server.taskError !== null || node?.state !== 'ready'
-    : server.report.problem !== null;
+  if (server.report !== null) return server.report.problem !== null;
+  if (swarm?.nodes.find(({ id }) => id === server.nodeId)?.state !== 'ready') return true;
+  const updatedAtMs = situation.observation.updates?.[server.name]?.atMs ?? -Infinity;
+  const mayBeStarting = nowMs - updatedAtMs < TASK_ERROR_GRACE_MS && !isImageMissing(server);
+  return server.taskError !== null && !mayBeStarting;
 }

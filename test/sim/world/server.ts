@@ -66,6 +66,20 @@ export class SimServer {
     this.#service = service;
     if (this.container === null) this.startLater(CREATE_MS);
     else if (this.#isOutdated) this.#stopWhenReachable(this.container);
+    if (service !== null && this.#isOutdated && this.port !== null) this.#waitForPort(service);
+  }
+
+  /** Swarm creates the next task at once, and reports an error while the old one has the port. */
+  #waitForPort({ name }: DesiredService): void {
+    this.#world.swarm.setTask({
+      id: `next-${name}`,
+      service: name,
+      nodeId: null,
+      state: 'pending',
+      desiredState: 'ready',
+      error: 'no suitable node (host-mode port already in use on 1 node)',
+      createdAt: new Date(this.#world.scheduler.nowMs).toISOString(),
+    });
   }
 
   freeze(): void {
