@@ -662,6 +662,8 @@ export interface WalDivergence {
   readonly bytes: number;
   /** The number of committed transactions in the diverged WAL. */
   readonly transactions: number;
+  /** Set if part of that WAL was no longer on the server, so `transactions` is a lower bound. */
+  readonly isIncomplete?: true;
   /** The times of the first and last commit (ISO 8601); null if there are no commits. */
   readonly firstCommitAt: string | null;
   readonly lastCommitAt: string | null;

@@ -12,6 +12,7 @@ import { type ClusterState } from '../../src/core/state';
 import {
   recordDataLossAssessment,
   recordMeasuredDataLoss,
+  describeLostTransactions,
 } from '../../src/core/transitions/losses';
 import {
   beginFailover,
@@ -207,5 +208,16 @@ describe('the proof that a promotion loses nothing', () => {
     expect(proof(stopped('shut down', LSN))).to.equal('clean-shutdown');
     expect(proof(stopped('shut down', '0/3000010'))).to.equal(null);
     expect(proof(stopped('in production', LSN))).to.equal(null);
+  });
+});
+
+describe('the number of lost transactions', () => {
+  const describeCount = (transactions: number, more: object = {}): string =>
+    describeLostTransactions({ transactions, ...more } as WalDivergence);
+
+  it('is a lower bound if part of the WAL is missing', () => {
+    expect(describeCount(3)).to.equal('3 transactions');
+    expect(describeCount(3, { isIncomplete: true })).to.equal('at least 3 transactions');
+    expect(describeCount(0, { isIncomplete: true })).to.equal('an unknown number of transactions');
   });
 });

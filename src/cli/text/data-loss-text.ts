@@ -4,6 +4,7 @@ import { type DataLoss, type LastRoleChange } from '../../core/state';
 import { type ClusterStatus } from '../../core/status';
 import { formatAge, formatByteCount } from './quantity-text';
 import { getDataLossStatus } from '../../core/failover/data-loss';
+import { describeLostTransactions } from '../../core/transitions/losses';
 
 /** Number of entries to show. Older entries are available with `-o json`. */
 const MAX_ENTRIES_SHOWN = 3;
@@ -64,10 +65,7 @@ export function summarizeDataLoss(change: LastRoleChange): string {
 }
 
 function formatMeasuredLoss(server: string, loss: WalDivergence): string {
-  const { transactions, bytes, fromLsn, toLsn, keptIn } = loss;
-  const count =
-    transactions === 0
-      ? 'no transactions'
-      : `${transactions} transaction${transactions === 1 ? '' : 's'}`;
-  return `${count}, ${formatByteCount(bytes)} (${fromLsn}..${toLsn}); the discarded WAL is saved in ${keptIn} on ${server}`;
+  const { bytes, fromLsn, toLsn, keptIn } = loss;
+  const saved = loss.isIncomplete === true ? 'the last part of the' : 'the';
+  return `${describeLostTransactions(loss)}, ${formatByteCount(bytes)} (${fromLsn}..${toLsn}); ${saved} discarded WAL is saved in ${keptIn} on ${server}`;
 }

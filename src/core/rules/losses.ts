@@ -15,6 +15,7 @@ import { recordInterruptions } from '../transitions/interruptions';
 import {
   isLossLimitedToUnacknowledgedCommits,
   clearSuspectedDataLoss,
+  describeLostTransactions,
   recordMeasuredDataLoss,
 } from '../transitions/losses';
 import { findDisprovedDataLoss } from '../failover/loss-proof';
@@ -160,5 +161,5 @@ function describeLossKind(state: ClusterState, { term }: WalDivergence): string 
     : 'data lost';
 }
 
-const describeDivergence = ({ transactions, bytes, fromLsn, toLsn }: WalDivergence): string =>
-  `${transactions} ${transactions === 1 ? 'transaction' : 'transactions'}, ${formatSize(bytes)} of WAL (${fromLsn} to ${toLsn})`;
+const describeDivergence = (divergence: WalDivergence): string =>
+  `${describeLostTransactions(divergence)}, ${formatSize(divergence.bytes)} of WAL (${divergence.fromLsn} to ${divergence.toLsn})`;

@@ -102,7 +102,8 @@ export function recordMeasuredDataLoss(
     measured,
   };
   const { subscriptions: lacking = subscriptions, ...entry } = known;
-  const isLost = measured.transactions > 0 && lacking.length > 0;
+  const isLost =
+    (measured.transactions > 0 || measured.isIncomplete === true) && lacking.length > 0;
   const loss: DataLoss = {
     ...entry,
     server,
@@ -128,4 +129,12 @@ export function isLossLimitedToUnacknowledgedCommits(
     restoredTerms.every((restored) => restored < term) &&
     losses.every((loss) => loss.term < term || loss.isUnacknowledged === true)
   );
+}
+
+export function describeLostTransactions({ transactions, isIncomplete }: WalDivergence): string {
+  if (transactions === 0) {
+    return isIncomplete === true ? 'an unknown number of transactions' : 'no transactions';
+  }
+  const count = `${transactions} transaction${transactions === 1 ? '' : 's'}`;
+  return isIncomplete === true ? `at least ${count}` : count;
 }

@@ -75,6 +75,7 @@ export async function saveDivergedWal(
     toLsn,
     bytes: lagBytes(toLsn, fork.endLsn),
     transactions: summary.commits,
+    ...(summary.isComplete ? {} : { isIncomplete: true }),
     firstCommitAt: summary.firstCommitAt,
     lastCommitAt: summary.lastCommitAt,
     keptIn: join('diverged', name),
