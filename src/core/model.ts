@@ -173,9 +173,11 @@ const runningTask = (service: string): ObservedTask => ({
  */
 function initialReport({ record, state, observation }: ClusterSnapshot, server: string): Report {
   const before = observation.reports[server]?.report;
+  const { settings, endpoints } = observation.reports[state?.primary ?? '']?.report ?? {};
   // A standby cannot start with lower limits than the primary has.
-  const heldBack = observation.reports[state?.primary ?? '']?.report.settings?.heldBack ?? [];
+  const heldBack = settings?.heldBack ?? [];
   return {
+    ...(endpoints === undefined ? {} : { endpoints }),
     ...(heldBack.length === 0 ? {} : { settings: { heldBack, refused: null } }),
     cluster: record.spec.cluster,
     server,

@@ -177,6 +177,8 @@ describe('endpoints', () => {
       text.replace('PGSWARM_SERVERS=pg1,pg2', 'PGSWARM_SERVERS=pg8,pg9'),
     );
     expect(decide(strange).rule).to.equal('endpoint-update');
+    const endpoints = [{ kind: 'rw', node: 'n1', servers: ['pg1'] }] as const;
+    expect(decide(withReport(strange, 'pg2', { endpoints })).rule).to.equal('steady');
   });
 });
 

@@ -5,6 +5,8 @@
  */
 import { type ObservedTask } from '../observation';
 import { type ClusterView, type ServerView } from '../situation';
+import { type DesiredService } from '../steps';
+import { identifyEndpoint } from '../swarm/endpoints';
 
 /**
  * A safety margin that allows for endpoint startup, clock skew, and Swarm's delay in detecting a
@@ -39,4 +41,12 @@ function unavailableSinceMs(
   // A new operator leader has no reports, so fall back to the task's creation time. This
   // approximates the time of failure, because Swarm creates a replacement task when a server fails.
   return task === null || task.state === 'running' ? Infinity : Date.parse(task.createdAt);
+}
+
+/** Whether a server has recently heard from the endpoint, which has therefore found the cluster. */
+export function isInContact({ servers }: ClusterView, service: DesiredService): boolean {
+  const { kind, node } = identifyEndpoint(service);
+  return servers.some(({ report }) =>
+    report?.endpoints?.some((each) => each.kind === kind && each.node === node),
+  );
 }

@@ -1,5 +1,5 @@
 /** Rules that manage endpoints, which give clients a stable address for the current primary. */
-import { hasStaleServerList } from '../endpoint/discovery';
+import { hasStaleServerList, isInContact } from '../endpoint/discovery';
 import { listEndpointStatuses } from '../endpoint/health';
 import { type EndpointKind } from '../endpoint/route';
 import { type ObservedService, type ObservedTask } from '../observation';
@@ -119,12 +119,17 @@ function drifts(view: ClusterView, mustWait = isAwaitingProxySupport(view)): rea
     if (observed === undefined) return [];
     const service = mustWait ? postponeProxy(final, observed.spec, view.spec.cluster) : final;
     const task = taskOf(view, service);
+    const listed = listEndpointServers(observed.spec);
     const cannotDiscoverCluster =
       task?.state === 'running' &&
-      hasStaleServerList(view, listEndpointServers(observed.spec), task);
-    const required = cannotDiscoverCluster
-      ? service
-      : preserveEndpointServerList(service, observed.spec);
+      !isInContact(view, service) &&
+      hasStaleServerList(view, listed, task);
+    const isListSufficient = isRunning(task)
+      ? !cannotDiscoverCluster
+      : view.servers.some(({ name }) => listed.includes(name));
+    const required = isListSufficient
+      ? preserveEndpointServerList(service, observed.spec)
+      : service;
     const paths = diffServiceSpec(required.spec, observed.spec, ids);
     // Every update restarts the endpoint anyway, so refresh its server list at the same time.
     return paths.length === 0 ? [] : [{ desired: service, observed, paths, cannotDiscoverCluster }];

@@ -263,9 +263,8 @@ export const isPinnedToNode = ({ spec }: DesiredService, nodeId: string): boolea
 const SERVERS = 'PGSWARM_SERVERS=';
 
 /**
- * Keeps an endpoint's existing server list if it still contains a current server. The endpoint uses
- * the list only to discover the other servers, so updating it is not worth a restart that would
- * disconnect clients.
+ * Keeps an endpoint's existing server list. The endpoint uses the list only to discover the other
+ * servers, so updating it is not worth a restart that would disconnect clients.
  */
 export function preserveEndpointServerList(
   desired: DesiredService,
@@ -276,8 +275,7 @@ export function preserveEndpointServerList(
   const present = environmentOf((actual as typeof desired.spec).TaskTemplate.ContainerSpec).find(
     (each) => each.startsWith(SERVERS),
   );
-  const isEnough = namesIn(present).some((name) => namesIn(listIn(wanted)).includes(name));
-  if (present === undefined || !isEnough) return desired;
+  if (present === undefined) return desired;
   const Env = wanted.map((each) => (each.startsWith(SERVERS) ? present : each));
   const ContainerSpec = { ...template.ContainerSpec, Env };
   return {
