@@ -45,6 +45,7 @@ import { resolveInstanceImage, retryUntilSuccess, waitForControlNetworkAddress }
 import { watchSpecDirectory } from './folder/watched-folder';
 import { keepRootKeyMounted } from './root-key-mount';
 import { mayRestartOperators } from './restart-gate';
+import { ImageClient } from '../adapters/swarm/images';
 
 const clock: Clock = { monotonicMs: () => elapsedMs(), now: () => new Date() };
 
@@ -145,7 +146,8 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     onRecords: (record, state) => repository?.noticeRecords(record, state),
   });
   const { allowed } = environment;
-  const surroundings = { store, swarm, operator, log, clock, allowed };
+  const images = new ImageClient(docker, new AbortController().signal);
+  const surroundings = { store, swarm, images, operator, log, clock, allowed };
   const directoryWatcher = watchSpecDirectory(environment.watch, surroundings);
   const run = join(dirname(OPERATOR_SOCKET), 'git');
   const folders = { cache: environment.gitCache, run };

@@ -572,6 +572,7 @@ class World {
       {
         store: this.store,
         swarm: { observe: () => Promise.resolve(EMPTY_SWARM) },
+        images: { find: () => Promise.resolve(null) },
         operator: {
           clusters: () => this.#clusters,
           specRecord: (cluster) => this.#specs.get(cluster) ?? null,

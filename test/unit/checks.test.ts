@@ -998,3 +998,23 @@ describe('checks', () => {
     ).to.deep.equal([]);
   });
 });
+
+describe('the subnet of an existing cluster', () => {
+  const others = [{ cluster: 'orders', subnet: '10.0.200.0/24' }];
+  const messagesFor = (wanted: string, subnets: readonly string[]): readonly string[] => {
+    const own = { id: 'n', name: 'pgswarm-orders', cluster: 'orders', driver: 'overlay', subnets };
+    const context = { nodes: [], networks: [own] };
+    return checkSpec(network(wanted), others, context).map(({ message }) => message);
+  };
+
+  it('cannot change once Swarm has allocated it', () => {
+    expect(messagesFor('10.0.201.0/24', ['10.0.200.0/24'])).to.deep.equal([
+      "the cluster's network has the subnet 10.0.200.0/24, which Swarm cannot change",
+    ]);
+  });
+
+  it('can change before that, or to match the network', () => {
+    expect(messagesFor('10.0.201.0/24', [])).to.deep.equal([]);
+    expect(messagesFor('10.0.201.0/24', ['10.0.201.0/24'])).to.deep.equal([]);
+  });
+});

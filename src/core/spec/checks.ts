@@ -28,7 +28,7 @@ import {
 import { checkRolesAndDatabases } from '../postgres/declared-checks';
 import { checkHba } from '../postgres/hba';
 import { checkLogicalReplication } from '../postgres/logical-checks';
-import { POSTGRES_PORT, serviceName } from '../names';
+import { networkName, POSTGRES_PORT, serviceName } from '../names';
 import { parseNodeSelector, resolveNode } from '../swarm/nodes';
 import { type ObservedNode } from '../observation';
 import { checkParameters } from './parameters';
@@ -331,6 +331,12 @@ function checkSubnet(
   if (parsed.kind === 'problem') return [createFieldError(at, parsed.message, parsed.hint)];
   const { subnet } = parsed;
   const isCurrentSubnet = others.some((each) => each.cluster === cluster && each.subnet === text);
+  const fixed = isCurrentSubnet ? undefined : findAllocatedSubnet(cluster, others, context);
+  if (fixed !== undefined && fixed !== text) {
+    const message = `the cluster's network has the subnet ${fixed}, which Swarm cannot change`;
+    const hint = `keep ${fixed}, or delete the cluster (the volumes are kept) and apply this file`;
+    return [createFieldError(at, message, hint)];
+  }
   const taken = listUsedSubnets(cluster, others, context);
   const freeSubnetHint = `choose an unused private range, such as ${findFreeSubnet(taken, context)}`;
   return [
@@ -350,6 +356,16 @@ function checkSubnet(
     ...(isCurrentSubnet ? [] : checkMachines(at, subnet, context, freeSubnetHint)),
   ];
 }
+
+/** The servers accept replication only from the declared subnet, so it must be the actual one. */
+const findAllocatedSubnet = (
+  cluster: string | undefined,
+  others: readonly ExistingCluster[],
+  { networks }: ValidationContext,
+): string | undefined =>
+  others.some((each) => each.cluster === cluster)
+    ? networks.find(({ name }) => name === networkName(cluster ?? ''))?.subnets[0]
+    : undefined;
 
 function checkMachines(
   at: string,

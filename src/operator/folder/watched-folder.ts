@@ -1,36 +1,33 @@
 /** Stores valid specs from the watched directory and reports invalid files. */
-import { validateDocument, readDocument } from '../../adapters/files/documents';
+import { readDocument } from '../../adapters/files/documents';
 import { type Log } from '../../adapters/log';
-import { NO_CLUSTER_LABEL_VALUE, specRecordName } from '../../core/names';
-import { type SpecAllowlists } from '../../core/spec/allowlists';
+import { specRecordName } from '../../core/names';
 import { type SpecRecord } from '../../core/spec/spec';
-import { acceptSpec, listExistingClusters } from '../accept-spec';
+import { acceptSpec } from '../accept-spec';
 import { type Operator } from '../operator';
-import { type Clock, type Store, type Swarm } from '../../core/ports';
+import { type Clock } from '../../core/ports';
 import { SpecDirectoryWatcher } from './spec-folder';
+import { validateSubmittedDocument, type ValidationPorts } from '../validate-spec';
 
-interface FolderDependencies {
-  readonly store: Store;
-  readonly swarm: Pick<Swarm, 'observe'>;
+interface FolderDependencies extends ValidationPorts {
   readonly operator: Operator;
   readonly log: Log;
   readonly clock: Clock;
-  readonly allowed: SpecAllowlists;
 }
 
 /** Creates the watcher, or returns null if no directory is configured. */
 export function watchSpecDirectory(
   directory: string | null,
-  { store, swarm, operator, log, clock, allowed }: FolderDependencies,
+  dependencies: FolderDependencies,
 ): SpecDirectoryWatcher | null {
+  const { store, operator, log, clock } = dependencies;
   if (directory === null || directory === '') return null;
   return new SpecDirectoryWatcher(directory, {
     log,
     validate: async (path) => {
       const { document, findings } = readDocument(path);
       if (findings.length > 0) return { spec: null, document, findings };
-      const context = { ...(await swarm.observe(NO_CLUSTER_LABEL_VALUE)), allowed };
-      return validateDocument(document, await listExistingClusters(store), context);
+      return await validateSubmittedDocument(document, dependencies);
     },
     appliedDigests: async (cluster) =>
       (await store.read<SpecRecord>(specRecordName(cluster)))?.value.appliedDigests ?? [],

@@ -1,6 +1,5 @@
 /** Reads the cluster files from the head of the Git branch and stores them as specs. */
 import { isDeepStrictEqual } from 'node:util';
-import { validateDocument } from '../../adapters/files/documents';
 import { postCommitStatus, type CommitStatus } from '../../adapters/git/commit-status';
 import { GitFileCache } from '../../adapters/git/files';
 import { GitRepository, type GitDirectories } from '../../adapters/git/repository';
@@ -8,13 +7,12 @@ import { type Log } from '../../adapters/log';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { shortCommitId, type AppliedGitRevision } from '../../core/git/source';
 import { type GitSettings, type GitSettingsResult } from '../../core/git/settings';
-import { NO_CLUSTER_LABEL_VALUE, specRecordName, stateRecordName } from '../../core/names';
-import { type Clock, type Store, type Swarm } from '../../core/ports';
-import { type SpecAllowlists } from '../../core/spec/allowlists';
+import { specRecordName, stateRecordName } from '../../core/names';
+import { type Clock, type Store } from '../../core/ports';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { type GitSourceProblem } from '../../core/status';
-import { acceptSpec, listExistingClusters, trackGitRevision } from '../accept-spec';
+import { acceptSpec, trackGitRevision } from '../accept-spec';
 import { writePrimariesBackToGit, type GitWriteBackResult } from './adopt';
 import { GitPoller } from './poller';
 import {
@@ -28,10 +26,9 @@ import { recordClusterEvent } from '../record-event';
 import { type Operator } from '../operator';
 import { describeRefusal, findRefusal } from '../../core/operations/conflicts';
 import { listRecordedOperations } from '../../core/operations/recorded';
+import { validateSubmittedDocument, type ValidationPorts } from '../validate-spec';
 
-export interface GitSourceDependencies {
-  readonly store: Store;
-  readonly swarm: Pick<Swarm, 'observe'>;
+export interface GitSourceDependencies extends ValidationPorts {
   readonly operator: Pick<
     Operator,
     'clusters' | 'refuseSpec' | 'setSourceProblem' | 'specRecord' | 'written'
@@ -39,7 +36,6 @@ export interface GitSourceDependencies {
   readonly log: Log;
   readonly clock: Pick<Clock, 'now'>;
   readonly folders: GitDirectories;
-  readonly allowed: SpecAllowlists;
 }
 
 /**
@@ -94,19 +90,16 @@ function buildPoller(settings: GitSettings, dependencies: GitSourceDependencies)
 function syncPorts(
   settings: GitSettings,
   repository: GitRepository,
-  { store, swarm, operator, clock, allowed }: GitSourceDependencies,
+  dependencies: GitSourceDependencies,
 ): GitSyncPorts {
+  const { store, operator, clock } = dependencies;
   const now = (): string => clock.now().toISOString();
   return {
     settings,
     repository,
     files: new GitFileCache(repository),
     records: () => specRecords(store),
-    validate: async (document) =>
-      validateDocument(document, await listExistingClusters(store), {
-        ...(await swarm.observe(NO_CLUSTER_LABEL_VALUE)),
-        allowed,
-      }),
+    validate: async (document) => await validateSubmittedDocument(document, dependencies),
     accept: async (offer) => acceptSpec(store, { ...offer, digest: null, now: now() }),
     track: async (cluster, revision) => await trackGitRevision(store, cluster, revision),
     remove: async (cluster, followed) => markDeleted(store, cluster, followed),
