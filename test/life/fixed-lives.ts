@@ -81,6 +81,7 @@ export const FIXED_LIVES: readonly FixedLife[] = [
     ),
   ]),
   ...['3', '4', '5', '6', '7'].map((seed) => life(`seed-${seed}`, 'random steps', '--seed', seed)),
+  steps('edits', 'edits of several fields', 'backup.1 edit.1 edit.2 restore.3 accept.1'),
   steps('interrupted-load', 'interrupted loads', 'load+switchover.1 load+kill-primary.1'),
   overlaps(
     'reopened-source',

@@ -30,12 +30,12 @@ export class AcknowledgedRows {
     this.#isOpen = source === null;
   }
 
-  async start(): Promise<void> {
-    const { place, wanted, primary } = this.#life;
+  async start(servers = this.#life.wanted.servers): Promise<void> {
+    const { place, primary } = this.#life;
     this.#firstTerm = place.status()!.term;
     this.#isStopped = false;
     await eventually(() => this.#insert(this.#isOpen ? primary : this.#source!));
-    const targets = [...wanted.servers, ...(this.#source === null ? [] : [this.#source])];
+    const targets = [...servers, ...(this.#source === null ? [] : [this.#source])];
     this.#writers = targets.map(async (target) => await this.#write(target));
   }
 

@@ -110,7 +110,7 @@ async function scale(life: Life, random: Random): Promise<void> {
 }
 
 /** Covers parameters that need a reload, a restart, or restarts in a particular order. */
-const SETTINGS: Readonly<Record<string, readonly (string | number)[]>> = {
+export const SETTINGS: Readonly<Record<string, readonly (string | number)[]>> = {
   max_connections: [30, 40, 60],
   work_mem: ['1MB', '8MB'],
   hot_standby_feedback: ['on', 'off'],

@@ -2,6 +2,7 @@
 import { type Random } from '../../sim/kernel/random';
 import { type Model } from '../model/model';
 import { BACKING } from './backups';
+import { EDITS } from './edits';
 import { FAILOVERS } from './failovers';
 import { FEEDING } from './feed';
 import { OFF_SITE } from './off-site';
@@ -24,6 +25,7 @@ export const VERBS: Readonly<Record<string, Verb>> = {
   ...PASSWORDS,
   ...ROLLBACKS,
   ...OVERLAPS,
+  ...EDITS,
 };
 
 /** A step, written as `restore.4711` on the command line. */
