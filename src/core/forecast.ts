@@ -62,7 +62,9 @@ export function planReconciliation(situation: ClusterSnapshot): ReconciliationPl
         pauses.add(pause);
       }
       // Omit an action that the preceding step already describes.
-      if (text !== null && text !== lines.at(-1)?.text) lines.push({ rule: null, text });
+      const preceding = [lines.at(-1), lines.findLast(({ rule }) => rule !== null)];
+      const isDescribed = preceding.some((line) => line?.text === text);
+      if (text !== null && !isDescribed) lines.push({ rule: null, text });
     }
     now = acted.situation;
     const isForgotten = decision.steps.some(({ kind }) => kind === 'forget');

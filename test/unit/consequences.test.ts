@@ -47,6 +47,17 @@ describe('the consequences of a spec change', () => {
     expect(texts(spec(), before)).to.deep.equal([]);
   });
 
+  it('removing an endpoint or changing its port disconnects clients', () => {
+    const endpoint = { port: 6432, readOnlyPort: null, pooling: 'session', clientsMax: 9 } as const;
+    const closed = ['note: the endpoint on port 6432 will close and disconnect its clients'];
+    const before = spec({ endpoint });
+    expect(texts(before, spec())).to.deep.equal(closed);
+    expect(texts(before, spec({ endpoint: { ...endpoint, port: 7000 } }))).to.deep.equal(closed);
+    expect(texts(before, spec({ endpoint: { ...endpoint, readOnlyPort: 7000 } }))).to.deep.equal(
+      [],
+    );
+  });
+
   it('removing a server leaves its volumes', () => {
     const after = spec({ servers: spec().servers.slice(0, 1) });
     expect(texts(spec(), after)).to.deep.equal([

@@ -148,6 +148,20 @@ describe('an edit that changes several things', () => {
     });
   }
 
+  it('keeps a removed standby while the preferred synchronous standby restarts', () => {
+    const preferred = {
+      synchronous: { ...replication.synchronous, durability: 'preferred' },
+    } as const;
+    const trio = running({ failover, replication: preferred, servers: [pg1, pg2, pg3] });
+    expect(stepsOf(trio, { servers: [pg1, on('pg2', 'n2', 5433)] })).to.equal(
+      'update pg2, remove pg3, steady',
+    );
+    const updating = withReport(withSpec(trio, { servers: [pg1, pg2] }), 'pg2', {
+      isLeaving: true,
+    });
+    expect(settle(updating).situation.state?.sync.wanted?.names).to.deep.equal(['pg3']);
+  });
+
   it('updates a pair before it requires the standby', () => {
     expect(stepsOf(pair, { replication, resources })).to.match(/update pg1, primary pg1, steady$/);
   });
@@ -240,6 +254,16 @@ describe('a server whose node has changed', () => {
       expect(published).to.have.length(new Set(published).size);
     });
     expect(placesOf(situation).slice(1)).to.deep.equal(['n3 10.9.0.3:5432', 'n2 10.9.0.2:5432']);
+  });
+
+  it('stops being a synchronous standby before it moves', () => {
+    const trio = running({ replication, servers: [pg1, on('pg2', 'n1', 5433), pg3] });
+    const edited = withSpec(trio, { servers: [pg1, on('pg2', 'n1', 5433), on('pg3', 'n2')] });
+    const confirmed = { ...edited, state: unregisterVolume(edited.state!, 'pg3') };
+    expect(trio.state?.sync.wanted?.names).to.deep.equal(['pg3']);
+    settle(confirmed, ({ state }, { rule }) => {
+      if (rule === 'service-update') expect(state?.sync.guaranteed?.names).to.deep.equal(['pg2']);
+    });
   });
 
   it('moves at once if its node is down', () => {

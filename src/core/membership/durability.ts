@@ -12,12 +12,12 @@ export function findDurabilityBlocker(
   view: ClusterView,
   { guaranteed }: SyncReplicationState = view.state.sync,
 ): string | null {
-  if ((guaranteed?.number ?? 0) < number) {
-    return `${number} ${number === 1 ? 'standby has' : 'standbys have'} caught up`;
-  }
   // Afterwards, the restart of a standby would block commits, and would wait for a user.
   const hasSpare = listRemainingStandbys(view).length > number;
-  return !hasSpare && isAnyUpdatePending(view) ? 'the servers have been updated' : null;
+  if (!hasSpare && isAnyUpdatePending(view)) return 'the servers have been updated';
+  return (guaranteed?.number ?? 0) < number
+    ? `${number} ${number === 1 ? 'standby has' : 'standbys have'} caught up`
+    : null;
 }
 
 /** The durability to record together with `sync`. */

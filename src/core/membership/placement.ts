@@ -150,6 +150,6 @@ export function listRemainingStandbys({ servers, state }: PortView): readonly Se
 
 /** The number of standbys that the durability in force needs, while one restarts if `isRestarting`. */
 export function countNeededStandbys({ spec }: PortView, isRestarting: boolean): number {
-  const { number = 0, durability } = spec.replication.synchronous ?? {};
-  return number + Number(isRestarting && durability === 'required');
+  const { synchronous } = spec.replication;
+  return synchronous === null ? 0 : synchronous.number + Number(isRestarting);
 }

@@ -130,6 +130,8 @@ function rolloutDelayReason(view: ClusterView, rolloutStart: RolloutStart): stri
   if (findRejections(view).length > 0) return 'a server rejected the new settings';
   const outdated = view.servers.find((each) => !hasCurrentSettings(view, each));
   if (outdated !== undefined) return `${outdated.name} has not received the new settings yet`;
+  const replaced = view.servers.find((each) => isContainerBeingReplaced(each, view));
+  if (replaced !== undefined) return `the container for ${replaced.name} is being replaced`;
   if (isBackingOff(view)) {
     return `the configuration change has not taken effect after ${view.state.rollouts?.count ?? 0} rolling restarts`;
   }

@@ -26,6 +26,7 @@ import { findDiskFault } from '../servers/disk-health';
 import { isRetiring } from '../membership/removal';
 import { chooseDurability, findDurabilityBlocker } from '../membership/durability';
 import { isContainerBeingReplaced } from '../swarm/drift';
+import { isChangingNode } from '../membership/placement';
 
 const notSynchronous = (reason: string): FailedCondition => ({ type: 'Synchronous', reason });
 
@@ -58,7 +59,7 @@ function stepOf(view: ClusterView): SyncStep | null {
     .map((server) => ({
       ...toSyncCandidate(server, view, report),
       ...lastResortField(server, view, primary),
-      isBeingReplaced: isContainerBeingReplaced(server, view),
+      isBeingReplaced: isContainerBeingReplaced(server, view) || isChangingNode(server, view),
     }));
   const durability = { active: view.spec.replication.synchronous, declared: declaredOf(view) };
   return nextSyncStep(sync, raisedSyncSet(durability, candidates, sync.wanted), report);

@@ -20,6 +20,7 @@ export function listSpecChangeImpacts(before: Spec, after: Spec): readonly SpecC
     ...retentionTightened(before.backup.retention, after.backup.retention),
     ...protectionReduced(before, after),
     ...storageChanged(before, after),
+    ...endpointPortsClosed(before, after),
     ...before.servers.flatMap((server) => serverChanged(server, after)),
     ...before.servers.flatMap((server) => locationChanged(server, after)),
   ];
@@ -64,6 +65,15 @@ function protectionReduced(before: Spec, after: Spec): readonly SpecChangeImpact
         ]
       : []),
   ];
+}
+
+function endpointPortsClosed(before: Spec, after: Spec): readonly SpecChangeImpact[] {
+  return (['port', 'readOnlyPort'] as const).flatMap((field) => {
+    const port = before.endpoint?.[field] ?? null;
+    return port === null || port === after.endpoint?.[field]
+      ? []
+      : reversibleConsequence(`the endpoint on port ${port} will close and disconnect its clients`);
+  });
 }
 
 function storageChanged(before: Spec, after: Spec): readonly SpecChangeImpact[] {
