@@ -2,7 +2,11 @@
  * The life of one cluster on a real Swarm, which `npm test` runs. After each step, every server must
  * have exactly the expected rows.
  */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect } from 'chai';
+import { Colleague, makeRepository, startDaemon } from '../integration/support/git-server';
 import { isSettled } from '../matrix/cluster';
 import { waitFor } from '../lab/shell';
 import { Writer } from '../support/writer';
@@ -126,5 +130,32 @@ describe('a cluster on a real Swarm', function () {
     await deployment.mustPgswarm('restore', CLUSTER, '--accept', '--yes', '--wait=120');
     expect(await readEverywhere()).to.deep.equal(rows);
     await whileWriting(() => Promise.resolve());
+  });
+
+  it('switches over when a Git commit names a different primary', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'pgswarm-story-'));
+    const bare = join(folder, 'served/fleet.git');
+    makeRepository(bare);
+    const jane = new Colleague(bare, join(folder, 'jane'));
+    const server = await startDaemon(join(folder, 'served'), {
+      host: deployment.addressForNodes(),
+    });
+    try {
+      const { primary } = await deployment.until(CLUSTER, 'every standby streaming', isSettled);
+      const next = SERVERS.find((name) => name !== primary)!;
+      jane.write('story.yaml', clusterFile(primary!)).push('Begin');
+      const url = `${server.url}/fleet.git`;
+      expect(await deployment.mustPgswarm('install', '--git', url, '--git-poll', '1s')).to.include(
+        'story.yaml',
+      );
+      await whileWriting(async () => {
+        jane.write('story.yaml', clusterFile(next)).push('Move the primary');
+        await deployment.ready(CLUSTER, next);
+      });
+    } finally {
+      await deployment.mustPgswarm('install', '--no-git');
+      await server.stop();
+      rmSync(folder, { recursive: true, force: true });
+    }
   });
 });

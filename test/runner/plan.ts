@@ -69,6 +69,7 @@ const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   'integration/off-site': ['object-stores'],
   'e2e/disaster-recovery': ['object-stores', 'psql'],
   'e2e/documented-operations': ['psql'],
+  'e2e/gitops': ['gitea'],
   'e2e/major-upgrade': ['upgrade-programs'],
   'e2e/off-site': ['object-stores'],
   'e2e/pair': ['prometheus'],
@@ -180,7 +181,7 @@ function everything(): readonly Part[] {
     ]),
     swarms('swarm-operation', [
       e2e('documented-operations maintenance configuration credentials'),
-      e2e('package watch gitops applications'),
+      e2e('package watch gitops applications edits'),
     ]),
     swarms('swarm-releases', [
       releaseUpgrades(0),

@@ -39,6 +39,13 @@ async function unpackPrometheus(): Promise<void> {
   rmSync(cwd, { recursive: true });
 }
 
+/** Gitea needs only the `git` program, which the machine already has. */
+async function installGitea(): Promise<void> {
+  const folder = join(BUILD, 'gitea');
+  if (existsSync(join(folder, 'bin/gitea'))) return;
+  await run([...'micromamba create -y -q -c conda-forge --no-deps gitea -p'.split(' '), folder]);
+}
+
 /**
  * Keeps temporary files in memory if /dev/shm has enough space and allows execution. The fast tests
  * crash only processes, so they need no durable storage, and a busy disk can stall them for 30 s.
@@ -73,6 +80,7 @@ const PROVIDERS = {
   browser: () => provide({ chromium: 'chromium' }),
   prometheus: unpackPrometheus,
   'object-stores': () => script('object-stores.sh'),
+  gitea: installGitea,
   'upgrade-programs': () => script('version-programs.sh', '17', '18'),
   disk: async () => {
     await provide({ debugfs: 'e2fsprogs', 'mkfs.xfs': 'xfsprogs' });
@@ -89,13 +97,18 @@ const PROVIDERS = {
 export type Need = keyof typeof PROVIDERS;
 
 /** The needs that come from conda-forge. */
-export const CONDA_NEEDS: readonly Need[] = ['object-stores', 'upgrade-programs', 'postgres-18'];
+export const CONDA_NEEDS: readonly Need[] = [
+  'object-stores',
+  'gitea',
+  'upgrade-programs',
+  'postgres-18',
+];
 
 export async function prepare(needs: readonly Need[]): Promise<void> {
   if (needs.some((need) => CONDA_NEEDS.includes(need)) && !(await hasProgram('micromamba'))) {
     throw new LabError(
-      'These tests need micromamba, to install object stores and PostgreSQL versions from ' +
-        'conda-forge. `npm test` needs only Debian packages.',
+      'These tests need micromamba, to install Gitea, object stores and PostgreSQL versions ' +
+        'from conda-forge. `npm test` needs only Debian packages.',
     );
   }
   mkdirSync(BUILD, { recursive: true });

@@ -9,6 +9,8 @@ import { freePort } from '../../support/free-port';
 
 const ENVIRONMENT = {
   ...process.env,
+  // This variable would take precedence over a working copy's `http.sslCAInfo`.
+  GIT_SSL_CAINFO: undefined,
   GIT_CONFIG_NOSYSTEM: '1',
   GIT_CONFIG_GLOBAL: '/dev/null',
   GIT_AUTHOR_NAME: 'Jane Doe',
