@@ -243,6 +243,14 @@ describe('a server whose node has changed', () => {
     expect(settle(confirmed).situation.state?.volumes['pg2']?.nodeId).to.equal('id-n3');
   });
 
+  it('does not register the volume that its removed service reported last', () => {
+    const { report } = moved.observation.reports['pg2']!;
+    const released = { ...running(), state: unregisterVolume(moved.state!, 'pg2') };
+    expect(decide(released).rule).to.equal('record-volume');
+    const stale = withReport(released, 'pg2', { ...report, taskId: 'a removed task' });
+    expect(decide(stale).rule).not.to.equal('record-volume');
+  });
+
   it('exchanges nodes with a standby that has the same port', () => {
     const trio = running({ failover, replication, servers: [pg1, pg2, pg3] });
     const edited = withSpec(trio, { servers: [pg1, on('pg2', 'n3'), on('pg3', 'n2')] });

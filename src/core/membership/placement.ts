@@ -87,6 +87,14 @@ export const isChangingNode = (server: ServerView, { swarm }: ClusterView): bool
     (nodeId) => nodeId !== null && nodeId !== server.nodeId,
   );
 
+/**
+ * Whether the server's report describes the node that it is to use. The last report from a removed
+ * service stays fresh for a few seconds, but Swarm no longer lists its task.
+ */
+export const isReportingFromItsNode = (server: ServerView, view: ClusterView): boolean =>
+  !isChangingNode(server, view) &&
+  (server.report?.taskId == null || findReportingNode(server, view.swarm) !== null);
+
 // ── ports ────────────────────────────────────────────────────────────────────────────────────
 
 type PortView = Pick<ClusterView, 'servers' | 'swarm' | 'spec' | 'state'>;

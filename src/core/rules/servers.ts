@@ -16,7 +16,7 @@ import { describeUnresponsiveServer } from '../servers/unresponsive';
 import { findDataVolumeProblem, dataVolumeFreeBytes, isDataVolumeFull } from '../servers/volume';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { describeDiskFault } from '../servers/disk-health';
-import { isChangingNode } from '../membership/placement';
+import { isReportingFromItsNode } from '../membership/placement';
 
 const notReady = (reason: string): FailedCondition => ({ type: 'ServersReady', reason });
 
@@ -34,7 +34,7 @@ export const serverRules: readonly Rule[] = [
         (each) =>
           getServerVolumeTag(each) !== null &&
           view.state.volumes[each.name] === undefined &&
-          !isChangingNode(each, view) &&
+          isReportingFromItsNode(each, view) &&
           findDataVolumeProblem(each, view) === null,
       );
       return server === undefined ? null : getServerVolumeTag(server);
