@@ -7,7 +7,7 @@ import { withoutImageChecks } from './swarm/image-checks';
 import { decide, type Decision } from './decide';
 import { simulateInstances, simulateStep } from './model';
 import { buildSwitchoverWarnings } from './replication/subscribers';
-import { buildClusterView, type ClusterSnapshot } from './situation';
+import { buildClusterView, INITIAL_REPORT_GRACE_MS, type ClusterSnapshot } from './situation';
 import { type LastRoleChange } from './state';
 import { describeStep } from './steps';
 import { describeUpgradeImpact } from './major-upgrade/status';
@@ -44,7 +44,7 @@ const STANDBY_GAP = 'about 10 s each time that commits wait for a synchronous st
 export function planReconciliation(situation: ClusterSnapshot): ReconciliationPlan {
   const lines: ReconciliationPlanStep[] = [];
   const pauses = new Set<string>();
-  let now = withoutImageChecks(situation);
+  let now = withoutGracePeriod(withoutImageChecks(situation));
   for (let round = 0; round < ROUNDS_MAX; round += 1) {
     const decision = decide(now);
     for (const step of decision.steps) {
@@ -80,6 +80,21 @@ export function planReconciliation(situation: ClusterSnapshot): ReconciliationPl
   throw new Error(
     `could not compute a plan: the simulation did not reach a stable state (last step: ${lines.at(-1)?.text ?? 'none'})`,
   );
+}
+
+/** No time passes in the model, so a new leader would otherwise wait for reports that it already has. */
+function withoutGracePeriod(situation: ClusterSnapshot): ClusterSnapshot {
+  const { state, observation } = situation;
+  if (state === null) return situation;
+  const view = buildClusterView(situation, state);
+  const isComplete = view.servers.every(
+    ({ service, report }) => service === null || report !== null,
+  );
+  const leadingSinceMs = Math.min(
+    observation.leadingSinceMs,
+    view.nowMs - INITIAL_REPORT_GRACE_MS - 1,
+  );
+  return isComplete ? { ...situation, observation: { ...observation, leadingSinceMs } } : situation;
 }
 
 /** The model does not run pg_upgrade, so the plan describes a pending upgrade separately. */

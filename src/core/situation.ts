@@ -167,7 +167,9 @@ function desiredFor(
     nodeIds: Object.fromEntries(
       servers.flatMap((server) => (server.nodeId === null ? [] : [[server.name, server.nodeId]])),
     ),
-    ports: Object.fromEntries(servers.map((each) => [each.name, choosePublishedPort(each, view)])),
+    ports: Object.fromEntries(
+      servers.map((each) => [each.name, choosePublishedPort(each, { ...view, situation })]),
+    ),
     nodeNames: Object.fromEntries(
       servers.flatMap(({ name, nodeId }) => {
         const node = situation.observation.swarm?.nodes.find(({ id }) => id === nodeId);

@@ -9,6 +9,8 @@ import { runEditSeed } from './edits/run';
 import { replaced } from './mutants';
 
 const SEEDS = 20;
+/** Seeds beyond those that have found a fault in the operator. */
+const REGRESSIONS = [216, 283, 346, 353, 360, 545, 546, 2506, 2511, 2708];
 
 const MUTANTS = [
   {
@@ -44,6 +46,12 @@ describe('simulated edits', function () {
       expect((await runEditSeed(seed, null)).violation).to.equal(null);
     }
   });
+
+  for (const seed of REGRESSIONS) {
+    it(`satisfy E1 to E6 with seed ${seed}`, async () => {
+      expect((await runEditSeed(seed, null)).violation).to.equal(null);
+    });
+  }
 
   for (const { name, invariant, seed, install } of MUTANTS) {
     it(`violate ${invariant} if ${name}`, async () => {

@@ -225,6 +225,16 @@ describe('an edit that changes several things', () => {
   });
 });
 
+describe('a standby on the node of the primary', () => {
+  it('is not needed to confirm that the lease has expired', () => {
+    const contractOf = (third: ServerSpec): unknown =>
+      settle(withSpec(pair, { servers: [pg1, pg2, third] })).situation.state?.contract;
+    const contract = { ttlMs: failover.ttlMs, peers: ['pg2', 'pg3'] };
+    expect(contractOf(on('pg3', 'n1', 5433))).to.deep.equal(contract);
+    expect(contractOf(pg3)).to.deep.equal({ ...contract, maySkip: 1 });
+  });
+});
+
 describe('a server whose node has changed', () => {
   const exchanged = withSpec(pair, { servers: [on('pg1', 'n2'), on('pg2', 'n1')] });
   const moved = withSpec(running(), { servers: [pg1, on('pg2', 'n3')] });

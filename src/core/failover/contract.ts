@@ -10,6 +10,7 @@ import { MIN_PROTOCOL_FOR_PEER_QUORUM, type LeaseContract } from '../protocol';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ServerSpec } from '../spec/spec';
+import { isInSyncSet } from '../replication/sync';
 import { isRetiring } from '../membership/removal';
 
 /** A server that has not reported for this long is removed from `LeaseContract.peers`. */
@@ -22,7 +23,7 @@ export const maxUnreachablePeers = (contract: LeaseContract | null): number =>
 /** Returns the lease contract that the spec requires, or null if the primary needs no lease. */
 export function desiredLeaseContract(view: ClusterView): LeaseContract | null {
   const peers = view.servers.filter((server) => isPeer(server, view)).map(({ name }) => name);
-  const wanted = buildContract(view, peers, canSkip(view.primary, view));
+  const wanted = buildContract(view, peers, view.primary);
   return wanted === null ? null : withSelfRenewal(view.state.contract?.selfRenewal, wanted);
 }
 
@@ -42,7 +43,7 @@ export function initialLeaseContract(view: ClusterView, primary: string): LeaseC
     )
     .map(({ name }) => name);
   const successor = view.servers.find(({ name }) => name === primary) ?? null;
-  return buildContract(view, peers, canSkip(successor, view));
+  return buildContract(view, peers, successor);
 }
 
 /** Returns the lease contract to include in the primary's assignment. */
@@ -93,13 +94,15 @@ export const isSameLeaseContract = (a: LeaseContract | null, b: LeaseContract | 
   JSON.stringify(a) === JSON.stringify(b);
 
 function buildContract(
-  { spec }: ClusterView,
+  view: ClusterView,
   peers: readonly string[],
-  isSkipping: boolean,
+  primary: ServerView | null,
 ): LeaseContract | null {
-  const { mode, ttlMs } = spec.failover;
+  const { mode, ttlMs } = view.spec.failover;
   if (mode === 'manual') return null;
-  return withMaySkip(isSkipping ? countOptionalPeers(peers) : 0, {
+  const nodeOf = (name: string): string | null => view.state.volumes[name]?.nodeId ?? null;
+  const optional = countOptionalPeers(peers, primary?.name ?? '', nodeOf);
+  return withMaySkip(canSkip(primary, view) ? optional : 0, {
     ttlMs,
     peers: peers.toSorted(),
   });
@@ -107,9 +110,17 @@ function buildContract(
 
 /**
  * Returns how many peers may be unreachable when the primary requests a lease extension. At least
- * one peer must remain to grant the extension.
+ * one peer must remain to grant the extension. A peer on the primary's node does not count, because it
+ * fails together with the primary and then cannot confirm that the lease has expired.
  */
-export const countOptionalPeers = (peers: readonly string[]): number => (peers.length > 1 ? 1 : 0);
+export function countOptionalPeers(
+  peers: readonly string[],
+  primary: string,
+  nodeOf: (server: string) => string | null,
+): number {
+  const remote = peers.filter((name) => nodeOf(name) === null || nodeOf(name) !== nodeOf(primary));
+  return remote.length > 1 ? 1 : 0;
+}
 
 /**
  * Returns the lease contract with `selfRenewal` set to the given stage. That field must come last,
@@ -144,7 +155,8 @@ function isPeer(server: ServerView, view: ClusterView): boolean {
   const { name, spec, lastSeenMs } = server;
   const { state, nowMs, situation, primary } = view;
   if (name === state.primary || !isCandidate(name, spec, view)) return false;
-  if (isRetiring(server, view)) return false;
+  // A synchronous standby may have the only copy of a commit, so it must remain promotable.
+  if (isRetiring(server, view) && !isInSyncSet(state, name)) return false;
   const lastContactMs = lastSeenMs ?? situation.observation.leadingSinceMs;
   const isGone = primary?.asPrimary != null && nowMs - lastContactMs > PEER_REPORT_TIMEOUT_MS;
   return !isGone && (isKnownPeer(name, view) || isReceivingWal(server, view));

@@ -97,7 +97,7 @@ export const isReportingFromItsNode = (server: ServerView, view: ClusterView): b
 
 // ── ports ────────────────────────────────────────────────────────────────────────────────────
 
-type PortView = Pick<ClusterView, 'servers' | 'swarm' | 'spec' | 'state'>;
+type PortView = Pick<ClusterView, 'servers' | 'swarm' | 'situation' | 'state'>;
 
 /** The port that the server's service publishes on the server's node; null if there is none. */
 export function getPublishedPort({ service, nodeId }: ServerView): number | null {
@@ -132,13 +132,34 @@ export function choosePublishedPort(server: ServerView, view: PortView): number 
  * standby cannot simply be removed or take its own new port.
  */
 export function mustReleasePort(server: ServerView, view: PortView): boolean {
-  const successor = view.servers.find(
-    (other) => server.service !== null && findPortHolder(other, view) === server.service,
-  );
+  const successor = findPortSuccessor(server, view);
   if (successor === undefined || server.name === view.state.primary) return false;
   if (!server.isRemoved) return true;
   const isSuccessorReady = successor.asStandby?.receiver?.status === 'streaming';
-  return isSuccessorReady && listRemainingStandbys(view).length < countNeededStandbys(view, true);
+  return isSuccessorReady && listSubstitutes(server, view).length < countNeededStandbys(view, true);
+}
+
+/** Finds the server that is waiting for this server's port. */
+export const findPortSuccessor = (
+  { service }: ServerView,
+  view: PortView,
+): ServerView | undefined =>
+  view.servers.find((other) => service !== null && findPortHolder(other, view) === service);
+
+/**
+ * The standbys that can be synchronous once this removed server is gone. A server whose port is needed
+ * leaves first, so the other removed servers count too.
+ */
+export function listSubstitutes(server: ServerView, view: PortView): readonly ServerView[] {
+  const isStaying = (other: ServerView): boolean =>
+    other.isRemoved &&
+    other.name !== view.state.primary &&
+    other.spec.late === undefined &&
+    other.report !== null &&
+    findPortSuccessor(other, view) === undefined;
+  const others =
+    findPortSuccessor(server, view) === undefined ? [] : view.servers.filter(isStaying);
+  return [...listRemainingStandbys(view), ...others];
 }
 
 /**
@@ -156,8 +177,8 @@ export function listRemainingStandbys({ servers, state }: PortView): readonly Se
   );
 }
 
-/** The number of standbys that the durability in force needs, while one restarts if `isRestarting`. */
-export function countNeededStandbys({ spec }: PortView, isRestarting: boolean): number {
-  const { synchronous } = spec.replication;
+/** The number of standbys that the declared durability needs, while one restarts if `isRestarting`. */
+export function countNeededStandbys({ situation }: PortView, isRestarting: boolean): number {
+  const { synchronous } = situation.record.spec.replication;
   return synchronous === null ? 0 : synchronous.number + Number(isRestarting);
 }

@@ -8,12 +8,7 @@ import { findDataVolumeProblem } from '../servers/volume';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { hasReportGracePeriodElapsed, type ClusterView, type ServerView } from '../situation';
 import { hasServiceDrifted, isContainerBeingReplaced } from '../swarm/drift';
-import {
-  canHostServer,
-  countNeededStandbys,
-  findPortHolder,
-  listRemainingStandbys,
-} from './placement';
+import { canHostServer, countNeededStandbys, findPortHolder, listSubstitutes } from './placement';
 
 /** A removed server on a working node is considered lost after this long without a report. */
 const LOST_AFTER_MS = 60_000;
@@ -93,7 +88,7 @@ function findReplicationBlocker(server: ServerView, view: ClusterView): string |
   const follower = remaining.find(({ report }) => report?.follows === server.name);
   if (follower !== undefined) return `${follower.name} still streams from it`;
   if (server.spec.late !== undefined) return null;
-  const streaming = listRemainingStandbys(view).filter((each) => isReceivingWal(each, view));
+  const streaming = listSubstitutes(server, view).filter((each) => isReceivingWal(each, view));
   return streaming.length < countNeededStandbys(view, isAnyUpdatePending(view))
     ? 'it is needed as a synchronous standby until the remaining servers are ready'
     : null;

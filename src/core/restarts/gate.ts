@@ -14,7 +14,14 @@ import {
   wasServiceRecentlyUpdated,
 } from '../swarm/drift';
 import { isSwitchoverRequiredForRestart, nextServerToRestart } from './order';
-import { findRestartBlocker, promotableStandbys } from './rollout';
+import {
+  describeBlockedCommits,
+  findRestartBlocker,
+  hasRestartedInSwitchover,
+  isPauseAccepted,
+  promotableStandbys,
+} from './rollout';
+import { isInSyncSet } from '../replication/sync';
 import { isChangingNode } from '../membership/placement';
 
 /** Returns why an automatic restart of a working server must be postponed, or null. */
@@ -34,6 +41,7 @@ export function activeRestartId(view: ClusterView, server: ServerView): string |
   // No separate restart is needed, because the pending service update replaces the container.
   if (hasServiceDrifted(server, view) || isContainerBeingReplaced(server, view)) return null;
   if (isSwitchoverRequiredForRestart(view.state) && server === view.primary) return null;
+  if (hasRestartedInSwitchover(server, view)) return null;
   const blocker = hasRole(server)
     ? findRecordedRestartBlocker(view, server.name)
     : findOperationBlocker(view, restart.rollout === undefined ? 'restart' : 'update', server.name);
@@ -68,9 +76,22 @@ export function findReplacementBlocker(server: ServerView, view: ClusterView): s
   if (report.problem !== null || isMoving) {
     return findBusyPeer(server, view, isStartingOrReplaced);
   }
-  return server.asPrimary !== null || isReplicatingAsConfigured(server, view)
-    ? findUpdateBlocker(view, name)
-    : (findOperationBlocker(view, 'repair') ?? findBusyPeer(server, view, isStartingOrReplaced));
+  if (server.asPrimary !== null || isReplicatingAsConfigured(server, view)) {
+    return findUpdateBlocker(view, name);
+  }
+  return (
+    findOperationBlocker(view, 'repair') ??
+    findBusyPeer(server, view, isStartingOrReplaced) ??
+    describeProlongedPause(server, view)
+  );
+}
+
+/** Commits may be waiting for a standby that is about to stream, as after a switchover. */
+function describeProlongedPause({ name }: ServerView, view: ClusterView): string | null {
+  const { state } = view;
+  const isAccepted = state.restart?.servers.includes(name) === true || isPauseAccepted(view, name);
+  const isAwaited = state.volumes[name] !== undefined && isInSyncSet(state, name);
+  return isAwaited && !isAccepted ? describeBlockedCommits(view, name) : null;
 }
 
 /** A healthy primary is replaced only by a recorded rollout, which first tries a switchover. */

@@ -18,6 +18,13 @@ export function nextServerToRestart({ restart, primary }: ClusterState): string 
 export const isSwitchoverRequiredForRestart = (state: ClusterState): boolean =>
   state.restart?.rollout?.primary === 'relieved' && nextServerToRestart(state) === state.primary;
 
+/** Whether this former primary has just been switched away from, so that it can be restarted. */
+export const hasBeenRelieved = ({ restart, lastChange }: ClusterState, server: string): boolean =>
+  restart?.rollout?.primary === 'relieved' &&
+  restart.servers.join() === server &&
+  lastChange?.kind === 'switchover' &&
+  lastChange.from === server;
+
 /**
  * Returns the reason for the switchover that precedes the primary's restart. `earlier-records.ts`
  * translates this text to and from its stored form.

@@ -5,7 +5,9 @@
 import { failoverPriority } from '../failover/priority';
 import { hasDelayedReplay } from '../replication/delayed';
 import { HOT_STANDBY_LIMIT_NAMES } from '../postgres/limits';
-import { isContainerBeingReplaced } from '../swarm/drift';
+import { hasServiceDrifted, isContainerBeingReplaced } from '../swarm/drift';
+import { isSwitchoverDeclared } from '../membership/succession';
+import { hasBeenRelieved } from './order';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { deferredParameters, pendingRestartParameters } from './pending';
 import { type ServerView, type ClusterView } from '../situation';
@@ -53,8 +55,27 @@ export function findRestartBlocker(view: ClusterView, server: string): string | 
   if (beingReplaced !== undefined) {
     return `the container for ${beingReplaced.name} is being replaced`;
   }
-  return isUpdateRequested(view, server) ? null : describeBlockedCommits(view, server);
+  return isPauseAccepted(view, server) ? null : describeBlockedCommits(view, server);
 }
+
+/**
+ * Whether commits may wait while this standby restarts. The short restart of a declared primary costs
+ * less than the two switchovers that it would need later.
+ */
+export function isPauseAccepted(view: ClusterView, name: string): boolean {
+  const isNextPrimary =
+    name === view.spec.primary &&
+    isSwitchoverDeclared(view) &&
+    !view.servers.some((each) => each.name === name && hasServiceDrifted(each, view));
+  return isNextPrimary || hasBeenRelieved(view.state, name) || isUpdateRequested(view, name);
+}
+
+/** Whether the switchover that relieved this server has already applied its parameters. */
+export const hasRestartedInSwitchover = (server: ServerView, view: ClusterView): boolean =>
+  hasBeenRelieved(view.state, server.name) &&
+  server.asStandby !== null &&
+  (server.report?.settings?.generation ?? view.generation) === view.generation &&
+  pendingRestartParameters(server).length === 0;
 
 export const listOtherStandbys = (
   { servers, state }: ClusterView,
@@ -117,7 +138,7 @@ function isBehindLimits({ state, servers, primary }: ClusterView, name: string):
  * Whether the server's container is being replaced for a new image or root key, or because an import
  * has ended. Requesting one of these accepts that commits pause.
  */
-export function isUpdateRequested(
+function isUpdateRequested(
   { spec, state, servers, situation }: ClusterView,
   name: string,
 ): boolean {

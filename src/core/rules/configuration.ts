@@ -7,7 +7,7 @@ import { type ServerProblem } from '../protocol';
 import {
   describeBlockedCommits,
   findFencedSwitchoverCandidate,
-  isUpdateRequested,
+  isPauseAccepted,
   listOtherStandbys,
   promotableStandbys,
 } from '../restarts/rollout';
@@ -154,7 +154,7 @@ export function isUpdateExpected(view: ClusterView, standby: ServerView): boolea
     (hasServiceDrifted(standby, view) && !hasImageCheckFailed(view)) ||
     planRollingRestart(view)?.servers.includes(name) === true;
   const isPossible =
-    (describeBlockedCommits(view, name) === null || isUpdateRequested(view, name)) &&
+    (describeBlockedCommits(view, name) === null || isPauseAccepted(view, name)) &&
     listOtherStandbys(view, name).every(
       (other) => isReplicatingAsConfigured(other, view) || !isFailing(other, view),
     );

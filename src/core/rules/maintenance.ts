@@ -3,6 +3,7 @@
  * the previous one is healthy again, so a setting that prevents startup takes down one standby
  * rather than the cluster.
  */
+import { hasRestartedInSwitchover } from '../restarts/rollout';
 import { isReceivingWal } from '../replication/cascade';
 import { hasDelayedReplay } from '../replication/delayed';
 import {
@@ -51,7 +52,8 @@ function describeRestartOutcome(
   }
   if (view.state.fenced.includes(name)) return `${name} is fenced`;
   if (isIdleOnSharedStorage(server, view)) return `PostgreSQL is not running on ${name}`;
-  if (server.report?.restartedFor !== view.state.restart?.id) return null;
+  const hasRestarted = server.report?.restartedFor === view.state.restart?.id;
+  if (!hasRestarted && !hasRestartedInSwitchover(server, view)) return null;
   // PostgreSQL has restarted, but the container must also be up to date.
   if (hasServiceDrifted(server, view) || isContainerBeingReplaced(server, view)) return null;
   if (server.asPrimary !== null) return `${name} has restarted and is accepting writes`;
@@ -201,7 +203,7 @@ function summaryOf([next]: readonly string[], { state }: ClusterView): string {
   if (next === undefined) return 'complete the restart';
   return next === state.primary && state.restart?.rollout?.primary === 'relieved'
     ? `prepare to restart the primary ${next}`
-    : `restart PostgreSQL on ${next}`;
+    : `continue the restart with ${next}`;
 }
 
 const describeNextServer = (others: readonly string[]): string =>

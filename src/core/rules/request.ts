@@ -16,7 +16,7 @@ import { findSwitchoverBlocker, type SwitchoverBlocker } from '../failover/switc
 import { listOperations, listOthers } from '../operations/active';
 import { describeOperation, findWait } from '../operations/conflicts';
 import { type RequestKind } from '../operations/kinds';
-import { findPortHolder } from '../membership/placement';
+import { findPortHolder, findPortSuccessor, mustReleasePort } from '../membership/placement';
 import { findUncopiedFiles, isFailing } from '../membership/removal';
 import { activePrimaryOverride, isSwitchoverDeclared } from '../membership/succession';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
@@ -73,6 +73,8 @@ function findUnfinishedEdit(view: ClusterView, target: ServerView): SwitchoverBl
   const uncopied =
     holder !== null && primary?.isRemoved === true ? findUncopiedFiles(primary, [target]) : null;
   if (uncopied !== null) return pending(`${primary?.name ?? ''} is still needed: ${uncopied}`);
+  const leaving = findLeavingPortHolder(view);
+  if (leaving !== undefined) return pending(`${leaving.name} has not released its port yet`);
   if (isUpdateExpected(view, target)) return pending(`${target.name} is updated first`);
   const blocker = primary?.isRemoved === true ? findSwitchoverBlocker(view, target) : null;
   return blocker !== null && CATCHING_UP.includes(blocker.reason) ? pending(blocker.because) : null;
@@ -80,6 +82,21 @@ function findUnfinishedEdit(view: ClusterView, target: ServerView): SwitchoverBl
 
 /** The obstacles that a new standby overcomes without help. */
 const CATCHING_UP = ['TargetUnknown', 'TargetNotStandby', 'TargetNotStreaming', 'TargetLagging'];
+
+/**
+ * Finds a removed standby that will give up its port without a user's help. It goes first, because
+ * the number of standbys that remain decides whether it must restart.
+ */
+function findLeavingPortHolder(view: ClusterView): ServerView | undefined {
+  if (view.servers.some((each) => isFailing(each, view))) return undefined;
+  return view.servers.find(
+    (each) =>
+      each.isRemoved &&
+      each.asStandby !== null &&
+      findPortSuccessor(each, view) !== undefined &&
+      (!mustReleasePort(each, view) || isUpdateExpected(view, each)),
+  );
+}
 
 /** A switchover would interrupt the clone. */
 const findCloningServer = (view: ClusterView): ServerView | undefined =>

@@ -118,8 +118,10 @@ export function plannedLayout(
   const placement = { nodes, servers: placeServers(spec, nodes), primary };
   const standbys = spec.servers.filter((each) => each.name !== primary && !hasDelayedReplay(each));
   const peers = standbys.map(({ name }) => name);
+  const nodeOf = (server: string): string | null =>
+    placement.servers.find(({ name }) => name === server)?.nodeId ?? null;
   // The duration of the lease does not affect the prediction.
-  const lease = { ttlMs: 0, peers, maySkip: countOptionalPeers(peers) };
+  const lease = { ttlMs: 0, peers, maySkip: countOptionalPeers(peers, primary, nodeOf) };
   const contract: LeaseContract =
     canSelfRenew && needsSelfRenewal(placement, lease)
       ? { ...lease, selfRenewal: 'active' }

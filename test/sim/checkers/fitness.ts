@@ -38,7 +38,11 @@ export class Fitness implements Checker {
   }
 
   #branchOf(server: string): Branch | null {
-    return this.#truth.servers().find(({ name }) => name === server)?.end?.branch ?? null;
+    // A server that has moved leaves a volume of the same name on its former node.
+    const volumes = this.#truth.servers().filter(({ name }) => name === server);
+    return (
+      (volumes.find(({ canAcknowledge }) => canAcknowledge) ?? volumes[0])?.end?.branch ?? null
+    );
   }
 
   #promoted(server: string, from: Position): string | null {

@@ -32,8 +32,9 @@ export function findDifference(world: World, findings: readonly RuleFinding[]): 
   const awaited = findings.filter(awaitsUser);
   if (awaited.some(({ rule }) => rule !== 'primary-diverged')) return null;
   // After a failover, the declared cascade may be impossible.
+  const mayCascade = awaited.length === 0 && hasEnoughDirectStandbys(spec);
   const other = findings.find(
-    (each) => !awaitsUser(each) && (awaited.length === 0 || each.rule !== 'upstream-passed-over'),
+    (each) => !awaitsUser(each) && (mayCascade || each.rule !== 'upstream-passed-over'),
   );
   if (other !== undefined) return `${other.rule}: ${other.because}`;
   if (awaited.length === 0 && primary.server !== spec.primary) return 'the primary is not declared';
@@ -44,6 +45,15 @@ export function findDifference(world: World, findings: readonly RuleFinding[]): 
   return number === (spec.replication.synchronous?.number ?? 0)
     ? null
     : `commits are guaranteed to reach ${number} standbys`;
+}
+
+/** A cascading standby cannot acknowledge commits, so too few direct ones suspend the cascade. */
+function hasEnoughDirectStandbys({ servers, primary, replication }: Spec): boolean {
+  const direct = servers.filter(
+    ({ name, upstream = primary, late }) =>
+      name !== primary && upstream === primary && late === undefined,
+  );
+  return direct.length >= (replication.synchronous?.number ?? 1);
 }
 
 function runsAsDeclared(world: World, { name, node, port }: ServerSpec): boolean {

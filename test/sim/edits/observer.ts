@@ -28,6 +28,9 @@ export const listPlannedWork = ({ lines }: ReconciliationPlan): readonly string[
 const countRequired = ({ replication: { synchronous } }: Spec): number =>
   synchronous?.durability === 'required' ? synchronous.number : 0;
 
+const describe = (findings: readonly RuleFinding[]): string =>
+  findings.map(({ because }) => because).join();
+
 export class EditObserver implements Checker {
   readonly invariant = 'E2';
   /** The input of the last decision, and the problems that it found. */
@@ -69,9 +72,11 @@ export class EditObserver implements Checker {
     if (event.kind === 'restarted') this.#work.push(`restart ${event.server}`);
     if (event.kind === 'updated') this.#work.push(`replace ${event.server}`);
     if (event.kind === 'decided') {
+      const { findings, steps } = event.decision;
+      const hasProgressed = describe(findings) !== describe(this.findings);
+      if (steps.length > 0 || hasProgressed) this.lastStepAtMs = atMs;
       this.situation = event.situation;
-      this.findings = event.decision.findings;
-      if (event.decision.steps.length > 0) this.lastStepAtMs = atMs;
+      this.findings = findings;
     }
     if (event.kind !== 'state') return null;
     const { before, after } = event;

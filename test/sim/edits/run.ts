@@ -19,7 +19,7 @@ const CLONE_MS = 15_000;
 const MAX_PAUSE_MS = { planned: 12_000, unplanned: 4_000 };
 const CONVERGENCE_MS = 600_000;
 const FAILOVER_MS = 60_000;
-/** The operator has finished once it has taken no step for this long. */
+/** The operator has finished once it has taken no step and reported no change for this long. */
 const QUIET_MS = 3_000;
 const LOOK_MS = 500;
 
@@ -101,7 +101,7 @@ async function applyAsPlanned(
   const before = world.spec;
   const { parameters } = before.postgres;
   const plan = planReconciliation(simulateParameterChange({ ...situation, record }, parameters));
-  world.trace('plan', () => plan.lines.map(({ text }) => text).join('\n'));
+  world.trace('plan', () => [...plan.lines.map(({ text }) => text), plan.end.because].join('\n'));
   world.changeSpec(() => spec);
   await converge(world, observer, fail);
   const [planned, done] = [listPlannedWork(plan).join(', '), observer.work.join(', ')];
