@@ -135,7 +135,8 @@ export function mustReleasePort(server: ServerView, view: PortView): boolean {
   const successor = findPortSuccessor(server, view);
   if (successor === undefined || server.name === view.state.primary) return false;
   if (!server.isRemoved) return true;
-  const isSuccessorReady = successor.asStandby?.receiver?.status === 'streaming';
+  // The restart itself waits until the successor is replicating.
+  const isSuccessorReady = (successor.asStandby ?? successor.asPrimary) !== null;
   return isSuccessorReady && listSubstitutes(server, view).length < countNeededStandbys(view, true);
 }
 
@@ -159,7 +160,21 @@ export function listSubstitutes(server: ServerView, view: PortView): readonly Se
     findPortSuccessor(other, view) === undefined;
   const others =
     findPortSuccessor(server, view) === undefined ? [] : view.servers.filter(isStaying);
-  return [...listRemainingStandbys(view), ...others];
+  return [...listFewestStandbys(view), ...others];
+}
+
+/**
+ * The remaining standbys before or after the declared switchover, whichever are fewer. The second case
+ * matters if the primary is removed and its port is needed, because it cannot stay as a substitute.
+ */
+function listFewestStandbys(view: PortView): readonly ServerView[] {
+  const { servers, state, situation } = view;
+  const before = listRemainingStandbys(view);
+  const primary = servers.find(({ name }) => name === state.primary);
+  if (primary?.isRemoved !== true || findPortSuccessor(primary, view) === undefined) return before;
+  const next = { ...state, primary: situation.record.spec.primary };
+  const after = listRemainingStandbys({ ...view, state: next });
+  return after.length < before.length ? after : before;
 }
 
 /**

@@ -13,15 +13,15 @@ import {
   isHealthyPrimary,
   wasServiceRecentlyUpdated,
 } from '../swarm/drift';
-import { isSwitchoverRequiredForRestart, nextServerToRestart } from './order';
+import { pendingRestartParameters } from './pending';
+import { hasBeenRelieved, isSwitchoverRequiredForRestart, nextServerToRestart } from './order';
 import {
   describeBlockedCommits,
   findRestartBlocker,
-  hasRestartedInSwitchover,
   isPauseAccepted,
   promotableStandbys,
 } from './rollout';
-import { isInSyncSet } from '../replication/sync';
+import { isFailing } from '../membership/removal';
 import { isChangingNode } from '../membership/placement';
 
 /** Returns why an automatic restart of a working server must be postponed, or null. */
@@ -41,7 +41,10 @@ export function activeRestartId(view: ClusterView, server: ServerView): string |
   // No separate restart is needed, because the pending service update replaces the container.
   if (hasServiceDrifted(server, view) || isContainerBeingReplaced(server, view)) return null;
   if (isSwitchoverRequiredForRestart(view.state) && server === view.primary) return null;
-  if (hasRestartedInSwitchover(server, view)) return null;
+  // A relieved primary is starting anyway. It restarts again only if a parameter is still pending.
+  if (hasBeenRelieved(view.state, server.name) && pendingRestartParameters(server).length === 0) {
+    return null;
+  }
   const blocker = hasRole(server)
     ? findRecordedRestartBlocker(view, server.name)
     : findOperationBlocker(view, restart.rollout === undefined ? 'restart' : 'update', server.name);
@@ -86,12 +89,13 @@ export function findReplacementBlocker(server: ServerView, view: ClusterView): s
   );
 }
 
-/** Commits may be waiting for a standby that is about to stream, as after a switchover. */
-function describeProlongedPause({ name }: ServerView, view: ClusterView): string | null {
-  const { state } = view;
-  const isAccepted = state.restart?.servers.includes(name) === true || isPauseAccepted(view, name);
-  const isAwaited = state.volumes[name] !== undefined && isInSyncSet(state, name);
-  return isAwaited && !isAccepted ? describeBlockedCommits(view, name) : null;
+/** Commits may be waiting for a standby that is about to stream, as they do after a switchover. */
+function describeProlongedPause(server: ServerView, view: ClusterView): string | null {
+  const { name } = server;
+  const isRejoining = view.state.volumes[name] !== undefined && !isFailing(server, view);
+  const isAccepted =
+    view.state.restart?.servers.includes(name) === true || isPauseAccepted(view, name);
+  return isRejoining && !isAccepted ? describeBlockedCommits(view, name) : null;
 }
 
 /** A healthy primary is replaced only by a recorded rollout, which first tries a switchover. */

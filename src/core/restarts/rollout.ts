@@ -5,7 +5,7 @@
 import { failoverPriority } from '../failover/priority';
 import { hasDelayedReplay } from '../replication/delayed';
 import { HOT_STANDBY_LIMIT_NAMES } from '../postgres/limits';
-import { hasServiceDrifted, isContainerBeingReplaced } from '../swarm/drift';
+import { findServiceDrifts, isContainerBeingReplaced } from '../swarm/drift';
 import { isSwitchoverDeclared } from '../membership/succession';
 import { hasBeenRelieved } from './order';
 import { isReplicatingAsConfigured } from '../servers/following';
@@ -59,14 +59,14 @@ export function findRestartBlocker(view: ClusterView, server: string): string | 
 }
 
 /**
- * Whether commits may wait while this standby restarts. The short restart of a declared primary costs
- * less than the two switchovers that it would need later.
+ * Whether commits may wait while this standby restarts. If a declared primary were restarted after
+ * the switchover, the same pause would come with two more switchovers. Its container waits for a user
+ * only if other containers do too.
  */
 export function isPauseAccepted(view: ClusterView, name: string): boolean {
-  const isNextPrimary =
-    name === view.spec.primary &&
-    isSwitchoverDeclared(view) &&
-    !view.servers.some((each) => each.name === name && hasServiceDrifted(each, view));
+  const drifted = findServiceDrifts(view).map(({ server }) => server.name);
+  const isOneOfSeveral = drifted.length > 1 && drifted.includes(name);
+  const isNextPrimary = name === view.spec.primary && isSwitchoverDeclared(view) && !isOneOfSeveral;
   return isNextPrimary || hasBeenRelieved(view.state, name) || isUpdateRequested(view, name);
 }
 

@@ -18,7 +18,11 @@ import {
   fallBackToInPlaceRestart,
   beginRollout,
 } from '../transitions/maintenance';
-import { isSwitchoverRequiredForRestart, nextServerToRestart } from '../restarts/order';
+import {
+  hasBeenRelieved,
+  isSwitchoverRequiredForRestart,
+  nextServerToRestart,
+} from '../restarts/order';
 import {
   findPrimaryServiceDrift,
   findServiceDrifts,
@@ -298,8 +302,9 @@ export const configurationRules: readonly Rule[] = [
       'Aborts a rolling restart when a server fails to start with the new settings and reverts to the previous settings.',
     when: ({ state, servers }) =>
       servers.find(
-        ({ report }) =>
-          report?.settings?.refused != null && report.restartedFor === state.restart?.id,
+        ({ name, report }) =>
+          report?.settings?.refused != null &&
+          (report.restartedFor === state.restart?.id || hasBeenRelieved(state, name)),
       ) ?? null,
     because: ({ name, report }) => `${name}: ${report?.settings?.refused?.message ?? ''}`,
     steps: ({ name, report }, view) =>

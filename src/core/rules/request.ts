@@ -20,6 +20,7 @@ import { findPortHolder, findPortSuccessor, mustReleasePort } from '../membershi
 import { findUncopiedFiles, isFailing } from '../membership/removal';
 import { activePrimaryOverride, isSwitchoverDeclared } from '../membership/succession';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
+import { isContainerBeingReplaced } from '../swarm/drift';
 import { isUpdateExpected } from './configuration';
 
 /** The initial retry delay after an aborted switchover. It doubles each time, up to an hour. */
@@ -113,7 +114,9 @@ const listInterimPrimaries = (view: ClusterView): readonly ServerView[] =>
   view.servers.filter(
     (each) =>
       ![view.spec.primary, view.state.primary].includes(each.name) &&
-      !each.isRemoved &&
+      view.situation.record.spec.servers.some(
+        ({ name, late }) => name === each.name && late === undefined,
+      ) &&
       failoverPriority(each.name, view) > 0 &&
       !isFailing(each, view),
   );
@@ -123,7 +126,8 @@ function portHandoverRequest(view: ClusterView): Request | null {
   const declared = view.servers.find(({ name }) => name === view.spec.primary);
   const holder = declared === undefined ? null : findPortHolder(declared, view);
   const isDue = holder !== null && holder === view.primary?.service && isSwitchoverDeclared(view);
-  if (!isDue || view.state.request !== null || findCloningServer(view) !== undefined) return null;
+  if (!isDue || view.state.request !== null) return null;
+  if ((findCloningServer(view) ?? findLeavingPortHolder(view)) !== undefined) return null;
   const target = listInterimPrimaries(view).find(
     (each) =>
       findPortHolder(each, view) === null &&
@@ -229,6 +233,7 @@ function handoverRequest(view: ClusterView): Request | null {
   const handover = findHandoverReason(view);
   if (handover === null) return null;
   const { isUrgent, isDiskFull, ...why } = handover;
+  if (!isUrgent && view.servers.some((each) => isContainerBeingReplaced(each, view))) return null;
   const obstacleTo = isUrgent ? findSwitchoverBlocker : findTargetObstacle;
   const rank = ({ name, isRemoved }: ServerView): number => {
     if (name === view.spec.primary && isSwitchoverDeclared(view)) return Number.MAX_SAFE_INTEGER;
@@ -275,7 +280,11 @@ function findTargetObstacle(view: ClusterView, target: ServerView): SwitchoverBl
       return { reason: 'SwitchoverGivenUp', because };
     }
   }
-  return findSwitchoverBlocker(view, target);
+  // The old container reports normally for a moment, and would stop in the middle of the switchover.
+  const replaced = isContainerBeingReplaced(target, view)
+    ? pending(`the container for ${target.name} is being replaced`)
+    : null;
+  return findSwitchoverBlocker(view, target) ?? replaced;
 }
 
 /**

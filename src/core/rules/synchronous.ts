@@ -5,7 +5,7 @@
  */
 import { preferredUpstream } from '../replication/cascade';
 import { type PrimaryReport } from '../protocol';
-import { type ClusterView } from '../situation';
+import { type ClusterView, type ServerView } from '../situation';
 import { type SyncReplicationSpec } from '../spec/spec';
 import { type ClusterState, type SyncReplicationState } from '../state';
 import {
@@ -59,11 +59,16 @@ function stepOf(view: ClusterView): SyncStep | null {
     .map((server) => ({
       ...toSyncCandidate(server, view, report),
       ...lastResortField(server, view, primary),
+      ...(wouldBlockFailover(server, view) ? { isCaughtUp: false } : {}),
       isBeingReplaced: isContainerBeingReplaced(server, view) || isChangingNode(server, view),
     }));
   const durability = { active: view.spec.replication.synchronous, declared: declaredOf(view) };
   return nextSyncStep(sync, raisedSyncSet(durability, candidates, sync.wanted), report);
 }
+
+/** A failover needs the synchronous standbys' positions, but accepts them only from its candidates. */
+const wouldBlockFailover = ({ name }: ServerView, { state }: ClusterView): boolean =>
+  state.sync.guaranteed !== null && state.contract?.peers.includes(name) === false;
 
 const declaredOf = ({ situation }: ClusterView): SyncReplicationSpec | null =>
   situation.record.spec.replication.synchronous;
