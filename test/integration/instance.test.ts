@@ -1,14 +1,6 @@
 /** Tests two local instance managers with real PostgreSQL, controlled by a fake leader. */
 import { randomBytes } from 'node:crypto';
-import {
-  chmodSync,
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  readlinkSync,
-  rmSync,
-} from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -17,6 +9,7 @@ import { slotName } from '../../src/core/names';
 import { type InstanceSettings, type Report, type AssignedTask } from '../../src/core/protocol';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
+import { listOpenFiles } from './support/open-files';
 import { isFollowing, isPrimary, isStreaming } from './support/reports';
 import { settingsWith } from './support/assignments';
 
@@ -212,10 +205,7 @@ describe('an instance manager with PostgreSQL', () => {
   }
 
   it('passes the volume lock on to PostgreSQL', () => {
-    const files = readdirSync(`/proc/${pg1.postmasterPid}/fd`).map((fd) =>
-      readlinkSync(`/proc/${pg1.postmasterPid}/fd/${fd}`),
-    );
-    expect(files).to.include(join(pg1.volume, '.lock'));
+    expect(listOpenFiles(pg1.postmasterPid)).to.include(join(pg1.volume, '.lock'));
   });
 
   it('shows its role to load balancers', async () => {

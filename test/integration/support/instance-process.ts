@@ -8,13 +8,13 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
-  readlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { freePort } from '../../support/free-port';
 import { SERVER_LOADER, SERVER_VARIABLES } from '../../support/loader';
+import { listOpenFiles } from './open-files';
 
 export interface InstanceOptions {
   readonly root: string;
@@ -65,8 +65,7 @@ function commandLine(): readonly string[] {
 function holdersOf(path: string): readonly number[] {
   const opens = (pid: string): boolean => {
     try {
-      const directory = `/proc/${pid}/fd`;
-      return readdirSync(directory).some((fd) => readlinkSync(join(directory, fd)) === path);
+      return listOpenFiles(pid).includes(path);
     } catch {
       return false;
     }
