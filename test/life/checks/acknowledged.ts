@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { eventually } from '../../support/eventually';
 import { Difference, type Life } from '../life';
-import { OWNER_PASSWORD } from '../place/secrets';
+import { acceptsOwner } from './owner-login';
 
 const TABLE = 'acknowledged';
 export const CREATE_ACKNOWLEDGED = `create table ${TABLE} (id text primary key)`;
@@ -67,6 +67,7 @@ export class AcknowledgedRows {
       throw new Difference(`${missing.length} acknowledged rows were lost:\n${text}`);
     }
     for (const id of missing) this.#rows.delete(id);
+    if (task?.phase !== 'following') await this.#untilOwnerLogsIn();
     for (const standby of life.standbys) await this.#untilReceived(standby);
   }
 
@@ -80,6 +81,14 @@ export class AcknowledgedRows {
     const rows = await this.#life.place.sessions.query(target, 'app', `table ${TABLE}`);
     const found = new Set(rows.map(({ id }) => id));
     return [...this.#rows.keys()].filter((id) => !found.has(id));
+  }
+
+  /** A restore or an undo brings back old passwords until the primary has reconciled the roles. */
+  async #untilOwnerLogsIn(): Promise<void> {
+    const { place, primary } = this.#life;
+    await eventually(async () => {
+      if (!(await acceptsOwner(place, primary))) throw new Difference('the owner cannot log in');
+    });
   }
 
   async #untilReceived(server: string): Promise<void> {
@@ -96,7 +105,7 @@ export class AcknowledgedRows {
         const isSource = target === this.#source;
         const [role] = await place.probes.query(target, 'app', 'select pg_is_in_recovery() as is');
         if (role?.['is'] === false) {
-          if (!isSource) this.#isOpen ||= await place.acceptsLogin(target, 'app', OWNER_PASSWORD);
+          if (!isSource) this.#isOpen ||= await acceptsOwner(place, target);
           if (isSource || this.#isOpen) await this.#insert(target);
         }
       } catch {

@@ -14,7 +14,7 @@ import {
 import { versionsSince } from '../../support/releases';
 import { document, WAIT } from '../life';
 import { CLUSTER, Place } from '../place/place';
-import { OWNER_PASSWORD } from '../place/secrets';
+import { OWNER_PASSWORD } from '../place/root-keys';
 import { patiently, type UpgradeLife } from './upgrade-life';
 
 interface StoredScenario {

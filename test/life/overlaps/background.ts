@@ -1,6 +1,7 @@
 /** Creates the cluster of a life, with the import or major upgrade that its overlaps need. */
 import { eventually } from '../../support/eventually';
 import { AcknowledgedRows, CREATE_ACKNOWLEDGED } from '../checks/acknowledged';
+import { IMPORTED_PASSWORD } from '../checks/owner-login';
 import { WAIT, type Life, type Wanted } from '../life';
 import { PAIR } from '../major-upgrade/scenarios';
 import { type UpgradeLife } from '../major-upgrade/upgrade-life';
@@ -26,7 +27,7 @@ async function followSource(life: Life): Promise<AcknowledgedRows> {
   await eventually(() => sessions.query(source, 'postgres', 'select'));
   for (const statement of [
     `alter role postgres password '${PUBLISHER_PASSWORD}'`,
-    'create role app login',
+    `create role app login password '${IMPORTED_PASSWORD}'`,
     'create database app owner app',
   ]) {
     await sessions.query(source, 'postgres', statement);

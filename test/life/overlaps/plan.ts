@@ -7,17 +7,15 @@ export const LIVES = 60;
 
 export interface Cell {
   readonly name: string;
-  /** Null if the lives cannot produce this overlap. */
-  readonly pair: Pair | null;
+  readonly pair: Pair;
 }
 
 /** These replace the first action with the right column and the first with the right row. */
-const SPECIAL: Readonly<Record<string, Pair | null>> = {
+const SPECIAL: Readonly<Record<string, Pair>> = {
   'decision during import': ['import', 'cancel-import'],
   'deletion during import': ['cancelled-import', 'delete'],
   'restore during restore': ['restored', 'restore'],
-  // All servers are stopped, so `update` already repairs standbys that are not replicating.
-  'repair during rollback': null,
+  'repair during rollback': ['rollback', 'repair-stopped'],
 };
 
 /** Faults are not in the table. Each ordinary life ends with one of them. */
@@ -32,11 +30,12 @@ const INTERRUPTED = [
   'restore',
 ];
 
-function findPair(request: string, operation: string): Pair | null {
+function findPair(request: string, operation: string): Pair {
   const actions = Object.entries(ACTIONS).filter(([name]) => name !== 'cancel-import');
   const first = actions.find(([, { runsAs }]) => runsAs === operation);
   const second = actions.find(([, { requests }]) => requests?.some((each) => each === request));
-  return first === undefined || second === undefined ? null : [first[0], second[0]];
+  if (first !== undefined && second !== undefined) return [first[0], second[0]];
+  throw new Error(`no pair of actions covers the allowed cell "${cellName(request, operation)}"`);
 }
 
 export const ALLOWED_CELLS: readonly Cell[] = Object.entries(CONFLICTS).flatMap(([request, row]) =>
@@ -44,7 +43,7 @@ export const ALLOWED_CELLS: readonly Cell[] = Object.entries(CONFLICTS).flatMap(
     .filter(([, { verdict }]) => verdict === 'allow')
     .map(([operation]) => {
       const name = cellName(request, operation);
-      return { name, pair: name in SPECIAL ? SPECIAL[name]! : findPair(request, operation) };
+      return { name, pair: SPECIAL[name] ?? findPair(request, operation) };
     }),
 );
 
@@ -56,7 +55,7 @@ const isFinal = (pair: Pair): boolean => pair.some((name) => ACTIONS[name]!.isFi
 /** Returns the pairs of each life. All pairs of a life have the same background. */
 export function planLives(): readonly (readonly Pair[])[] {
   const all: readonly Pair[] = [
-    ...ALLOWED_CELLS.flatMap(({ pair }) => (pair === null ? [] : [pair])),
+    ...ALLOWED_CELLS.map(({ pair }) => pair),
     ['cutover', 'reopen-source'],
     ['cutover', 'kill-primary'],
   ];

@@ -3,6 +3,7 @@ import { WAIT, type Life } from '../life';
 import { CLUSTER, type Typed } from '../place/place';
 import { prepareSlowDump, prepareSlowFile, SLOW_DATABASE } from '../steps/slow-dump';
 import { command, edit, typing, type Actions, type Run, type Turn } from './action';
+import { KEY_ROTATION } from './key-rotation';
 
 /** Without this delay, a deletion would end before it could be interrupted. */
 const REMOVAL_DELAY_MS = 500;
@@ -37,6 +38,16 @@ async function prepareRepair({ life, standby }: Turn): Promise<Run> {
     end: () => container.run('sh', '-c', `kill -CONT ${startup}`).catch(() => undefined),
   };
 }
+
+/** An update is a repair for a standby that the first operation has stopped. */
+const prepareRepairOfStopped = ({ life, standby }: Turn): Run => ({
+  begin: async () => {
+    await life.until(`${standby} to stop`, ({ servers }) =>
+      servers.some(({ name, state }) => name === standby && state === 'stopped'),
+    );
+    return await update(life);
+  },
+});
 
 async function prepareMove({ life, random, standby }: Turn): Promise<Run> {
   const { serverFields = {} } = life.wanted;
@@ -91,6 +102,8 @@ export const REQUESTS: Actions = {
     prepare: ({ life }) => ({ begin: () => update(life) }),
   },
   repair: { requests: ['repair'], prepare: prepareRepair },
+  'repair-stopped': { requests: ['repair'], prepare: prepareRepairOfStopped },
+  'rotate-key': KEY_ROTATION,
   restart: { requests: ['restart'], runsAs: 'restart', prepare: typing('restart', ...WAIT) },
   reclone: {
     requests: ['reclone'],

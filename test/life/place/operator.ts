@@ -11,6 +11,7 @@ import { LeaderElection } from '../../../src/operator/leadership';
 import { Operator } from '../../../src/operator/operator';
 import { MemoryStore } from '../../support/memory-store';
 import { Detour } from './detour';
+import { type RootKeys } from './root-keys';
 
 /** A long leadership lease keeps an overloaded machine from causing unintended failovers. */
 const PATIENT = { ...LEADERSHIP_TIMING, leaseMs: 12_000 };
@@ -18,12 +19,11 @@ const PATIENT = { ...LEADERSHIP_TIMING, leaseMs: 12_000 };
 const clock: Clock = { monotonicMs: () => performance.now(), now: () => new Date() };
 
 export const IMAGE = 'pgswarm:life';
-export const FINGERPRINTS = { control: 'c0', replication: 'r0', owner: 'o0', endpoint: 'e0' };
 
 export interface OperatorOptions {
   readonly cluster: string;
   readonly swarm: Swarm;
-  readonly key: Buffer;
+  readonly keys: RootKeys;
   /** The port that receives reports from the instance managers. */
   readonly port: number;
   /** Returns a server's PostgreSQL port. */
@@ -36,13 +36,14 @@ export interface OperatorOptions {
 export interface LocalOperator {
   readonly store: Store;
   readonly operator: Operator;
+  readonly keys: RootKeys;
   /** Triggers an immediate report from every instance manager. */
   readonly ask: () => void;
   readonly stop: () => Promise<void>;
 }
 
 export async function startOperator(options: OperatorOptions): Promise<LocalOperator> {
-  const { cluster, swarm, key, port, portOf } = options;
+  const { cluster, swarm, keys, port, portOf } = options;
   const log = createLogger({
     level: 'debug',
     format: format.combine(format.timestamp(), format.json()),
@@ -63,14 +64,14 @@ export async function startOperator(options: OperatorOptions): Promise<LocalOper
     image: IMAGE,
     node: 'n4',
     newUid: randomUUID,
-    fingerprints: () => FINGERPRINTS,
+    fingerprints: () => keys.fingerprints,
   });
   const notLeader = (): NotLeaderResponse | null =>
     leadership.isLeading() ? null : { notLeader: true, leader: null };
   const detour = new Detour(operator, portOf);
   const control = createControlServer({
-    keyOf: () => Promise.resolve(key),
-    knownKeyOf: () => key,
+    keyOf: () => Promise.resolve(keys.controlKeys),
+    knownKeyOf: () => keys.controlKeys,
     onReport: (report) => detour.report(report),
     waitForChange: (name, question, signal) => detour.waitForChange(name, question, signal),
     ...{ notLeader, routes: [], log },
@@ -79,7 +80,7 @@ export async function startOperator(options: OperatorOptions): Promise<LocalOper
   const unwatch = swarm.watch((what) => operator.changed(what));
   leadership.start();
   return {
-    ...{ store, operator },
+    ...{ store, operator, keys },
     ask: () => detour.ask(),
     stop: async () => {
       unwatch();

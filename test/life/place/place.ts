@@ -33,7 +33,7 @@ import { IMAGE, startOperator, type LocalOperator } from './operator';
 import { OUTSIDE, Outside } from './outside';
 import { takePorts, type PortBlock } from './ports';
 import { createRoot } from './root';
-import { CONTROL_KEY } from './secrets';
+import { RootKeys } from './root-keys';
 import { Sessions } from './sessions';
 import { LocalSwarm, type SwarmObjects } from './swarm';
 import { type ClusterState } from '../../../src/core/state';
@@ -172,7 +172,7 @@ export class Place {
         : null;
     if (template !== null) swarm.adopt(template.objects);
     const local = await startOperator({
-      ...{ cluster, swarm, key: CONTROL_KEY, port, records: template?.records ?? [] },
+      ...{ cluster, swarm, keys: new RootKeys(), port, records: template?.records ?? [] },
       portOf: (server) => portsOf(ports, server).postgres,
       log: join(root, 'logs', 'operator'),
     });
@@ -281,6 +281,10 @@ export class Place {
 
   get store(): Store {
     return this.#local.store;
+  }
+
+  get keys(): RootKeys {
+    return this.#local.keys;
   }
 
   /** Connects over TCP, as an application does. */

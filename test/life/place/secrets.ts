@@ -1,20 +1,15 @@
 /** The values of all Docker secrets. They follow from their names, so saved clusters need not store them. */
+import { serializeNextSecrets } from '../../../src/adapters/keys';
+import { type KeyPurpose } from '../../../src/core/names';
 import { EXTERNAL } from './network';
+import { findSecrets } from './root-keys';
 
-/** Signs the messages between the operator and the instances. */
-export const CONTROL_KEY = Buffer.alloc(32, 7);
-export const OWNER_PASSWORD = 'owner';
 export const PUBLISHER_SECRET = 'publisher';
 export const PUBLISHER_PASSWORD = 'publisher-password';
 /** Contains the URI of the publisher, for use as the source of an import. */
 export const IMPORT_SECRET = 'import-source';
 
 const OFF_SITE = 'off-site-';
-const CLUSTER_FILES: Readonly<Record<string, string>> = {
-  control: CONTROL_KEY.toString('hex'),
-  replication: 'replication',
-  owner: OWNER_PASSWORD,
-};
 
 /** The name of the secret that contains the encryption keys with these numbers, in this order. */
 export const offSiteSecret = (keys: readonly number[]): string => `${OFF_SITE}${keys.join('-')}`;
@@ -30,7 +25,7 @@ export function secretValue(name: string, file: string): string {
     const lines = keys.map((key) => `encryption-key = ${key.padStart(64, 'a')}\n`);
     return `${lines.join('')}access-key-id = life\nsecret-access-key = life\n`;
   }
-  const value = CLUSTER_FILES[file];
-  if (value === undefined) throw new Error(`unknown secret ${name}`);
-  return value;
+  const secrets = findSecrets(name.split('.').at(-1)!);
+  if (secrets === undefined) throw new Error(`unknown secret ${name}`);
+  return file === 'next' ? serializeNextSecrets(secrets) : secrets[file as KeyPurpose];
 }

@@ -5,13 +5,12 @@ import { type ClusterState } from '../../../src/core/state';
 import { deriveRolePassword } from '../../../src/adapters/keys';
 import { loginName } from '../../../src/core/postgres/logins';
 import { eventually } from '../../support/eventually';
+import { OWNER } from '../checks/owner-login';
 import { Difference, type Life } from '../life';
 import { CLUSTER } from '../place/place';
-import { CONTROL_KEY, OWNER_PASSWORD } from '../place/secrets';
+import { CONTROL_KEY, OWNER_PASSWORD } from '../place/root-keys';
 import { type Random } from '../../sim/kernel/random';
 import { ordinarily, type Verb } from './verb';
-
-const OWNER = 'app';
 
 /** Starts a rotation, finishes one, or does both. */
 async function password(life: Life, random: Random): Promise<void> {
