@@ -33,12 +33,8 @@ import { hasSupersededData, withoutSupersededEvidence } from './major-upgrade/su
 import { getDataVersion, withPostgresVersion } from './major-upgrade/task';
 import { listServersWithoutArchive } from './storage/archive-disk';
 import { isDeclaredServer, withActiveMembers } from './membership/members';
-import {
-  canHostServer,
-  choosePublishedPort,
-  findDataNode,
-  readPlacement,
-} from './membership/placement';
+import { canHostServer, findDataNode, readPlacement } from './membership/placement';
+import { choosePublishedPort } from './membership/port-release';
 
 /** All inputs of `decide`, including the time, IDs and key fingerprints. */
 export interface ClusterSnapshot {

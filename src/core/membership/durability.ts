@@ -3,7 +3,7 @@ import { getActiveDurability } from '../replication/durability';
 import { type ClusterView } from '../situation';
 import { type SyncReplicationSpec } from '../spec/spec';
 import { type SyncReplicationState } from '../state';
-import { listRemainingStandbys } from './placement';
+import { listRemainingStandbys } from './substitutes';
 import { isAnyUpdatePending } from './removal';
 
 /** Returns what the declared durability is waiting for, or null if it can take effect. */

@@ -97,7 +97,7 @@ export const isReportingFromItsNode = (server: ServerView, view: ClusterView): b
 
 // ── ports ────────────────────────────────────────────────────────────────────────────────────
 
-type PortView = Pick<ClusterView, 'servers' | 'swarm' | 'situation' | 'state'>;
+export type PortView = Pick<ClusterView, 'servers' | 'swarm' | 'situation' | 'state'>;
 
 /** The port that the server's service publishes on the server's node; null if there is none. */
 export function getPublishedPort({ service, nodeId }: ServerView): number | null {
@@ -116,84 +116,9 @@ export function findPortHolder(server: ServerView, { swarm }: PortView): Observe
   return swarm?.services.find(isHolder) ?? null;
 }
 
-/**
- * Returns the port to publish now, or null for none. Replication and endpoints use the cluster's
- * network, so a server can be cloned before its port is free.
- */
-export function choosePublishedPort(server: ServerView, view: PortView): number | null {
-  const { isRemoved, service, spec } = server;
-  if (isRemoved && service === null) return spec.port > 0 ? spec.port : null;
-  if (!isRemoved && findPortHolder(server, view) === null) return spec.port;
-  return mustReleasePort(server, view) ? null : getPublishedPort(server);
-}
-
-/**
- * Whether a standby must restart without its port, because another server needs the port and the
- * standby cannot simply be removed or take its own new port.
- */
-export function mustReleasePort(server: ServerView, view: PortView): boolean {
-  const successor = findPortSuccessor(server, view);
-  if (successor === undefined || server.name === view.state.primary) return false;
-  if (!server.isRemoved) return true;
-  // The restart itself waits until the successor is replicating.
-  const isSuccessorReady = (successor.asStandby ?? successor.asPrimary) !== null;
-  return isSuccessorReady && listSubstitutes(server, view).length < countNeededStandbys(view, true);
-}
-
 /** Finds the server that is waiting for this server's port. */
 export const findPortSuccessor = (
   { service }: ServerView,
   view: PortView,
 ): ServerView | undefined =>
   view.servers.find((other) => service !== null && findPortHolder(other, view) === service);
-
-/**
- * The standbys that can be synchronous once this removed server is gone. A server whose port is needed
- * leaves first, so the other removed servers count too.
- */
-export function listSubstitutes(server: ServerView, view: PortView): readonly ServerView[] {
-  const isStaying = (other: ServerView): boolean =>
-    other.isRemoved &&
-    other.name !== view.state.primary &&
-    other.spec.late === undefined &&
-    other.report !== null &&
-    findPortSuccessor(other, view) === undefined;
-  const others =
-    findPortSuccessor(server, view) === undefined ? [] : view.servers.filter(isStaying);
-  return [...listFewestStandbys(view), ...others];
-}
-
-/**
- * The remaining standbys before or after the declared switchover, whichever are fewer. The second case
- * matters if the primary is removed and its port is needed, because it cannot stay as a substitute.
- */
-function listFewestStandbys(view: PortView): readonly ServerView[] {
-  const { servers, state, situation } = view;
-  const before = listRemainingStandbys(view);
-  const primary = servers.find(({ name }) => name === state.primary);
-  if (primary?.isRemoved !== true || findPortSuccessor(primary, view) === undefined) return before;
-  const next = { ...state, primary: situation.record.spec.primary };
-  const after = listRemainingStandbys({ ...view, state: next });
-  return after.length < before.length ? after : before;
-}
-
-/**
- * The declared standbys that can take the place of a synchronous standby. One that shares the node of
- * a removed primary would fail together with it.
- */
-export function listRemainingStandbys({ servers, state }: PortView): readonly ServerView[] {
-  const primary = servers.find(({ name }) => name === state.primary);
-  return servers.filter(
-    (each) =>
-      each !== primary &&
-      !each.isRemoved &&
-      each.spec.late === undefined &&
-      !(primary?.isRemoved === true && each.nodeId === primary.nodeId),
-  );
-}
-
-/** The number of standbys that the declared durability needs, while one restarts if `isRestarting`. */
-export function countNeededStandbys({ situation }: PortView, isRestarting: boolean): number {
-  const { synchronous } = situation.record.spec.replication;
-  return synchronous === null ? 0 : synchronous.number + Number(isRestarting);
-}

@@ -8,7 +8,8 @@ import { findDataVolumeProblem } from '../servers/volume';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { hasReportGracePeriodElapsed, type ClusterView, type ServerView } from '../situation';
 import { hasServiceDrifted, isContainerBeingReplaced } from '../swarm/drift';
-import { canHostServer, countNeededStandbys, findPortHolder, listSubstitutes } from './placement';
+import { canHostServer, findPortHolder } from './placement';
+import { countNeededStandbys, listSubstitutes } from './substitutes';
 
 /** A removed server on a working node is considered lost after this long without a report. */
 const LOST_AFTER_MS = 60_000;

@@ -16,7 +16,8 @@ import { findSwitchoverBlocker, type SwitchoverBlocker } from '../failover/switc
 import { listOperations, listOthers } from '../operations/active';
 import { describeOperation, findWait } from '../operations/conflicts';
 import { type RequestKind } from '../operations/kinds';
-import { findPortHolder, findPortSuccessor, mustReleasePort } from '../membership/placement';
+import { findPortHolder, findPortSuccessor } from '../membership/placement';
+import { mustReleasePort } from '../membership/port-release';
 import { findUncopiedFiles, isFailing } from '../membership/removal';
 import { activePrimaryOverride, isSwitchoverDeclared } from '../membership/succession';
 import { usesSharedStorage } from '../shared-storage/shared-storage';

@@ -4,7 +4,7 @@ import { RESTORE_SOURCE_MOUNT_PATH } from './desired';
 import { diffServiceSpec, describeUnexpectedMount, type NetworkIds } from './diff';
 import { type ObservedNetwork, type ObservedService } from '../observation';
 import { type ServerView, type ClusterView } from '../situation';
-import { mustReleasePort } from '../membership/placement';
+import { mustReleasePort } from '../membership/port-release';
 
 export interface ServiceDrift {
   readonly server: ServerView;
