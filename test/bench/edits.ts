@@ -12,9 +12,10 @@ import {
 } from '../e2e/edited-cluster';
 import { Gitea } from '../e2e/gitea';
 import { type Colleague } from '../integration/support/git-server';
-import { step } from '../lab/progress';
+import { note, step } from '../lab/progress';
 import { prepare } from '../runner/prepare';
 import { Writer } from '../support/writer';
+import { type Gap } from '../support/writes';
 import { summarise } from './statistics';
 import { table } from './table';
 
@@ -37,6 +38,7 @@ const SERVERS = ['pg1', 'pg2', 'pg3'];
 const MOVE_TIMEOUT_MS = 30 * 60_000;
 /** A row of the filler table takes about one kilobyte. */
 const ROWS_PER_MEGABYTE = 1024;
+const PAUSES_SHOWN = 8;
 
 const fileWith = (primary: string, servers = 'pg1@n1 pg2@n2 pg3@n3'): string =>
   formatClusterFile(CLUSTER, primary, servers, [REQUIRED]);
@@ -73,6 +75,15 @@ async function switchOver(
   return times;
 }
 
+/** Prints the longest pauses with their times, for comparison with the cluster's events. */
+function notePauses(gaps: readonly Gap[]): void {
+  for (const gap of gaps.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, PAUSES_SHOWN)) {
+    const at = new Date(performance.timeOrigin + gap.fromMs).toISOString();
+    const what = gap.fromServer === gap.toServer ? 'slow commit' : 'switchover';
+    note(`${at}: ${what}, ${gap.durationMs.toFixed(0)} ms`);
+  }
+}
+
 /** Returns the duration of the move and the longest pause. */
 async function move(setting: Setting, megabytes: number): Promise<readonly [number, number]> {
   const { deployment, jane, uri } = setting;
@@ -93,6 +104,7 @@ async function move(setting: Setting, megabytes: number): Promise<readonly [numb
       servers.map(({ name }) => name).join() === 'a,b,c';
     await deployment.until(CLUSTER, 'the new servers', isMoved, MOVE_TIMEOUT_MS);
     await deployment.ready(CLUSTER, primary);
+    notePauses(writer.gaps(sinceMs));
     return [writer.now() - sinceMs, writer.longestGap(sinceMs).durationMs] as const;
   });
   const { term } = await deployment.ready(CLUSTER, primary);

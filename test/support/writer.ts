@@ -7,7 +7,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DatabaseError, type ClientBase } from 'pg';
 import { parseLibpqUri, type LibpqUri } from './libpq-uri';
 import { raceForSession, type Session } from './race';
-import { countOf, longestGap, missingIds, type Attempt, type Gap, type Outcome } from './writes';
+import {
+  countOf,
+  gapsIn,
+  longestGap,
+  missingIds,
+  type Attempt,
+  type Gap,
+  type Outcome,
+} from './writes';
 
 export interface WriterOptions {
   /** The minimum interval between writes. */
@@ -104,6 +112,10 @@ export class Writer {
   /** Returns the longest write downtime that extends beyond `sinceMs`. */
   longestGap(sinceMs: number, untilMs: number = this.now()): Gap {
     return longestGap(this.#attempts, { sinceMs, untilMs });
+  }
+
+  gaps(sinceMs: number): readonly Gap[] {
+    return gapsIn(this.#attempts, { sinceMs, untilMs: this.now() });
   }
 
   /** Returns the IDs of acknowledged writes that are missing on this server. */

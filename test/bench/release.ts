@@ -1,0 +1,82 @@
+/**
+ * `npm run bench:release`: compares the switchover downtime of this build with that of an earlier
+ * release. The two labs take turns, so that changes in the machine's speed affect both alike.
+ */
+import { Command, Option } from 'commander';
+import { join } from 'node:path';
+import { Deployment } from '../e2e/deployment';
+import { buildRelease, deployRelease } from '../e2e/earlier-release';
+import { RELEASES } from '../support/releases';
+import { Installation } from './installation';
+import { ManagedPair } from './managed-pair';
+import { runPhase, type Subject } from './phase';
+import { summarise } from './statistics';
+import { table } from './table';
+import { UnmanagedPair } from './unmanaged-pair';
+
+interface Options {
+  readonly lab: string;
+  readonly releaseLab: string;
+  readonly release: string;
+  readonly file: string;
+  readonly n: number;
+}
+
+async function installRelease({ releaseLab, release: version }: Options): Promise<void> {
+  const release = RELEASES.find((each) => each.version === version)!;
+  const checkout = await buildRelease(release);
+  if (checkout === null) throw new Error(`this clone lacks commit ${release.commit}`);
+  await deployRelease(await Deployment.open(releaseLab), checkout, `pgswarm:${version}`);
+}
+
+async function createCluster(name: string, lab: string, file: string): Promise<Subject<unknown>> {
+  const cluster = new ManagedPair(await Installation.find(lab), file);
+  await cluster.create();
+  return { name, uri: await cluster.uri(), switchOver: (isOver) => cluster.switchOver(isOver) };
+}
+
+async function main(options: Options): Promise<void> {
+  const { lab, releaseLab, release, file, n } = options;
+  await Deployment.open(lab);
+  await installRelease(options);
+  const { place } = await Installation.find(lab);
+  const clusters = [
+    await createCluster(release, releaseLab, file),
+    await createCluster('this build', lab, file),
+  ];
+  const pair = await UnmanagedPair.start(place, { archive: true });
+  const baseline = { name: 'by hand', uri: pair.uri, switchOver: () => pair.switchOver() };
+  const gaps = new Map([baseline, ...clusters].map((each) => [each, [] as number[]]));
+  try {
+    for (let round = 0; round < n; round += 1) {
+      for (const [subject, values] of gaps) {
+        const { changes, lost } = await runPhase(subject, { n: 1, load: null, place });
+        if (lost > 0) throw new Error(`${subject.name} lost ${lost} acknowledged rows`);
+        values.push(changes[0]!.gapMs);
+      }
+    }
+  } finally {
+    await pair.remove();
+  }
+  const rows = [...gaps].map(([{ name }, values]) => {
+    const { median, min, max } = summarise(values)!;
+    return [name, ...[n, median, min, max].map((each) => each.toFixed(0))];
+  });
+  console.log(table(['write downtime, ms', 'n', 'median', 'min', 'max'], rows));
+}
+
+const program = new Command('bench:release')
+  .requiredOption('--lab <name>', 'the lab for this build; its clusters are deleted')
+  .requiredOption('--release-lab <name>', 'the lab for the release; its clusters are deleted')
+  .addOption(
+    new Option('--release <version>', 'the release to compare with')
+      .choices(RELEASES.map(({ version }) => version))
+      .makeOptionMandatory(),
+  )
+  .option('-f, --file <file>', 'the cluster file', join(__dirname, 'peers/trio.yaml'))
+  .option('-n <count>', 'switchovers for each build', Number, 21);
+
+main(program.parse().opts<Options>()).catch((error: unknown) => {
+  console.error(error);
+  process.exitCode = 1;
+});
