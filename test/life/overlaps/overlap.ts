@@ -108,8 +108,10 @@ export async function untilSettled(life: Life): Promise<void> {
   const sinceMs = performance.now();
   await life.until(
     'the import to follow',
-    ({ import: task, servers }) =>
+    ({ import: task, servers, operations = [] }) =>
       task?.phase === 'following' &&
+      // A rolling update ends with a switchover back to the declared primary.
+      operations.every(({ kind }) => kind === 'import') &&
       life.place.reportsSince(sinceMs).length === servers.length &&
       servers.every(({ state }) => state === 'running' || state.startsWith('streaming')),
   );

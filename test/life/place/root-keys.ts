@@ -10,12 +10,14 @@ export const OWNER_PASSWORD = 'owner';
 const FIRST_FINGERPRINTS = { control: 'c0', replication: 'r0', owner: 'o0', endpoint: 'e0' };
 
 /** An instance manager requires replication passwords of equal length. */
-const GENERATIONS: readonly ClusterSecrets[] = [...'n123456789'].map((mark, index) => ({
-  control: Buffer.alloc(32, 7 + index).toString('hex'),
-  replication: `replicatio${mark}`,
-  owner: index === 0 ? OWNER_PASSWORD : `owner${mark}`,
-  endpoint: `endpoint${mark}`,
-}));
+const GENERATIONS: readonly ClusterSecrets[] = 'n 1 2 3 4 5 6 7 8 9'
+  .split(' ')
+  .map((mark, index) => ({
+    control: Buffer.alloc(32, 7 + index).toString('hex'),
+    replication: `replicatio${mark}`,
+    owner: index === 0 ? OWNER_PASSWORD : `owner${mark}`,
+    endpoint: `endpoint${mark}`,
+  }));
 
 const fingerprintsOf = (secrets: ClusterSecrets): KeyFingerprints =>
   secrets === GENERATIONS[0] ? FIRST_FINGERPRINTS : computeSecretFingerprints(secrets);
