@@ -67,6 +67,36 @@ groups:
           summary: '{{ $labels.cluster }}: clients are waiting for a server connection'
           runbook_url: docs/runbooks/ClientsWaiting.md
 
+      - alert: PgswarmClientsBlocked
+        expr: |
+          min by (cluster) (pgswarm_cluster_condition{type="ClientsServed"}) == 0
+          unless on (cluster) pgswarm_cluster_condition_info{type="ClientsServed", reason=~"ServerUnavailable|EvidenceStale"}
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.cluster }}: applications cannot log in or write'
+          runbook_url: docs/runbooks/ClientsServed.md
+
+      - alert: PgswarmTransactionAge
+        expr: |
+          min by (cluster) (pgswarm_cluster_condition{type="TransactionAge"}) == 0
+          unless on (cluster) pgswarm_cluster_condition_info{type="TransactionAge", reason=~"ServerUnavailable|EvidenceStale"}
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.cluster }}: transaction IDs are approaching wraparound, or a prepared transaction is still open'
+          runbook_url: docs/runbooks/TransactionAge.md
+
+      - alert: PgswarmDataCorrupt
+        expr: |
+          min by (cluster) (pgswarm_cluster_condition{type="DataIntact"}) == 0
+          unless on (cluster) pgswarm_cluster_condition_info{type="DataIntact", reason=~"ServerUnavailable|EvidenceStale"}
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.cluster }}: a server has damaged pages'
+          runbook_url: docs/runbooks/DataIntact.md
+
       - alert: PgswarmDatabasesDiffer
         expr: min by (cluster) (pgswarm_cluster_condition{type="DatabasesReady"}) == 0
         for: 2m
@@ -120,7 +150,9 @@ groups:
           runbook_url: docs/runbooks/LeaseLost.md
 
       - alert: PgswarmPostgresCrashes
-        expr: sum by (cluster, server) (increase(pgswarm_instance_postmaster_crashes_total[30m])) > 1.5
+        expr: |
+          sum by (cluster, server) (increase(pgswarm_instance_postmaster_crashes_total[30m])) > 1.5
+          or sum by (cluster, server) (increase(pgswarm_instance_interruptions_total{reason=~"Crashed|SessionsEnded"}[30m])) > 1.5
         for: 30s
         labels: { severity: warning }
         annotations:
@@ -130,7 +162,7 @@ groups:
       - alert: PgswarmArchiveFailing
         expr: |
           min by (cluster) (pgswarm_cluster_condition{type="WalArchived"}) == 0
-          unless on (cluster) pgswarm_cluster_condition_info{type="WalArchived", reason="ServerUnavailable"}
+          unless on (cluster) pgswarm_cluster_condition_info{type="WalArchived", reason=~"ServerUnavailable|Creating"}
         for: 5m
         labels: { severity: critical }
         annotations:

@@ -60,11 +60,13 @@ import type {
  * - 15: role attributes, network logins as `postgres`, and `drainMs`
  * - 16: `import` and `settings.isClosed`
  * - 17: `upgrade` and `upgradeFollowUp`
- * - 18: `measuresWal`, and `isCancelled` for a load
+ * - 18: `measuresWal`, `isCancelled` for a load, and `findings` in reports
  */
 export const PROTOCOL_VERSION = 18;
 /** First protocol version that reports the end of its WAL when it is stopped for a major upgrade. */
 export const MIN_PROTOCOL_FOR_MEASURED_STOP = 18;
+/** First protocol version that reports `findings`. */
+export const MIN_PROTOCOL_FOR_ACTIVITY = 18;
 /** First protocol version that can cancel the load of a backup. */
 export const MIN_PROTOCOL_FOR_LOAD_CANCELLATION = 18;
 /** First protocol version that supports recloning a standby that still has data. */
@@ -328,6 +330,17 @@ export interface Report {
    * started. Older versions omit this field.
    */
   readonly interruptions?: readonly PostgresInterruption[];
+  /** Problems in PostgreSQL's statistics and catalogs. Absent until they have been read. */
+  readonly findings?: readonly ActivityFinding[];
+  /** Set while the postmaster does not answer new connections. Older versions omit this field. */
+  readonly areConnectionsHanging?: true;
+}
+
+export interface ActivityFinding {
+  /** The condition that the finding makes False. Absent for a warning. */
+  readonly type?: 'ClientsServed' | 'TransactionAge' | 'DataIntact';
+  readonly reason: string;
+  readonly message: string;
 }
 
 /** An event in which PostgreSQL exited unexpectedly or terminated all of its sessions. */
@@ -345,7 +358,7 @@ export type InterruptionReason =
   | 'GuardGone'
   /** The instance manager was unresponsive when the lease expired. */
   | 'ManagerHung'
-  /** The postmaster exited unexpectedly. */
+  /** The postmaster exited unexpectedly, or was killed because it hung. */
   | 'Crashed'
   /** A PostgreSQL process crashed, so the postmaster terminated all sessions. */
   | 'SessionsEnded'

@@ -36,6 +36,8 @@ export interface BackgroundComponents {
   readonly endpoints: EndpointCoordinator;
   readonly importer: InstanceComponent;
   readonly upgrades: InstanceComponent;
+  /** The workers that check PostgreSQL as a client would. */
+  readonly probes: readonly InstanceComponent[];
   readonly certificate: ServerCertificate;
   readonly postgres: Pick<LocalPostgres, 'details'>;
   /** The shared storage monitor. Absent if the server uses node-local storage. */
@@ -85,6 +87,7 @@ export const createInstanceComponents = (
     components.diskHealth,
     components.importer,
     components.upgrades,
+    ...components.probes,
     {
       report: () => ({ archive: archive.report() }),
       follow: ({ assignment, archivePauseMs, postgres }) => {

@@ -39,6 +39,8 @@ export type ComponentReportFields = Pick<
   | 'logicalSlots'
   | 'endpoints'
   | 'shared'
+  | 'findings'
+  | 'areConnectionsHanging'
 >;
 
 /**

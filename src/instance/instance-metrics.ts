@@ -9,6 +9,8 @@ import {
   collectInstanceSamples,
 } from '../core/metrics/instance';
 import { checkInstanceHealth, type InstanceHealth } from './health-server';
+import { type PostgresStatistics } from '../core/metrics/postgres';
+import { type InterruptionReason } from '../core/protocol';
 
 /** Records PostgreSQL lifecycle events. */
 export interface PostgresMetricsRecorder {
@@ -25,13 +27,21 @@ export interface ArchiveMetricsRecorder {
   archiveFailed(): void;
 }
 
+const STATISTICS_MAX_AGE_MS = 60_000;
+/** These series exist from the start, so that `increase()` counts the first crash too. */
+const CRASH_REASONS: readonly InterruptionReason[] = ['Crashed', 'SessionsEnded'];
+
 export class InstanceMetrics implements PostgresMetricsRecorder, ArchiveMetricsRecorder {
   readonly exposition: MetricsRegistry;
   readonly #events;
+  #sampled: { readonly statistics: PostgresStatistics; readonly atMs: number } | null = null;
 
   constructor({ cluster, server }: { readonly cluster: string; readonly server: string }) {
     this.exposition = new MetricsRegistry({ cluster, server });
     this.#events = this.exposition.events(instanceEventMetricFamilies);
+    for (const reason of CRASH_REASONS) {
+      this.#events.count('pgswarm_instance_interruptions_total', { reason }, 0);
+    }
   }
 
   /**
@@ -43,14 +53,20 @@ export class InstanceMetrics implements PostgresMetricsRecorder, ArchiveMetricsR
       families: instanceMetricFamilies,
       read: () => {
         const currentHealth = health();
+        const { statistics, atMs = -Infinity } = this.#sampled ?? {};
         return collectInstanceSamples({
           ...currentHealth,
+          statistics: performance.now() - atMs < STATISTICS_MAX_AGE_MS ? statistics : undefined,
           isHealthy: checkInstanceHealth(currentHealth).ok,
         });
       },
     });
     monitorEventLoopDelay();
     this.exposition.add(processMetricSource);
+  }
+
+  sampled(statistics: PostgresStatistics): void {
+    this.#sampled = { statistics, atMs: performance.now() };
   }
 
   started(): void {

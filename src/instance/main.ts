@@ -21,6 +21,8 @@ import { readClusterKeys, type ClusterKeys } from './cluster-keys';
 import { parseInstanceEnvironment, type InstanceEnvironment } from './environment';
 import { EndpointCoordinator } from './endpoint-coordinator';
 import { buildRouteReport, createClosureTracker, createProxyReporter } from './endpoint-report';
+import { ActivityMonitor } from './postgres/activity-monitor';
+import { ConnectionProbe } from './postgres/connection-probe';
 import { DatabaseInspector } from './postgres/database-inspector';
 import { startWatchdog } from './lease/watchdog';
 import { startHealthServer } from './health-server';
@@ -364,7 +366,12 @@ function assemble(
   });
   const { cluster, secretsDirectory } = environment;
   const importer = new Importer({ environment, machine, postgres, supervisor, log, onChange });
+  const probes = [
+    new ConnectionProbe(postgres, machine),
+    new ActivityMonitor({ state, postgres, machine, onSample: (each) => metrics.sampled(each) }),
+  ];
   for (const worker of [
+    ...probes,
     diskSpace,
     summaries,
     walConsistency,
@@ -404,6 +411,7 @@ function assemble(
       restoreMonitor,
       endpoints,
       importer,
+      probes,
       upgrades: new UpgradeFollowUpRunner({ ...dependencies, postgres, state }, supervisor),
       certificate,
       postgres,

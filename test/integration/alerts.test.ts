@@ -224,6 +224,28 @@ const rows: readonly Row[] = [
     world: instance('postmaster_crashes_total', '0x40 1x100'),
     at: '20m',
   },
+  {
+    alert: 'PgswarmPostgresCrashes',
+    name: 'for crashed backends',
+    says: 'orders: PostgreSQL on pg1 has crashed more than once',
+    ...PG1,
+    world: {
+      'pgswarm_instance_interruptions_total{cluster="orders", server="pg1", reason="SessionsEnded"}':
+        '0x40 1x20 2x100',
+    },
+    at: '20m',
+  },
+  ...ofCondition(
+    'PgswarmClientsBlocked',
+    'ClientsServed',
+    'orders: applications cannot log in or write',
+  ),
+  ...ofCondition(
+    'PgswarmTransactionAge',
+    'TransactionAge',
+    'orders: transaction IDs are approaching wraparound, or a prepared transaction is still open',
+  ),
+  ...ofCondition('PgswarmDataCorrupt', 'DataIntact', 'orders: a server has damaged pages'),
   ...ofCondition('PgswarmArchiveFailing', 'WalArchived', 'orders: WAL is not being archived'),
   ...ofCondition(
     'PgswarmRecoveryWindowGap',

@@ -45,6 +45,7 @@ export const WORKERS: readonly WorkerReport[] = [
   'archive-maintenance',
   'open-segment',
   'database-contents',
+  'activity',
   'declared-objects',
   'backup-catalogue',
   'off-site-wal',
@@ -73,6 +74,7 @@ export function healthy(): ClusterSnapshot {
   const lastBackup = { id: BACKUP.id, server: 'pg2', at: AT, problem: null };
   return withReports(withState(pair, { lastBackup }), {
     workers: WORKERS,
+    findings: [],
     dataVolume: SPACE,
     archive: ARCHIVE,
     backups: [BACKUP],

@@ -81,6 +81,7 @@ const PER_SERVER = [
   'UpToDate',
   'CertificateValid',
   'WorkersHealthy',
+  'DataIntact',
 ] as const;
 
 /** The conditions that a fault must make False, depending on which servers have it. */
@@ -91,7 +92,13 @@ interface Fault {
   readonly both?: readonly ConditionType[];
 }
 
-const OF_PRIMARY = ['Ready', 'Synchronous', 'DatabasesReady'] as const;
+const OF_PRIMARY = [
+  'Ready',
+  'Synchronous',
+  'DatabasesReady',
+  'ClientsServed',
+  'TransactionAge',
+] as const;
 const OF_BACKUPS = ['BackupRecent', 'RecoveryWindow'] as const;
 const FAULTS: readonly Fault[] = [
   { report: {} },
@@ -129,6 +136,12 @@ const FAULTS: readonly Fault[] = [
   { report: { workers: [] }, any: ['WalArchived', 'DataVolume', 'ArchiveVolume', 'Collations'] },
   { report: failing('disk-space'), any: ['DataVolume', 'WorkersHealthy'], primary: ['Ready'] },
   { report: failing('open-segment'), any: ['WalArchived', 'WorkersHealthy'] },
+  {
+    report: failing('activity'),
+    any: ['DataIntact'],
+    primary: ['ClientsServed', 'TransactionAge'],
+  },
+  { report: { areConnectionsHanging: true }, primary: ['Ready'] },
   { report: failing('database-contents'), any: ['Collations'] },
   { report: failing('declared-objects'), primary: ['DatabasesReady'] },
   { report: failing('backup-catalogue'), both: ['BackupRecent'] },
@@ -268,12 +281,10 @@ describe('conditions', () => {
 
   it('survive a malformed report', () => {
     const situation = withReport(HEALTHY, 'pg1', { workers: 7 as never });
-    expect(
-      evaluateConditions(buildClusterView(situation, situation.state!), null).at(-1),
-    ).to.include({
-      type: 'WorkersHealthy',
-      reason: 'EvaluationFailed',
-    });
+    const conditions = evaluateConditions(buildClusterView(situation, situation.state!), null);
+    expect(conditions.find(({ type }) => type === 'WorkersHealthy')?.reason).to.equal(
+      'EvaluationFailed',
+    );
   });
 
   it('do not abort waiting commands during creation or a switchover', () => {

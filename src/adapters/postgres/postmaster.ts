@@ -89,6 +89,10 @@ export class Postmaster {
     this.exited = this.#watchExit(reader);
   }
 
+  get pid(): number | null {
+    return this.#child.pid ?? null;
+  }
+
   get hasExited(): boolean {
     return this.#exit !== null;
   }

@@ -32,6 +32,7 @@ import {
   type BlockingProblem,
 } from '../wait';
 import { findCancellation } from '../../core/transitions/cancellation';
+import { describeCorruption } from '../../core/activity/corruption';
 
 export interface PromoteOptions {
   readonly acceptDataLoss?: boolean;
@@ -111,8 +112,8 @@ function assertCanPromote(
 // ── warnings to confirm ──────────────────────────────────────────────────────────────────────
 
 /**
- * Returns a data loss warning for the user to confirm, or null if the given options cannot cause
- * data loss.
+ * Returns a data loss warning for the user to confirm, or null if the promotion cannot cause data
+ * loss.
  */
 function promotionWarning(
   view: ClusterView,
@@ -123,7 +124,9 @@ function promotionWarning(
   if (target === undefined) return null;
   const loss = options.acceptDataLoss === true ? lossWarning(view, target) : [];
   const splitBrain = options.primaryIsDead === true ? splitBrainWarning(view) : [];
-  const sentences = [...loss, ...splitBrain];
+  const corruption = describeCorruption(target);
+  const damage = corruption === null ? [] : [`${corruption}. Some rows may be unreadable there.`];
+  const sentences = [...loss, ...splitBrain, ...damage];
   return sentences.length === 0
     ? null
     : sentences.map((each) => wrapText(each, 2).replace(/^ /, '-')).join('\n');

@@ -44,6 +44,11 @@ function writeObstacle(
       `${name} is read-only because its data volume is full`,
     );
   }
+  if (report?.areConnectionsHanging === true) {
+    return createFailedResult('WritesBlocked', `${name} is not answering new connections`);
+  }
+  const limit = report?.findings?.find(({ reason }) => reason === 'WraparoundLimit');
+  if (limit !== undefined) return createFailedResult('WritesBlocked', limit.message);
   const worker = report?.workers?.find(
     (each) => each.name === DATA_VOLUME_SPACE_MEASUREMENT.worker,
   );

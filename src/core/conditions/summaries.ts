@@ -218,6 +218,25 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
     fallback: 'a background worker is failing',
     reasons: { WorkerStalled: 'a background worker is stalled' },
   },
+  ClientsServed: {
+    subject: 'logins and locks',
+    fallback: 'applications cannot work',
+    reasons: {
+      ConnectionsExhausted: 'all connections are in use',
+      PasswordExpired: 'a password has expired',
+      ReadOnlyByDefault: 'transactions are read-only by default',
+      SessionsBlocked: 'sessions are waiting for locks',
+    },
+  },
+  TransactionAge: {
+    subject: 'the age of transactions',
+    fallback: 'wraparound is approaching',
+    reasons: {
+      PreparedTransactionOpen: 'a prepared transaction is still open',
+      WraparoundLimit: 'wraparound limit has been reached',
+    },
+  },
+  DataIntact: { subject: 'page checksums', fallback: 'a server has damaged pages' },
 };
 
 /** Headlines for reasons that have the same meaning for every condition type. */

@@ -3,6 +3,7 @@ import { collectRuleFindings, type Decision } from '../decide';
 import { errorMessage } from '../errors';
 import { type ConditionType } from '../rules/rule';
 import { type ClusterView } from '../situation';
+import { checkClientsServed, checkDataIntact, checkTransactionAge } from './activity';
 import {
   checkPrimaryAsDeclared,
   checkReady,
@@ -88,6 +89,9 @@ const DEFINITIONS: Readonly<Record<ConditionType, Definition>> = {
   SourceFollowed: { check: checkGitSync, isAdvisory: true },
   CertificateValid: { check: checkCertificateValid, whileCreating: NO_DATA, isAdvisory: true },
   WorkersHealthy: { check: checkWorkersHealthy, whileCreating: NO_DATA, isAdvisory: true },
+  ClientsServed: { check: checkClientsServed, whileCreating: NO_DATA, isAdvisory: true },
+  TransactionAge: { check: checkTransactionAge, whileCreating: NO_DATA, isAdvisory: true },
+  DataIntact: { check: checkDataIntact, whileCreating: NO_DATA, isAdvisory: true },
 };
 
 const TYPES = Object.keys(DEFINITIONS) as readonly ConditionType[];

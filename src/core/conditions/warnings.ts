@@ -18,6 +18,7 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   const quorum = buildQuorumWarning(currentLayout(spec, state, view.swarm?.nodes ?? []));
   return [
     ...checkDatabase(view),
+    ...(view.primary?.report?.findings ?? []).filter(({ type }) => type === undefined),
     ...checkSubscriptions(view),
     ...checkBackups(view),
     ...checkDataDisks(view),

@@ -26,6 +26,7 @@ import { getConfirmedLsns, observedPrimaryLsn, storedPrimaryLsn } from './primar
 import { failoverPriority } from './priority';
 import { describeDiskFault } from '../servers/disk-health';
 import { hasSupersededData } from '../major-upgrade/superseded-data';
+import { byIntegrity } from '../activity/corruption';
 
 export interface FailoverCandidate {
   readonly server: ServerView;
@@ -117,12 +118,13 @@ const replayBacklog = ({ server, receivedLsn }: FailoverCandidate): number =>
   );
 
 /**
- * Ranks by highest received LSN, then fewest lost logical slots, then priority, then declared before
+ * Ranks by intact pages, then highest received LSN, then fewest lost logical slots, then priority, then declared before
  * removed servers, then smallest replay backlog, then name.
  */
 const byRank =
   (view: ClusterView) =>
   (a: FailoverCandidate, b: FailoverCandidate): number =>
+    byIntegrity(a.server, b.server) ||
     compareLsn(b.receivedLsn, a.receivedLsn) ||
     countMissingFailoverSlots(view, a.server) - countMissingFailoverSlots(view, b.server) ||
     b.priority - a.priority ||

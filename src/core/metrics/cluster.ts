@@ -195,7 +195,9 @@ export function collectClusterSamples(status: ClusterStatus): readonly ClusterSa
       { cluster },
       {
         pgswarm_cluster_primary_up:
-          status.phase !== 'Unavailable' && servers.some((server) => isPrimary(server, status)),
+          status.phase !== 'Unavailable' &&
+          !status.conditions.some(({ reason }) => reason === 'WritesBlocked') &&
+          servers.some((server) => isPrimary(server, status)),
         pgswarm_cluster_paused: status.paused,
         pgswarm_cluster_upgrade_available: status.upgrade !== undefined,
         pgswarm_cluster_generation: status.generation,

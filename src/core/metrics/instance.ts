@@ -11,6 +11,11 @@ import {
   type MetricFamilies,
   type MetricSample,
 } from './family';
+import {
+  collectPostgresSamples,
+  postgresMetricFamilies,
+  type PostgresStatistics,
+} from './postgres';
 
 /**
  * Histogram buckets for WAL archiving time. Compressing and syncing a segment can take seconds on a
@@ -45,6 +50,7 @@ export const instanceMetricFamilies = {
     'Time since the last response from the operator leader.',
   ),
   pgswarm_instance_archive_waiting_files: gauge('Number of WAL files waiting to be archived.'),
+  ...postgresMetricFamilies,
 } as const satisfies MetricFamilies;
 
 /** Counters and histograms, updated as events occur. */
@@ -77,6 +83,8 @@ export const instanceEventMetricFamilies = {
 
 export interface InstanceMetricsInput {
   readonly report: Pick<Report, 'postgres' | 'obeys' | 'archive'>;
+  /** Absent unless the statistics have been read recently. */
+  readonly statistics?: PostgresStatistics | undefined;
   readonly isHealthy: boolean;
   readonly leaseLeftMs: number | null;
   readonly contactAgeMs: number | null;
@@ -107,6 +115,9 @@ export function collectInstanceSamples(input: InstanceMetricsInput): readonly In
         pgswarm_instance_archive_waiting_files: archive?.waiting ?? null,
       },
     ),
+    ...(role === null || input.statistics === undefined
+      ? []
+      : collectPostgresSamples(input.statistics)),
   ];
 }
 

@@ -23,6 +23,7 @@ import { activePrimaryOverride, isSwitchoverDeclared } from '../membership/succe
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { isContainerBeingReplaced } from '../swarm/drift';
 import { isUpdateExpected } from './configuration';
+import { byIntegrity, describeCorruption } from '../activity/corruption';
 
 /** The initial retry delay after an aborted switchover. It doubles each time, up to an hour. */
 export const INITIAL_SWITCHOVER_RETRY_DELAY_MS = 60_000;
@@ -244,7 +245,7 @@ function handoverRequest(view: ClusterView): Request | null {
     .filter((server) => server !== primary && failoverPriority(server.name, view) > 0)
     .filter((server) => !isDiskFull || hasSpaceForSwitchover(server))
     .filter((server) => (isUrgent || !server.isRemoved) && obstacleTo(view, server) === null)
-    .toSorted((a, b) => rank(b) - rank(a))[0];
+    .toSorted((a, b) => byIntegrity(a, b) || rank(b) - rank(a))[0];
   if (target === undefined) return null;
   const obstacle = isUrgent
     ? findOtherOperation(view, 'evacuation')
@@ -285,7 +286,18 @@ function findTargetObstacle(view: ClusterView, target: ServerView): SwitchoverBl
   const replaced = isContainerBeingReplaced(target, view)
     ? pending(`the container for ${target.name} is being replaced`)
     : null;
-  return findSwitchoverBlocker(view, target) ?? replaced;
+  return findSwitchoverBlocker(view, target) ?? replaced ?? findCorruptionObstacle(view, target);
+}
+
+/** `pgswarm promote` asks for confirmation instead. */
+function findCorruptionObstacle(
+  { state }: ClusterView,
+  target: ServerView,
+): SwitchoverBlocker | null {
+  const problem = describeCorruption(target);
+  if (problem === null || state.request?.to === target.name) return null;
+  const because = `${problem}. Reclone it, or switch over anyway with: pgswarm promote ${state.cluster} ${target.name}`;
+  return { reason: 'TargetCorrupt', because };
 }
 
 /**

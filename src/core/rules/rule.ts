@@ -86,7 +86,10 @@ export type ConditionType =
   | 'SpecValid'
   | 'SourceFollowed'
   | 'CertificateValid'
-  | 'WorkersHealthy';
+  | 'WorkersHealthy'
+  | 'ClientsServed'
+  | 'TransactionAge'
+  | 'DataIntact';
 
 interface Definition<Found> {
   readonly id: string;

@@ -27,6 +27,7 @@ import { createTablespaceDirectories } from '../../adapters/postgres/tablespaces
 import { readStandbyControlData } from '../../adapters/postgres/standby-timeline';
 import { countWalBytesAfterLsn } from '../../adapters/postgres/wal-end';
 import { type Log } from '../../adapters/log';
+import { OutOfMemoryDetector } from '../../adapters/out-of-memory';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type ControlData, type PostgresReport, type ServerProblem } from '../../core/protocol';
@@ -107,6 +108,7 @@ const CONTROL_DATA_ERROR_CONTEXT = {
   attempted: "could not determine PostgreSQL's final LSN from pg_control and the WAL",
   fallbackReason: 'ControlDataUnreadable',
 };
+const KILLED = /signal (9|SIGKILL)\b/;
 const SHUT_DOWN_POLL_MS = 5;
 /** During a long shutdown, the polling interval grows to this fraction of the elapsed time. */
 const SHUT_DOWN_POLL_SHARE = 0.005;
@@ -128,6 +130,8 @@ export class LocalPostgres {
   readonly #fences = new FencingTracker();
   #phase: Phase = 'stopped';
   #postmaster: Postmaster | null = null;
+  #hungPostmaster: Postmaster | null = null;
+  readonly #memory = new OutOfMemoryDetector();
   /** Resolves when the postmaster is gone and its control data has been read. */
   #ended: Promise<void> = Promise.resolve();
   /**
@@ -234,6 +238,19 @@ export class LocalPostgres {
    */
   get mayWrite(): boolean {
     return this.#mayWrite;
+  }
+
+  /** The postmaster's PID, or null unless PostgreSQL has started and is not being stopped. */
+  get runningPid(): number | null {
+    const isRunning = this.#phase === 'running' && !this.#isStopRequested;
+    return isRunning ? (this.#postmaster?.pid ?? null) : null;
+  }
+
+  /** Kills a postmaster that handles no signals. Its exit is treated as a crash. */
+  async killHung(): Promise<void> {
+    this.#options.log.error('The postmaster is hung; killing all PostgreSQL processes');
+    this.#hungPostmaster = this.#postmaster;
+    await this.#postmaster?.kill();
   }
 
   /** False if the data directory is a fresh copy that has never been started. */
@@ -627,9 +644,22 @@ export class LocalPostgres {
     this.#options.log.error('PostgreSQL exited unexpectedly', { ...exit });
     // A failed start is reported as a persistent problem, not as an interruption.
     if (this.#readyAtMs === Infinity) return;
+    if (this.#hungPostmaster === this.#postmaster) {
+      this.#options.onInterruption?.('Crashed', 'was killed, because the postmaster was hung');
+      return;
+    }
     const how = exit.signal === null ? `exit code ${exit.code ?? 0}` : `signal ${exit.signal}`;
     const detail = this.#messages.takeCrash() ?? how;
-    this.#options.onInterruption?.('Crashed', `exited unexpectedly: ${detail}`);
+    void this.#reportCrash('Crashed', `exited unexpectedly: ${detail}`);
+  }
+
+  async #reportCrash(reason: 'Crashed' | 'SessionsEnded', message: string): Promise<void> {
+    const cause = KILLED.test(message)
+      ? await this.#memory
+          .describeNewKills()
+          .catch((error: unknown) => `could not check the memory: ${errorMessage(error)}`)
+      : null;
+    this.#options.onInterruption?.(reason, cause === null ? message : `${message} (${cause})`);
   }
 
   #handleLogEntry(entry: LogEntry): void {
@@ -639,7 +669,7 @@ export class LocalPostgres {
     this.subscriptionErrors.add(entry, nowMs);
     if (isCrashRestartMessage(entry)) {
       const detail = this.#messages.takeCrash() ?? 'a server process crashed';
-      this.#options.onInterruption?.('SessionsEnded', `terminated all sessions: ${detail}`);
+      void this.#reportCrash('SessionsEnded', `terminated all sessions: ${detail}`);
       this.#options.holdSubscriptions?.().catch((error: unknown) => {
         this.#options.log.warn('Could not suspend the subscriptions', {
           error: errorMessage(error),

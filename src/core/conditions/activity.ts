@@ -1,0 +1,77 @@
+/** Conditions on what applications experience, from the findings of each server's activity worker. */
+import { describeCorruption } from '../activity/corruption';
+import { MIN_PROTOCOL_FOR_ACTIVITY, type ActivityFinding, type Report } from '../protocol';
+import {
+  checkRunningServers,
+  NO_PRIMARY_RESULT,
+  requireFreshMeasurement,
+  type MeasurementDefinition,
+} from './evidence';
+import {
+  createFailedResult,
+  createInactiveResult,
+  createPassedResult,
+  pickWorstResult,
+  type ConditionCheck,
+  type ConditionCheckResult,
+} from './verdict';
+
+const ACTIVITY_MEASUREMENT: MeasurementDefinition = {
+  description: 'its activity',
+  worker: 'activity',
+  maxAgeMs: 60_000,
+};
+
+function checkEvidence(report: Report): ConditionCheckResult | null {
+  const { server, protocol = 1, workers, findings } = report;
+  if (protocol >= MIN_PROTOCOL_FOR_ACTIVITY && workers !== undefined) {
+    return requireFreshMeasurement(report, ACTIVITY_MEASUREMENT, findings);
+  }
+  const message = `${server} runs an earlier version of pgswarm and does not report its activity`;
+  return createInactiveResult('NotReported', message);
+}
+
+const checkFindings = (
+  report: Report,
+  type: ActivityFinding['type'],
+): ConditionCheckResult | null =>
+  pickWorstResult(
+    (report.findings ?? []).map((finding) =>
+      finding.type === type ? createFailedResult(finding.reason, finding.message) : null,
+    ),
+  ) ?? checkEvidence(report);
+
+export const checkClientsServed: ConditionCheck = ({ primary }) => {
+  if (primary?.asPrimary == null || primary.report === null) return NO_PRIMARY_RESULT;
+  const { used = 0, allowed = Infinity } = primary.asPrimary.connections ?? {};
+  if (used >= allowed) {
+    const message = `all ${allowed} connections on ${primary.name} are in use, so logins fail; reduce the applications' pools, or raise max_connections`;
+    return createFailedResult('ConnectionsExhausted', message);
+  }
+  return (
+    checkFindings(primary.report, 'ClientsServed') ??
+    createPassedResult('no obstacle to logins or writes was found')
+  );
+};
+
+export const checkTransactionAge: ConditionCheck = ({ primary }) =>
+  primary?.asPrimary == null || primary.report === null
+    ? NO_PRIMARY_RESULT
+    : (checkFindings(primary.report, 'TransactionAge') ??
+      createPassedResult('transaction and multixact IDs are far from wraparound'));
+
+export const checkDataIntact: ConditionCheck = (view) => {
+  const damaged = view.servers.map((server) => {
+    const problem = describeCorruption(server);
+    if (problem === null) return null;
+    const first = server === view.primary ? 'switch over to another server, then ' : '';
+    const reclone = `pgswarm reclone ${view.spec.cluster} ${server.name} --replace-data`;
+    const remedy = view.servers.length === 1 ? 'restore a backup' : `${first}run: ${reclone}`;
+    return createFailedResult('ChecksumFailures', `${problem}; check its disk, and ${remedy}`);
+  });
+  return (
+    pickWorstResult(damaged) ??
+    checkRunningServers(view, checkEvidence) ??
+    createPassedResult('no server has found a damaged page')
+  );
+};

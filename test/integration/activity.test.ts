@@ -1,0 +1,207 @@
+/** Tests how instance managers notice incidents in which PostgreSQL runs but applications cannot work. */
+import { execFileSync } from 'node:child_process';
+import { chownSync, closeSync, openSync, writeFileSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { Client } from 'pg';
+import { type ActivityFinding } from '../../src/core/protocol';
+import { eventually } from '../support/eventually';
+import { settingsWith } from './support/assignments';
+import { findBinDirectory, runAs } from './support/instance-process';
+import { Pair, type PairName } from './support/pair';
+import { isPrimary, isStreaming } from './support/reports';
+
+const PATIENCE_MS = 100_000;
+/** A thousand transactions before the stop limit, and the file of `pg_xact` that covers them. */
+const NEAR_LIMIT = { id: '2144483400', file: '07FD', bytes: 262_144 };
+
+describe('the activity of a server', function () {
+  this.timeout(300_000);
+
+  const binDirectory = findBinDirectory();
+  let pair: Pair;
+  let sessions: Client[] = [];
+
+  before(async function () {
+    if (binDirectory === null || runAs() === null) this.skip();
+    const parameters = {
+      shared_buffers: '32MB',
+      max_connections: '40',
+      max_prepared_transactions: '2',
+      wal_level: 'logical',
+    };
+    pair = new Pair(binDirectory, settingsWith({ parameters }));
+    await pair.start();
+    await sql('create table item as select generate_series(1, 1000) id');
+  });
+
+  afterEach(async () => {
+    await Promise.all(sessions.map((each) => each.end()));
+    sessions = [];
+  });
+
+  after(async () => await (pair as Pair | undefined)?.end());
+
+  const sql = (text: string): Promise<string> => pair.primary.sql(text, { database: 'app' });
+
+  async function untilFound(reason: string, server: PairName = 'pg1'): Promise<ActivityFinding> {
+    const isFound = (finding: ActivityFinding): boolean => finding.reason === reason;
+    const { report } = await pair.leader.until(
+      server,
+      ({ findings = [] }) => findings.some(isFound),
+      PATIENCE_MS,
+    );
+    return report.findings!.find(isFound)!;
+  }
+
+  const untilClear = async (): Promise<unknown> =>
+    await pair.leader.until('pg1', ({ findings }) => findings?.length === 0, PATIENCE_MS);
+
+  /** Runs the statement at the end of the finding's message, which must remove the finding. */
+  async function followAdvice({ message }: ActivityFinding): Promise<void> {
+    await pair.primary.sql(/run: (.*)$/.exec(message)![1]!);
+    await untilClear();
+  }
+
+  /** The role `app` with a known password, as an application would connect. */
+  async function connect(): Promise<Client> {
+    await sql("alter role app password 'known'; grant all on item to app");
+    const { port } = pair.primary;
+    const client = new Client({ host: '127.0.0.1', port, user: 'app', password: 'known' });
+    // The advice ends one of the sessions.
+    client.on('error', () => undefined);
+    await client.connect();
+    sessions.push(client);
+    return client;
+  }
+
+  async function readMetric(series: RegExp): Promise<number> {
+    const text = await (await fetch(`http://127.0.0.1:${pair.primary.httpPort}/metrics`)).text();
+    return Number(
+      text
+        .split('\n')
+        .find((line) => series.test(line))
+        ?.split(' ')
+        .at(-1),
+    );
+  }
+
+  it('has no findings on healthy servers, and is exported', async () => {
+    await untilClear();
+    await pair.leader.until('pg2', ({ findings }) => findings?.length === 0, PATIENCE_MS);
+    await sql('insert into item select generate_series(1, 50000)');
+    await eventually(async () => {
+      const inserted = /^pgswarm_postgres_rows_total.database="app",operation="inserted"/;
+      expect(await readMetric(inserted)).to.be.above(50_000);
+    });
+    expect(await readMetric(/^pgswarm_postgres_database_bytes.database="app"/)).to.be.above(1e6);
+    expect(await readMetric(/^pgswarm_postgres_slot_active.slot="pgswarm_pg2"/)).to.equal(1);
+    expect(await readMetric(/^pgswarm_postgres_checkpoints_total.cause="requested"/)).to.be.above(
+      0,
+    );
+    for (const server of [pair.primary, pair.standby]) {
+      expect(server.log).not.to.match(/startup packet|"worker":"(activity|connection-probe)"/);
+    }
+  });
+
+  for (const [statement, reason] of [
+    ['alter database app set default_transaction_read_only = on', 'ReadOnlyByDefault'],
+    [
+      "alter role app in database app set default_transaction_read_only = 'yes'",
+      'ReadOnlyByDefault',
+    ],
+    ["alter role app valid until '2020-01-01'", 'PasswordExpired'],
+    ['alter role app nologin', 'LoginBlocked'],
+    ['revoke connect on database app from public, app', 'LoginBlocked'],
+  ] as const) {
+    it(`reports the remedy for: ${statement}`, async () => {
+      await pair.primary.sql(statement);
+      await followAdvice(await untilFound(reason));
+    });
+  }
+
+  it('names the idle transaction behind which a migration and its followers wait', async () => {
+    const idle = await connect();
+    await idle.query('begin; select from item limit 1');
+    const { rows } = await idle.query<{ pid: number }>('select pg_backend_pid() as pid');
+    const migration = (await connect()).query('begin; lock table item; commit');
+    await eventually(async () =>
+      expect(await sql('select count(*) from pg_locks where not granted')).to.equal('1'),
+    );
+    const readers = [await connect(), await connect()].map((each) =>
+      each.query('select from item limit 1'),
+    );
+    const finding = await untilFound('SessionsBlocked');
+    expect(finding.message).to.include(
+      `3 sessions are waiting for locks; the first is blocked by PID ${rows[0]!.pid} (role "app", idle in transaction)`,
+    );
+    await followAdvice(finding);
+    await Promise.all([migration, ...readers]);
+  });
+
+  it('restarts a hung postmaster without losing a row', async () => {
+    const [pid, rows] = [pair.primary.postmasterPid, await sql('select count(*) from item')];
+    process.kill(pid, 'SIGSTOP');
+    await pair.leader.until('pg1', (report) => report.areConnectionsHanging === true, PATIENCE_MS);
+    const { report } = await pair.leader.until(
+      'pg1',
+      (each) => isPrimary(each) && each.interruptions !== undefined,
+      PATIENCE_MS,
+    );
+    expect(report.interruptions?.map(({ message }) => message)).to.deep.equal([
+      'was killed, because the postmaster was hung',
+    ]);
+    expect(report).not.to.have.property('areConnectionsHanging');
+    expect(await sql('select count(*) from item')).to.equal(rows);
+  });
+
+  it('reports a damaged page on the server that has it', async () => {
+    const { standby, leader } = pair;
+    await sql('create table damaged as select generate_series(1, 100) id');
+    const file = await sql("select pg_relation_filepath('damaged')");
+    await sql('vacuum freeze damaged');
+    await sql('checkpoint');
+    await pair.untilReplayed();
+    await standby.sql('checkpoint');
+    await standby.die();
+    const descriptor = openSync(join(standby.volume, 'pgdata', file), 'r+');
+    writeSync(descriptor, 'damaged!', 8000);
+    closeSync(descriptor);
+    await standby.start();
+    const read = async (): Promise<string> =>
+      await standby.sql('select count(*) from damaged', { database: 'app' }).catch(String);
+    await leader.until('pg2', isStreaming, PATIENCE_MS);
+    await eventually(async () => expect(await read()).to.include('invalid page'));
+    expect(await untilFound('ChecksumFailures', 'pg2')).to.include({ type: 'DataIntact' });
+    await untilClear();
+  });
+
+  it('names the slot that has caused the wraparound limit', async () => {
+    const { primary, leader } = pair;
+    await pair.standby.die();
+    await sql("select from pg_create_logical_replication_slot('abandoned', 'pgoutput')");
+    await sql(
+      "select from pg_replication_slots, pg_drop_replication_slot(slot_name) where slot_name = 'pgswarm_pg2'",
+    );
+    leader.assign('pg1', { kind: 'stop', because: 'the test moves the counter' });
+    await leader.until('pg1', ({ postgres }) => postgres.state === 'stopped', PATIENCE_MS);
+    await primary.die();
+    const data = join(primary.volume, 'pgdata');
+    const owner = runAs()!;
+    execFileSync(join(binDirectory!, 'pg_resetwal'), ['-x', NEAR_LIMIT.id, data], {
+      ...owner,
+      cwd: '/',
+    });
+    const file = join(data, 'pg_xact', NEAR_LIMIT.file);
+    writeFileSync(file, Buffer.alloc(NEAR_LIMIT.bytes));
+    if (owner.uid !== undefined && owner.gid !== undefined) chownSync(file, owner.uid, owner.gid);
+    pair.tell();
+    await primary.start();
+    const remedy = /wraparound; advance or drop replication slot abandoned, then run VACUUM/;
+    expect((await untilFound('WraparoundApproaching')).message).to.match(remedy);
+    const consume =
+      'do $$ begin for i in 1..3000 loop perform txid_current(); commit; end loop; end $$';
+    expect(await sql(consume).catch(String)).to.match(/not accepting commands .*wraparound/);
+    expect((await untilFound('WraparoundLimit')).message).to.match(remedy);
+  });
+});

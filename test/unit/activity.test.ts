@@ -1,0 +1,222 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { OutOfMemoryDetector } from '../../src/adapters/out-of-memory';
+import { listActivityFindings, listLoginNames } from '../../src/core/activity/findings';
+import { isPostmasterHung } from '../../src/core/activity/hang';
+import { type ActivitySample } from '../../src/core/activity/sample';
+import { decide } from '../../src/core/decide';
+import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
+import { collectClusterSamples } from '../../src/core/metrics/cluster';
+import { type ActivityFinding, type Report } from '../../src/core/protocol';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import {
+  buildClusterStatus,
+  isClusterRunningAsDeclared,
+  type ClusterStatus,
+} from '../../src/core/status';
+import { healthy, withReports } from '../support/healthy';
+import { running, spec, withReport, withSpec, withState } from '../support/world';
+
+const YOUNG = { database: 'app', age: 1000, freezeAge: 200_000_000 };
+const QUIET: ActivitySample = {
+  ...{ startedAtSeconds: 0, sessions: {}, waitingSessions: 0, longestTransactionSeconds: 0 },
+  ...{ lockQueue: null, oldestPrepared: null, horizon: null, readOnlyDefault: null },
+  ...{ transactionAge: YOUNG, multixactAge: YOUNG, checksumFailures: 0 },
+  ...{ checkpoints: { timed: 0, requested: 0 }, databases: [], slots: [], logins: [] },
+};
+const SETTINGS = { owner: 'app', database: 'app' };
+const CORRUPT: ActivityFinding = {
+  type: 'DataIntact',
+  reason: 'ChecksumFailures',
+  message: 'damaged',
+};
+
+const find = (changes: Partial<ActivitySample>): readonly ActivityFinding[] =>
+  listActivityFindings({ ...QUIET, ...changes }, SETTINGS, true);
+const status = (situation: ClusterSnapshot): ClusterStatus =>
+  buildClusterStatus(buildClusterView(situation, situation.state!), decide(situation));
+const listFailures = ({ conditions }: ClusterStatus): readonly string[] =>
+  conditions.flatMap((each) => (each.status === 'True' ? [] : [`${each.type} ${each.reason}`]));
+
+describe('activity findings', () => {
+  const queue = { sessions: 3, longestSeconds: 30, blocker: null };
+  const prepared = { id: "it's", database: 'app', seconds: 300 };
+  const aged = (age: number, freezeAge = YOUNG.freezeAge) => ({ ...YOUNG, age, freezeAge });
+  for (const [changes, reasons] of [
+    [{ transactionAge: aged(699_999_999) }, []],
+    [{ transactionAge: aged(700_000_000) }, ['WraparoundApproaching']],
+    [{ transactionAge: aged(1_599_999_999, 2e9) }, []],
+    [{ transactionAge: aged(1_600_000_000, 2e9) }, ['WraparoundApproaching']],
+    [{ multixactAge: aged(2_144_483_647) }, ['WraparoundLimit']],
+    [{ lockQueue: queue }, ['SessionsBlocked']],
+    [{ lockQueue: { ...queue, sessions: 2 } }, []],
+    [{ lockQueue: { ...queue, longestSeconds: 29 } }, []],
+    [{ oldestPrepared: prepared }, ['PreparedTransactionOpen']],
+    [{ oldestPrepared: { ...prepared, seconds: 299 } }, []],
+  ] as const) {
+    it(`are [${reasons.join()}] for ${JSON.stringify(changes)}`, () => {
+      expect(find(changes).map(({ reason }) => reason)).to.deep.equal(reasons);
+    });
+  }
+
+  it('blame a snapshot for the age only if it is old', () => {
+    const messageWith = (age: number): string | undefined =>
+      find({ transactionAge: aged(1e9), horizon: { kind: 'prepared', name: "it's", age } })[0]
+        ?.message;
+    expect(messageWith(9e8)).to.include(
+      "; commit or roll back prepared transaction 'it''s', then run",
+    );
+    expect(messageWith(5)).to.match(/^1144 million .*; run VACUUM in database "app"$/);
+  });
+
+  it('accept a read-only default that the cluster file declares', () => {
+    const sample = { ...QUIET, readOnlyDefault: { role: null, database: 'app' } };
+    const settings = { default_transaction_read_only: 'on' };
+    const databases = [
+      { name: 'app', owner: 'app', extensions: [], connectionLimit: -1, settings },
+    ];
+    expect(find(sample)).to.have.length(1);
+    expect(listActivityFindings(sample, { ...SETTINGS, databases }, true)).to.deep.equal([]);
+  });
+
+  it('are limited to damaged pages on a standby', () => {
+    const sample = { ...QUIET, checksumFailures: 1, lockQueue: queue };
+    expect(listActivityFindings(sample, SETTINGS, false).map(({ type }) => type)).to.deep.equal([
+      'DataIntact',
+    ]);
+  });
+
+  it('concern the current login after a password rotation', () => {
+    const logins = { app: { number: 1, isOverlapping: false } };
+    expect(listLoginNames({ ...SETTINGS, logins })).to.deep.equal(['app_2']);
+  });
+});
+
+describe('the conditions on activity', () => {
+  const withPrimary = (report: Partial<Report>): ClusterStatus =>
+    status(withReport(healthy(), 'pg1', report));
+
+  it('stop claiming that the primary accepts writes at the wraparound limit', () => {
+    const now = withPrimary({
+      findings: find({ transactionAge: { ...YOUNG, age: 2_144_483_647 } }),
+    });
+    expect(listFailures(now)).to.deep.equal([
+      'Ready WritesBlocked',
+      'TransactionAge WraparoundLimit',
+    ]);
+    const up = collectClusterSamples(now).find(({ name }) => name === 'pgswarm_cluster_primary_up');
+    expect(up?.value).to.equal(0);
+  });
+
+  it('report exhausted connections without blocking apply --wait', () => {
+    const { postgres } = healthy().observation.reports['pg1']!.report;
+    const withUsed = (used: number): ClusterStatus =>
+      withPrimary({
+        postgres: { ...postgres, connections: { used, allowed: 37 } } as Report['postgres'],
+      });
+    expect(listFailures(withUsed(36))).to.deep.equal([]);
+    expect(listFailures(withUsed(37))).to.deep.equal(['ClientsServed ConnectionsExhausted']);
+    expect(isClusterRunningAsDeclared(withUsed(37))).to.equal(true);
+  });
+
+  it('show a login that may be disabled on purpose as a warning', () => {
+    const login = {
+      name: 'app',
+      canLogin: false,
+      isExpired: false,
+      isAtLimit: false,
+      canConnect: true,
+    };
+    const now = withPrimary({ findings: find({ logins: [login] }) });
+    expect(now.phase).to.equal('Ready');
+    expect(now.warnings?.map(({ reason }) => reason)).to.deep.equal(['LoginBlocked']);
+  });
+
+  it('do not degrade a cluster whose servers run version 0.3.0', () => {
+    const earlier = { protocol: 17, findings: undefined as never };
+    expect(status(withReports(healthy(), earlier)).phase).to.equal('Ready');
+    const silent = status(withReports(healthy(), { findings: undefined as never }));
+    expect(listFailures(silent)).to.include('DataIntact EvidenceMissing');
+  });
+});
+
+describe('a server with damaged pages', () => {
+  const servers = [...spec().servers, { name: 'pg3', node: { hostname: 'n3' }, port: 5432 }];
+  const damaged = withReport(running({ servers }), 'pg2', { findings: [CORRUPT] });
+
+  it('ranks last for a failover, but remains eligible', () => {
+    const rank = (situation: ClusterSnapshot): readonly string[] =>
+      evaluateFailoverCandidates(buildClusterView(situation, situation.state!)).eligible.map(
+        ({ server }) => server.name,
+      );
+    expect(rank(running({ servers }))).to.deep.equal(['pg2', 'pg3']);
+    expect(rank(damaged)).to.deep.equal(['pg3', 'pg2']);
+  });
+
+  it('becomes the primary only after pgswarm promote', () => {
+    const declared = withSpec(damaged, { primary: 'pg2' });
+    expect(listFailures(status(declared))).to.deep.equal([
+      'PrimaryAsDeclared TargetCorrupt',
+      'DataIntact ChecksumFailures',
+    ]);
+    const request = {
+      to: 'pg2',
+      at: declared.now,
+      by: 'ann',
+      acceptsLoss: false,
+      primaryIsDead: false,
+    };
+    expect(decide(withState(declared, { request })).rule).to.equal('switchover-begin');
+  });
+
+  it('is passed over when the primary must leave', () => {
+    expect(decide(withReport(damaged, 'pg1', { isLeaving: true })).because).to.match(
+      /^pg3 should replace pg1/,
+    );
+  });
+});
+
+describe('a postmaster that answers no connection', () => {
+  for (const [states, switches, isHung] of [
+    ['TTTT', [7, 7, 7, 7], true],
+    ['RSSSS', [6, 7, 7, 7, 7], true],
+    ['SSS', [7, 7, 7], false],
+    ['SSSS', [7, 7, 7, 8], false],
+    ['RRRR', [7, 7, 7, 7], false],
+    ['DDDD', [7, 7, 7, 7], false],
+  ] as const) {
+    it(`is ${isHung ? 'hung' : 'spared'} in states ${states} with switches ${switches.join()}`, () => {
+      const probes = switches.map((count, index) => ({ state: states[index]!, switches: count }));
+      expect(isPostmasterHung(probes)).to.equal(isHung);
+    });
+  }
+});
+
+describe('kills for lack of memory', () => {
+  let root: string;
+  beforeEach(() =>
+    mkdirSync(join((root = mkdtempSync(join(tmpdir(), 'pgswarm-cgroup-'))), 'memory')),
+  );
+  afterEach(() => rmSync(root, { recursive: true }));
+
+  it('are reported once, with the limit', async () => {
+    const detector = new OutOfMemoryDetector(root);
+    expect(await detector.describeNewKills()).to.equal(null);
+    writeFileSync(join(root, 'memory.events'), 'oom 3\noom_kill 1\noom_group_kill 0\n');
+    writeFileSync(join(root, 'memory.max'), '805306368\n');
+    expect(await detector.describeNewKills()).to.equal(
+      "out of memory; the container's limit is 768MB",
+    );
+    expect(await detector.describeNewKills()).to.equal(null);
+  });
+
+  it('are attributed to the node if the container has no limit', async () => {
+    writeFileSync(join(root, 'memory/memory.oom_control'), 'oom_kill_disable 0\noom_kill 2\n');
+    writeFileSync(join(root, 'memory/memory.limit_in_bytes'), '9223372036854771712\n');
+    expect(await new OutOfMemoryDetector(root).describeNewKills()).to.equal(
+      'the node is out of memory',
+    );
+  });
+});
