@@ -357,6 +357,10 @@ function assemble(
     backups,
     ensureArchiveOpen: async () => await ensureArchiveOpen({ archive, backups, environment }),
     postgres,
+    isStarting: () =>
+      state.values.assignment?.task.kind === 'primary' &&
+      state.values.problem === null &&
+      ['stopped', 'starting'].includes(postgres.report.state),
     restored,
     unreachedRestoreId,
     onChange,

@@ -213,4 +213,17 @@ describe('an in-place restore with PostgreSQL', function () {
     expect(await rows()).to.equal('first second');
     expect(leader.last('pg1')!.postgres).to.include({ state: 'primary', timeline: 3 });
   });
+
+  it('waits for a restarting primary instead of advising to give up its latest commits', async () => {
+    const first = orderTo({ kind: 'latest' });
+    await ask(first);
+    await restore(first);
+    await accept(first);
+    await pg1.sql('create table latest_commit ()');
+    await pg1.die();
+    const asked = ask(orderTo({ kind: 'latest' }));
+    await pg1.start();
+    const prospect = await asked;
+    expect(prospect.isPossible, prospect.words).to.equal(true);
+  });
 });

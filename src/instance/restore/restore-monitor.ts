@@ -3,6 +3,7 @@
  * changed, and then reports recovery progress.
  */
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
 import { describeCorruptBackup } from '../../core/backup/damage';
@@ -44,6 +45,8 @@ export interface RestoreMonitorOptions {
   /** The data volume. */
   readonly volume: string;
   readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
+  /** Whether PostgreSQL is about to run as the primary, and has not failed to start. */
+  readonly isStarting: () => boolean;
   /** Returns the ID of the restore that produced the current data directory, or null. */
   readonly restored: () => string | null;
   /** ID of a restore that reached the end of WAL before its target. */
@@ -176,20 +179,7 @@ export class RestoreMonitor implements Worker {
     const { id } = order;
     try {
       await this.#options.ensureArchiveOpen();
-      // Archive the latest WAL only if the server is still running on the original data. A restored
-      // copy has archiving disabled, and its WAL is not needed.
-      if (this.#options.restored() === null) await this.#options.present.archive();
-      const { backups, target, caveat } = await this.plan(order, signal).catch(
-        async (error: unknown) => {
-          signal.throwIfAborted();
-          if (error instanceof OperatingError && error.code === 'TargetNotReached') throw error;
-          // The required backup may still have to be copied from a peer.
-          for (let passes = 0; passes < 2; passes += 1) {
-            await this.#options.backups.runWorkersOnce();
-          }
-          return await this.plan(order, signal);
-        },
-      );
+      const { backups, target, caveat } = await this.#planWithLatestWal(order, signal);
       await this.#requireSpace(backups[0] ?? '');
       signal.throwIfAborted();
       const from = `from backup ${backups[0] ?? ''} on timeline ${target.timeline}`;
@@ -200,6 +190,28 @@ export class RestoreMonitor implements Worker {
       this.#feasibility = { id, isPossible: false, words: errorMessage(error) };
     }
     this.#options.onChange();
+  }
+
+  async #planWithLatestWal(
+    order: InPlaceRestoreRequest,
+    signal: AbortSignal,
+  ): Promise<RestorePlan> {
+    const { restored, present, isStarting, postgres, backups } = this.#options;
+    // A restored copy has archiving disabled, and its WAL is not needed.
+    const isComplete = restored() !== null || (await present.archive()) !== null;
+    try {
+      return await this.plan(order, signal);
+    } catch (error) {
+      signal.throwIfAborted();
+      const isBeyondWal = error instanceof OperatingError && error.code === 'TargetNotReached';
+      if (isComplete && isBeyondWal) throw error;
+    }
+    // A refusal would advise giving up commits that a starting server is about to archive.
+    while (!isComplete && isStarting()) await sleep(WATCH_EVERY_MS, undefined, { signal });
+    if (!isComplete && postgres.report.state === 'primary') await present.archive();
+    // The required backup may still have to be copied from a peer.
+    for (let passes = 0; passes < 2; passes += 1) await backups.runWorkersOnce();
+    return await this.plan(order, signal);
   }
 
   /**
