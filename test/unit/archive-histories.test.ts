@@ -1,5 +1,5 @@
 /** Tests the timeline history cache and the history files that it provides to PostgreSQL. */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -7,6 +7,7 @@ import { createLogger } from 'winston';
 import { timelineHistoryDirectory } from '../../src/core/postgres/settings';
 import { TimelineHistoryCache } from '../../src/instance/archive/histories';
 
+const STORE = { directory: '/archive/old' };
 const FILE = { kind: 'history', timeline: 2 } as const;
 const TEXT = '1\t0/5000000\tno recovery target specified\n';
 
@@ -33,18 +34,29 @@ describe('the timeline history cache', () => {
     readFileSync(join(timelineHistoryDirectory(socket), '00000002.history'), 'utf8');
 
   it("caches a history only after writing PostgreSQL's copy, so that a failed write is retried", async () => {
-    const failure = await histories.load(FILE, path).catch(String);
+    const failure = await histories.load(STORE, FILE, path).catch(String);
     expect(failure).to.include('ENOENT');
     expect(histories.own).to.deep.equal({});
     mkdirSync(timelineHistoryDirectory(socket));
-    await histories.load(FILE, path);
+    await histories.load(STORE, FILE, path);
     expect(given()).to.equal(TEXT);
     expect(Object.keys(histories.own)).to.deep.equal(['2']);
   });
 
   it('supports concurrent loads of the same file', async () => {
     mkdirSync(timelineHistoryDirectory(socket));
-    await Promise.all([1, 2, 3].map(async () => await histories.load(FILE, path)));
+    await Promise.all([1, 2, 3].map(async () => await histories.load(STORE, FILE, path)));
+    expect(given()).to.equal(TEXT);
+  });
+
+  it('drops the files of a previous system, even if background work loads them late', async () => {
+    mkdirSync(timelineHistoryDirectory(socket));
+    await histories.load(STORE, FILE, path);
+    await Promise.all([histories.load(STORE, FILE, path), histories.discard(STORE)]);
+    await histories.load(STORE, FILE, path);
+    expect(readdirSync(timelineHistoryDirectory(socket))).to.deep.equal([]);
+    expect(histories.own).to.deep.equal({});
+    await histories.load({ directory: '/archive/new' }, FILE, path);
     expect(given()).to.equal(TEXT);
   });
 });

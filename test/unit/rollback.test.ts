@@ -399,7 +399,7 @@ describe('an archive with a discarded history', () => {
       peers: { walInventories: [] },
       log,
     });
-    await cache.load({ kind: 'history', timeline: 2 }, join(root, 'history'));
+    await cache.load({ directory: root }, { kind: 'history', timeline: 2 }, join(root, 'history'));
     cache.limitTimeline(1);
     await cache.publish();
     expect(readdirSync(directory)).to.deep.equal(['00000002.history.hidden']);

@@ -3,7 +3,7 @@
  * missing files with the archives of its peers.
  */
 import { createReadStream } from 'node:fs';
-import { mkdir, readdir, rm, stat } from 'node:fs/promises';
+import { mkdir, rm, stat } from 'node:fs/promises';
 import { type Server } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -378,8 +378,8 @@ export class Archive implements WalRetentionPort {
    * unusable, in which case the next archiving attempt reports the error.
    */
   use(database: DatabaseSystemIdentity): void {
+    this.#histories.forget(this.#components?.store);
     this.#components = this.#createComponents(database);
-    this.#histories.forget();
     this.#repair.setRetentionCutoffs(null);
     this.#window = null;
     this.#gap = null;
@@ -390,12 +390,11 @@ export class Archive implements WalRetentionPort {
    * database system. Call this before replacing the data directory with that of a different system.
    */
   async detach(): Promise<void> {
-    this.#components?.restorer.stopPrefetching();
+    const previous = this.#components;
+    previous?.restorer.stopPrefetching();
     this.#components = null;
     this.#peers.forget();
-    this.#histories.forget();
-    const directory = timelineHistoryDirectory(this.#options.socket);
-    for (const name of await readdir(directory)) await rm(join(directory, name), { force: true });
+    await this.#histories.discard(previous?.store);
   }
 
   /**
@@ -694,13 +693,13 @@ export class Archive implements WalRetentionPort {
     if (this.#components === null) {
       return createRetryResponse('the instance manager has not opened the WAL archive yet');
     }
-    const { archiver, restorer } = this.#components;
+    const { archiver, restorer, store } = this.#components;
     if (request.verb !== 'archive') {
       this.#replayTracker.recordRequest(request.file);
       return await restorer.restore(request, disconnectSignal);
     }
     const answer = await archiver.archive(request.file, request.path);
-    if (answer.kind === 'done') await this.#histories.tryLoad(request.file, request.path);
+    if (answer.kind === 'done') await this.#histories.tryLoad(store, request.file, request.path);
     return answer;
   }
 

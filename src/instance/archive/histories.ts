@@ -3,7 +3,7 @@
  * segments PostgreSQL may replay.
  */
 import { randomUUID } from 'node:crypto';
-import { readFile, rename, rm } from 'node:fs/promises';
+import { readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
@@ -46,6 +46,9 @@ export interface TimelineHistoryCacheOptions {
   readonly log: Log;
 }
 
+/** Identifies the store, and thus the database system, that a history file belongs to. */
+type StoreIdentity = Pick<ArchiveStore, 'directory'>;
+
 export class TimelineHistoryCache {
   readonly #options: TimelineHistoryCacheOptions;
   #own: TimelineHistoryFiles = {};
@@ -60,6 +63,7 @@ export class TimelineHistoryCache {
   readonly #isPublished = new Map<number, boolean>();
   /** The history entries, which are shared because each history repeats those of its ancestors. */
   readonly #entries = new Map<string, TimelineHistoryEntry>();
+  readonly #retired = new WeakSet<StoreIdentity>();
   #scanning: Promise<void> | null = null;
   #limit: number | null = null;
   #isUnlimited = false;
@@ -93,13 +97,28 @@ export class TimelineHistoryCache {
     return this.#joined.all;
   }
 
-  /** Clears the cached histories. Must be called when the database system changes. */
-  forget(): void {
+  /**
+   * Clears the cached histories, and ignores further files from `previous`, which background work may
+   * still be reading. Must be called when the database system changes.
+   */
+  forget(previous: StoreIdentity | undefined): void {
+    if (previous !== undefined) this.#retired.add(previous);
     this.#own = {};
     this.#upstream = null;
     this.#isPublished.clear();
     this.#entries.clear();
     this.#scannedRevision = null;
+  }
+
+  /** Like `forget`, and also removes the files that PostgreSQL reads. */
+  async discard(previous: StoreIdentity | undefined): Promise<void> {
+    this.forget(previous);
+    const directory = timelineHistoryDirectory(this.#options.socket);
+    await this.#serialize(async () => {
+      // A file that was being written has been cached meanwhile.
+      this.forget(previous);
+      for (const name of await readdir(directory)) await rm(join(directory, name), { force: true });
+    });
   }
 
   /** Sets the target timeline for replay. Null selects the latest timeline. */
@@ -203,20 +222,20 @@ export class TimelineHistoryCache {
       const name = `${formatWalFileName(file)}.${randomUUID()}.read`;
       const path = join(this.#options.spoolDirectory, name);
       try {
-        if (await store.get(file, path)) await this.load(file, path);
+        if (await store.get(file, path)) await this.load(store, file, path);
       } finally {
         await rm(path, { force: true });
       }
     }
-    this.#scannedRevision = revision;
+    if (!this.#retired.has(store)) this.#scannedRevision = revision;
   }
 
   /**
    * Loads a history file, logging any error instead of throwing it. The file is already archived,
    * so the next scan retries a failed load.
    */
-  async tryLoad(file: WalFile, path: string): Promise<void> {
-    await this.load(file, path).catch((error: unknown) => {
+  async tryLoad(store: StoreIdentity, file: WalFile, path: string): Promise<void> {
+    await this.load(store, file, path).catch((error: unknown) => {
       const fields = { file: formatWalFileName(file), error: errorMessage(error) };
       this.#options.log.warn('Could not load a timeline history file; will retry', fields);
     });
@@ -226,10 +245,12 @@ export class TimelineHistoryCache {
    * Loads a history file and ignores other files. Updates are serialized, because scans can run
    * concurrently.
    */
-  async load(file: WalFile, path: string): Promise<void> {
+  async load(store: StoreIdentity, file: WalFile, path: string): Promise<void> {
     if (file.kind !== 'history') return;
     const text = await readFile(path, 'utf8');
-    await this.#serialize(async () => await this.#add(file, text));
+    await this.#serialize(async () => {
+      if (!this.#retired.has(store)) await this.#add(file, text);
+    });
   }
 
   #isVisible(timeline: number): boolean {

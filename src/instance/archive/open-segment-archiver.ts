@@ -146,7 +146,7 @@ export class OpenSegmentArchiver {
       const file = parseWalFileName(name);
       if (file?.kind !== 'history' || file.timeline > timeline || store.has(file)) continue;
       await store.put(file, join(walDirectory, name));
-      await histories.tryLoad(file, join(walDirectory, name));
+      await histories.tryLoad(store, file, join(walDirectory, name));
     }
     if (store.has({ kind: 'history', timeline })) this.#archivedTimeline = timeline;
   }

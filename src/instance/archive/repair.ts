@@ -126,7 +126,7 @@ export class ArchiveRepairer {
       if ((await store.put(file, destination)) === 'stored') {
         log.info('Fetched a missing WAL file from a peer', { file: name });
       }
-      await histories.load(file, destination);
+      await histories.load(store, file, destination);
       return answer;
     } finally {
       await rm(destination, { force: true });
