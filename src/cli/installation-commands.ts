@@ -163,6 +163,8 @@ const addInstallOptions = (install: Command): Command =>
     )
     .option('--page [PORT]', 'enable the web UI; default port 7780', parsePortOption)
     .option('--no-page', 'disable the web UI')
+    .option('--notify <SECRET>', 'send notifications to the URLs in this Docker secret')
+    .option('--no-notify', 'stop sending notifications')
     .option('--git <REPOSITORY>', 'apply the cluster files in this Git repository')
     .option('--git-branch <BRANCH>', 'branch to track; default main')
     .option('--git-path <PATH>', 'path to the cluster file or directory within the repository')

@@ -43,6 +43,7 @@ import type * as Access from './operator/swarm-access';
 import { type SwarmConnection } from './ports';
 import type * as RecoveryFile from './commands/recovery-file';
 import type * as RecoveryInstall from './recovery-file/install';
+import type * as TestNotification from './commands/test-notification';
 
 export const lazyCommands = {
   apply: (): typeof Apply => require('./commands/apply') as typeof Apply,
@@ -64,6 +65,8 @@ export const lazyCommands = {
   install: (): typeof Install => require('./commands/install') as typeof Install,
   load: (): typeof Load => require('./commands/load') as typeof Load,
   logs: (): typeof Logs => require('./commands/logs') as typeof Logs,
+  testNotification: (): typeof TestNotification =>
+    require('./commands/test-notification') as typeof TestNotification,
   page: (): typeof Page => require('./commands/page') as typeof Page,
   password: (): typeof Password => require('./commands/password') as typeof Password,
   pause: (): typeof Pause => require('./commands/pause') as typeof Pause,

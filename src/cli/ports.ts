@@ -12,6 +12,7 @@ import { type CliClock } from './clock';
 import { type ExecRequest } from './operator/docker-exec';
 import { type CliOutput } from './text/output';
 import { type GitPollStatus } from '../core/git/poll';
+import { type TestResult } from '../operator/notifications/notifier';
 
 export interface CliPorts {
   readonly output: CliOutput;
@@ -108,6 +109,8 @@ export interface OperatorClient {
   git(): Promise<GitPollStatus | null>;
   /** Returns the web UI's port and access token. Throws if the web UI is disabled. */
   page(): Promise<WebUiAccess>;
+  /** Sends a test notification to every webhook. Throws if notifications are disabled. */
+  testNotifications(): Promise<readonly TestResult[]>;
 }
 
 export interface Credentials {

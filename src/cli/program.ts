@@ -178,6 +178,9 @@ function reportingCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comma
     createCommandWithHelp('page').action(async () => {
       setExitCode(await lazyCommands.page().run(ports));
     }),
+    createCommandWithHelp('test-notification').action(async () => {
+      setExitCode(await lazyCommands.testNotification().run(ports));
+    }),
     createBackupsCommand(ports, setExitCode),
     createCommandWithHelp('logs')
       .argument('<CLUSTER>', 'name of the cluster')

@@ -47,6 +47,8 @@ export const RESTORE_PREVIEW_PORT = 5433;
 export const OPERATOR_SOCKET = '/run/pgswarm/operator.sock';
 
 export const LEADER_RECORD_NAME = 'pgswarm.leader';
+/** The record of the announced problems and the undelivered notifications. */
+export const NOTIFICATIONS_RECORD_NAME = 'pgswarm.notifications';
 export const specRecordName = (cluster: string): string => `pgswarm.${cluster}.spec`;
 export const stateRecordName = (cluster: string): string => `pgswarm.${cluster}.state`;
 

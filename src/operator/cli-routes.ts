@@ -13,6 +13,7 @@ import { type Operator } from './operator';
 import { type WebUiAccess } from './page';
 import { requestSuperuserLogin, SuperuserLoginIds } from './superuser-access';
 import { type GitPoller } from './git/poller';
+import { type Notifier } from './notifications/notifier';
 
 /** Login details for a database role. `owner` is the login name. */
 export interface DatabaseCredentials {
@@ -108,6 +109,18 @@ export const createGitRoutes = (
   { method: 'POST', path: GIT_PUSH_NOTIFICATION.path, handle: () => poller?.requestPoll() },
   { method: 'GET', path: '/v1/git', handle: () => ({ git: poller?.status ?? null }) },
 ];
+
+/** `notifier` is null if no receivers are configured. */
+export const createNotificationTestRoute = (notifier: Pick<Notifier, 'test'> | null): ApiRoute => ({
+  method: 'GET',
+  path: '/v1/notifications/test',
+  handle: async () => {
+    if (notifier !== null) return await notifier.test();
+    const message =
+      'notifications are disabled; to enable them, run: pgswarm install --notify SECRET';
+    throw new OperatingError('refused', 'NotificationsOff', message);
+  },
+});
 
 /**
  * Returns the credentials for a role declared in the spec. They use the first database that the

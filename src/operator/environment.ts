@@ -20,6 +20,8 @@ export interface OperatorEnvironment {
   readonly gitCache: string;
   /** The web UI settings, or null if the web UI is disabled. */
   readonly page: WebUiSettings | null;
+  /** The file that lists the receivers of notifications, or null for none. */
+  readonly notifyFile: string | null;
   /** Whether to move the Swarm leadership away from nodes that run a primary. */
   readonly movesSwarmLead: boolean;
   /** Restrictions on cluster files that come from the watched directory or from Git. */
@@ -38,6 +40,7 @@ export function parseOperatorEnvironment(variables: NodeJS.ProcessEnv): Operator
     git,
     gitCache: variables['PGSWARM_GIT_CACHE'] ?? '/var/lib/pgswarm/git',
     page,
+    notifyFile: variables['PGSWARM_NOTIFY_FILE'] ?? null,
     movesSwarmLead: variables['PGSWARM_MOVE_SWARM_LEAD'] === 'on',
     allowed: parseAllowlists(
       {

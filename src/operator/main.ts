@@ -28,7 +28,12 @@ import { errorMessage } from '../core/errors';
 import { type GitSettingsResult as GitSource } from '../core/git/settings';
 import { OPERATOR_PORT, OPERATOR_SOCKET } from '../core/names';
 import { parseOperatorArguments, OPERATOR_USAGE } from './arguments';
-import { createCliRoutes, createNextRootKeyRoute, createGitRoutes } from './cli-routes';
+import {
+  createCliRoutes,
+  createNextRootKeyRoute,
+  createGitRoutes,
+  createNotificationTestRoute,
+} from './cli-routes';
 import { parseOperatorEnvironment, type OperatorEnvironment } from './environment';
 import { createGitPoller } from './git/source';
 import { serveWebhook } from './git/webhook';
@@ -46,6 +51,7 @@ import { watchSpecDirectory } from './folder/watched-folder';
 import { keepRootKeyMounted } from './root-key-mount';
 import { mayRestartOperators } from './restart-gate';
 import { ImageClient } from '../adapters/swarm/images';
+import { Notifier, readReceivers } from './notifications/notifier';
 
 const clock: Clock = { monotonicMs: () => elapsedMs(), now: () => new Date() };
 
@@ -87,7 +93,7 @@ interface Components {
   readonly leadership: LeaderElection;
   readonly keyring: Keyring;
   readonly swarm: Swarm;
-  /** The spec sources, which run only on the operator leader. */
+  /** The spec sources and the notifier, which run only on the operator leader. */
   readonly sources: readonly Source[];
   readonly git: GitSource;
   readonly routes: readonly ApiRoute[];
@@ -109,7 +115,7 @@ interface Settings {
 
 function assemble(docker: Docker, log: Log, settings: Settings): Components {
   const { address, image, environment } = settings;
-  const { node, history, git } = environment;
+  const { node, history, git, notifyFile } = environment;
   const metrics = new OperatorMetrics();
   const store = instrumentStore(createSwarmStore(docker), metrics);
   const keyring = new Keyring({ store, clock });
@@ -144,7 +150,13 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     ...(history === null ? {} : { journal: new FileEventJournal(history, log) }),
     fingerprints: (cluster, uid) => keyring.fingerprints(cluster, uid),
     onRecords: (record, state) => repository?.noticeRecords(record, state),
+    warnings: () => notifier?.warnings() ?? [],
   });
+  const statuses = (): ReturnType<Operator['statuses']> => operator.statuses();
+  const notifier: Notifier | null =
+    notifyFile === null
+      ? null
+      : new Notifier(readReceivers(notifyFile), { store, clock, log, statuses });
   const { allowed } = environment;
   const images = new ImageClient(docker, new AbortController().signal);
   const surroundings = { store, swarm, images, operator, log, clock, allowed };
@@ -152,12 +164,13 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   const run = join(dirname(OPERATOR_SOCKET), 'git');
   const folders = { cache: environment.gitCache, run };
   const repository = createGitPoller(git, { ...surroundings, folders });
-  const sources = [directoryWatcher, repository].filter((source) => source !== null);
+  const sources = [directoryWatcher, repository, notifier].filter((source) => source !== null);
   const page = createWebUiAccess(environment.page, keyring);
   const routes = [
     ...createCliRoutes(operator, keyring, page),
     createNextRootKeyRoute(async () => await ensureNextRootKey(docker)),
     ...createGitRoutes(repository),
+    createNotificationTestRoute(notifier),
   ];
   const lead = async (epoch: number, haveLeasesExpired: boolean): Promise<void> => {
     if (keyring.rootKey === null) {

@@ -22,6 +22,7 @@ import { type SpecRecord } from '../core/spec/spec';
 import { type GitSourceProblem, type ClusterStatus } from '../core/status';
 import { type SwarmLeadershipBalancer } from './swarm-leadership-balancer';
 import { ClusterController, type ControllerPorts } from './cluster/controller';
+import { type ClusterStatuses } from '../core/notifications/ledger';
 
 /** The interval for listing store records in the absence of Docker events. */
 const LIST_EVERY_MS = 10_000;
@@ -172,6 +173,13 @@ export class Operator {
   /** Returns the sorted names of the clusters that this operator manages. */
   clusters(): readonly string[] {
     return [...this.#controllers.keys()].toSorted();
+  }
+
+  /** Returns null until the store has been listed. */
+  statuses(): ClusterStatuses | null {
+    if (!this.#isLeading() || this.#storedClusters === null) return null;
+    const names = [...this.#storedClusters, ...this.clusters()];
+    return new Map(names.map((name) => [name, this.#controllers.get(name)?.status() ?? null]));
   }
 
   /** Records why a cluster's file was rejected. A null message clears the error. */

@@ -162,8 +162,9 @@ const ROWS_AFTER: Readonly<Record<string, string>> = {
 const NEEDS_EXTERNAL_RESOURCES =
   /^pgswarm image |-b[\da-f]{8}\b|registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file|--include-secret|--from-off-site/;
 
-/** `import.test.ts` and `major-upgrade.test.ts` run these commands, which need their own setup. */
-const IN_OWN_TEST = /^pgswarm (cutover |major-upgrade |\w+ shop\b|apply -f examples\/import)/;
+/** The tests of imports, major upgrades and notifications run these, which need their own setup. */
+const IN_OWN_TEST =
+  /^pgswarm (cutover |major-upgrade |test-notification|install --notify |\w+ shop\b|apply -f examples\/import)/;
 
 export const listDocumentedCommandsExcept = (tutorial: string): readonly string[] =>
   PAGES.filter((page) => page !== tutorial)

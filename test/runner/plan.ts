@@ -180,7 +180,7 @@ function everything(): readonly Part[] {
       ],
     ]),
     swarms('swarm-operation', [
-      e2e('documented-operations maintenance configuration credentials'),
+      e2e('documented-operations maintenance configuration credentials notifications'),
       e2e('package watch gitops applications edits'),
     ]),
     swarms('swarm-releases', [

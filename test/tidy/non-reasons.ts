@@ -22,7 +22,7 @@ export const NON_REASONS: readonly string[] = [
   // Labels, status values, phases and warnings.
   'PostgresCluster PostgreSQL Git OperatingError AgeMs True False Ample Switchover Failover',
   'Degraded Unavailable Paused BackupsUnknown TooFewManagers ClientsWaiting DatabaseClosed',
-  'SubscriptionDisabled LoginBlocked',
+  'SubscriptionDisabled LoginBlocked NotificationsFailing NotificationsOff DataLost',
   // Causes of interruptions, which appear in events and metrics.
   'LeaseEnded GuardGone ManagerHung Crashed SessionsEnded NotShutDown',
   // Errors of the control API, the webhook and the metrics server.

@@ -1,11 +1,10 @@
 /** Posts the result of applying a commit to an external service as JSON. */
-import { request as httpRequest } from 'node:http';
-import { request as httpsRequest } from 'node:https';
 import { rootCertificates } from 'node:tls';
 import { type GitSettings } from '../../core/git/settings';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Commit } from '../../core/git/source';
 import { readGitSecretFile } from './repository';
+import { sendHttpRequest } from '../http-request';
 
 export interface CommitStatus {
   readonly repository: string;
@@ -33,7 +32,7 @@ export function buildStatusPayload(url: string, commitStatus: CommitStatus): unk
 
 /**
  * Posts the commit status, and throws if the request fails. The error is `refused` if repeating the
- * request cannot help. Redirects are not followed, because they could leak the token.
+ * request cannot help.
  */
 export async function postCommitStatus(
   url: string,
@@ -52,13 +51,8 @@ export async function postCommitStatus(
     signal: AbortSignal.timeout(TIMEOUT_MS),
   };
   const to = url.replaceAll('{commit}', commitStatus.commit.id);
-  const status = await new Promise<number>((resolve, reject) => {
-    (to.startsWith('https:') ? httpsRequest : httpRequest)(to, options, (response) => {
-      resolve(response.statusCode ?? 0);
-      response.destroy();
-    })
-      .on('error', (error) => reject(postError('transient', errorMessage(error))))
-      .end(body);
+  const status = await sendHttpRequest(to, options, body).catch((error: unknown) => {
+    throw postError('transient', errorMessage(error));
   });
   if (status >= 200 && status < 300) return;
   const isFinal = status === 400 || status === 422;

@@ -7,7 +7,7 @@ import {
   NETWORK_MTU_OPTION,
   STACK_LABELS,
 } from '../../core/installation/initial-service';
-import { type SecretIdsByName } from '../../core/installation/git';
+import { type SecretIdsByName } from '../../core/installation/secret-files';
 import { type OperatorTask, type OperatorServiceState } from '../../core/installation/progress';
 import { findUnusedRegistrySecrets } from '../../core/installation/registries';
 import { type Platform, type ServiceSpec } from '../../core/installation/service-spec';

@@ -16,7 +16,7 @@ import {
   type ResolvedImage,
 } from '../../core/installation/options';
 import { buildInitialOperatorService } from '../../core/installation/initial-service';
-import { type SecretIdsByName } from '../../core/installation/git';
+import { type SecretIdsByName } from '../../core/installation/secret-files';
 import { type OperatorServiceState } from '../../core/installation/progress';
 import {
   withForcedRestart,

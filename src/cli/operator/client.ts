@@ -17,6 +17,7 @@ import { type ClusterStatusResponse } from '../../operator/operator';
 import { type WebUiAccess } from '../../operator/page';
 import { type Credentials, type OperatorClient } from '../ports';
 import { type GitPollStatus } from '../../core/git/poll';
+import { type TestResult } from '../../operator/notifications/notifier';
 
 /**
  * Timeout for operator requests. A response normally arrives within milliseconds if there is an
@@ -65,6 +66,7 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
       (await getIfKnown<{ version: string }>(get, '/v1/version'))?.version ?? null,
     git: async () => (await getIfKnown<{ git: GitPollStatus | null }>(get, '/v1/git'))?.git ?? null,
     page: async () => (await get('/v1/page')) as WebUiAccess,
+    testNotifications: async () => (await get('/v1/notifications/test')) as readonly TestResult[],
   };
 }
 

@@ -7,7 +7,7 @@ import {
 import { buildRegistrySecret } from '../../adapters/registry-secrets';
 import { errorMessage } from '../../core/errors';
 import { isLocalImage, imageRegistry } from '../../core/swarm/image-name';
-import { type SecretIdsByName } from '../../core/installation/git';
+import { type SecretIdsByName } from '../../core/installation/secret-files';
 import { listImageRegistries, withRegistryCredentials } from '../../core/installation/registries';
 import { type ServiceSpec } from '../../core/installation/service-spec';
 import { type CliPorts } from '../ports';

@@ -1,8 +1,7 @@
 /** Collects the contents of a recovery file from a running installation. */
 import { fingerprint } from '../../adapters/keys';
-import { GIT_SECRETS } from '../../core/installation/git';
-import { readInstallationOptions } from '../../core/installation/options';
-import { getEnvVariable, type ServiceSpec } from '../../core/installation/service-spec';
+import { listOperatorSecrets, readInstallationOptions } from '../../core/installation/options';
+import { type ServiceSpec } from '../../core/installation/service-spec';
 import { NEXT_ROOT_KEY_SECRET, specRecordName, stateRecordName } from '../../core/names';
 import { type Store } from '../../core/ports';
 import {
@@ -64,7 +63,10 @@ export async function collectRecoveryContents(
       ...(mtu === null ? {} : { mtu }),
     },
     clusters,
-    secrets: { ...(await readGitSecrets(ports, spec)), ...(await readIncluded(included, names)) },
+    secrets: {
+      ...(await readOperatorSecrets(ports, spec)),
+      ...(await readIncluded(included, names)),
+    },
   };
 }
 
@@ -107,14 +109,13 @@ async function collectCluster(store: Store, name: string): Promise<SavedCluster>
  * Reads the operator's Git secrets. They are saved under their default names, because `pgswarm
  * install` mounts them by those names.
  */
-async function readGitSecrets(
+async function readOperatorSecrets(
   ports: CliPorts,
   spec: ServiceSpec,
 ): Promise<RecoveryFileContents['secrets']> {
   const secrets: Record<string, string> = {};
-  for (const [variable, name] of Object.entries(GIT_SECRETS)) {
-    const path = getEnvVariable(spec, variable) ?? '';
-    if (path !== '') secrets[name] = (await readOperatorFile(ports, path)).toString('base64');
+  for (const [name, path] of listOperatorSecrets(spec)) {
+    secrets[name] = (await readOperatorFile(ports, path)).toString('base64');
   }
   return secrets;
 }

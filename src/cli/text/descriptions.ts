@@ -94,6 +94,12 @@ export const COMMAND_DESCRIPTIONS = {
     summary: 'print the link to the web UI',
     examples: ['pgswarm page', 'xdg-open "$(pgswarm page)"'],
   },
+  'test-notification': {
+    description:
+      'Sends a test message from the operator leader to every webhook, and exits with 1 if one does not accept it. Enable notifications with pgswarm install --notify.',
+    summary: 'send a test notification',
+    examples: ['pgswarm test-notification'],
+  },
   logs: {
     description:
       'Shows the PostgreSQL and pgswarm logs from the servers. If no server is specified, the logs from the endpoints are included.',

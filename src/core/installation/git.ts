@@ -4,15 +4,20 @@ import { setPublishedPort, resolvePortOption } from './published-ports';
 import {
   getServiceEnvironment,
   noopServiceEdit,
-  withMountedSecret,
   getEnvPort,
   readEnvOptions,
   setEnvVariable,
   getEnvVariable,
-  withContainerSpec,
   type ServiceSpecEdit,
   type ServiceSpec,
 } from './service-spec';
+import {
+  checkSecretMounted,
+  findMountedSecret,
+  replaceSecret,
+  withoutSecret,
+  type SecretIdsByName,
+} from './secret-files';
 
 /**
  * Git options. Omitting an option keeps its current value, `false` disables the feature, and `true`
@@ -31,11 +36,8 @@ export interface GitOpsOptions {
   readonly gitCa?: string;
 }
 
-/** Swarm secret IDs by name. */
-export type SecretIdsByName = Readonly<Record<string, string>>;
-
 /** Maps each `_FILE` environment variable to the secret that provides the file. */
-export const GIT_SECRETS = {
+const GIT_SECRETS = {
   PGSWARM_GIT_TOKEN_FILE: 'pgswarm-git-token',
   PGSWARM_GIT_SSH_KEY_FILE: 'pgswarm-git-key',
   PGSWARM_GIT_KNOWN_HOSTS_FILE: 'pgswarm-git-known-hosts',
@@ -96,6 +98,14 @@ export function readGitOptions(spec: ServiceSpec): GitOpsOptions {
   return { ...options, gitWebhook: getEnvPort(spec, WEBHOOK_PORT_VARIABLE) ?? true };
 }
 
+/** Maps each variable to the name under which the options from `readGitOptions` expect its secret. */
+export const listGitSecretNames = (spec: ServiceSpec): Readonly<Record<string, string>> => ({
+  ...GIT_SECRETS,
+  ...Object.fromEntries(
+    SECRET_OPTIONS.map(([, file]) => [file, findMountedSecret(spec, file) ?? GIT_SECRETS[file]]),
+  ),
+});
+
 /**
  * Sets the repository and mounts its credentials if they exist: a token, or an SSH key and known
  * hosts.
@@ -151,58 +161,13 @@ const removeGitSettings: ServiceSpecEdit = (spec) => {
     .reduce((each, name) => setEnvVariable(name, null)(each), without);
 };
 
-const SECRETS_DIRECTORY = '/run/secrets/';
-
 /**
  * Mounts the default secret for the environment variable `file`, and points the variable at it.
  * Does nothing if the secret does not exist or the variable is already set.
  */
 function withSecret(file: GitFile, secrets: SecretIdsByName): ServiceSpecEdit {
-  const name = GIT_SECRETS[file];
-  const id = secrets[name];
-  if (id === undefined) return noopServiceEdit;
-  return (spec) =>
-    getEnvVariable(spec, file) === null
-      ? setEnvVariable(
-          file,
-          `${SECRETS_DIRECTORY}${name}`,
-        )(withMountedSecret(spec, name, id, 0o444))
-      : spec;
-}
-
-function findMountedSecret(spec: ServiceSpec, file: GitFile): string | null {
-  const path = getEnvVariable(spec, file);
-  const { Secrets: all } = spec.TaskTemplate.ContainerSpec;
-  return (
-    all?.find(({ File: at }) => `${SECRETS_DIRECTORY}${at?.Name ?? ''}` === path)?.SecretName ??
-    null
-  );
-}
-
-function replaceSecret(
-  file: GitFile,
-  name: string | undefined,
-  secrets: SecretIdsByName,
-): ServiceSpecEdit {
-  const id = name === undefined || !Object.hasOwn(secrets, name) ? undefined : secrets[name];
-  if (name === undefined || id === undefined) return noopServiceEdit;
-  return (spec) =>
-    setEnvVariable(
-      file,
-      `${SECRETS_DIRECTORY}${name}`,
-    )(withMountedSecret(withoutSecret(file)(spec), name, id, 0o444));
-}
-
-function withoutSecret(file: GitFile): ServiceSpecEdit {
-  return (spec) => {
-    const path = getEnvVariable(spec, file);
-    if (path === null) return spec;
-    const { Secrets: all } = spec.TaskTemplate.ContainerSpec;
-    const left = (all ?? []).filter(
-      ({ File: at }) => `${SECRETS_DIRECTORY}${at?.Name ?? ''}` !== path,
-    );
-    return setEnvVariable(file, null)(withContainerSpec(spec, { Secrets: left }));
-  };
+  const mount = replaceSecret(file, GIT_SECRETS[file], secrets);
+  return (spec) => (getEnvVariable(spec, file) === null ? mount(spec) : spec);
 }
 
 // ── validation ───────────────────────────────────────────────────────────────────────────────
@@ -214,9 +179,8 @@ export function validateGitOptions(spec: ServiceSpec, choices: GitOpsOptions): s
   const values = [address, gitBranch, gitPath, gitPoll, gitWebhook, gitStatus, ...named];
   if (values.every((each) => each === undefined || each === false)) return null;
   for (const [option, file] of SECRET_OPTIONS) {
-    const name = choices[option];
-    if (name === undefined || findMountedSecret(spec, file) === name) continue;
-    return `Docker secret ${name} does not exist. Create it first: docker secret create ${name} FILE`;
+    const problem = checkSecretMounted(spec, file, choices[option]);
+    if (problem !== null) return problem;
   }
   const missing = missingSecret(spec, choices);
   if (missing !== null) return missing;

@@ -14,7 +14,7 @@ import {
   WEBHOOK_SECRET_FILE_VARIABLE,
   GIT_REPOSITORY_VARIABLE,
   type GitOpsOptions,
-  type SecretIdsByName,
+  listGitSecretNames,
 } from './git';
 import { setPublishedPort, resolvePortOption } from './published-ports';
 import { listRegistryLogins } from './registries';
@@ -29,6 +29,13 @@ import {
   type Platform,
   type ServiceSpec,
 } from './service-spec';
+import {
+  checkSecretMounted,
+  findMountedSecret,
+  replaceSecret,
+  withoutSecret,
+  type SecretIdsByName,
+} from './secret-files';
 
 /**
  * Installation options. Omitting an option keeps its current value, `false` disables the feature,
@@ -39,6 +46,8 @@ export interface InstallationOptions extends GitOpsOptions {
   readonly page?: number | boolean;
   /** The salt for web UI links. Changing it revokes all existing links. */
   readonly pageSalt?: string;
+  /** The Docker secret that lists the receivers of notifications. */
+  readonly notify?: string | false;
   readonly watch?: string | false;
   readonly metricsPort?: string;
   /**
@@ -68,6 +77,9 @@ export type OperatorServiceResult =
   | { readonly kind: 'service'; readonly spec: ServiceSpec }
   | { readonly kind: 'problem'; readonly message: string };
 
+const NOTIFY_FILE = 'PGSWARM_NOTIFY_FILE';
+/** `pgswarm psql` runs as a different user in the same container, and must not read the URLs. */
+const NOTIFY_FILE_MODE = 0o400;
 const METRICS = 'PGSWARM_METRICS_PORT';
 const LOG_LEVEL = 'PGSWARM_LOG_LEVEL';
 const MOVE_LEAD = 'PGSWARM_MOVE_SWARM_LEAD';
@@ -89,11 +101,15 @@ export function applyInstallationOptions(
   choices: InstallationOptions,
   secrets: SecretIdsByName,
 ): OperatorServiceResult {
+  const notify = choices.notify === false ? undefined : choices.notify;
   const changes = [
     image(choices.image),
     page(choices.page),
     setEnvVariable(SALT, choices.pageSalt),
     ...buildGitServiceEdits(choices, secrets),
+    choices.notify === false
+      ? withoutSecret(NOTIFY_FILE)
+      : replaceSecret(NOTIFY_FILE, notify, secrets, NOTIFY_FILE_MODE),
     watch(choices.watch),
     setEnvVariable(METRICS, choices.metricsPort),
     setEnvVariable(LOG_LEVEL, choices.logLevel),
@@ -106,7 +122,10 @@ export function applyInstallationOptions(
   ];
   const spec = changes.reduce((each, change) => change(each), before);
   const message =
-    validateWatchDirectory(choices) ?? validateGitOptions(spec, choices) ?? portProblem(spec);
+    validateWatchDirectory(choices) ??
+    validateGitOptions(spec, choices) ??
+    checkSecretMounted(spec, NOTIFY_FILE, notify) ??
+    portProblem(spec);
   return message === null ? { kind: 'service', spec } : { kind: 'problem', message };
 }
 
@@ -204,8 +223,10 @@ function portProblem(spec: ServiceSpec): string | null {
 /** Returns the options that reproduce the service's configuration, except for the image. */
 export function readInstallationOptions(spec: ServiceSpec): Omit<InstallationOptions, 'image'> {
   const port = getEnvPort(spec, PAGE);
+  const notify = findMountedSecret(spec, NOTIFY_FILE);
   return {
     ...readGitOptions(spec),
+    ...(notify === null ? {} : { notify }),
     ...readEnvOptions(spec, {
       watch: WATCH,
       metricsPort: METRICS,
@@ -219,6 +240,20 @@ export function readInstallationOptions(spec: ServiceSpec): Omit<InstallationOpt
     ...(port === null ? {} : { page: port }),
     ...(getEnvVariable(spec, MOVE_LEAD) === 'on' ? { moveSwarmLead: true } : {}),
   };
+}
+
+/** Lists the secrets that those options need, with their paths in the operator's container. */
+export function listOperatorSecrets(
+  spec: ServiceSpec,
+): readonly (readonly [name: string, path: string])[] {
+  const names = {
+    ...listGitSecretNames(spec),
+    [NOTIFY_FILE]: findMountedSecret(spec, NOTIFY_FILE),
+  };
+  return Object.entries(names).flatMap(([variable, name]) => {
+    const path = getEnvVariable(spec, variable) ?? '';
+    return name === null || path === '' ? [] : [[name, path] as const];
+  });
 }
 
 /** Summarizes the current options as label and value pairs. */
@@ -249,6 +284,7 @@ export function summarizeInstallationOptions(
       ? []
       : [['Swarm leader', 'kept off nodes that host a primary'] as const]),
     ...[
+      ['notifications', findMountedSecret(spec, NOTIFY_FILE)] as const,
       ['allowed images', getEnvVariable(spec, IMAGES)] as const,
       ['allowed sources', getEnvVariable(spec, SOURCES)] as const,
       ['allowed secrets', getEnvVariable(spec, SECRETS)] as const,

@@ -4,7 +4,7 @@
  */
 import { isLocalImage, imageRegistry } from '../swarm/image-name';
 import { REGISTRY_CREDENTIALS_FILE, registrySecretName } from '../names';
-import { type SecretIdsByName } from './git';
+import { type SecretIdsByName } from './secret-files';
 import { withSecrets, type SecretReference, type ServiceSpec } from './service-spec';
 
 export interface RegistryLoginSecret {

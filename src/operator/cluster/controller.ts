@@ -41,6 +41,7 @@ import { type OperatorMetricsRecorder } from '../operator-metrics';
 import { DecisionRecorder } from './recorder';
 import { PrimaryExitPoller } from './primary-exit-poller';
 import { SwarmView } from './swarm-view';
+import { type ClusterWarning } from '../../core/conditions/warnings';
 
 /**
  * How long to wait for Swarm, which can stall during a leader election. If Swarm does not respond
@@ -79,6 +80,8 @@ export interface ControllerPorts {
   readonly onDeleted: (cluster: string) => void;
   /** Called whenever the cluster's records have been read or written. */
   readonly onRecords?: (record: SpecRecord, state: ClusterState) => void;
+  /** Returns the problems of the installation, which every cluster's status shows. */
+  readonly warnings?: () => readonly ClusterWarning[];
   /** The recorder for reconciliation metrics. If absent, no metrics are collected. */
   readonly meter?: Pick<OperatorMetricsRecorder, 'recordIteration' | 'decided'>;
 }
@@ -294,7 +297,11 @@ export class ClusterController implements ClusterReconcileLoop {
     if (view === null) return null;
     this.#track(view);
     const conditions = this.#conditions.map(({ condition }) => condition);
-    return buildClusterStatus(view, this.#decision ?? decide(view.situation), conditions);
+    const status = buildClusterStatus(view, this.#decision ?? decide(view.situation), conditions);
+    return {
+      ...status,
+      warnings: [...(status.warnings ?? []), ...(this.#ports.warnings?.() ?? [])],
+    };
   }
 
   /** Returns the data for the web UI, or null before the first decision. */

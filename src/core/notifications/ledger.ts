@@ -1,0 +1,72 @@
+/** The stored record from which any operator leader can continue to send notifications. */
+import { type ClusterStatus } from '../status';
+import { findChanges, type Announced, type Notification } from './changes';
+
+/** If a receiver is unavailable for long, it gets only this many of the newest notifications. */
+export const MAX_QUEUED = 100;
+
+export interface QueuedNotification {
+  readonly notification: Notification;
+  /** The fingerprints of the receivers that have accepted it. */
+  readonly deliveredTo: readonly string[];
+}
+
+export interface NotificationLedger {
+  readonly clusters: Readonly<Record<string, Announced>>;
+  readonly queue: readonly QueuedNotification[];
+}
+
+export const EMPTY_LEDGER: NotificationLedger = { clusters: {}, queue: [] };
+
+/** Every stored cluster, with its status. That is null until the leader manages the cluster. */
+export type ClusterStatuses = ReadonlyMap<string, ClusterStatus | null>;
+
+/** Queues what is new. The queue may exceed its limit until `trimQueue` is applied. */
+export function queueChanges(
+  ledger: NotificationLedger,
+  statuses: ClusterStatuses,
+  now: string,
+): NotificationLedger {
+  const clusters: Record<string, Announced> = {};
+  const queue = [...ledger.queue];
+  for (const [cluster, status] of statuses) {
+    const before = Object.hasOwn(ledger.clusters, cluster) ? ledger.clusters[cluster] : undefined;
+    const { announced, notifications } =
+      status === null ? { announced: before, notifications: [] } : findChanges(before, status, now);
+    if (announced !== undefined) clusters[cluster] = announced;
+    queue.push(...notifications.map((notification) => ({ notification, deliveredTo: [] })));
+  }
+  return { clusters, queue };
+}
+
+export const trimQueue = (ledger: NotificationLedger): NotificationLedger => ({
+  ...ledger,
+  queue: ledger.queue.slice(-MAX_QUEUED),
+});
+
+/**
+ * Records deliveries, and removes the notifications that every receiver has. `delivered` has the IDs
+ * that each configured receiver has accepted.
+ */
+export function recordDeliveries(
+  ledger: NotificationLedger,
+  delivered: ReadonlyMap<string, ReadonlySet<string>>,
+): NotificationLedger {
+  const queue = ledger.queue.map(({ notification, deliveredTo }) => ({
+    notification,
+    deliveredTo: [...delivered].flatMap(([receiver, ids]) =>
+      deliveredTo.includes(receiver) || ids.has(notification.id) ? [receiver] : [],
+    ),
+  }));
+  return {
+    ...ledger,
+    queue: queue.filter(({ deliveredTo }) => deliveredTo.length < delivered.size),
+  };
+}
+
+/** Whether every cluster is managed, and none has an announced problem. */
+export const isAllWell = ({ clusters }: NotificationLedger, statuses: ClusterStatuses): boolean =>
+  [...statuses.values()].every((status) => status !== null) &&
+  Object.values(clusters).every(({ problems }) =>
+    Object.values(problems).every(({ isSent }) => !isSent),
+  );
