@@ -26,8 +26,9 @@ describe('notifications', function () {
       void text(request).then((body) => {
         if (request.url === '/beat') heartbeats += 1;
         else if (!isAccepting) response.statusCode = 503;
-        else
+        else {
           accepted.push(...(JSON.parse(body) as { notifications: Notification[] }).notifications);
+        }
         response.end();
       });
     });
