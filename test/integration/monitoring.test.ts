@@ -185,7 +185,7 @@ describe('monitoring with a real Prometheus', function () {
     expect(expressions).to.have.length.above(30);
     // These series can be absent for a single healthy, idle server without backups.
     const absent =
-      /backup_last|drill_last|window_start|condition|write_gap|lag_bytes|decisions|off_site|certificate_expiry/;
+      /backup_last|drill_last|window_start|condition|write_gap|lag_bytes|decisions|off_site|certificate_expiry|slot_retained/;
     for (const expression of expressions) {
       const asked = expression.replaceAll('$cluster', CLUSTER).replaceAll('$__rate_interval', '1m');
       await eventually(async () => {
