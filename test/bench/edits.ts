@@ -2,6 +2,7 @@
  * `npm run bench:edits`: compares a switchover through Git with one through `pgswarm apply`, and then
  * moves three synchronous servers to new names and other nodes with one commit.
  */
+import { tmpdir } from 'node:os';
 import { Command } from 'commander';
 import { Deployment } from '../e2e/deployment';
 import {
@@ -18,6 +19,7 @@ import { Writer } from '../support/writer';
 import { type Gap } from '../support/writes';
 import { summarise } from './statistics';
 import { table } from './table';
+import { waitedDuring, whileProbingDisk, type Stall } from './disk-probe';
 
 interface Options {
   readonly lab: string;
@@ -76,11 +78,12 @@ async function switchOver(
 }
 
 /** Prints the longest pauses with their times, for comparison with the cluster's events. */
-function notePauses(gaps: readonly Gap[]): void {
+function notePauses(gaps: readonly Gap[], stalls: readonly Stall[]): void {
   for (const gap of gaps.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, PAUSES_SHOWN)) {
     const at = new Date(performance.timeOrigin + gap.fromMs).toISOString();
     const what = gap.fromServer === gap.toServer ? 'slow commit' : 'switchover';
-    note(`${at}: ${what}, ${gap.durationMs.toFixed(0)} ms`);
+    const disk = `an unrelated fdatasync waited for ${waitedDuring(stalls, gap).toFixed(0)} ms`;
+    note(`${at}: ${what}, ${gap.durationMs.toFixed(0)} ms; ${disk}`);
   }
 }
 
@@ -102,9 +105,12 @@ async function move(setting: Setting, megabytes: number): Promise<readonly [numb
     await setting.gitea.sendWebhook();
     const isMoved = ({ servers }: typeof before): boolean =>
       servers.map(({ name }) => name).join() === 'a,b,c';
-    await deployment.until(CLUSTER, 'the new servers', isMoved, MOVE_TIMEOUT_MS);
+    const stalls: Stall[] = [];
+    await whileProbingDisk(tmpdir(), stalls, () =>
+      deployment.until(CLUSTER, 'the new servers', isMoved, MOVE_TIMEOUT_MS),
+    );
     await deployment.ready(CLUSTER, primary);
-    notePauses(writer.gaps(sinceMs));
+    notePauses(writer.gaps(sinceMs), stalls);
     return [writer.now() - sinceMs, writer.longestGap(sinceMs).durationMs] as const;
   });
   const { term } = await deployment.ready(CLUSTER, primary);

@@ -9,6 +9,7 @@ import { runProgram } from './programs';
 import { explainPostgresFailure } from './failures';
 import { CLONE_APPLICATION_NAME } from './sql';
 import { isPathInVolume, buildTablespaceMappings } from './tablespaces';
+import { withWriteBehind } from './write-behind';
 
 /**
  * The first PostgreSQL version with the builtin locale provider, which is preferred because its
@@ -76,21 +77,20 @@ export async function cloneDataDirectory(
     onStall: (minutes) => onProgress(`${status}, no progress for ${minutes} min`),
     onGiveUp: (error) => stalled.abort(error),
   });
+  const onLine = (line: string): void => {
+    watch.onLine(line);
+    const progress = parseProgress(line);
+    if (progress === null) return;
+    status = `cloning from ${from.server}, ${progress}`;
+    onProgress(status);
+  };
   try {
-    await runProgram(
-      'pg_basebackup',
-      ['-D', directory, '-d', connection, '--no-password', ...copying, ...mapping.options],
-      {
-        binDirectory,
-        signal: AbortSignal.any([signal, stalled.signal]),
-        onLine: (line) => {
-          watch.onLine(line);
-          const progress = parseProgress(line);
-          if (progress === null) return;
-          status = `cloning from ${from.server}, ${progress}`;
-          onProgress(status);
-        },
-      },
+    await withWriteBehind(volume, () =>
+      runProgram(
+        'pg_basebackup',
+        ['-D', directory, '-d', connection, '--no-password', ...copying, ...mapping.options],
+        { binDirectory, signal: AbortSignal.any([signal, stalled.signal]), onLine },
+      ),
     );
     await mapping.moveIntoPlace();
   } catch (error) {
