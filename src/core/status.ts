@@ -61,6 +61,7 @@ import { isClosedForImport } from './import/task';
 import { buildMajorUpgradeStatus, type MajorUpgradeStatus } from './major-upgrade/status';
 import { buildOperationStatuses, type OperationStatus } from './operations/status';
 import { readPlacement } from './membership/placement';
+import { isLeaseEnforced } from './failover/contract';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
@@ -359,8 +360,11 @@ function synchronousOf({ state, situation }: ClusterView): SyncReplicationStatus
   };
 }
 
-function leaseOf({ state, situation, nowMs }: ClusterView): PrimaryLeaseStatus | null {
-  if (state.contract === null) return null;
+function leaseOf(view: ClusterView): PrimaryLeaseStatus | null {
+  const { state, situation, nowMs } = view;
+  if (state.contract === null || !isLeaseEnforced(state.contract, usesSharedStorage(view))) {
+    return null;
+  }
   const ends = situation.observation.grants.map(({ endsAtMs }) => endsAtMs - nowMs);
   const leftMs = ends.length === 0 ? null : Math.max(0, Math.round(Math.max(...ends)));
   const { ttlMs, ...rest } = state.contract;

@@ -125,6 +125,7 @@ export class Instance {
       watchdog,
       peers,
       log,
+      isStorageShared: options.isStorageShared ?? false,
       onChange: () => this.#changed(),
       onFence: (reason, message) => this.#state.interrupted(reason, message),
     });

@@ -102,6 +102,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
     persisted,
     ledger: await openLedgerFile(environment.dataVolume, volume),
     stopGraceMs: environment.stopGraceMs,
+    isStorageShared: environment.sharedFolder !== null,
     control: metrics.timed(
       new ControlClient({ cluster, key: keys.controls, operators, operatorPort }),
     ),

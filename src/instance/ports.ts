@@ -75,6 +75,8 @@ export interface InstanceOptions {
    */
   readonly ledger?: LedgerStorage;
   readonly stopGraceMs: number;
+  /** Whether other servers can copy this server's data directory on shared storage. */
+  readonly isStorageShared?: boolean;
   readonly control: ControlClientPort;
   readonly peers: PeersPort;
   readonly log: Log;

@@ -18,6 +18,7 @@ describe('fencing of processes that cannot exit', () => {
       watchdog: { isAlive: true, setDeadline, release: sinon.spy(), close: sinon.spy() },
       peers: { prepare: sinon.spy(), requestPromises: sinon.stub() },
       log: createLogger({ silent: true }),
+      isStorageShared: false,
       onChange: sinon.spy(),
       onFence: sinon.spy(),
     });

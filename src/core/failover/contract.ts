@@ -12,6 +12,7 @@ import { type ServerView, type ClusterView } from '../situation';
 import { type ServerSpec } from '../spec/spec';
 import { isInSyncSet } from '../replication/sync';
 import { isRetiring } from '../membership/removal';
+import { failoverPriority } from './priority';
 
 /** A server that has not reported for this long is removed from `LeaseContract.peers`. */
 const PEER_REPORT_TIMEOUT_MS = 60_000;
@@ -19,6 +20,20 @@ const PEER_REPORT_TIMEOUT_MS = 60_000;
 /** Returns how many peers may be unreachable when the primary asks them to extend its lease. */
 export const maxUnreachablePeers = (contract: LeaseContract | null): number =>
   contract?.maySkip ?? 0;
+
+/**
+ * Whether the primary must stop when its lease expires. Without peers, no server is promoted until
+ * the primary is known to have stopped. On shared storage, the lease also protects the primary's
+ * files while another server copies them.
+ */
+export const isLeaseEnforced = (
+  contract: LeaseContract | null,
+  isStorageShared: boolean,
+): boolean => contract !== null && (contract.peers.length > 0 || isStorageShared);
+
+/** Whether an automatic failover could ever choose one of these servers. */
+export const isAnyPromotable = (servers: readonly string[], view: ClusterView): boolean =>
+  servers.some((name) => failoverPriority(name, view) > 0);
 
 /** Returns the lease contract that the spec requires, or null if the primary needs no lease. */
 export function desiredLeaseContract(view: ClusterView): LeaseContract | null {
@@ -100,6 +115,7 @@ function buildContract(
 ): LeaseContract | null {
   const { mode, ttlMs } = view.spec.failover;
   if (mode === 'manual') return null;
+  if (!isAnyPromotable(peers, view)) return { ttlMs, peers: [] };
   const nodeOf = (name: string): string | null => view.state.volumes[name]?.nodeId ?? null;
   const optional = countOptionalPeers(peers, primary?.name ?? '', nodeOf);
   return withMaySkip(canSkip(primary, view) ? optional : 0, {

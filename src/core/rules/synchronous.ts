@@ -27,6 +27,7 @@ import { isRetiring } from '../membership/removal';
 import { chooseDurability, findDurabilityBlocker } from '../membership/durability';
 import { isContainerBeingReplaced } from '../swarm/drift';
 import { isChangingNode } from '../membership/placement';
+import { isAnyPromotable } from '../failover/contract';
 
 const notSynchronous = (reason: string): FailedCondition => ({ type: 'Synchronous', reason });
 
@@ -67,8 +68,12 @@ function stepOf(view: ClusterView): SyncStep | null {
 }
 
 /** A failover needs the synchronous standbys' positions, but accepts them only from its candidates. */
-const wouldBlockFailover = ({ name }: ServerView, { state }: ClusterView): boolean =>
-  state.sync.guaranteed !== null && state.contract?.peers.includes(name) === false;
+function wouldBlockFailover({ name }: ServerView, view: ClusterView): boolean {
+  const { sync, contract, primary } = view.state;
+  if (sync.guaranteed === null || contract?.peers.includes(name) !== false) return false;
+  const streaming = view.servers.filter((each) => each.name !== primary && each.asStandby !== null);
+  return isAnyPromotable([...contract.peers, ...streaming.map((each) => each.name)], view);
+}
 
 const declaredOf = ({ situation }: ClusterView): SyncReplicationSpec | null =>
   situation.record.spec.replication.synchronous;

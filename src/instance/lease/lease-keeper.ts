@@ -9,7 +9,7 @@
 import { elapsedMs, totalSuspendedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
 import { runAfterPendingIo } from '../../adapters/timeout';
-import { maxUnreachablePeers } from '../../core/failover/contract';
+import { isLeaseEnforced, maxUnreachablePeers } from '../../core/failover/contract';
 import { computeLeaseTimings } from '../../core/failover/lease';
 import { invalidatesLeaseExtensions } from '../../core/failover/lease-extension';
 import { type LeaseContract, type HeartbeatResponse } from '../../core/protocol';
@@ -23,6 +23,7 @@ export interface LeaseKeeperPorts {
   readonly watchdog: Watchdog;
   readonly peers: PeersPort;
   readonly log: Log;
+  readonly isStorageShared: boolean;
   /** Called whenever the value of `mayStartPrimary` might have changed. */
   readonly onChange: () => void;
   /** Called when fencing begins. `message` is worded to follow the word "PostgreSQL". */
@@ -91,7 +92,10 @@ export class LeaseKeeper {
   handleResponse({ assignment, leaseMs }: HeartbeatResponse, sentAtMs: number): void {
     const { task, term } = assignment;
     this.#isPrimary = task.kind === 'primary';
-    if (task.kind === 'primary') this.#setPrimaryAssignment(term, task.contract);
+    if (task.kind === 'primary') {
+      const isEnforced = isLeaseEnforced(task.contract, this.#ports.isStorageShared);
+      this.#setPrimaryAssignment(term, isEnforced ? task.contract : null);
+    }
     // A primary that is stopping for a switchover also gets a lease, so that it can shut down
     // cleanly.
     if (leaseMs !== null && this.#primaryAssignment?.term === term) {

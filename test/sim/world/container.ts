@@ -42,6 +42,7 @@ export interface ContainerOptions {
   readonly taskId: string;
   readonly bootId: string;
   readonly volume: Volume;
+  readonly isStorageShared: boolean;
   readonly operators: readonly string[];
   readonly address: string;
   readonly addressOf: (server: string) => string;
@@ -174,6 +175,7 @@ export class Container {
         },
       },
       stopGraceMs: STOP_GRACE_MS,
+      isStorageShared: this.#options.isStorageShared,
       control: this.#observed(control),
       peers,
       log,

@@ -129,6 +129,7 @@ export class SimServer {
       taskId,
       bootId: world.newId('boot'),
       volume: this.volume,
+      isStorageShared: world.spec.sharedStorage !== undefined,
       operators: world.operatorAddresses,
       address: world.addressOf(this.name),
       addressOf: (server) => world.addressOf(server),
