@@ -23,6 +23,12 @@ export async function inspectLocalHost(
   return { link: await readLinkInfo(name), disk: await readDiskUsage(node.folder) };
 }
 
+/** Returns the MTU of the local interface that has the address, or null if it is unknown. */
+export async function readMtuOf(address: string): Promise<number | null> {
+  const name = findInterface(address);
+  return name === null ? null : ((await readLinkInfo(name))?.mtu ?? null);
+}
+
 /**
  * Finds the network interface that has the given address. Loopback addresses are ignored because
  * they would match on every machine.

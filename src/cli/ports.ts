@@ -13,6 +13,7 @@ import { type ExecRequest } from './operator/docker-exec';
 import { type CliOutput } from './text/output';
 import { type GitPollStatus } from '../core/git/poll';
 import { type TestResult } from '../operator/notifications/notifier';
+import { type OverlayFault } from '../core/overlay/faults';
 
 export interface CliPorts {
   readonly output: CliOutput;
@@ -94,6 +95,8 @@ export interface OperatorClient {
   credentials(name: string, role?: string): Promise<Credentials>;
   /** Creates a superuser login that expires within minutes. `by` is the requesting user. */
   superuser(name: string, by: string): Promise<Credentials>;
+  /** Returns the failing overlay links that the operator on the connected node knows about. */
+  overlayFaults(): Promise<readonly OverlayFault[]>;
   /** Returns the CA certificate for clients, in PEM format. */
   authority(cluster: string): Promise<string>;
   /**

@@ -65,6 +65,8 @@ export interface ClusterObservation {
    * have reported to it.
    */
   readonly leadingSinceMs: number;
+  /** Set while this operator reaches no other operator over the overlay network. */
+  readonly isCutOff?: true;
 }
 
 /**

@@ -14,6 +14,7 @@ import { type WebUiAccess } from './page';
 import { requestSuperuserLogin, SuperuserLoginIds } from './superuser-access';
 import { type GitPoller } from './git/poller';
 import { type Notifier } from './notifications/notifier';
+import { type OverlayMonitor } from './overlay-monitor';
 
 /** Login details for a database role. `owner` is the login name. */
 export interface DatabaseCredentials {
@@ -109,6 +110,13 @@ export const createGitRoutes = (
   { method: 'POST', path: GIT_PUSH_NOTIFICATION.path, handle: () => poller?.requestPoll() },
   { method: 'GET', path: '/v1/git', handle: () => ({ git: poller?.status ?? null }) },
 ];
+
+export const createOverlayRoute = (monitor: Pick<OverlayMonitor, 'faults'>): ApiRoute => ({
+  method: 'GET',
+  path: '/v1/overlay',
+  isLocal: true,
+  handle: () => ({ faults: monitor.faults() }),
+});
 
 /** `notifier` is null if no receivers are configured. */
 export const createNotificationTestRoute = (notifier: Pick<Notifier, 'test'> | null): ApiRoute => ({

@@ -22,6 +22,7 @@ import {
 import { LEADER_RECORD_NAME } from '../core/names';
 import { type Clock, type Store, type StoredRecord } from '../core/ports';
 import { ignoreAbortError } from '../adapters/abort';
+import { type Resignation } from '../core/overlay/resignation';
 
 export interface LeaderElectionPorts {
   readonly store: Store;
@@ -37,7 +38,13 @@ export interface LeaderElectionPorts {
    * returns.
    */
   readonly onLeadershipLost: (because: string) => void;
+  /** Whether this operator reaches no other operator over the overlay network. */
+  readonly isCutOff?: () => boolean;
   readonly timing?: LeadershipTiming;
+}
+
+interface Handover extends Resignation {
+  readonly isStillEligible: () => boolean;
 }
 
 /** A short delay after a write conflict, to retry promptly without spinning. */
@@ -61,8 +68,9 @@ export class LeaderElection {
   #lastEpoch = 0;
   /** The time by which all leases granted by the previous leader will have expired. */
   #leasesEndMs = 0;
-  #pendingHandover: { readonly node: string; readonly isStillEligible: () => boolean } | null =
-    null;
+  #pendingHandover: Handover | null = null;
+  /** Ends the pause between iterations. */
+  #wake = new AbortController();
   #deadline: NodeJS.Timeout | null = null;
   #lastError: string | null = null;
 
@@ -118,6 +126,7 @@ export class LeaderElection {
    */
   async release(): Promise<void> {
     this.#stop.abort();
+    this.#wake.abort();
     const period = this.#leadership;
     this.#loseLeadership('This operator is shutting down.');
     await this.#loop;
@@ -129,7 +138,14 @@ export class LeaderElection {
    * is cancelled if `isStillEligible` returns false at that time.
    */
   handOver(node: string, isStillEligible: () => boolean): void {
-    this.#pendingHandover = { node, isStillEligible };
+    const because = `Transferring leadership to the operator on preferred node ${node}.`;
+    this.#pendingHandover = { successor: node, because, isStillEligible };
+  }
+
+  /** Steps down as soon as possible. This operator remains a candidate. */
+  resign(resignation: Resignation): void {
+    this.#pendingHandover = { ...resignation, isStillEligible: () => true };
+    this.#wake.abort();
   }
 
   async #releaseRecord(period: LeadershipPeriod | null, handedTo: string | null): Promise<void> {
@@ -149,9 +165,10 @@ export class LeaderElection {
     const { signal } = this.#stop;
     while (!signal.aborted) {
       const startedMs = this.#nowMs();
+      if (this.#wake.signal.aborted) this.#wake = new AbortController();
       await this.#runIteration();
       const waitMs = Math.max(LOST_RACE_PAUSE_MS, startedMs + this.#intervalMs() - this.#nowMs());
-      await pause(waitMs, undefined, { signal }).catch(ignoreAbortError);
+      await pause(waitMs, undefined, { signal: this.#wake.signal }).catch(ignoreAbortError);
     }
   }
 
@@ -190,6 +207,7 @@ export class LeaderElection {
         firstSeenMs: this.#observed?.firstSeenMs ?? 0,
         leadershipPeriod: this.#leadership,
         ownLeasesEndMs: this.#leasesEndMs,
+        isCutOff: this.#ports.isCutOff?.() ?? false,
         nowMs: clock.monotonicMs(),
       },
       this.#timing,
@@ -219,13 +237,10 @@ export class LeaderElection {
     const handover = this.#pendingHandover;
     this.#pendingHandover = null;
     if (handover === null || this.#lastError !== null || this.#observed === null) return;
-    if (handover.isStillEligible()) await this.#handOverTo(handover.node);
-  }
-
-  async #handOverTo(node: string): Promise<void> {
+    if (!handover.isStillEligible()) return;
     const period = this.#leadership;
-    this.#loseLeadership(`Transferring leadership to the operator on preferred node ${node}.`);
-    await this.#releaseRecord(period, node);
+    this.#loseLeadership(handover.because);
+    await this.#releaseRecord(period, handover.successor);
   }
 
   async #readRecord(): Promise<void> {

@@ -33,6 +33,7 @@ import {
   createNextRootKeyRoute,
   createGitRoutes,
   createNotificationTestRoute,
+  createOverlayRoute,
 } from './cli-routes';
 import { parseOperatorEnvironment, type OperatorEnvironment } from './environment';
 import { createGitPoller } from './git/source';
@@ -52,6 +53,9 @@ import { keepRootKeyMounted } from './root-key-mount';
 import { mayRestartOperators } from './restart-gate';
 import { ImageClient } from '../adapters/swarm/images';
 import { Notifier, readReceivers } from './notifications/notifier';
+import { readMtuOf } from '../adapters/machine';
+import { listOverlayWarnings } from '../core/overlay/faults';
+import { openOverlay, type Overlay } from './overlay';
 
 const clock: Clock = { monotonicMs: () => elapsedMs(), now: () => new Date() };
 
@@ -74,8 +78,10 @@ export async function runOperator(
   await retryUntilSuccess(log, () => requireSwarmManager(docker));
   const address = await waitForControlNetworkAddress(log);
   const image = await retryUntilSuccess(log, () => resolveInstanceImage(docker, environment.image));
-  const parts = assemble(docker, log, { address, image, environment });
+  const mtu = await readMtuOf(hostOf(address));
+  const parts = assemble(docker, log, { address, mtu, image, environment });
   const close = await serve(parts, { address, metricsAt: environment.metricsPort });
+  parts.overlay.monitor.start();
   parts.leadership.start();
   log.info('Operator started', { address, image });
 
@@ -84,6 +90,7 @@ export async function runOperator(
   for (const source of parts.sources) source.stop();
   parts.operator.stopLeading();
   await parts.leadership.release();
+  parts.overlay.close();
   close();
   return 0;
 }
@@ -91,6 +98,7 @@ export async function runOperator(
 interface Components {
   readonly operator: Operator;
   readonly leadership: LeaderElection;
+  readonly overlay: Overlay;
   readonly keyring: Keyring;
   readonly swarm: Swarm;
   /** The spec sources and the notifier, which run only on the operator leader. */
@@ -107,14 +115,18 @@ interface Source {
   stop(): void;
 }
 
+const hostOf = (address: string): string => address.split(':')[0] ?? '';
+
 interface Settings {
   readonly address: string;
+  /** The MTU of the control network, or null if it is unknown. */
+  readonly mtu: number | null;
   readonly image: string;
   readonly environment: OperatorEnvironment;
 }
 
 function assemble(docker: Docker, log: Log, settings: Settings): Components {
-  const { address, image, environment } = settings;
+  const { address, mtu, image, environment } = settings;
   const { node, history, git, notifyFile } = environment;
   const metrics = new OperatorMetrics();
   const store = instrumentStore(createSwarmStore(docker), metrics);
@@ -124,10 +136,17 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     return uid === null ? null : keyring.valueOf(cluster, uid, purpose);
   };
   const swarm = createSwarmAdapter(docker, clock, valueOf, registryLogins(log));
+  const overlay = openOverlay({
+    ...{ docker, mtu, clock, log },
+    self: { node, address: hostOf(address) },
+    keys: () => keyring.operatorKeys,
+    onView: (view, isConfirmed) => operator.noticeOverlay(view, isConfirmed),
+  });
   const leadership: LeaderElection = new LeaderElection({
     store,
     clock,
     log,
+    isCutOff: () => overlay.monitor.isCutOff(),
     // Use a new ID at each start, so a restarted operator is not mistaken for its predecessor.
     self: { holder: `${node}-${randomUUID()}`, address, node },
     onElected: (epoch, haveLeasesExpired) => void lead(epoch, haveLeasesExpired),
@@ -150,7 +169,10 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     ...(history === null ? {} : { journal: new FileEventJournal(history, log) }),
     fingerprints: (cluster, uid) => keyring.fingerprints(cluster, uid),
     onRecords: (record, state) => repository?.noticeRecords(record, state),
-    warnings: () => notifier?.warnings() ?? [],
+    warnings: () => [
+      ...listOverlayWarnings(overlay.monitor.faults()),
+      ...(notifier?.warnings() ?? []),
+    ],
   });
   const statuses = (): ReturnType<Operator['statuses']> => operator.statuses();
   const notifier: Notifier | null =
@@ -171,6 +193,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     createNextRootKeyRoute(async () => await ensureNextRootKey(docker)),
     ...createGitRoutes(repository),
     createNotificationTestRoute(notifier),
+    createOverlayRoute(overlay.monitor),
   ];
   const lead = async (epoch: number, haveLeasesExpired: boolean): Promise<void> => {
     if (keyring.rootKey === null) {
@@ -203,7 +226,19 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     clusters: () => operator.clusters(),
     statusOf: (cluster) => operator.controller(cluster).status(),
   });
-  return { operator, leadership, keyring, swarm, sources, git, routes, page, metrics, log };
+  return {
+    operator,
+    leadership,
+    overlay,
+    keyring,
+    swarm,
+    sources,
+    git,
+    routes,
+    page,
+    metrics,
+    log,
+  };
 }
 
 const createSwarmLeaderMover = (
@@ -261,7 +296,7 @@ async function serve(
     routes,
     log,
   });
-  const host = address.split(':')[0] ?? '';
+  const host = hostOf(address);
   control.listen(OPERATOR_PORT, host);
   const metricsServer = await startMetricsServer(metrics, { port: metricsAt, host }, log);
   const socket = await startLocalApiServer(local);
@@ -295,11 +330,19 @@ async function startMetricsServer(
   }
 }
 
-const localPorts = ({ leadership, keyring, routes, log }: Components): LocalServerPorts => ({
+const localPorts = ({
+  leadership,
+  overlay,
+  keyring,
+  routes,
+  log,
+}: Components): LocalServerPorts => ({
   routes,
   notLeader: () =>
     leadership.isLeading() ? null : { notLeader: true, leader: leadership.leaderAddress() },
   operatorKey: () => keyring.operatorKeys,
+  networkProblems: () =>
+    listOverlayWarnings(overlay.monitor.faults()).map(({ message }) => message),
   log,
 });
 

@@ -23,6 +23,9 @@ import { type GitSourceProblem, type ClusterStatus } from '../core/status';
 import { type SwarmLeadershipBalancer } from './swarm-leadership-balancer';
 import { ClusterController, type ControllerPorts } from './cluster/controller';
 import { type ClusterStatuses } from '../core/notifications/ledger';
+import { listOverlayFaults } from '../core/overlay/faults';
+import { isCutOff, type OverlayView } from '../core/overlay/links';
+import { findResignation, type Resignation } from '../core/overlay/resignation';
 
 /** The interval for listing store records in the absence of Docker events. */
 const LIST_EVERY_MS = 10_000;
@@ -39,6 +42,7 @@ export interface OperatorPorts extends Omit<
     leaderAddress(): string | null;
     recordEpoch?(epoch: number): void;
     handOver(node: string, isStillEligible: () => boolean): void;
+    resign(resignation: Resignation): void;
   };
   /** Transfers Swarm leadership away from primaries. Omit it to disable such transfers. */
   readonly swarmLead?: Pick<SwarmLeadershipBalancer, 'transferIfNeeded'>;
@@ -70,6 +74,8 @@ export class Operator {
   #storedClusters: Set<string> | null = null;
   #stablePeriod: TopologyStability | null = null;
   #handoverAttempts: LeadershipTransferAttempts | null = null;
+  #resignations: LeadershipTransferAttempts | null = null;
+  #overlay: OverlayView | null = null;
   #listTimer: NodeJS.Timeout | null = null;
 
   constructor(ports: OperatorPorts) {
@@ -98,6 +104,26 @@ export class Operator {
     if (this.#listTimer !== null) clearTimeout(this.#listTimer);
     for (const controller of this.#controllers.values()) controller.stop();
     this.#controllers.clear();
+  }
+
+  /** Resigns if another operator is better connected. See `OverlayMonitorPorts.onView`. */
+  noticeOverlay(view: OverlayView, isConfirmed: boolean): void {
+    this.#overlay = view;
+    const controllers = [...this.#controllers.values()];
+    for (const controller of controllers) controller.setCutOff(isCutOff(view));
+    if (listOverlayFaults(view).length === 0) {
+      this.#resignations = updateLeadershipTransferAttempts(this.#resignations, view.nowMs);
+      return;
+    }
+    if (!isConfirmed || !this.#isLeading() || this.#storedClusters === null) return;
+    // The successor depends on where the primaries run, which a new leader must learn first.
+    if (controllers.length > 0 && this.#nodes().length === 0) return;
+    const ids = controllers.map(({ primaryNode }) => primaryNode);
+    const hosts = this.#nodes().flatMap(({ id, hostname }) => (ids.includes(id) ? [hostname] : []));
+    const resignation = findResignation(view, hosts);
+    if (resignation === null || !isLeadershipTransferDue(this.#resignations, view.nowMs)) return;
+    this.#resignations = { count: (this.#resignations?.count ?? 0) + 1, lastMs: view.nowMs };
+    this.#ports.leadership.resign(resignation);
   }
 
   /** Handles a Docker event. */
@@ -266,7 +292,12 @@ export class Operator {
     const controllers = [...this.#controllers.values()];
     const primaryNodes = controllers.flatMap(({ primaryNode }) => primaryNode ?? []);
     const failures = this.#handoverAttempts?.count ?? 0;
-    const better = findPreferredLeaderNode(node, this.#nodes(), primaryNodes, failures);
+    const faults = this.#overlay === null ? [] : listOverlayFaults(this.#overlay);
+    const connected = this.#nodes().filter(
+      ({ hostname }) =>
+        hostname === node || faults.every(({ from, to }) => from !== hostname && to !== hostname),
+    );
+    const better = findPreferredLeaderNode(node, connected, primaryNodes, failures);
     const isQuiet = now !== null && nowMs - now.sinceMs >= LEADERSHIP_TRANSFER_QUIET_PERIOD_MS;
     void this.#ports.swarmLead?.transferIfNeeded(
       this.#nodes(),
@@ -320,6 +351,7 @@ export class Operator {
       },
     });
     this.#controllers.set(cluster, controller);
+    controller.setCutOff(this.#overlay !== null && isCutOff(this.#overlay));
     try {
       await controller.start();
       this.#ports.log.info('Started managing a cluster', { cluster, leaderEpoch: epoch });

@@ -14,7 +14,16 @@ import {
   resourceName,
   type LabNode,
 } from './nodes';
-import { block, blockedPeers, isPlugged, plug, unblock, unplug, type Port } from './partition';
+import {
+  block,
+  blockOverlay,
+  blockedPeers,
+  isPlugged,
+  plug,
+  unblock,
+  unplug,
+  type Port,
+} from './partition';
 import { note, step } from './progress';
 import { attempt, LabError, type Result, type RunOptions } from './shell';
 import {
@@ -54,6 +63,14 @@ export interface NodeStatus {
 }
 
 const nodesMax = 9;
+
+export interface OverlayCut {
+  readonly from?: NodeRef;
+  /** Drops only the packets that the node sends. */
+  readonly oneWay?: boolean;
+  /** Drops only packets of more than 1400 bytes. */
+  readonly large?: boolean;
+}
 
 export class Lab {
   readonly name: string;
@@ -184,6 +201,21 @@ export class Lab {
     if (other === node) throw new LabError(`${node.name} cannot be cut from itself.`);
     const oneWay = options.oneWay ?? false;
     await block(this.#daemon, node.container, { peer: other.address, oneWay });
+  }
+
+  /** Drops only overlay traffic, between the node and all others or one of them. */
+  async cutOverlay(ref: NodeRef, options: OverlayCut = {}): Promise<void> {
+    const node = this.#node(ref);
+    const { from, oneWay = false, large: isLargeOnly = false } = options;
+    const others =
+      from === undefined ? this.#nodes.filter((each) => each !== node) : [this.#node(from)];
+    const paths = [
+      ...others.map((other) => [node, other] as const),
+      ...(oneWay ? [] : others.map((other) => [other, node] as const)),
+    ];
+    for (const [sender, { address: peer }] of paths) {
+      await blockOverlay(this.#daemon, sender.container, { peer, isLargeOnly });
+    }
   }
 
   /** Reconnects the node and removes all packet filters that affect it. */

@@ -7,7 +7,7 @@ import { ensureDaemon } from './host-docker';
 import { hasImage } from './base-image';
 import { buildProductImage, productImage } from './images';
 import { runInImage } from './in-image';
-import { Lab, type NodeStatus, type UpOptions } from './lab';
+import { Lab, type NodeStatus, type UpOptions, type OverlayCut } from './lab';
 import { note, seconds } from './progress';
 import { LabError } from './shell';
 import { buildVersionImage } from './version-images';
@@ -129,6 +129,14 @@ command('cut <node>', 'cut a node off from all others, or from one of them')
   .option('--one-way', 'drop only the packets that <node> sends to the other one')
   .action(async (node: string, options: Named & { from?: string; oneWay?: boolean }) => {
     await (await existing(options)).cut(node, options);
+  });
+
+command('cut-overlay <node>', "drop a node's overlay traffic, while Swarm stays healthy")
+  .option('--from <node>', 'only between it and this node')
+  .option('--one-way', 'drop only the packets that <node> sends')
+  .option('--large', 'drop only packets of more than 1400 bytes')
+  .action(async (node: string, options: Named & OverlayCut) => {
+    await (await existing(options)).cutOverlay(node, options);
   });
 
 command('power-off <nodes...>', 'kill nodes and discard the unsynced writes on their disks').action(

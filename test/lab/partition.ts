@@ -42,32 +42,59 @@ export async function block(
   container: string,
   cut: { readonly peer: string; readonly oneWay: boolean },
 ): Promise<void> {
-  for (const { table, hook, flag } of cut.oneWay ? [outgoing] : [outgoing, incoming]) {
-    const rule = [flag, cut.peer, '-j', 'DROP'];
-    await tables(daemon, container, [table, '-N', chain]);
-    if ((await tables(daemon, container, [table, '-C', hook, '-j', chain])) !== 0) {
-      await mustTables(daemon, container, [table, '-I', hook, '-j', chain]);
-    }
-    if ((await tables(daemon, container, [table, '-C', chain, ...rule])) !== 0) {
-      await mustTables(daemon, container, [table, '-A', chain, ...rule]);
-    }
+  for (const side of cut.oneWay ? [outgoing] : [outgoing, incoming]) {
+    await append(daemon, container, side, [side.flag, cut.peer, '-j', 'DROP']);
+  }
+}
+
+/** Drops the VXLAN packets that the node sends to an address, while Swarm stays healthy. */
+export async function blockOverlay(
+  daemon: Docker,
+  container: string,
+  cut: { readonly peer: string; readonly isLargeOnly: boolean },
+): Promise<void> {
+  const size = cut.isLargeOnly ? ['-m', 'length', '--length', '1401:65535'] : [];
+  const rule = ['-d', cut.peer, '-p', 'udp', '--dport', '4789', ...size, '-j', 'DROP'];
+  await append(daemon, container, outgoing, rule);
+}
+
+async function append(
+  daemon: Docker,
+  container: string,
+  { table, hook }: typeof outgoing,
+  rule: readonly string[],
+): Promise<void> {
+  await tables(daemon, container, [table, '-N', chain]);
+  if ((await tables(daemon, container, [table, '-C', hook, '-j', chain])) !== 0) {
+    await mustTables(daemon, container, [table, '-I', hook, '-j', chain]);
+  }
+  if ((await tables(daemon, container, [table, '-C', chain, ...rule])) !== 0) {
+    await mustTables(daemon, container, [table, '-A', chain, ...rule]);
   }
 }
 
 /** Removes the node's filters for one address, or all its filters if no address is given. */
 export async function unblock(daemon: Docker, container: string, peer?: string): Promise<void> {
-  for (const { table, flag } of [outgoing, incoming]) {
-    const change = peer === undefined ? ['-F', chain] : ['-D', chain, flag, peer, '-j', 'DROP'];
-    await tables(daemon, container, [table, ...change]); // Fails when there is nothing to remove.
+  for (const { table } of [outgoing, incoming]) {
+    for (const rule of await listRules(daemon, container, table)) {
+      if (peer !== undefined && !rule.includes(`${peer}/32`)) continue;
+      await mustTables(daemon, container, [table, '-D', chain, ...rule]);
+    }
   }
+}
+
+/** Returns no rules if the chain does not exist. */
+async function listRules(daemon: Docker, container: string, table: string): Promise<string[][]> {
+  const argv = ['exec', container, 'iptables', '-w', '-t', table, '-S', chain];
+  const lines = (await tryDocker(daemon, argv)).stdout.split('\n');
+  return lines.filter((line) => line.startsWith('-A')).map((line) => line.split(' ').slice(2));
 }
 
 /** Lists the addresses that the node's filters block. */
 export async function blockedPeers(daemon: Docker, container: string): Promise<string[]> {
   const peers = new Set<string>();
   for (const { table } of [outgoing, incoming]) {
-    const argv = ['exec', container, 'iptables', '-t', table, '-S', chain];
-    const listed = (await tryDocker(daemon, argv)).stdout;
+    const listed = (await listRules(daemon, container, table)).flat().join(' ');
     for (const match of listed.matchAll(/-[sd] ([\d.]+)/g)) peers.add(match[1] ?? '');
   }
   return [...peers].sort();

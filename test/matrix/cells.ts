@@ -236,6 +236,44 @@ const networkCells: readonly Cell[] = [
   },
 ];
 
+const overlayCell = (name: string, title: string, fault: Fault): Cell => ({
+  ...{ name, title, fault },
+  until: 20_000,
+  primary: 'stays',
+  gapTargetMs: null,
+  backTargetMs: afterReturnMs,
+  leaders: { operator: 'elsewhere' },
+});
+
+const overlay: readonly Cell[] = [
+  overlayCell('overlay-node', "overlay fails on the leader's node", faults.cutLeaderOverlay({})),
+  overlayCell(
+    'overlay-link',
+    'overlay fails between the leader and the primary',
+    faults.cutLeaderOverlay({}, 'link'),
+  ),
+  overlayCell(
+    'overlay-outgoing',
+    "overlay drops the packets from the leader's node",
+    faults.cutLeaderOverlay({ oneWay: true }),
+  ),
+  overlayCell(
+    'overlay-large',
+    "overlay drops large packets on the leader's node",
+    faults.cutLeaderOverlay({ large: true }),
+  ),
+  {
+    ...overlayCell(
+      'overlay-primary',
+      "overlay fails on the primary's node",
+      faults.cutPrimaryOverlay,
+    ),
+    until: 'moved',
+    primary: 'moves',
+    gapTargetMs: leaseGapMs,
+  },
+];
+
 const control: readonly Cell[] = [
   {
     name: 'operators-kill',
@@ -439,6 +477,7 @@ export const CELLS: readonly Cell[] = [
   ...processes,
   ...nodes,
   ...networkCells,
+  ...overlay,
   ...control,
   ...disks,
   ...brokenDisks,

@@ -2,7 +2,7 @@
  * The faults of the matrix. Each function injects a fault and returns a function that repairs it,
  * or null if no repair is needed.
  */
-import { type Lab } from '../lab/lab';
+import { type Lab, type OverlayCut } from '../lab/lab';
 import { waitFor } from '../lab/shell';
 import { OPERATOR_PORT, OPERATOR_SERVICE, POSTGRES_PORT } from '../../src/core/names';
 import { smallArchive, smallVolume } from './cluster';
@@ -117,6 +117,19 @@ export const cutIncoming: Fault = ({ lab, primary, otherNodes }) =>
   cutAll(lab, primary.node, otherNodes, (other) =>
     lab.cut(other, { from: primary.node, oneWay: true }),
   );
+
+/** Breaks the overlay network on the operator leader's node, or only its link to the primary's. */
+export const cutLeaderOverlay =
+  (cut: Omit<OverlayCut, 'from'>, extent: 'node' | 'link' = 'node'): Fault =>
+  async ({ lab, operatorLeader: node, primary }) => {
+    await lab.cutOverlay(node, extent === 'link' ? { ...cut, from: primary.node } : cut);
+    return () => lab.heal(node);
+  };
+
+export const cutPrimaryOverlay: Fault = async ({ lab, primary: { node } }) => {
+  await lab.cutOverlay(node);
+  return () => lab.heal(node);
+};
 
 /** Disconnects the primary from the operators only. */
 export const cutFromOperators: Fault = ({ lab, primary }) =>

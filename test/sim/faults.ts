@@ -6,7 +6,7 @@ import { MAX_LEASE_TTL_MS, requiredLeaseTtlMs } from '../../src/core/failover/le
 import { type ObservedTask } from '../../src/core/observation';
 import { type DelayedStandbySpec, type SyncReplicationSpec } from '../../src/core/spec/spec';
 import { beBusy } from './busy';
-import { type Channel } from './kernel/network';
+import { FULL_SIZE_TRAFFIC, OVERLAY_TRAFFIC, type Channel } from './kernel/network';
 import { type Random } from './kernel/random';
 import { type SimNode } from './world/node';
 import { type World } from './world/world';
@@ -485,6 +485,18 @@ export const FAULTS: readonly Fault[] = [
     const { name } = nodeOfServer(world, random);
     return cutNode(world, name, ['replication'], random);
   }),
+  fault('overlay fails on a node', 3, (world, random) => {
+    const { name } = (random.chance(0.5) ? leadingNode(world) : null) ?? someNode(world, random);
+    return cutNode(world, name, random.pick([OVERLAY_TRAFFIC, FULL_SIZE_TRAFFIC]), random);
+  }),
+  fault('overlay fails on a link', 2, (world, random) => {
+    const [from = '', to = ''] = random.shuffled(world.nodes).map(({ name }) => name);
+    const channels = random.pick([OVERLAY_TRAFFIC, FULL_SIZE_TRAFFIC]);
+    return world.network.cut({ channels, from, to });
+  }),
+  fault('overlay fails everywhere', 1, (world) =>
+    world.network.cut({ channels: OVERLAY_TRAFFIC, from: null, to: null }),
+  ),
   fault('manager cut off from Raft', 2, (world, random) =>
     cutNode(world, someNode(world, random).name, ['raft'], random),
   ),

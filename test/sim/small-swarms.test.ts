@@ -14,45 +14,15 @@ import {
 } from '../../src/core/what-if/quorum-loss';
 import { type Channel } from './kernel/network';
 import { replaced } from './mutants';
-import { runSeed, type RunOptions } from './run';
+import { type RunOptions } from './run';
+import { play, writersAfter, type Script } from './script';
 import { type World } from './world/world';
-
-type Script = (world: World) => Promise<void>;
 
 const TWO = ['n1', 'n2'];
 const THREE = [...TWO, 'n3'];
 const PREFERRED = { mode: 'any', number: 1, durability: 'preferred' } as const;
 /** Longer than a Raft election, an operator takeover and a failover together. */
 const OUTAGE_MS = 45_000;
-const SEED = Number(process.env['PGSWARM_SIM_FROM'] ?? 1);
-
-/** Returns the violated invariant, if any. */
-async function play(script: Script, options: Partial<RunOptions> = {}): Promise<string | null> {
-  const { violation } = await runSeed(SEED, {
-    ...{ servers: 2, managers: TWO, synchronous: null, ttlMs: 5_000 },
-    ...{ faults: [], faultsMs: 0, trace: null },
-    ...options,
-    prelude: async (world) => {
-      await world.scheduler.runFor(6_000);
-      // A violation stops the scheduler. It is reported instead of the assertions that then fail.
-      await script(world).catch((error: unknown) => {
-        if (!world.scheduler.isStopped) throw error;
-      });
-    },
-  });
-  return violation === null ? null : `${violation.invariant}: ${violation.what}`;
-}
-
-/** Lists the servers that acknowledge commits after the delay. */
-async function writersAfter(world: World, delayMs: number): Promise<readonly string[]> {
-  await world.scheduler.runFor(delayMs);
-  const writers = new Set<string>();
-  world.listen((event) => {
-    if (event.kind === 'acknowledged') writers.add(event.server);
-  });
-  await world.scheduler.runFor(3_000);
-  return [...writers];
-}
 
 function isolatePrimary(world: World, channels: readonly Channel[] | null = null): () => void {
   const heals = [

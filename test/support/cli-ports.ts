@@ -165,6 +165,7 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
       authority: silent,
       nextRootKey: silent,
       git: () => Promise.resolve(null),
+      overlayFaults: () => Promise.resolve([]),
       testNotifications: () => Promise.resolve([]),
       version: () => (situation === null ? silent() : Promise.resolve(version())),
       page: () => Promise.resolve({ port: 7780, token: '0123456789abcdef0123456789abcdef' }),

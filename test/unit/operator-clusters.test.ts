@@ -54,6 +54,7 @@ describe('an operator with multiple clusters', () => {
         leftMs: () => 6_000,
         leaderAddress: () => null,
         handOver: () => undefined,
+        resign: () => undefined,
       },
     });
   });

@@ -35,6 +35,8 @@ export interface LocalServerPorts {
   readonly notLeader: () => NotLeaderResponse | null;
   /** Returns the key shared by all operators, or null if the root key is not available yet. */
   readonly operatorKey: () => SigningKeys | null;
+  /** Returns known reasons why the leader might be unreachable, as sentences. */
+  readonly networkProblems?: () => readonly string[];
   readonly log: Log;
 }
 
@@ -73,7 +75,8 @@ export const createLeaderDispatcher =
   (ports: LocalServerPorts) =>
   async (apiRequest: ApiRequest): Promise<JsonResponse> => {
     try {
-      const redirect = ports.notLeader();
+      const isLocal = ports.routes.some((route) => route.isLocal && route.path === apiRequest.path);
+      const redirect = isLocal ? null : ports.notLeader();
       if (redirect !== null) return await forwardToLeader(ports, redirect, apiRequest);
       return await dispatchRequest(ports.routes, apiRequest, (error) => {
         logRequestFailure(ports.log, apiRequest.path, error);
@@ -100,7 +103,10 @@ async function forwardToLeader(
     });
     return answer.status === NOT_LEADER ? NO_LEADER_RESPONSE : answer;
   } catch (error) {
-    const text = `Could not reach the operator leader at ${leader}: ${errorMessage(error)}. If it has failed, another operator will take over within 10 s.`;
+    const hint =
+      (ports.networkProblems?.() ?? []).join(' ') ||
+      'If it has failed, another operator will take over within 10 s.';
+    const text = `Could not reach the operator leader at ${leader}: ${errorMessage(error)}. ${hint}`;
     return errorResponse(503, 'LeaderSilent', text);
   } finally {
     exchange.close();

@@ -13,6 +13,8 @@ export interface ApiRoute {
   readonly method: 'GET' | 'POST';
   /** A pattern such as `/v1/clusters/:cluster`, where `:name` matches any one path segment. */
   readonly path: string;
+  /** Set if every operator answers for itself instead of asking the leader. */
+  readonly isLocal?: true;
   readonly handle: (params: Readonly<Record<string, string>>, body: unknown) => unknown;
 }
 

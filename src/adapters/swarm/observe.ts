@@ -170,7 +170,11 @@ export interface DockerNodeResponse {
   };
   readonly Description: { readonly Hostname: string };
   readonly Status: { readonly State: string; readonly Addr?: string };
-  readonly ManagerStatus?: { readonly Addr?: string; readonly Leader?: boolean } | null;
+  readonly ManagerStatus?: {
+    readonly Addr?: string;
+    readonly Leader?: boolean;
+    readonly Reachability?: string;
+  } | null;
 }
 
 interface ServiceResponse {

@@ -63,6 +63,9 @@ async function readClusterSpecs({
 
 async function probeOperator({ operator }: SwarmConnection): Promise<OperatorDiagnostics> {
   try {
+    const faults = await operator.overlayFaults();
+    // The leader may be out of reach, which must not be blamed on this operator.
+    if (faults.length > 0) return { kind: 'overlay-failing', faults };
     return { kind: 'answers', version: await operator.version(), cliVersion: version() };
   } catch (error) {
     const isAbsent = error instanceof OperatingError && error.code === 'OperatorMissing';

@@ -18,6 +18,7 @@ import { type WebUiAccess } from '../../operator/page';
 import { type Credentials, type OperatorClient } from '../ports';
 import { type GitPollStatus } from '../../core/git/poll';
 import { type TestResult } from '../../operator/notifications/notifier';
+import { type OverlayFault } from '../../core/overlay/faults';
 
 /**
  * Timeout for operator requests. A response normally arrives within milliseconds if there is an
@@ -65,6 +66,8 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
     version: async () =>
       (await getIfKnown<{ version: string }>(get, '/v1/version'))?.version ?? null,
     git: async () => (await getIfKnown<{ git: GitPollStatus | null }>(get, '/v1/git'))?.git ?? null,
+    overlayFaults: async () =>
+      (await getIfKnown<{ faults: readonly OverlayFault[] }>(get, '/v1/overlay'))?.faults ?? [],
     page: async () => (await get('/v1/page')) as WebUiAccess,
     testNotifications: async () => (await get('/v1/notifications/test')) as readonly TestResult[],
   };

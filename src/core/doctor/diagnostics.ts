@@ -5,6 +5,7 @@ import { type VolumeMeasurement } from '../disk-space';
 import { type ObservedNetwork, type ObservedNode } from '../observation';
 import { type Spec } from '../spec/spec';
 import { type ClusterState } from '../state';
+import { type OverlayFault } from '../overlay/faults';
 
 /**
  * The result of a query, or its error message. The message is null if the query was skipped because
@@ -128,6 +129,7 @@ export interface ContainerLogConfig {
 export type OperatorDiagnostics =
   /** No operator runs on the connected node, so none can be queried. */
   | { readonly kind: 'absent' }
+  | { readonly kind: 'overlay-failing'; readonly faults: readonly OverlayFault[] }
   | { readonly kind: 'silent'; readonly because: string }
   | {
       readonly kind: 'answers';

@@ -10,6 +10,7 @@ import {
   type TaskDiagnostics,
 } from './diagnostics';
 import { joinWithAnd, type DoctorFinding } from './finding';
+import { diagnoseOverlay } from '../overlay/faults';
 
 interface OperatorCheckInputs {
   readonly nodes: readonly NodeDiagnostics[];
@@ -201,6 +202,7 @@ export function checkOperatorHealth({
   readonly services: readonly ServiceDiagnostics[];
 }): DoctorFinding[] {
   if (operator.kind === 'absent') return [];
+  if (operator.kind === 'overlay-failing') return [...diagnoseOverlay(operator.faults)];
   if (operator.kind === 'silent') {
     const service = operatorService(services);
     if (service !== null && isStarting(service)) return [operatorsStartingFinding(engine)];

@@ -81,6 +81,8 @@ export interface LeadershipView {
    * operator steps down early, those leases can outlast its leadership.
    */
   readonly ownLeasesEndMs: number;
+  /** Whether this operator reaches no other operator over the overlay network. */
+  readonly isCutOff?: boolean;
   readonly nowMs: number;
 }
 
@@ -136,6 +138,9 @@ export function decideLeadership(
   });
   if (record === null) return takeOver('There is no leader record yet.', false);
   const silentMs = nowMs - view.firstSeenMs;
+  if (view.isCutOff === true && silentMs < cutOffDelayMs(record, self, timing)) {
+    return { kind: 'follow' };
+  }
   if (record.released) {
     const isForOther = record.handedTo !== null && record.handedTo !== self.node;
     if (isForOther && silentMs < timing.handOverMs) return { kind: 'follow' };
@@ -150,6 +155,21 @@ export function decideLeadership(
     `Operator ${record.holder} has not renewed its leader lease for ${silentMs} ms.`,
     true,
   );
+}
+
+/**
+ * Returns how long a record must be unchanged before an operator that is cut off takes over. Connected
+ * operators thus win. If there are none, a leader that has resigned in vain returns first.
+ */
+function cutOffDelayMs(
+  record: LeaderRecord,
+  self: LeadershipView['self'],
+  { leaseMs, driftMs, handOverMs, pollIntervalMs }: LeadershipTiming,
+): number {
+  const isOwn = record.holder === self.holder;
+  if (!record.released) return isOwn ? 0 : leaseMs + driftMs + handOverMs;
+  if (record.handedTo === self.node) return 0;
+  return isOwn && record.handedTo === null ? 2 * pollIntervalMs : handOverMs + 2 * pollIntervalMs;
 }
 
 /** Time until the leadership expires unless renewed; zero or negative if it has expired. */

@@ -198,6 +198,8 @@ function detectUnreachablePrimary(
     return nowMs - (lastSeenMs ?? 0) >= delayMs ? 'its container exited' : null;
   }
   if (report !== null || state.contract === null || !isLeaseExpired(view)) return null;
+  // The primary's silence says nothing about its health if this operator hears nobody else either.
+  if (view.situation.observation.isCutOff === true) return null;
   if (nowMs - view.situation.observation.leadingSinceMs < LEADER_DISCOVERY_TIMEOUT_MS) return null;
   const endMs = Math.max(...view.situation.observation.grants.map(({ endsAtMs }) => endsAtMs));
   // Peers can extend the primary's lease without an operator leader, so expiry alone is not

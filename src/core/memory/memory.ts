@@ -82,6 +82,7 @@ export interface ClusterCacheState {
   readonly endings: ContainerExits;
   readonly updates: Readonly<Record<string, ServiceUpdateRecord>>;
   readonly volumes: TrackedVolumes;
+  readonly isCutOff?: boolean;
 }
 
 export const createEmptyClusterCache = (nowMs: number): ClusterCacheState => ({
@@ -127,6 +128,8 @@ function dispatchEvent(
     }
     case 'swarm':
       return { ...memory, swarm: event.seen };
+    case 'overlay':
+      return { ...memory, isCutOff: event.isCutOff };
     case 'report':
       return applyReport(memory, event.report, nowMs);
     case 'report-refused':
@@ -236,6 +239,7 @@ export function buildObservation(memory: ClusterCacheState, nowMs: number): Clus
     volumesForgottenAtMs: volumes.forgottenAtMs,
     volumesRemoved: volumes.removed,
     leadingSinceMs: memory.leadingSinceMs,
+    ...(memory.isCutOff === true ? { isCutOff: true } : {}),
   };
 }
 

@@ -286,6 +286,13 @@ export class ClusterController implements ClusterReconcileLoop {
     this.#problems = { ...this.#problems, specRefusal };
   }
 
+  /** Records whether this operator is cut off from the overlay network. */
+  setCutOff(isCutOff: boolean): void {
+    if (isCutOff === (this.#memory.current.isCutOff ?? false)) return;
+    this.#memory.applyEvent({ kind: 'overlay', isCutOff });
+    if (this.#hasTakenOver) this.reconcile('reports');
+  }
+
   /** Records a problem with the Git source. Passing null clears the problem. */
   setSourceProblem(source: GitSourceProblem | null): void {
     this.#problems = { ...this.#problems, source };

@@ -6,7 +6,16 @@ import { type Random } from './random';
 import { type Scheduler } from './scheduler';
 
 /** The kind of traffic. A fault can affect individual channels. */
-export type Channel = 'control' | 'peers' | 'replication' | 'raft';
+export type Channel = 'control' | 'peers' | 'replication' | 'raft' | 'small-probe' | 'full-probe';
+
+/** The traffic on the overlay network that needs full-size packets. */
+export const FULL_SIZE_TRAFFIC: readonly Channel[] = [
+  'control',
+  'peers',
+  'replication',
+  'full-probe',
+];
+export const OVERLAY_TRAFFIC: readonly Channel[] = [...FULL_SIZE_TRAFFIC, 'small-probe'];
 
 /** Blocks traffic in one direction. A null field matches everything. */
 export interface Cut {
@@ -74,6 +83,12 @@ export class Network {
     const { delayMs } = this.#weather;
     // Latency is usually close to the median, and occasionally ten times higher.
     return delayMs * (this.#random.chance(0.05) ? 10 : 1) * (0.5 + this.#random.next());
+  }
+
+  /** Whether a packet that is not retransmitted arrives. */
+  delivers(channel: Channel, from: string, to: string): boolean {
+    const { loss } = this.#weather;
+    return this.isOpen(channel, from, to) && (loss === 0 || !this.#random.chance(loss));
   }
 
   /** Calls `deliver` at most once, outside any simulated process. */

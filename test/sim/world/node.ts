@@ -7,6 +7,7 @@ import { startOperator, type RunningOperator } from './operator';
 import { type Postgres } from './postgres';
 import { RESTART_MS, SimServer } from './server';
 import { type World } from './world';
+import { overlayTransportOf } from './overlay';
 
 const OPERATOR_BOOT_MS = { min: 300, max: 1_500 };
 const OPERATOR_STOP_MS = 3_000;
@@ -210,6 +211,7 @@ export class SimNode {
           raft,
           swarm: swarm.portOf(process),
           exchange,
+          transport: overlayTransportOf(this.#world, process),
           log: this.#world.logOf(process),
           newUid: () => `uid-${this.name}-${this.#starts}`,
         });

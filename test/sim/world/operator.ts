@@ -11,6 +11,8 @@ import { Operator } from '../../../src/operator/operator';
 import { type SimProcess } from '../kernel/process';
 import { type Exchange } from './exchange';
 import { type Raft } from './raft';
+import { OverlayMonitor } from '../../../src/operator/overlay-monitor';
+import { type OverlayTransport } from './overlay';
 
 export interface OperatorOptions {
   readonly process: SimProcess;
@@ -21,6 +23,7 @@ export interface OperatorOptions {
   readonly raft: Raft;
   readonly swarm: Swarm;
   readonly exchange: Exchange;
+  readonly transport: OverlayTransport;
   readonly log: Log;
   readonly newUid: () => string;
 }
@@ -34,6 +37,7 @@ export interface RunningOperator {
   readonly process: SimProcess;
   readonly operator: Operator;
   readonly leadership: LeaderElection;
+  readonly overlay: OverlayMonitor;
   /** Simulates SIGTERM. */
   readonly terminate: () => void;
 }
@@ -42,7 +46,13 @@ export interface RunningOperator {
 export function startOperator(options: OperatorOptions): RunningOperator {
   const { process, node, holder, address, swarm, exchange, log, newUid } = options;
   const store = storeOf(options.raft, process);
+  const overlay = new OverlayMonitor({
+    ...{ ...options.transport, clock, log },
+    self: { node, address },
+    onView: (view, isConfirmed) => operator.noticeOverlay(view, isConfirmed),
+  });
   const leadership: LeaderElection = new LeaderElection({
+    isCutOff: () => overlay.isCutOff(),
     store,
     clock,
     log,
@@ -61,7 +71,7 @@ export function startOperator(options: OperatorOptions): RunningOperator {
     newUid,
     fingerprints: () => FINGERPRINTS,
   });
-  const running = { process, operator, leadership };
+  const running = { process, operator, leadership, overlay };
   exchange.listen(
     { host: address, port: OPERATOR_PORT },
     {
@@ -71,6 +81,7 @@ export function startOperator(options: OperatorOptions): RunningOperator {
         path === HEARTBEAT_API_PATH ? beat(operator, body) : watch(running, body, gone),
     },
   );
+  overlay.start();
   leadership.start();
   return { ...running, terminate: () => void leave(operator, leadership, process) };
 }

@@ -1,0 +1,129 @@
+/**
+ * Directed scenarios in which only the overlay network fails. The primary pg1 runs on n1, and pg2 on
+ * n2. All invariants are checked throughout, and the cluster must converge afterward.
+ */
+import { expect } from 'chai';
+import { listOverlayWarnings } from '../../src/core/overlay/faults';
+import * as resignationModule from '../../src/core/overlay/resignation';
+import { FULL_SIZE_TRAFFIC, OVERLAY_TRAFFIC, type Cut } from './kernel/network';
+import { replaced } from './mutants';
+import { play, writersAfter } from './script';
+import { type World } from './world/world';
+
+const THREE = { managers: ['n1', 'n2', 'n3'] };
+const OUTAGE_MS = 45_000;
+
+const leaderOf = ({ nodes }: World) =>
+  nodes.find(({ operator }) => operator?.leadership.isLeading());
+
+const bothWays = (channels: Cut['channels'], a: string, b: string | null): readonly Cut[] => [
+  { channels, from: a, to: b },
+  { channels, from: b, to: a },
+];
+
+interface Outcome {
+  readonly writers: readonly string[];
+  readonly leader: string | undefined;
+  readonly warning: string | undefined;
+}
+
+/** Cuts the network while the operator on `leader` leads, and returns what the cluster settles on. */
+async function outcomeOf(leader: string, cuts: readonly Cut[]): Promise<Outcome> {
+  const outcomes: Outcome[] = [];
+  const violation = await play(async (world) => {
+    const { process, leadership } = leaderOf(world)!.operator!;
+    if (process.host !== leader) process.after(0, () => leadership.handOver(leader, () => true));
+    await world.scheduler.runFor(8_000);
+    expect(leaderOf(world)?.name).to.equal(leader);
+    const heals = cuts.map((cut) => world.network.cut(cut));
+    const writers = await writersAfter(world, OUTAGE_MS);
+    const witness = world.node('n3').operator!;
+    witness.process.after(0, () => {
+      const warning = listOverlayWarnings(witness.overlay.faults())[0]?.message.split('.')[0];
+      outcomes.push({ writers, warning, leader: world.nodes.find(isLeader)?.name });
+    });
+    await world.scheduler.runFor(10);
+    for (const heal of heals) heal();
+  }, THREE);
+  expect(violation).to.equal(null);
+  return outcomes[0]!;
+}
+
+const isLeader = ({ operator }: World['nodes'][number]): boolean =>
+  operator?.operator.clusters().length === 1;
+
+describe('simulation of overlay network faults', function () {
+  this.timeout(120_000);
+
+  for (const [name, cuts, leader, loss] of [
+    [
+      'on its node',
+      bothWays(OVERLAY_TRAFFIC, 'n2', null),
+      'n1',
+      'all packets from n2 to n1 and n3',
+    ],
+    [
+      'for its outgoing packets',
+      [{ channels: OVERLAY_TRAFFIC, from: 'n2', to: null }],
+      'n1',
+      'all packets from n2 to n1 and n3',
+    ],
+    [
+      'for its incoming packets',
+      [{ channels: OVERLAY_TRAFFIC, from: null, to: 'n2' }],
+      'n1',
+      'all packets from n1 to n2, and from n3 to n2',
+    ],
+    [
+      'for its large packets',
+      [{ channels: FULL_SIZE_TRAFFIC, from: 'n2', to: null }],
+      'n1',
+      'full-size packets from n2 to n1 and n3',
+    ],
+    [
+      "on the link to the primary's node",
+      bothWays(OVERLAY_TRAFFIC, 'n1', 'n2'),
+      'n3',
+      'all packets from n1 to n2, and from n2 to n1',
+    ],
+    [
+      'on all nodes',
+      [{ channels: OVERLAY_TRAFFIC, from: null, to: null }],
+      'n1',
+      'all packets from n1 to n3, and from n2 to n3',
+    ],
+  ] as const) {
+    it(`keeps the primary if the leader is next to the standby and the overlay fails ${name}`, async () => {
+      const warning = `The overlay network loses ${loss}`;
+      expect(await outcomeOf('n2', cuts)).to.deep.equal({ writers: ['pg1'], leader, warning });
+    });
+  }
+
+  for (const leader of ['n1', 'n2', 'n3']) {
+    it(`replaces a primary whose node alone is cut off, with the leader on ${leader}`, async () => {
+      const { writers } = await outcomeOf(leader, bothWays(OVERLAY_TRAFFIC, 'n1', null));
+      expect(writers).to.deep.equal(['pg2']);
+    });
+  }
+
+  it('promotes no standby while a leader that is cut off fails to resign', async () => {
+    const restore = replaced(resignationModule, { findResignation: () => null });
+    const cuts = bothWays(OVERLAY_TRAFFIC, 'n2', null);
+    const { writers, leader } = await outcomeOf('n2', cuts).finally(restore);
+    expect({ writers, leader }).to.deep.equal({ writers: [], leader: 'n2' });
+  });
+
+  it("keeps its leader when the primary's node fails", async () => {
+    const violation = await play(async (world) => {
+      await world.scheduler.runFor(60_000);
+      const epoch = world.state?.leaderEpoch;
+      const victim = world.node('n1');
+      expect(leaderOf(world)).not.to.equal(victim);
+      victim.crash();
+      expect(await writersAfter(world, OUTAGE_MS)).to.deep.equal(['pg2']);
+      if (world.raft.leader !== null) expect(world.state?.leaderEpoch).to.equal(epoch);
+      victim.boot();
+    }, THREE);
+    expect(violation).to.equal(null);
+  });
+});
