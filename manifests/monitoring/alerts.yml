@@ -2,7 +2,8 @@
 # The `for` period allows time for automatic recovery. Runbook paths are relative to docs/.
 #
 # Only the operator leader exports cluster metrics, and leadership can move. Expressions therefore
-# aggregate across operators first, as in `max by (cluster) (…)`.
+# aggregate across operators first, as in `max by (cluster) (…)`. `keep_firing_for` bridges the gap
+# between two leaders, and needs Prometheus 2.42 or later.
 #
 # An unavailable server makes every per-server condition false. Those alerts ignore the reason
 # ServerUnavailable, because PgswarmNotRedundant or PgswarmNoPrimary reports the cause.
@@ -30,14 +31,18 @@ groups:
           max by (cluster) (pgswarm_cluster_primary_up) == 0
           unless on (cluster) max by (cluster) (pgswarm_cluster_phase{phase=~"Creating|Deleting"}) == 1
         for: 30s
+        keep_firing_for: 1m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.cluster }}: no primary accepts writes'
           runbook_url: docs/runbooks/Ready.md
 
       - alert: PgswarmNotRedundant
-        expr: min by (cluster) (pgswarm_cluster_condition{type="ServersReady"}) == 0
+        expr: |
+          min by (cluster) (pgswarm_cluster_condition{type="ServersReady"}) == 0
+          unless on (cluster) pgswarm_cluster_condition_info{type="ServersReady", reason=~"ServerJoining|Creating"}
         for: 5m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: a standby is unavailable or is not replicating'
@@ -46,6 +51,7 @@ groups:
       - alert: PgswarmNotSynchronous
         expr: min by (cluster) (pgswarm_cluster_condition{type="Synchronous"}) == 0
         for: 2m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: there are fewer synchronous standbys than configured'
@@ -54,6 +60,7 @@ groups:
       - alert: PgswarmEndpointDown
         expr: min by (cluster) (pgswarm_cluster_condition{type="EndpointReady"}) == 0
         for: 2m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: an endpoint is not accepting connections'
@@ -62,6 +69,7 @@ groups:
       - alert: PgswarmClientsWaiting
         expr: max by (cluster) (pgswarm_endpoint_wait_seconds) > 5
         for: 1m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: clients are waiting for a server connection'
@@ -72,6 +80,7 @@ groups:
           min by (cluster) (pgswarm_cluster_condition{type="ClientsServed"}) == 0
           unless on (cluster) pgswarm_cluster_condition_info{type="ClientsServed", reason=~"ServerUnavailable|EvidenceStale"}
         for: 2m
+        keep_firing_for: 1m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.cluster }}: applications cannot log in or write'
@@ -82,6 +91,7 @@ groups:
           min by (cluster) (pgswarm_cluster_condition{type="TransactionAge"}) == 0
           unless on (cluster) pgswarm_cluster_condition_info{type="TransactionAge", reason=~"ServerUnavailable|EvidenceStale"}
         for: 5m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: transaction IDs are approaching wraparound, or a prepared transaction is still open'
@@ -92,6 +102,7 @@ groups:
           min by (cluster) (pgswarm_cluster_condition{type="DataIntact"}) == 0
           unless on (cluster) pgswarm_cluster_condition_info{type="DataIntact", reason=~"ServerUnavailable|EvidenceStale"}
         for: 2m
+        keep_firing_for: 1m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.cluster }}: a server has damaged pages'
@@ -100,6 +111,7 @@ groups:
       - alert: PgswarmDatabasesDiffer
         expr: min by (cluster) (pgswarm_cluster_condition{type="DatabasesReady"}) == 0
         for: 2m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: a role, database or extension differs from the spec, or a subscription is stalled'
@@ -108,6 +120,7 @@ groups:
       - alert: PgswarmOffSiteCopyBehind
         expr: min by (cluster) (pgswarm_cluster_condition{type="OffSiteCopy"}) == 0
         for: 5m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: off-site uploads are failing or lagging, or the off-site copy cannot be restored'
@@ -119,6 +132,7 @@ groups:
           max by (cluster, server) (pgswarm_server_lag_bytes) > 64 * 1024 * 1024
           unless on (cluster, server) max by (cluster, server) (pgswarm_server_late) == 1
         for: 5m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: {{ $labels.server }} is {{ $value | humanize1024 }}B behind'
@@ -164,6 +178,7 @@ groups:
           min by (cluster) (pgswarm_cluster_condition{type="WalArchived"}) == 0
           unless on (cluster) pgswarm_cluster_condition_info{type="WalArchived", reason=~"ServerUnavailable|Creating"}
         for: 5m
+        keep_firing_for: 1m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.cluster }}: WAL is not being archived'
@@ -174,6 +189,7 @@ groups:
           min by (cluster) (pgswarm_cluster_condition{type="RecoveryWindow"}) == 0
           unless on (cluster) pgswarm_cluster_condition_info{type="RecoveryWindow", reason="ServerUnavailable"}
         for: 15m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: the recovery window has a gap, so some points in time cannot be restored'
@@ -182,6 +198,7 @@ groups:
       - alert: PgswarmBackupNotRecent
         expr: min by (cluster) (pgswarm_cluster_condition{type="BackupRecent"}) == 0
         for: 10m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: the last backup failed, or a scheduled backup is overdue'
@@ -193,6 +210,7 @@ groups:
           time() - max by (cluster) (pgswarm_cluster_backup_last_success_timestamp_seconds{method="base"}) > 8 * 86400
           or max by (cluster) (pgswarm_cluster_backups{method="base"}) == 0
         for: 1h
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: no base backup has completed in the last 8 days'
@@ -201,6 +219,7 @@ groups:
       - alert: PgswarmDrillFailed
         expr: min by (cluster) (pgswarm_cluster_condition{type="RestoreDrill"}) == 0
         for: 5m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: the last restore drill failed'
@@ -210,6 +229,7 @@ groups:
       - alert: PgswarmDrillTooOld
         expr: time() - max by (cluster) (pgswarm_cluster_drill_last_timestamp_seconds) > 35 * 86400
         for: 1h
+        keep_firing_for: 1m
         labels: { severity: info }
         annotations:
           summary: '{{ $labels.cluster }}: no restore drill has run in the last 35 days'
@@ -218,6 +238,7 @@ groups:
       - alert: PgswarmDataDiskFault
         expr: min by (cluster, server) (pgswarm_server_data_disk_healthy) == 0
         for: 1m
+        keep_firing_for: 1m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.cluster }}: the data disk of {{ $labels.server }} hangs or returns I/O errors'
@@ -229,6 +250,7 @@ groups:
           unless on (cluster) pgswarm_cluster_condition_info{type="DataVolume", reason=~"ServerUnavailable|DiskStalled|DiskFailing"}
           or min by (cluster) (pgswarm_server_volume_full_in_seconds{volume="data"}) < 4 * 3600
         for: 5m
+        keep_firing_for: 1m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.cluster }}: a data volume is running out of disk space'
@@ -240,6 +262,7 @@ groups:
           unless on (cluster) pgswarm_cluster_condition_info{type="ArchiveVolume", reason="ServerUnavailable"}
           or min by (cluster) (pgswarm_server_volume_full_in_seconds{volume="archive"}) < 4 * 3600
         for: 5m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: an archive volume is running out of disk space'
@@ -248,6 +271,7 @@ groups:
       - alert: PgswarmPrimaryNotAsDeclared
         expr: min by (cluster) (pgswarm_cluster_condition{type="PrimaryAsDeclared"}) == 0
         for: 1h
+        keep_firing_for: 1m
         labels: { severity: info }
         annotations:
           summary: '{{ $labels.cluster }}: the current primary differs from the declared primary'
@@ -256,6 +280,7 @@ groups:
       - alert: PgswarmSpecRefused
         expr: min by (cluster) (pgswarm_cluster_condition{type="SpecValid"}) == 0
         for: 5m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: the cluster file was rejected; the last valid spec remains in effect'
@@ -266,6 +291,7 @@ groups:
           min by (cluster) (pgswarm_cluster_condition{type="Collations"}) == 0
           unless on (cluster) pgswarm_cluster_condition_info{type="Collations", reason="ServerUnavailable"}
         for: 10m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: indexes were built with a different collation library version'
@@ -276,6 +302,7 @@ groups:
           min by (cluster) (pgswarm_cluster_condition{type="UpToDate"}) == 0
           unless on (cluster) pgswarm_cluster_condition_info{type="UpToDate", reason="ServerUnavailable"}
         for: 30m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: some servers are not running the declared settings or image'
@@ -286,6 +313,7 @@ groups:
           min by (cluster) (pgswarm_cluster_condition{type="CertificateValid"}) == 0
           unless on (cluster) pgswarm_cluster_condition_info{type="CertificateValid", reason="ServerUnavailable"}
         for: 5m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: the TLS certificate expires within 14 days or is unusable'
@@ -296,6 +324,7 @@ groups:
           min by (cluster) (pgswarm_cluster_condition{type="WorkersHealthy"}) == 0
           unless on (cluster) pgswarm_cluster_condition_info{type="WorkersHealthy", reason="ServerUnavailable"}
         for: 5m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: a background worker is failing or stalled'
@@ -304,6 +333,7 @@ groups:
       - alert: PgswarmSourceNotFollowed
         expr: min by (cluster) (pgswarm_cluster_condition{type="SourceFollowed"}) == 0
         for: 30m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: changes in the Git repository are not being applied'
@@ -312,6 +342,7 @@ groups:
       - alert: PgswarmObjectsNotReady
         expr: min by (cluster) (pgswarm_cluster_condition{type="ObjectsReady"}) == 0
         for: 10m
+        keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: the Docker network, secrets or services differ from the spec'
@@ -320,6 +351,7 @@ groups:
       - alert: PgswarmPaused
         expr: max by (cluster) (pgswarm_cluster_paused) == 1
         for: 4h
+        keep_firing_for: 1m
         labels: { severity: info }
         annotations:
           summary: '{{ $labels.cluster }}: the cluster has been paused for over 4 hours, so automatic failover is disabled'

@@ -28,6 +28,8 @@ export interface LoadedCluster {
   readonly situation: ClusterSnapshot;
   readonly view: ClusterView;
   readonly status: ClusterStatus;
+  /** Set if the query failed because another operator is taking over as the leader. */
+  readonly isLeaderChanging?: boolean;
   /** The error message if the operator could not be queried, or null if the query succeeded. */
   readonly operatorError: string | null;
 }
@@ -128,7 +130,8 @@ export async function loadClusterWithSpec(
     reportedStatus === null
       ? buildClusterStatus(view, decide(situation))
       : { ...STATUS_DEFAULTS, ...reportedStatus };
-  return { situation, view, status, operatorError: queryResult.operatorError };
+  const { operatorError, isLeaderChanging = false } = queryResult;
+  return { situation, view, status, operatorError, isLeaderChanging };
 }
 
 /** Defaults for status fields that older operators omit. */
@@ -137,6 +140,7 @@ const STATUS_DEFAULTS: Partial<ClusterStatus> = { givenUp: [] };
 interface OperatorQueryResult {
   readonly answer: ClusterStatusResponse | null;
   readonly operatorError: string | null;
+  readonly isLeaderChanging?: boolean;
 }
 
 /**
@@ -150,8 +154,11 @@ async function queryOperator(
   try {
     return { answer: await operator.cluster(cluster), operatorError: null };
   } catch (error) {
-    const isNew = error instanceof Error && 'code' in error && error.code === 'UnknownCluster';
-    return { answer: null, operatorError: isNew ? null : errorMessage(error) };
+    const code = error instanceof Error && 'code' in error ? error.code : null;
+    const operatorError = code === 'UnknownCluster' ? null : errorMessage(error);
+    const isLeaderChanging =
+      code === 'NoLeader' || code === 'TakingOver' || code === 'LeaderSilent';
+    return { answer: null, operatorError, isLeaderChanging };
   }
 }
 

@@ -44,6 +44,7 @@ import { type SwarmConnection } from './ports';
 import type * as RecoveryFile from './commands/recovery-file';
 import type * as RecoveryInstall from './recovery-file/install';
 import type * as TestNotification from './commands/test-notification';
+import type * as Top from './commands/top';
 
 export const lazyCommands = {
   apply: (): typeof Apply => require('./commands/apply') as typeof Apply,
@@ -65,6 +66,7 @@ export const lazyCommands = {
   install: (): typeof Install => require('./commands/install') as typeof Install,
   load: (): typeof Load => require('./commands/load') as typeof Load,
   logs: (): typeof Logs => require('./commands/logs') as typeof Logs,
+  top: (): typeof Top => require('./commands/top') as typeof Top,
   testNotification: (): typeof TestNotification =>
     require('./commands/test-notification') as typeof TestNotification,
   page: (): typeof Page => require('./commands/page') as typeof Page,

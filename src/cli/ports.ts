@@ -14,6 +14,7 @@ import { type CliOutput } from './text/output';
 import { type GitPollStatus } from '../core/git/poll';
 import { type TestResult } from '../operator/notifications/notifier';
 import { type OverlayFault } from '../core/overlay/faults';
+import { type ServerActivity } from '../core/activity/sessions';
 
 export interface CliPorts {
   readonly output: CliOutput;
@@ -95,6 +96,8 @@ export interface OperatorClient {
   credentials(name: string, role?: string): Promise<Credentials>;
   /** Creates a superuser login that expires within minutes. `by` is the requesting user. */
   superuser(name: string, by: string): Promise<Credentials>;
+  /** Returns a server's current sessions, including their query text. */
+  activity(name: string, server: string): Promise<ServerActivity>;
   /** Returns the failing overlay links that the operator on the connected node knows about. */
   overlayFaults(): Promise<readonly OverlayFault[]>;
   /** Returns the CA certificate for clients, in PEM format. */

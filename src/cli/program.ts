@@ -35,6 +35,7 @@ import { type WhyCommandOptions } from './commands/why';
 import { createArchiveCommands, createRestoreCommands } from './recovery-commands';
 import { addVerboseOption, hasVerboseOption } from './verbose';
 import { createResolveCommand } from './resolve-command';
+import { type TopOptions } from './commands/top';
 
 type ExitCodeHandler = (code: ExitCode) => void;
 
@@ -110,6 +111,14 @@ function inspectionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comm
       .option('--replication', 'show the WAL positions and replication lag of each standby')
       .action(async (cluster: string | undefined, options: StatusOptions) => {
         setExitCode(await lazyCommands.status().run(ports, cluster, options));
+      }),
+    createCommandWithHelp('top')
+      .argument('<CLUSTER>', 'name of the cluster')
+      .argument('[SERVER]', 'name of the server; default: the primary')
+      .addOption(createOutputFormatOption('json', 'yaml'))
+      .option('-w, --watch', 'refresh the list until interrupted')
+      .action(async (cluster: string, server: string | undefined, options: TopOptions) => {
+        setExitCode(await lazyCommands.top().run(ports, cluster, server, options));
       }),
     createCommandWithHelp('why')
       .argument('<CLUSTER>', 'name of the cluster')

@@ -49,6 +49,7 @@ export const OPERATOR_SOCKET = '/run/pgswarm/operator.sock';
 export const LEADER_RECORD_NAME = 'pgswarm.leader';
 /** The record of the announced problems and the undelivered notifications. */
 export const NOTIFICATIONS_RECORD_NAME = 'pgswarm.notifications';
+export const TRANSITIONS_RECORD_NAME = 'pgswarm.transitions';
 export const specRecordName = (cluster: string): string => `pgswarm.${cluster}.spec`;
 export const stateRecordName = (cluster: string): string => `pgswarm.${cluster}.state`;
 

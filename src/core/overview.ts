@@ -7,6 +7,11 @@ import { formatOffSiteSummary } from './remote/summary';
 import { type ClusterEvent, type ClusterState, type RoleChange } from './state';
 import { type ClusterPhase, type ServerStatus, type ClusterStatus } from './status';
 import { describeStep } from './steps';
+import { type ServerActivity } from './activity/sessions';
+import { applicationNetworkName, endpointAlias } from './names';
+import { type ClusterView } from './situation';
+import { isMeasurementFresh } from './conditions/evidence';
+import { ACTIVITY_MEASUREMENT } from './conditions/activity';
 
 export interface DashboardData {
   /** The current time on the operator leader, in ISO 8601 format. */
@@ -36,6 +41,10 @@ export interface ClusterDetail extends ClusterStatus {
    * before 0.3.0 omit this field.
    */
   readonly headlines?: Readonly<Record<string, string>>;
+  /** The primary's sessions; absent without a recent sample. */
+  readonly activity?: ServerActivity;
+  /** The names of the read-write endpoint for services in the Swarm. */
+  readonly hostNames?: readonly { readonly name: string; readonly network: string }[];
   /** The cluster's recent events, oldest first. */
   readonly events: readonly ClusterEvent[];
   /** The role change in progress. */
@@ -90,6 +99,23 @@ export function buildClusterDetail(
     findings: findings.flatMap((each) =>
       each.rule === rule ? [] : [{ rule: each.rule, because: each.because }],
     ),
+  };
+}
+
+/** Returns the details that the page shows in addition to the status and the state record. */
+export function buildClientDetails({
+  spec: { cluster, endpoint },
+  primary,
+}: ClusterView): Pick<ClusterDetail, 'activity' | 'hostNames'> {
+  const report = primary?.asPrimary == null ? null : primary.report;
+  const activity = isMeasurementFresh(report, ACTIVITY_MEASUREMENT) ? report?.activity : undefined;
+  const own = { name: endpointAlias(cluster, 'rw'), network: applicationNetworkName(cluster) };
+  const aliases = (endpoint?.networks ?? []).flatMap(({ name: network, aliases: names }) =>
+    names.map((name) => ({ name, network })),
+  );
+  return {
+    ...(activity === undefined ? {} : { activity }),
+    hostNames: endpoint === undefined ? [] : [own, ...aliases],
   };
 }
 

@@ -39,6 +39,7 @@ import type {
   MajorUpgradeReport,
   UpgradeFollowUp,
 } from './major-upgrade/protocol';
+import { type ServerActivity } from './activity/sessions';
 
 /**
  * The protocol version, incremented for every task or order that earlier instance managers do not
@@ -332,6 +333,8 @@ export interface Report {
   readonly interruptions?: readonly PostgresInterruption[];
   /** Problems in PostgreSQL's statistics and catalogs. Absent until they have been read. */
   readonly findings?: readonly ActivityFinding[];
+  /** The latest sample of the sessions, without query text. Older versions omit this field. */
+  readonly activity?: ServerActivity;
   /** Set while the postmaster does not answer new connections. Older versions omit this field. */
   readonly areConnectionsHanging?: true;
 }

@@ -62,6 +62,7 @@ import { buildMajorUpgradeStatus, type MajorUpgradeStatus } from './major-upgrad
 import { buildOperationStatuses, type OperationStatus } from './operations/status';
 import { readPlacement } from './membership/placement';
 import { isLeaseEnforced } from './failover/contract';
+import { describePlannedWork } from './servers/planned-work';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
@@ -87,6 +88,8 @@ export interface ClusterStatus {
   /** The last Git revision applied, or null if none has been applied. */
   readonly followed: AppliedGitRevision | null;
   readonly phase: ClusterPhase;
+  /** Why standbys are absent, if that is due only to new servers or drained nodes. */
+  readonly plannedWork?: string;
   readonly paused: boolean;
   readonly primary: string | null;
   readonly declaredPrimary: string;
@@ -259,13 +262,16 @@ export function buildClusterStatus(
   conditions: readonly Condition[] = evaluateConditions(view, decision).map(checkResultToCondition),
 ): ClusterStatus {
   const { spec, state } = view;
+  const phase = phaseOf(view, conditions);
+  const plannedWork = phase === 'Degraded' ? describePlannedWork(view) : null;
   return {
     cluster: spec.cluster,
     generation: view.generation,
     ...imagesOf(view),
     source: { ...view.situation.record.source, appliedAt: view.situation.record.appliedAt },
     followed: view.situation.record.followed ?? null,
-    phase: phaseOf(view, conditions),
+    phase,
+    ...(plannedWork === null ? {} : { plannedWork }),
     paused: state.paused !== null,
     primary: state.primary,
     declaredPrimary: spec.primary,
@@ -317,7 +323,9 @@ function subscriptionsOf({ primary, state }: ClusterView): Pick<ClusterStatus, '
   };
 }
 
-function swarmLeadOf({ primary, swarm }: ClusterView): Pick<ClusterStatus, 'swarmLead'> {
+function swarmLeadOf(view: ClusterView): Pick<ClusterStatus, 'swarmLead'> {
+  const { primary, swarm, spec, servers } = view;
+  if (spec.failover.mode === 'manual' || servers.length === 1) return {};
   const node = primary?.nodeId ?? null;
   const lead =
     node === null ? null : findSwarmLeaderOnPrimaryNode(swarm?.nodes ?? [], new Set([node]));

@@ -263,6 +263,10 @@ export class Pooler implements EndpointProgram {
     await this.exited;
   }
 
+  kill(): void {
+    this.#child.kill('SIGKILL');
+  }
+
   async #apply(route: EndpointRoute): Promise<void> {
     if (route.kind === 'held') await this.#hold(route);
     else await this.#open(route.to);

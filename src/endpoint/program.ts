@@ -30,6 +30,7 @@ export interface EndpointProgram {
   isServerDrained(server: string): boolean;
   /** Stops the program and waits for it to exit. */
   end(): Promise<void>;
+  kill(): void;
 }
 
 const START_POLL_MS = 5;

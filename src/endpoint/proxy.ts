@@ -126,6 +126,10 @@ export class TransparentProxy implements EndpointProgram {
     await this.exited;
   }
 
+  kill(): void {
+    this.#child.kill('SIGKILL');
+  }
+
   get #isRunning(): boolean {
     return this.#child.exitCode === null && this.#child.signalCode === null && !this.#child.killed;
   }

@@ -16,6 +16,7 @@ import { type EndpointEnvironment } from './environment';
 import { type EndpointProgram } from './program';
 import { RouteWatcher } from './route-watcher';
 import { StatusMonitor } from './status-monitor';
+import { PathProbe } from './path-probe';
 
 interface RouterDependencies {
   readonly key: Buffer;
@@ -35,6 +36,7 @@ export class Router {
   readonly #watchers = new Map<string, RouteWatcher>();
   readonly #reports = new Map<string, ServerRoutingReport>();
   readonly #monitor: StatusMonitor;
+  readonly #probe: PathProbe;
   readonly #closed = new AbortController();
   readonly #seed = randomInt(2 ** 32);
   /** The endpoint's address on the cluster network, once a server has responded. */
@@ -52,6 +54,13 @@ export class Router {
     this.#exchange = new SignedHttpClient(endpointIdentity(environment.cluster), parts.key);
     this.#monitor = new StatusMonitor(parts.program, parts.log);
     void this.#monitor.run(this.#closed.signal);
+    this.#probe = new PathProbe({
+      ...parts,
+      port: environment.port,
+      isProxy: this.#isProxy,
+      isUnresponsive: () => this.#monitor.isUnresponsive,
+    });
+    void this.#probe.run(this.#closed.signal);
     this.#watchServers(environment.servers);
   }
 
@@ -110,6 +119,7 @@ export class Router {
     return {
       kind,
       node: names[1] ?? '',
+      ...(this.#probe.problem === null ? {} : { problem: this.#probe.problem }),
       ...this.#monitor.status(),
       ...(this.#stopProblem === null ? {} : { problem: this.#stopProblem }),
       ...(peer === undefined || address === undefined ? {} : { peer: { ...peer, address } }),

@@ -53,13 +53,15 @@ export class StatusMonitor {
     }
   }
 
+  get isUnresponsive(): boolean {
+    return performance.now() - this.#measuredAtMs > ENDPOINT_GRACE_MS;
+  }
+
   status(): Omit<EndpointStatus, 'kind' | 'node'> {
     const { name, appliedRoute: route, loginProblem = null } = this.#program;
     const servers = route?.kind === 'open' ? route.to.map(({ server }) => server) : [];
     const nowMs = performance.now();
-    if (nowMs - this.#measuredAtMs > ENDPOINT_GRACE_MS) {
-      return { servers, problem: `${name} is not responding` };
-    }
+    if (this.isUnresponsive) return { servers, problem: `${name} is not responding` };
     // After a pause, the old measurement would suggest that the pool is too small.
     const isOutdated = this.#isWaitFromPause && route?.kind === 'open';
     const load = this.#load === null || isOutdated ? {} : { load: this.#load };

@@ -3,6 +3,7 @@ import { intersectRanges, rejectsMore } from '../core/endpoint/proxy-access';
 import { type ServerRoutingReport } from '../core/endpoint/route';
 import { PASSWORD_LOOKUP_DATABASE } from '../core/names';
 import { type Assignment, type InstanceSettings, type PostgresReport } from '../core/protocol';
+import { isStreaming } from './postgres/stream-failures';
 
 export interface RouteReportInput {
   readonly assignment: Assignment | null;
@@ -18,6 +19,7 @@ export interface RouteReportInput {
   readonly proxy?: ServerRoutingReport['proxy'];
   /** Whether endpoints can connect to `PASSWORD_LOOKUP_DATABASE`. */
   readonly hasLookupDatabase?: boolean;
+  readonly isStale?: boolean;
 }
 
 /**
@@ -37,6 +39,7 @@ export function buildRouteReport(input: RouteReportInput): ServerRoutingReport |
     ...(input.postgres.state === 'unknown' && input.postgres.hasExited !== true
       ? { isUnresponsive: true }
       : {}),
+    ...(input.isStale === true ? { isStale: true } : {}),
     address,
     port,
     ...(proxy === undefined ? {} : { proxy }),
@@ -86,6 +89,24 @@ export function createClosureTracker(): (
     const isStillClosed = applied === null ? isClosed : applied.isClosed === true;
     isClosed = assigned?.isClosed === true || isStillClosed;
     return isClosed;
+  };
+}
+
+/** Leaving a standby closes its sessions, so this is longer than a restart of its upstream. */
+const STALE_AFTER_MS = 30_000;
+
+/** Returns a function that tells whether a standby has stopped streaming. A new term resets the time. */
+export function createStalenessTracker(): (
+  postgres: PostgresReport,
+  term: number | undefined,
+  nowMs: number,
+) => boolean {
+  let current: { readonly term: number | undefined; readonly atMs: number } | null = null;
+  return (postgres, term, nowMs) => {
+    const isCurrent =
+      postgres.state === 'primary' || (postgres.state === 'standby' && isStreaming(postgres));
+    if (current === null || current.term !== term || isCurrent) current = { term, atMs: nowMs };
+    return nowMs - current.atMs > STALE_AFTER_MS;
   };
 }
 

@@ -40,6 +40,7 @@ export type ComponentReportFields = Pick<
   | 'endpoints'
   | 'shared'
   | 'findings'
+  | 'activity'
   | 'areConnectionsHanging'
 >;
 

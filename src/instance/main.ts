@@ -20,9 +20,12 @@ import { OffSiteUploader } from './remote/off-site-uploader';
 import { readClusterKeys, type ClusterKeys } from './cluster-keys';
 import { parseInstanceEnvironment, type InstanceEnvironment } from './environment';
 import { EndpointCoordinator } from './endpoint-coordinator';
-import { buildRouteReport, createClosureTracker, createProxyReporter } from './endpoint-report';
-import { ActivityMonitor } from './postgres/activity-monitor';
-import { ConnectionProbe } from './postgres/connection-probe';
+import {
+  buildRouteReport,
+  createClosureTracker,
+  createStalenessTracker,
+  createProxyReporter,
+} from './endpoint-report';
 import { DatabaseInspector } from './postgres/database-inspector';
 import { startWatchdog } from './lease/watchdog';
 import { startHealthServer } from './health-server';
@@ -62,6 +65,7 @@ import { Importer } from './import/importer';
 import { UpgradeFollowUpRunner } from './major-upgrade/follow-up';
 import { InstalledPrograms } from './major-upgrade/installed-programs';
 import { ensureArchiveOpen } from './postgres/starting';
+import { Probes } from './probes';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
@@ -93,6 +97,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   const base = {
     ...{ environment, keys, machine, programs, certificate },
     ...{ metrics, ownAddress, endpoints, superusers, supervisor, log },
+    probes: new Probes(),
   };
   const dependencies = { ...base, ...(await openArchives(base, peers)) };
   const instance = new Instance({
@@ -143,6 +148,7 @@ interface BaseDependencies {
   readonly ownAddress: LocalAddressResolver;
   readonly endpoints: EndpointCoordinator;
   readonly superusers: SuperuserAccess;
+  readonly probes: Probes;
   readonly supervisor: WorkerSupervisor;
   readonly log: Log;
 }
@@ -207,7 +213,7 @@ async function openArchives(
 }
 
 function servePeers(
-  { environment, keys, archive, backups, endpoints, superusers, log }: Dependencies,
+  { environment, keys, archive, backups, endpoints, superusers, probes, log }: Dependencies,
   instance: Instance,
 ): Server {
   const { cluster, server, peerPort, volumeProblem } = environment;
@@ -217,6 +223,7 @@ function servePeers(
     key: keys.controls,
     onPromise: (request) => instance.promise(request),
     onSuperuser: (request) => superusers.open(request),
+    onActivity: () => probes.inspectActivity(),
     archive,
     backups,
     endpoints,
@@ -310,6 +317,7 @@ function assemble(
     proxySubnet === null ? null : ownAddress.getAddress(proxySubnet),
   );
   const isClosedToClients = createClosureTracker();
+  const isStale = createStalenessTracker();
   endpoints.setReportSource(() => {
     const { assignment, settingsApplied } = state.values;
     const isClosed = isClosedToClients(
@@ -322,6 +330,7 @@ function assemble(
       isClientAccessDisabled: postgres.isClientAccessDisabled || isClosed,
       address: assignment === null ? null : ownAddress.getAddress(assignment.settings.subnet),
       port: machine.port,
+      isStale: isStale(postgres.report, assignment?.term, performance.now()),
       // A pg_hba.conf that an older version wrote does not admit endpoints to that database.
       hasLookupDatabase: settingsApplied !== null && postgres.details?.hasLookupDatabase === true,
       proxy: reportProxy(postgres.hasSeenReload ? settingsApplied : null, assignment?.settings),
@@ -371,12 +380,11 @@ function assemble(
   });
   const { cluster, secretsDirectory } = environment;
   const importer = new Importer({ environment, machine, postgres, supervisor, log, onChange });
-  const probes = [
-    new ConnectionProbe(postgres, machine),
-    new ActivityMonitor({ state, postgres, machine, onSample: (each) => metrics.sampled(each) }),
-  ];
+  const probes = dependencies.probes.start(supervisor, {
+    ...{ state, postgres, machine, directory, log },
+    onSample: (each) => metrics.sampled(each),
+  });
   for (const worker of [
-    ...probes,
     diskSpace,
     summaries,
     walConsistency,

@@ -15,6 +15,8 @@ import { requestSuperuserLogin, SuperuserLoginIds } from './superuser-access';
 import { type GitPoller } from './git/poller';
 import { type Notifier } from './notifications/notifier';
 import { type OverlayMonitor } from './overlay-monitor';
+import { ACTIVITY_API_PATH } from '../adapters/control/peer-server';
+import { askInstance } from './instance-request';
 
 /** Login details for a database role. `owner` is the login name. */
 export interface DatabaseCredentials {
@@ -37,7 +39,15 @@ export const createCliRoutes = (
   {
     method: 'GET',
     path: '/v1/clusters/:cluster',
-    handle: ({ cluster = '' }) => operator.getStatus(cluster),
+    handle: async ({ cluster = '' }) => {
+      await operator.untilInformed(cluster);
+      return operator.getStatus(cluster);
+    },
+  },
+  {
+    method: 'GET',
+    path: '/v1/clusters/:cluster/activity/:server',
+    handle: ({ cluster = '', server = '' }) => readActivity(operator, keyring, { cluster, server }),
   },
   {
     method: 'GET',
@@ -75,7 +85,10 @@ export const createCliRoutes = (
   {
     method: 'GET',
     path: '/v1/overview/:cluster',
-    handle: ({ cluster = '' }) => operator.overview(cluster),
+    handle: async ({ cluster = '' }) => {
+      await operator.untilInformed(null);
+      return operator.overview(cluster);
+    },
   },
   { method: 'GET', path: '/v1/version', handle: () => ({ version: version() }) },
   { method: 'GET', path: '/v1/page', handle: () => page ?? refusePage() },
@@ -161,6 +174,24 @@ function roleCredentials(
       passwordsChanged.includes(role),
     isUnverified: operator.controller(cluster).isPasswordUnverified(role),
   };
+}
+
+/** Shorter than the timeout with which a follower forwards the request. */
+const ACTIVITY_TIMEOUT_MS = 3_500;
+
+async function readActivity(
+  operator: Operator,
+  keyring: Keyring,
+  { cluster, server }: { readonly cluster: string; readonly server: string },
+): Promise<unknown> {
+  const { uid, key } = operator.controller(cluster);
+  const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
+  if (secrets === null) throw notCreatedYet(cluster);
+  return await askInstance({
+    ...{ cluster, server, control: secrets.control },
+    ...{ path: ACTIVITY_API_PATH, timeoutMs: ACTIVITY_TIMEOUT_MS },
+    failure: { code: 'QueryFailed', attempted: `could not read the sessions of ${server}` },
+  });
 }
 
 const superuserLoginIds = new SuperuserLoginIds();

@@ -56,6 +56,7 @@ import { Notifier, readReceivers } from './notifications/notifier';
 import { readMtuOf } from '../adapters/machine';
 import { listOverlayWarnings } from '../core/overlay/faults';
 import { openOverlay, type Overlay } from './overlay';
+import { TransitionKeeper } from './transition-keeper';
 
 const clock: Clock = { monotonicMs: () => elapsedMs(), now: () => new Date() };
 
@@ -101,7 +102,7 @@ interface Components {
   readonly overlay: Overlay;
   readonly keyring: Keyring;
   readonly swarm: Swarm;
-  /** The spec sources and the notifier, which run only on the operator leader. */
+  /** The spec sources and the other tasks that run only on the operator leader. */
   readonly sources: readonly Source[];
   readonly git: GitSource;
   readonly routes: readonly ApiRoute[];
@@ -168,6 +169,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     swarmLead: createSwarmLeaderMover(docker, log, environment.movesSwarmLead),
     ...(history === null ? {} : { journal: new FileEventJournal(history, log) }),
     fingerprints: (cluster, uid) => keyring.fingerprints(cluster, uid),
+    backdate: (cluster, condition) => transitions.backdate(cluster, condition),
     onRecords: (record, state) => repository?.noticeRecords(record, state),
     warnings: () => [
       ...listOverlayWarnings(overlay.monitor.faults()),
@@ -179,6 +181,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     notifyFile === null
       ? null
       : new Notifier(readReceivers(notifyFile), { store, clock, log, statuses });
+  const transitions: TransitionKeeper = new TransitionKeeper({ store, clock, log, statuses });
   const { allowed } = environment;
   const images = new ImageClient(docker, new AbortController().signal);
   const surroundings = { store, swarm, images, operator, log, clock, allowed };
@@ -186,7 +189,9 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   const run = join(dirname(OPERATOR_SOCKET), 'git');
   const folders = { cache: environment.gitCache, run };
   const repository = createGitPoller(git, { ...surroundings, folders });
-  const sources = [directoryWatcher, repository, notifier].filter((source) => source !== null);
+  const sources = [directoryWatcher, repository, notifier, transitions].filter(
+    (source) => source !== null,
+  );
   const page = createWebUiAccess(environment.page, keyring);
   const routes = [
     ...createCliRoutes(operator, keyring, page),
@@ -224,7 +229,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   metrics.show({
     leadingLeftMs: () => leadership.leftMs(),
     clusters: () => operator.clusters(),
-    statusOf: (cluster) => operator.controller(cluster).status(),
+    statusOf: (cluster) => operator.informedStatus(cluster),
   });
   return {
     operator,

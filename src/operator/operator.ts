@@ -26,9 +26,13 @@ import { type ClusterStatuses } from '../core/notifications/ledger';
 import { listOverlayFaults } from '../core/overlay/faults';
 import { isCutOff, type OverlayView } from '../core/overlay/links';
 import { findResignation, type Resignation } from '../core/overlay/resignation';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 /** The interval for listing store records in the absence of Docker events. */
 const LIST_EVERY_MS = 10_000;
+/** Shorter than the timeout with which a follower forwards a request. */
+const INFORMED_TIMEOUT_MS = 3_000;
+const INFORMED_POLL_MS = 50;
 /** Maximum number of clusters taken over concurrently. */
 const TAKEOVER_CONCURRENCY = 8;
 
@@ -75,6 +79,7 @@ export class Operator {
   #stablePeriod: TopologyStability | null = null;
   #handoverAttempts: LeadershipTransferAttempts | null = null;
   #resignations: LeadershipTransferAttempts | null = null;
+  #sourceWarnings: readonly GitSourceProblem[] = [];
   #overlay: OverlayView | null = null;
   #listTimer: NodeJS.Timeout | null = null;
 
@@ -101,6 +106,7 @@ export class Operator {
   /** Stops all controllers, because another operator may now be the leader. */
   stopLeading(): void {
     this.#epoch = null;
+    this.#sourceWarnings = [];
     if (this.#listTimer !== null) clearTimeout(this.#listTimer);
     for (const controller of this.#controllers.values()) controller.stop();
     this.#controllers.clear();
@@ -205,7 +211,24 @@ export class Operator {
   statuses(): ClusterStatuses | null {
     if (!this.#isLeading() || this.#storedClusters === null) return null;
     const names = [...this.#storedClusters, ...this.clusters()];
-    return new Map(names.map((name) => [name, this.#controllers.get(name)?.status() ?? null]));
+    return new Map(names.map((name) => [name, this.informedStatus(name)]));
+  }
+
+  /** Returns null while the status is unknown because this operator has only just taken over. */
+  informedStatus(cluster: string): ClusterStatus | null {
+    const controller = this.#controllers.get(cluster);
+    return controller === undefined || controller.isAwaitingReports ? null : controller.status();
+  }
+
+  /** Waits briefly for the first reports to a new leader, from one cluster or from all. */
+  async untilInformed(cluster: string | null): Promise<void> {
+    const { clock } = this.#ports;
+    const deadlineMs = clock.monotonicMs() + INFORMED_TIMEOUT_MS;
+    const isAwaited = (): boolean =>
+      [...this.#controllers.values()].some(
+        (each) => (cluster ?? each.cluster) === each.cluster && each.isAwaitingReports,
+      );
+    while (isAwaited() && clock.monotonicMs() < deadlineMs) await sleep(INFORMED_POLL_MS);
   }
 
   /** Records why a cluster's file was rejected. A null message clears the error. */
@@ -216,6 +239,11 @@ export class Operator {
   /** Records a problem with a cluster's Git source. Passing null clears the problem. */
   setSourceProblem(cluster: string, problem: GitSourceProblem | null): void {
     this.#controllers.get(cluster)?.setSourceProblem(problem);
+  }
+
+  /** Records a problem with the Git source that concerns no existing cluster. Null clears it. */
+  setSourceWarning(warning: GitSourceProblem | null): void {
+    this.#sourceWarnings = warning === null ? [] : [warning];
   }
 
   /** Returns the current spec from the controller's cache. */
@@ -341,6 +369,7 @@ export class Operator {
     const leadership = { epoch, haveLeasesExpired: this.#haveLeasesExpired };
     const controller = new ClusterController(cluster, leadership, {
       ...this.#ports,
+      warnings: () => [...(this.#ports.warnings?.() ?? []), ...this.#sourceWarnings],
       isLeading: () => this.#isLeading() && this.#epoch === epoch,
       leadingLeftMs: () => (this.#epoch === epoch ? this.#ports.leadership.leftMs() : 0),
       onDeleted: (name) => {

@@ -4,10 +4,9 @@
  */
 import { randomUUID } from 'node:crypto';
 import { SUPERUSER_API_PATH } from '../adapters/control/peer-server';
-import { SignedHttpClient } from '../adapters/control/signed-client';
 import { decodeControlKey, deriveSuperuserPassword } from '../adapters/keys';
-import { errorMessage, OperatingError } from '../core/errors';
-import { PEER_PORT, serviceName, SUPERUSER_ROLE } from '../core/names';
+import { SUPERUSER_ROLE } from '../core/names';
+import { askInstance } from './instance-request';
 
 export interface SuperuserLoginRequest {
   readonly cluster: string;
@@ -44,28 +43,12 @@ export async function requestSuperuserLogin({
   by,
   id,
 }: SuperuserLoginRequest): Promise<{ readonly role: string; readonly password: string }> {
-  const key = decodeControlKey({ control });
-  const exchange = new SignedHttpClient(cluster, key);
   const attempted = `could not request temporary superuser access from server ${primary}`;
-  try {
-    const at = { host: serviceName(cluster, primary), port: PEER_PORT };
-    const body = JSON.stringify({ to: primary, id, by });
-    const answer = await exchange.request(at, {
-      path: SUPERUSER_API_PATH,
-      body,
-      timeoutMs: TIMEOUT_MS,
-    });
-    if (answer.status === 200) {
-      return { role: SUPERUSER_ROLE, password: deriveSuperuserPassword(key, id) };
-    }
-    const { message } = JSON.parse(answer.body) as { readonly message: string };
-    const remedy = answer.status === 404 ? `. Upgrade the servers: pgswarm upgrade ${cluster}` : '';
-    throw new OperatingError('refused', 'NoSuperuserLogin', `${attempted}: ${message}${remedy}`);
-  } catch (error) {
-    if (error instanceof OperatingError && error.code === 'NoSuperuserLogin') throw error;
-    const text = `${attempted}: ${errorMessage(error)}`;
-    throw new OperatingError('transient', 'NoSuperuserLogin', text, error);
-  } finally {
-    exchange.close();
-  }
+  await askInstance({
+    ...{ cluster, control, server: primary, path: SUPERUSER_API_PATH, timeoutMs: TIMEOUT_MS },
+    fields: { id, by },
+    failure: { code: 'NoSuperuserLogin', attempted },
+  });
+  const password = deriveSuperuserPassword(decodeControlKey({ control }), id);
+  return { role: SUPERUSER_ROLE, password };
 }

@@ -1,4 +1,5 @@
 /** Entry point of the web page. The URL fragment selects the cluster to display. */
+import { renderActivity } from './activity.mjs';
 import {
   renderClusterList,
   renderClusterTabs,
@@ -72,6 +73,7 @@ function renderContent({ at, clusters, cluster }) {
     renderOperations(cluster),
     renderTopology(cluster, nowMs),
     renderConditions(cluster),
+    renderActivity(cluster),
     h(
       'div',
       { class: 'columns' },

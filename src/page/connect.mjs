@@ -1,8 +1,9 @@
 /** Renders the addresses that applications should connect to. */
 import { h } from './dom.mjs';
 
-/** @param {import('../core/overview').ClusterDetail} cluster */
-export function renderConnectPanel({ cluster, endpoints = [], endpointStatuses = [], servers }) {
+/** @param {import('../core/overview').ClusterDetail} detail */
+export function renderConnectPanel(detail) {
+  const { cluster, endpoints = [], endpointStatuses = [], hostNames = [], servers } = detail;
   const hasEndpoint = endpoints.length > 0;
   const addresses = hasEndpoint ? endpoints : servers.flatMap(({ address }) => address ?? []);
   const instructions = hasEndpoint
@@ -21,6 +22,17 @@ export function renderConnectPanel({ cluster, endpoints = [], endpointStatuses =
       'ul',
       { class: 'addresses' },
       addresses.map((address) => h('li', {}, h('code', {}, address))),
+    ),
+    hostNames.map(({ name, network }) =>
+      h(
+        'p',
+        { class: 'note' },
+        'Services on ',
+        h('code', {}, network),
+        ' can use ',
+        h('code', {}, name),
+        '.',
+      ),
     ),
     endpointStatuses.map((status) => h('p', { class: 'note endpoint-load' }, describeLoad(status))),
     h(

@@ -43,6 +43,7 @@ export function renderHeadline(cluster, nowMs) {
     h(
       'dl',
       { class: 'facts' },
+      cluster.plannedWork !== undefined && renderFact('planned', cluster.plannedWork),
       renderFact('primary', primary ?? 'none'),
       renderFact('term', term),
       renderFact('timeline', timeline ?? 'unknown'),

@@ -129,6 +129,7 @@ const nothing = (): void => undefined;
 const OPERATOR = {
   clusters: () => ['orders'],
   overview: () => ({ at: '', clusters: [], cluster: null }),
+  untilInformed: () => Promise.resolve(),
   getStatus: (name: string) => {
     if (!name.startsWith(':')) throw new OperatingError(name as ErrorKind, 'Test', 'a test');
     return { status: null, observation: running().observation, nowMs: 0 };

@@ -30,6 +30,8 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm status orders --watch',
     'pgswarm status orders --replication',
     'pgswarm status orders -o json',
+    'pgswarm top orders',
+    'pgswarm top orders pg2 --watch',
     'pgswarm why orders',
     'pgswarm why orders -o yaml',
     'pgswarm page',

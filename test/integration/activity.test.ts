@@ -10,6 +10,7 @@ import { settingsWith } from './support/assignments';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { Pair, type PairName } from './support/pair';
 import { isPrimary, isStreaming } from './support/reports';
+import { PAGE_CHECK_FILE } from '../../src/instance/postgres/page-checker';
 
 const PATIENCE_MS = 100_000;
 /** A thousand transactions before the stop limit, and the file of `pg_xact` that covers them. */
@@ -96,6 +97,9 @@ describe('the activity of a server', function () {
     });
     expect(await readMetric(/^pgswarm_postgres_database_bytes.database="app"/)).to.be.above(1e6);
     expect(await readMetric(/^pgswarm_postgres_slot_active.slot="pgswarm_pg2"/)).to.equal(1);
+    expect(
+      await readMetric(/^pgswarm_postgres_slot_retained\w*.slot="pgswarm_pg2"/),
+    ).to.be.at.least(0);
     expect(await readMetric(/^pgswarm_postgres_checkpoints_total.cause="requested"/)).to.be.above(
       0,
     );
@@ -121,20 +125,38 @@ describe('the activity of a server', function () {
   }
 
   it('names the idle transaction behind which a migration and its followers wait', async () => {
-    const idle = await connect();
+    // In PostgreSQL 18, the GRANT in `connect` would wait for the lock too.
+    const [idle, migrator, ...followers] = [
+      await connect(),
+      await connect(),
+      await connect(),
+      await connect(),
+    ];
     await idle.query('begin; select from item limit 1');
     const { rows } = await idle.query<{ pid: number }>('select pg_backend_pid() as pid');
-    const migration = (await connect()).query('begin; lock table item; commit');
+    const migration = migrator.query('begin; lock table item; commit');
     await eventually(async () =>
       expect(await sql('select count(*) from pg_locks where not granted')).to.equal('1'),
     );
-    const readers = [await connect(), await connect()].map((each) =>
-      each.query('select from item limit 1'),
-    );
+    const readers = followers.map((each) => each.query('select from item limit 1'));
     const finding = await untilFound('SessionsBlocked');
     expect(finding.message).to.include(
       `3 sessions are waiting for locks; the first is blocked by PID ${rows[0]!.pid} (role "app", idle in transaction)`,
     );
+    const { report } = await pair.leader.until(
+      'pg1',
+      ({ activity }) => (activity?.sessions.length ?? 0) > 3,
+      PATIENCE_MS,
+    );
+    const [oldest, next] = report.activity!.sessions;
+    expect(oldest).to.deep.include({
+      pid: rows[0]!.pid,
+      role: 'app',
+      state: 'idle in transaction',
+      blockedBy: [],
+    });
+    expect(next).to.deep.include({ state: 'active', blockedBy: [rows[0]!.pid] });
+    expect(JSON.stringify(report)).not.to.include('from item');
     await followAdvice(finding);
     await Promise.all([migration, ...readers]);
   });
@@ -153,6 +175,51 @@ describe('the activity of a server', function () {
     ]);
     expect(report).not.to.have.property('areConnectionsHanging');
     expect(await sql('select count(*) from item')).to.equal(rows);
+  });
+
+  it('restarts a hung WAL receiver without restarting the standby', async () => {
+    const { standby, leader } = pair;
+    await leader.until('pg2', isStreaming, PATIENCE_MS);
+    const postmaster = standby.postmasterPid;
+    process.kill(Number(await standby.sql('select pid from pg_stat_wal_receiver')), 'SIGSTOP');
+    await sql('create table later as select generate_series(1, 7) id');
+    await eventually(async () => {
+      expect(await standby.sql('select count(*) from later', { database: 'app' })).to.equal('7');
+    });
+    expect(standby.log)
+      .to.match(/WAL receiver is hung.*SIGTERM/)
+      .and.not.to.include('SIGKILL"');
+    expect(standby.postmasterPid).to.equal(postmaster);
+  });
+
+  it('finds a damaged page that nobody reads, and remembers it until it is repaired', async () => {
+    const { standby } = pair;
+    await sql('create table unread as select generate_series(1, 20000) id');
+    const file = await sql("select pg_relation_filepath('unread')");
+    await sql('vacuum freeze unread');
+    await sql('checkpoint');
+    await pair.untilReplayed();
+    await standby.sql('checkpoint');
+    await standby.die();
+    const data = join(standby.volume, 'pgdata');
+    const descriptor = openSync(join(data, file), 'r+');
+    writeSync(descriptor, 'damaged!', 40 * 8192 + 8000);
+    closeSync(descriptor);
+    const due = { dueAtMs: 0, next: { file: '', page: 0 }, damaged: [] };
+    writeFileSync(join(data, PAGE_CHECK_FILE), JSON.stringify(due));
+    await standby.start();
+    const message = `the checksum is wrong in page 40 of the file ${file}`;
+    expect(await untilFound('ChecksumFailures', 'pg2')).to.include({ message });
+    const { bootId } = (await pair.leader.until('pg2', isStreaming, PATIENCE_MS)).report;
+    await standby.die();
+    await standby.start();
+    await pair.leader.until(
+      'pg2',
+      (report) => report.bootId !== bootId && report.findings?.[0]?.message === message,
+      PATIENCE_MS,
+    );
+    await sql('vacuum full unread');
+    await pair.leader.until('pg2', ({ findings }) => findings?.length === 0, PATIENCE_MS);
   });
 
   it('reports a damaged page on the server that has it', async () => {

@@ -120,6 +120,23 @@ const rows: readonly Row[] = [
     at: '5m',
   },
   {
+    ...{ alert: 'PgswarmNoPrimary', name: 'between two operator leaders', at: '2m30s' },
+    says: 'orders: no primary accepts writes',
+    world: cluster('primary_up', '0x8 stale _ 0x20'),
+  },
+  ...(
+    [
+      ['PgswarmNotRedundant', 'ServersReady', 'ServerJoining'],
+      ['PgswarmArchiveFailing', 'WalArchived', 'Creating'],
+    ] as const
+  ).map(([alert, type, reason]) => ({
+    ...{ alert, says: null, name: `with reason ${reason}` },
+    world: {
+      ...condition(type, '0x40'),
+      ...cluster('condition_info', '1x40', `, type="${type}", reason="${reason}"`),
+    },
+  })),
+  {
     alert: 'PgswarmDataDiskFault',
     says: 'orders: the data disk of pg2 hangs or returns I/O errors',
     world: server('data_disk_healthy', '0x40'),

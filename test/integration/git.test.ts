@@ -408,7 +408,8 @@ describe('syncing with a Git repository', () => {
     world.follow({ path: '' });
     // The two clusters use the same subnet, so only one is accepted.
     await world.until(async () => (await world.spec())?.followed?.path === 'db/orders.yaml');
-    await world.untilTroubled('FileRefused', /sales\.yaml/);
+    await world.until(() => world.troubles.get('')?.message.includes('sales.yaml') === true);
+    expect(world.troubles.get('orders') ?? null).to.equal(null);
   });
 
   it('keeps a manually applied spec until the file changes', async () => {
@@ -578,6 +579,7 @@ class World {
           specRecord: (cluster) => this.#specs.get(cluster) ?? null,
           refuseSpec: (cluster, message) => void this.refusals.set(cluster ?? '', message),
           setSourceProblem: (cluster, trouble) => void this.troubles.set(cluster, trouble),
+          setSourceWarning: (warning) => void this.troubles.set('', warning),
           written: () => undefined,
         },
         log: this.log,

@@ -173,7 +173,7 @@ function everything(): readonly Part[] {
       queues: [{ jobs: FIXED_LIVES.map(({ name }) => lifeJob(name)), width: LIFE_WIDTH }],
     },
     swarms('swarm-failover', [
-      e2e('story pair failover client tutorial cascade'),
+      e2e('story pair failover client tutorial cascade incidents'),
       [
         ...SWARM_ADAPTERS.map((name) => integrationJob(name, { hasSwarm: true })),
         ...e2e('faults disks storage shared-storage endpoint proxy'),

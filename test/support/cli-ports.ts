@@ -165,6 +165,7 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
       authority: silent,
       nextRootKey: silent,
       git: () => Promise.resolve(null),
+      activity: () => Promise.resolve({ states: {}, transactionsPerSecond: null, sessions: [] }),
       overlayFaults: () => Promise.resolve([]),
       testNotifications: () => Promise.resolve([]),
       version: () => (situation === null ? silent() : Promise.resolve(version())),

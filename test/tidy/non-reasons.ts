@@ -23,6 +23,7 @@ export const NON_REASONS: readonly string[] = [
   'PostgresCluster PostgreSQL Git OperatingError AgeMs True False Ample Switchover Failover',
   'Degraded Unavailable Paused BackupsUnknown TooFewManagers ClientsWaiting DatabaseClosed',
   'SubscriptionDisabled LoginBlocked NotificationsFailing NotificationsOff DataLost',
+  'OverlayFailing QueryFailed',
   // Causes of interruptions, which appear in events and metrics.
   'LeaseEnded GuardGone ManagerHung Crashed SessionsEnded NotShutDown',
   // Errors of the control API, the webhook and the metrics server.

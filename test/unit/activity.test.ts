@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { OutOfMemoryDetector } from '../../src/adapters/out-of-memory';
 import { listActivityFindings, listLoginNames } from '../../src/core/activity/findings';
-import { isPostmasterHung } from '../../src/core/activity/hang';
+import { isProcessHung } from '../../src/core/activity/hang';
 import { type ActivitySample } from '../../src/core/activity/sample';
 import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
@@ -189,7 +189,7 @@ describe('a postmaster that answers no connection', () => {
   ] as const) {
     it(`is ${isHung ? 'hung' : 'spared'} in states ${states} with switches ${switches.join()}`, () => {
       const probes = switches.map((count, index) => ({ state: states[index]!, switches: count }));
-      expect(isPostmasterHung(probes)).to.equal(isHung);
+      expect(isProcessHung(probes)).to.equal(isHung);
     });
   }
 });

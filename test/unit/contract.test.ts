@@ -54,6 +54,17 @@ function canBeTwo(primary: LeaseContract, record: LeaseContract): boolean {
 }
 
 describe('a lease contract', () => {
+  it('has no peers if none of them may be promoted', () => {
+    const peersWith = (priorities: Record<string, number>): readonly string[] | undefined => {
+      const changed = withSpec(withServers(['pg1', 'pg2', 'pg3']), {
+        failover: { ...failover, priorities },
+      });
+      return told(heard(written(heard(written(changed)))))?.peers;
+    };
+    expect(peersWith({ pg2: 0 })).to.deep.equal(['pg2', 'pg3']);
+    expect(peersWith({ pg2: 0, pg3: 0 })).to.deep.equal([]);
+  });
+
   it('lets the primary skip one of several peers', () => {
     expect(withServers(NAMES.slice(0, 2)).state!.contract).to.deep.equal({
       ttlMs: 5000,

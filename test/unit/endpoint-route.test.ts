@@ -1,5 +1,7 @@
 import { expect } from 'chai';
 import { chooseRoute, type ServerRoutingReport } from '../../src/core/endpoint/route';
+import { type PostgresReport } from '../../src/core/protocol';
+import { createStalenessTracker } from '../../src/instance/endpoint-report';
 
 const report = (
   server: string,
@@ -99,5 +101,31 @@ describe('endpoint routing', () => {
       kind: 'held',
       because: 'waiting for a response from pg2',
     });
+  });
+});
+
+describe('a standby that has stopped streaming', () => {
+  const stale = report('pg2', { isStale: true });
+
+  it('serves reads only while no server has newer rows', () => {
+    expect(said('ro', primary('pg1'), stale, report('pg3'))).to.equal('pg3');
+    expect(said('ro', primary('pg1'), stale)).to.equal('pg1');
+    expect(said('ro', stale)).to.equal('pg2');
+  });
+
+  it('is stale after 30 seconds in one term', () => {
+    const standby = (status: string): PostgresReport =>
+      ({ state: 'standby', upstreamLsn: '0/1', receiver: { status } }) as PostgresReport;
+    const isStale = createStalenessTracker();
+    const steps = [
+      ['streaming', 1, 0],
+      ['waiting', 1, 30],
+      ['waiting', 1, 31],
+      ['waiting', 2, 32],
+      ['waiting', 2, 63],
+      ['streaming', 2, 64],
+    ] as const;
+    const verdicts = steps.map(([status, term, s]) => isStale(standby(status), term, s * 1000));
+    expect(verdicts).to.deep.equal([false, false, true, false, true, false]);
   });
 });

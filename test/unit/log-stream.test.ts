@@ -1,7 +1,7 @@
 /** A service log may never end, because the manager waits even for unreachable nodes. */
 import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
-import { streamServiceLog } from '../../src/cli/operator/log-stream';
+import { readServiceLog, streamServiceLog } from '../../src/cli/operator/log-stream';
 import { type CliPorts } from '../../src/cli/ports';
 
 const frame = (text: string): Buffer => {
@@ -32,6 +32,22 @@ describe("a service's log", () => {
       lines: ['first', 'second'],
       notes: ['pgswarm-orders-pg1: The log may be incomplete because a node did not respond.'],
     });
+  });
+
+  it('ends with the newest lines of all containers', async () => {
+    const at = (second: number): string => `{"timestamp":"2026-01-01T00:00:0${second}Z"}`;
+    const stream = new PassThrough();
+    stream.end(frame(`${[at(4), 'a stack trace', at(5), at(1), at(2)].join('\n')}\n`));
+    const ports = {
+      connect: () => ({ serviceLog: () => Promise.resolve(stream) }),
+      signal: new AbortController().signal,
+    } as unknown as CliPorts;
+    expect(await readServiceLog(ports, 'pg1', 4)).to.deep.equal([
+      at(2),
+      at(4),
+      'a stack trace',
+      at(5),
+    ]);
   });
 
   it('has no warning if it is complete', async () => {

@@ -72,6 +72,14 @@ describe('an operator with multiple clusters', () => {
     });
   }
 
+  it('has no status for metrics and notifications until the servers have had time to report', async () => {
+    await declare(['orders']);
+    await operator.startLeading(2, true);
+    await atRest();
+    expect(operator.getStatus('orders').status?.phase).to.equal('Unavailable');
+    expect(operator.statuses()).to.deep.equal(new Map([['orders', null]]));
+  });
+
   const CASES: readonly (readonly [string, { type: string; name: string }, readonly string[]])[] = [
     ['its service', { type: 'service', name: 'pgswarm-orders-pg1' }, ['orders']],
     ['its secret', { type: 'secret', name: 'pgswarm.orders.owner.1a2b3c4d' }, ['orders']],

@@ -32,6 +32,7 @@ import { type SigningKeys } from './signing';
 import { createSignedServer, type AuthenticatedRequest } from './signed-server';
 import { type EndpointAnnouncement, type EndpointNeighbors } from '../../core/endpoint/status';
 import { parseEndpointAnnouncement } from './endpoint-announcement';
+import { type ServerActivity } from '../../core/activity/sessions';
 
 export const LEASE_EXTENSION_API_PATH = '/v1/promise';
 export const ARCHIVE_LIST_API_PATH = '/v1/archive';
@@ -40,6 +41,7 @@ export const BACKUP_LIST_API_PATH = '/v1/backups';
 export const BACKUP_FILE_LIST_API_PATH = '/v1/backups/files';
 export const BACKUP_FILE_API_PATH = '/v1/backups/file';
 export const SUPERUSER_API_PATH = '/v1/superuser';
+export const ACTIVITY_API_PATH = '/v1/activity';
 /**
  * The HTTP status returned when a request reaches the wrong server. This can happen after an IP
  * address is reassigned.
@@ -64,6 +66,8 @@ export interface PeerServerPorts {
    * rejected.
    */
   readonly onSuperuser?: (wanted: { readonly id: string; readonly by: string }) => Promise<void>;
+  /** Reads the current sessions for `pgswarm top`. */
+  readonly onActivity?: () => Promise<ServerActivity>;
   /** Handles routing requests from endpoints. If omitted, those requests are rejected. */
   readonly endpoints?: EndpointRoutingPort;
   readonly log: Log;
@@ -198,7 +202,7 @@ async function handleEndpointRequest(
 }
 
 async function handlePeerRequest(
-  { server, onPromise, onSuperuser, archive, backups }: PeerServerPorts,
+  { server, onPromise, onSuperuser, onActivity, archive, backups }: PeerServerPorts,
   { path, body }: AuthenticatedRequest,
 ): Promise<JsonResponse | FileResponse> {
   const payload = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
@@ -233,6 +237,8 @@ async function handlePeerRequest(
         requireStringField(payload, 'path'),
         payload['offset'],
       );
+    case ACTIVITY_API_PATH:
+      return jsonResponse((await onActivity?.()) ?? null);
     case SUPERUSER_API_PATH:
       await onSuperuser?.({
         id: requireStringField(payload, 'id'),

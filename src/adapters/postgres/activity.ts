@@ -141,7 +141,7 @@ export async function measureDatabase(
 }
 
 /** The server must give up too, or abandoned sessions would fill the reserved connections. */
-async function queryOne<Row extends object>(
+export async function queryOne<Row extends object>(
   connection: LocalConnection,
   text: string,
   options: { readonly values: readonly unknown[]; readonly timeoutMs: number },

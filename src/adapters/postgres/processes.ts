@@ -91,7 +91,7 @@ export async function killServerProcesses(dataDirectory: string): Promise<void> 
   for (let roundMs = ROUND_MS; ; roundMs = Math.min(roundMs * ROUND_GROWTH, ROUND_MAX_MS)) {
     let found = 0;
     for (const pid of scanProcesses(path)) {
-      kill(pid);
+      signalProcess(pid, 'SIGKILL');
       found += 1;
     }
     if (found === 0) return;
@@ -150,9 +150,9 @@ function tryReadLink(link: string): string | null {
   }
 }
 
-function kill(pid: number): void {
+export function signalProcess(pid: number, signal: NodeJS.Signals): void {
   try {
-    process.kill(pid, 'SIGKILL');
+    process.kill(pid, signal);
   } catch {
     // The process has already exited.
   }

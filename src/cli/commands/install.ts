@@ -61,6 +61,9 @@ export async function runInstall(
     const was = earlier.get(what) ?? is;
     output.print(`  ${what.padEnd(width)}  ${was === is ? is : `${was} → ${is}`}`);
   }
+  if (choices.page !== undefined && choices.page !== false) {
+    output.print('To get the login link for the web UI, run: pgswarm page');
+  }
   const hasGitOption = Object.entries(choices).some(
     ([name, value]) => name.startsWith('git') && value !== false,
   );

@@ -3,7 +3,7 @@ import { isEndpointService, serviceName } from '../../core/names';
 import { readActiveSpec } from '../cluster';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { formatLogLine } from '../text/log-lines';
-import { streamServiceLog } from '../operator/log-stream';
+import { readServiceLog, streamServiceLog } from '../operator/log-stream';
 import { type CliPorts } from '../ports';
 import { requireServer } from '../servers';
 
@@ -51,9 +51,10 @@ async function showLog(
   // Omit the prefix when output is redirected, so that each line remains valid JSON. The JSON
   // already includes the server name.
   const prefix = label === null || !isTerminal ? '' : `${paint('strong', label)}  `;
-  const isFollowed = options.follow === true;
+  const { follow: isFollowed = false, tail } = options;
   const service = serviceName(cluster, name);
-  await streamServiceLog(ports, service, { isFollowed, tail: options.tail }, (line) => {
+  const print = (line: string): void =>
     output.print(prefix + (isTerminal ? formatLogLine(line, paint) : line));
-  });
+  if (isFollowed) await streamServiceLog(ports, service, { isFollowed, tail }, print);
+  else (await readServiceLog(ports, service, tail)).forEach(print);
 }

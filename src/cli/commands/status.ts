@@ -1,12 +1,13 @@
 /** `pgswarm status`: shows server roles, lag, term, problems and the last primary change. */
-import { listClusterNames, loadCluster } from '../cluster';
-import { EXIT_SUCCESS, type ExitCode } from '../exit';
+import { listClusterNames, loadCluster, type LoadedCluster } from '../cluster';
+import { type ExitCode } from '../exit';
 import { serializeOutput, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatReplicationStatus } from '../text/replication-text';
 import { formatClusterList, formatClusterStatus, type StatusView } from '../text/status-text';
 import { describeGitPoll } from '../../core/git/poll';
 import { findLastGitPoll } from '../operator/git-poll';
+import { printOrWatch } from '../watch';
 
 export interface StatusOptions {
   readonly output?: OutputFormat;
@@ -14,24 +15,27 @@ export interface StatusOptions {
   readonly replication?: boolean;
 }
 
-/** Polling interval for `--watch`. */
-const WATCH_INTERVAL_MS = 2_000;
+/** How long to wait for a new operator leader, without which every server is unknown. */
+const NEW_LEADER_TIMEOUT_MS = 8_000;
+const RETRY_INTERVAL_MS = 500;
 
 export async function run(
   ports: CliPorts,
   cluster: string | undefined,
   options: StatusOptions,
 ): Promise<ExitCode> {
-  let shown: string | null = null;
+  return await printOrWatch(ports, options.watch === true, () =>
+    renderStatus(ports, cluster, options),
+  );
+}
+
+async function load(ports: CliPorts, cluster: string): Promise<LoadedCluster> {
+  const deadlineMs = ports.clock.monotonicMs() + NEW_LEADER_TIMEOUT_MS;
   for (;;) {
-    const text = await renderStatus(ports, cluster, options);
-    if (options.watch !== true) ports.output.print(text);
-    else if (ports.output.isTerminal) ports.output.redraw(text);
-    else if (text !== shown) ports.output.print(text);
-    shown = text;
-    if (options.watch !== true || !(await ports.clock.pause(WATCH_INTERVAL_MS))) {
-      return EXIT_SUCCESS;
-    }
+    const loaded = await loadCluster(ports, cluster);
+    const isWorthWaiting =
+      loaded.isLeaderChanging === true && ports.clock.monotonicMs() < deadlineMs;
+    if (!isWorthWaiting || !(await ports.clock.pause(RETRY_INTERVAL_MS))) return loaded;
   }
 }
 
@@ -42,11 +46,11 @@ async function renderStatus(
 ): Promise<string> {
   const textOf = replication ? renderReplication : renderFullStatus;
   if (cluster !== undefined) {
-    const view = await loadCluster(ports, cluster);
+    const view = await load(ports, cluster);
     return format === undefined ? textOf(ports, view) : serializeOutput(view.status, format);
   }
   const names = await listClusterNames(ports.connect().store);
-  const views = await Promise.all(names.map((name) => loadCluster(ports, name)));
+  const views = await Promise.all(names.map((name) => load(ports, name)));
   const statuses = views.map(({ status }) => status);
   if (format !== undefined) return serializeOutput(statuses, format);
   const [only, ...others] = views;

@@ -93,16 +93,19 @@ function failoverLines(loaded: LoadedCluster, { paint }: CliOutput): readonly st
   ];
 }
 
-/** Describes the primary's lease, which determines how soon a failover is possible. */
-function leaseLines({ view, status: { lease, cluster } }: LoadedCluster): readonly string[] {
-  const primary = view.state.primary ?? 'the primary';
-  if (lease === null) {
-    return view.spec.failover.mode === 'manual'
-      ? [
-          `Automatic failover is disabled (failover.mode is manual). To fail over, run: pgswarm promote ${cluster} SERVER`,
-        ]
-      : [`Automatic failover is not available yet: ${primary} has not acknowledged its lease.`];
+function describeMissingLease({ spec, state }: LoadedCluster['view'], primary: string): string {
+  if (spec.failover.mode === 'manual') {
+    return `Automatic failover is disabled (failover.mode is manual). To fail over, run: pgswarm promote ${spec.cluster} SERVER`;
   }
+  return state.contract === null
+    ? `Automatic failover is not available yet: ${primary} has not acknowledged its lease.`
+    : `${primary} needs no lease, because no standby could replace it.`;
+}
+
+/** Describes the primary's lease, which determines how soon a failover is possible. */
+function leaseLines({ view, status: { lease } }: LoadedCluster): readonly string[] {
+  const primary = view.state.primary ?? 'the primary';
+  if (lease === null) return [describeMissingLease(view, primary)];
   if (lease.selfRenewal !== undefined) {
     return [
       `${primary} may renew its own lease, so it keeps running without an operator or a standby. Failover requires proof that ${primary} has stopped.`,

@@ -19,6 +19,7 @@ import { type Credentials, type OperatorClient } from '../ports';
 import { type GitPollStatus } from '../../core/git/poll';
 import { type TestResult } from '../../operator/notifications/notifier';
 import { type OverlayFault } from '../../core/overlay/faults';
+import { type ServerActivity } from '../../core/activity/sessions';
 
 /**
  * Timeout for operator requests. A response normally arrives within milliseconds if there is an
@@ -58,6 +59,10 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
       (await get(
         `/v1/clusters/${encodeURIComponent(name)}/superuser/${encodeURIComponent(by)}`,
       )) as Credentials,
+    activity: async (name, server) =>
+      (await get(
+        `/v1/clusters/${encodeURIComponent(name)}/activity/${encodeURIComponent(server)}`,
+      )) as ServerActivity,
     authority: async (name) => {
       const answer = await get(`/v1/clusters/${encodeURIComponent(name)}/authority`);
       return (answer as { readonly pem: string }).pem;

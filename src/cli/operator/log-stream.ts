@@ -49,18 +49,20 @@ export async function streamServiceLog(
   if (idleAbort.signal.aborted) output.note(`${service}: ${INCOMPLETE_LOG_WARNING}`);
 }
 
-/** Returns the last `tail` lines of the log, unformatted. */
+/**
+ * Returns the last `tail` lines of the log, unformatted. Swarm sends that many lines from each of the
+ * service's containers, in no particular order.
+ */
 export async function readServiceLog(
   ports: CliPorts,
   service: string,
   tail: number,
-): Promise<string> {
-  const lines: string[] = [];
-  await streamServiceLog(
-    ports,
-    service,
-    { isFollowed: false, tail },
-    (line) => void lines.push(line),
-  );
-  return lines.join('\n');
+): Promise<readonly string[]> {
+  const lines: { readonly line: string; readonly at: string }[] = [];
+  await streamServiceLog(ports, service, { isFollowed: false, tail }, (line) => {
+    // A line without a time stays behind its predecessor.
+    lines.push({ line, at: /"timestamp":"([^"]+)"/.exec(line)?.[1] ?? lines.at(-1)?.at ?? '' });
+  });
+  const sorted = lines.toSorted((a, b) => Number(a.at > b.at) - Number(a.at < b.at));
+  return sorted.slice(Math.max(0, sorted.length - tail)).map(({ line }) => line);
 }

@@ -3,7 +3,7 @@
  * written to that file instead.
  */
 import { errorMessage, OperatingError } from '../../core/errors';
-import { serviceName, OPERATOR_SERVICE } from '../../core/names';
+import { isEndpointService, serviceName, OPERATOR_SERVICE } from '../../core/names';
 import { type SpecRecord } from '../../core/spec/spec';
 import { readSpec, readState, loadCluster } from '../cluster';
 import { run as why } from '../commands/why';
@@ -93,8 +93,11 @@ async function listBundleEntries(
   const record = await unlessTransient(async () => (await readSpec(access.store, cluster)).value);
   const state = once(async () => (await readState(access.store, cluster))?.value ?? null);
   const known = once(() => loadCluster(ports, cluster));
-  const log = (service: string) => (): Promise<string> => readServiceLog(ports, service, LOG_LINES);
+  const log = (service: string) => async (): Promise<string> =>
+    (await readServiceLog(ports, service, LOG_LINES)).join('\n');
   const facts = await access.facts(cluster);
+  const services = (await unlessTransient(() => access.observe(cluster)))?.services ?? [];
+  const endpoints = services.map(({ name }) => name).filter(isEndpointService);
   return [
     bundleEntry('status.txt', async () =>
       formatClusterStatus(await known(), ports.now(), plainTextStyler),
@@ -105,11 +108,18 @@ async function listBundleEntries(
     bundleEntry('record.json', state),
     bundleEntry('events.json', async () => (await loadEventHistory(ports, cluster, null)).entries),
     bundleEntry('observation.json', async () => (await known()).situation.observation),
+    bundleEntry('activity.json', async () =>
+      (await known()).view.servers.map(({ name, report }) => ({
+        server: name,
+        ...report?.activity,
+      })),
+    ),
     bundleEntry(RECORDINGS, () => access.operator.recordings(cluster)),
     ...facts.map(({ name, collect }) => bundleEntry(`docker/${name}.json`, collect)),
     ...(record?.spec.servers ?? []).map(({ name }) =>
       bundleEntry(`logs/${name}.log`, log(serviceName(cluster, name))),
     ),
+    ...endpoints.map((name) => bundleEntry(`logs/${name}.log`, log(name))),
     bundleEntry('logs/operator.log', log(OPERATOR_SERVICE)),
   ];
 }

@@ -100,6 +100,12 @@ export const COMMAND_DESCRIPTIONS = {
     summary: 'send a test notification',
     examples: ['pgswarm test-notification'],
   },
+  top: {
+    description:
+      "Shows a server's connections and transaction rate, its oldest transactions, and the sessions that block others. The output includes query text, which can contain secrets.",
+    summary: 'show transactions and lock waits',
+    examples: ['pgswarm top orders', 'pgswarm top orders pg2 --watch'],
+  },
   logs: {
     description:
       'Shows the PostgreSQL and pgswarm logs from the servers. If no server is specified, the logs from the endpoints are included.',

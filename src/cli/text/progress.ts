@@ -22,9 +22,10 @@ export function createProgressPrinter({ output, clock }: CliPorts): (sentence: s
 }
 
 /**
- * Replaces the numbers in a message with a placeholder, so that messages that differ only in their
- * numbers compare equal.
+ * Replaces the LSNs, times and numbers in a message with a placeholder, so that messages that differ
+ * only in those compare equal.
  */
-const maskNumbers = (sentence: string): string => sentence.replaceAll(/\b\d+\b/g, '#');
+const maskNumbers = (sentence: string): string =>
+  sentence.replaceAll(/\b[0-9A-F]+\/[0-9A-F]+\b|\d{4}-\d\d-\d\dT[\d:.]+Z|\b\d+\b/g, '#');
 
 const formatElapsed = (ms: number): string => `${(ms / 1000).toFixed(1).padStart(5)} s`;

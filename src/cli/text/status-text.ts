@@ -319,6 +319,7 @@ const PHASE_TONES: Readonly<Record<ClusterPhase, TextStyle>> = {
 function header(status: ClusterStatus, paint: TextStyler): string {
   const { cluster, phase, term, timeline, generation } = status;
   const facts = [
+    ...(status.plannedWork === undefined ? [] : [`planned: ${status.plannedWork}`]),
     `primary ${primaryText(status)}`,
     `term ${term}`,
     `timeline ${timeline ?? 'unknown'}`,

@@ -1,5 +1,22 @@
 /** Keeps servers with damaged pages from becoming the primary while there is an alternative. */
 import { type ServerView } from '../situation';
+import { type ActivityFinding } from '../protocol';
+
+/** A page of a file. `file` is relative to the data directory. */
+export interface PageAddress {
+  readonly file: string;
+  readonly page: number;
+}
+
+export function describeDamagedPages([
+  first,
+  ...others
+]: readonly PageAddress[]): readonly ActivityFinding[] {
+  if (first === undefined) return [];
+  const more = others.length === 0 ? '' : `, and in at least ${others.length} more`;
+  const message = `the checksum is wrong in page ${first.page} of the file ${first.file}${more}`;
+  return [{ type: 'DataIntact', reason: 'ChecksumFailures', message }];
+}
 
 /** Describes the corruption that the server has reported, or returns null if there is none. */
 export function describeCorruption({ name, report }: ServerView): string | null {

@@ -1,9 +1,9 @@
-/** Tells a hung postmaster from one that is only slow, which a restart would not help. */
+/** Tells a hung process from one that is only slow, which a restart would not help. */
 
 export interface UnansweredProbe {
   /** The process state from `/proc/PID/status`, such as `S`. */
   readonly state: string;
-  /** How often the postmaster has been scheduled. */
+  /** How often the process has been scheduled. */
   readonly switches: number;
 }
 
@@ -12,13 +12,13 @@ export const PROBES_UNTIL_REPORTED = 2;
 export const PROBES_UNTIL_HUNG = 4;
 
 /**
- * Sleeping, stopped and traced. A runnable postmaster lacks CPU time, and one that waits for the disk
+ * Sleeping, stopped and traced. A runnable process lacks CPU time, and one that waits for the disk
  * is the disk monitor's concern.
  */
 const IDLE_STATES = ['S', 'T', 't'];
 
-/** Whether the postmaster has not run at all during the latest of these consecutive probes. */
-export function isPostmasterHung(probes: readonly UnansweredProbe[]): boolean {
+/** Whether the process has not run at all during the latest of these consecutive probes. */
+export function isProcessHung(probes: readonly UnansweredProbe[]): boolean {
   const latest = probes.slice(-PROBES_UNTIL_HUNG);
   return (
     latest.length === PROBES_UNTIL_HUNG &&

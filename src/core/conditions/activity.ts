@@ -16,7 +16,7 @@ import {
   type ConditionCheckResult,
 } from './verdict';
 
-const ACTIVITY_MEASUREMENT: MeasurementDefinition = {
+export const ACTIVITY_MEASUREMENT: MeasurementDefinition = {
   description: 'its activity',
   worker: 'activity',
   maxAgeMs: 60_000,

@@ -42,6 +42,8 @@ export interface ServerRoutingReport {
   readonly isEnding: boolean;
   /** Set if PostgreSQL is running but did not answer the last status query in time. */
   readonly isUnresponsive?: true;
+  /** Set on a standby that has not been streaming for a while. */
+  readonly isStale?: true;
   readonly address: string;
   readonly port: number;
   /**
@@ -104,7 +106,11 @@ export function chooseRoute(
     return { kind: 'held', because: `waiting for a response from ${slow.join(', ')}` };
   }
   const standbys = reports.filter(({ serves, isEnding }) => serves === 'reads' && !isEnding);
-  return standbys.length === 0 ? primary : { kind: 'open', to: standbys.toSorted(byName) };
+  const current = standbys.filter(({ isStale }) => isStale !== true);
+  // Without a primary, no server has newer rows than a standby that is not streaming.
+  const hasWriter = reports.some(({ serves }) => serves === 'writes');
+  const usable = current.length > 0 || hasWriter ? current : standbys;
+  return usable.length === 0 ? primary : { kind: 'open', to: usable.toSorted(byName) };
 }
 
 /**

@@ -60,6 +60,7 @@ export function recordReportSequence(
 }
 
 const VOLATILE_FIELDS: readonly string[] = [
+  'activity',
   'freeBytes',
   'fullInMs',
   'promiseLeftMs',

@@ -6,6 +6,7 @@ import { type ConditionType } from '../rules/rule';
 import { formatSize } from '../spec/quantities';
 import { type DataLoss } from '../state';
 import { type ClusterStatus, type Condition } from '../status';
+import { SERVER_JOINING_REASON } from '../servers/planned-work';
 
 export interface Notification {
   /** The same for every delivery of this notification. */
@@ -45,6 +46,12 @@ const DELAYS_MS: Readonly<Partial<Record<ConditionType, number>>> = {
   PrimaryAsDeclared: 60 * MINUTE_MS,
 };
 
+const INCONCLUSIVE_REASONS = [
+  SERVER_UNAVAILABLE_REASON,
+  AWAITING_EVIDENCE_REASON,
+  SERVER_JOINING_REASON,
+];
+
 const runbookOf = (name: string): string => `docs/runbooks/${name}.md`;
 
 /** `before` is undefined for a cluster that is seen for the first time, whose past is not announced. */
@@ -79,7 +86,7 @@ function judge(
   { phase }: ClusterStatus,
 ): 'well' | 'failing' | 'unknown' {
   if (phase === 'Creating' || phase === 'Deleting') return 'unknown';
-  if (reason === SERVER_UNAVAILABLE_REASON || reason === AWAITING_EVIDENCE_REASON) return 'unknown';
+  if (INCONCLUSIVE_REASONS.includes(reason)) return 'unknown';
   return status === 'True' ? 'well' : 'failing';
 }
 

@@ -17,6 +17,7 @@ import { findDataVolumeProblem, dataVolumeFreeBytes, isDataVolumeFull } from '..
 import { isReplicatingAsConfigured } from '../servers/following';
 import { describeDiskFault } from '../servers/disk-health';
 import { isReportingFromItsNode } from '../membership/placement';
+import { isJoining, SERVER_JOINING_REASON } from '../servers/planned-work';
 
 const notReady = (reason: string): FailedCondition => ({ type: 'ServersReady', reason });
 
@@ -86,7 +87,7 @@ export const serverRules: readonly Rule[] = [
       reason: report === null ? 'PrimaryUnknown' : (report.problem?.reason ?? 'PrimaryStarting'),
     }),
   }),
-  rule<ServerView>({
+  rule<{ server: ServerView; isNew: boolean }>({
     id: 'standby-not-streaming',
     section: 'servers',
     about:
@@ -97,10 +98,16 @@ export const serverRules: readonly Rule[] = [
         server !== view.primary &&
         !view.state.fenced.includes(server.name) &&
         !isReplicatingAsConfigured(server, view);
-      return view.servers.find(isUnhealthy) ?? null;
+      const absent = view.servers.filter(isUnhealthy);
+      const server = absent.find((each) => !isJoining(each, view)) ?? absent[0];
+      return server === undefined ? null : { server, isNew: isJoining(server, view) };
     },
-    because: (server, view) => describeDiskFault(server) ?? describeStandbyProblem(server, view),
-    condition: ({ report }) => notReady(report?.problem?.reason ?? 'StandbyNotStreaming'),
+    because: ({ server }, view) =>
+      describeDiskFault(server) ?? describeStandbyProblem(server, view),
+    condition: ({ server, isNew }) =>
+      notReady(
+        isNew ? SERVER_JOINING_REASON : (server.report?.problem?.reason ?? 'StandbyNotStreaming'),
+      ),
   }),
   rule<readonly string[]>({
     id: 'upstream-passed-over',

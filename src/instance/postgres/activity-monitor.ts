@@ -5,7 +5,7 @@ import {
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { listActivityFindings, listLoginNames } from '../../core/activity/findings';
-import { type DatabaseStatistics } from '../../core/activity/sample';
+import { type ActivitySample, type DatabaseStatistics } from '../../core/activity/sample';
 import { type PostgresStatistics } from '../../core/metrics/postgres';
 import { type ActivityFinding, type PostgresReport } from '../../core/protocol';
 import { type InstanceComponent } from '../instance-component';
@@ -13,9 +13,16 @@ import { type LocalState } from '../local-state';
 import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
 import { getAssignedSettings } from './configuration';
+import { RoleSchedule } from './role-schedule';
+import { listSessions } from '../../adapters/postgres/sessions';
+import {
+  computeTransactionRate,
+  hasNotableSessions,
+  type ServerActivity,
+} from '../../core/activity/sessions';
+import { errorMessage, OperatingError } from '../../core/errors';
 
 const POLL_MS = 1000;
-/** The delay after a start or promotion, which lets more urgent work finish first. */
 const INITIAL_DELAY_MS = workerInterval(2000);
 const SAMPLE_INTERVAL_MS = workerInterval(10_000);
 const SIZE_INTERVAL_MS = 5 * 60_000;
@@ -26,6 +33,8 @@ export interface ActivityMonitorOptions {
   readonly state: LocalState;
   readonly postgres: { readonly report: PostgresReport };
   readonly machine: LocalPostgresAddress & { readonly majorVersion: number };
+  /** Returns what the periodic check of the pages has found. */
+  readonly pageFindings: () => readonly ActivityFinding[];
   readonly onSample: (statistics: PostgresStatistics) => void;
 }
 
@@ -37,40 +46,47 @@ export class ActivityMonitor implements Worker, InstanceComponent {
   readonly #sizes = new Map<string, number>();
   #measuredAtMs = new Map<string, number>();
   #findings: readonly ActivityFinding[] | null = null;
-  #role: PostgresReport['state'] = 'stopped';
-  #dueAtMs = 0;
+  #activity: ServerActivity | null = null;
+  #previous: { readonly sample: ActivitySample; readonly atMs: number } | null = null;
+  readonly #schedule: RoleSchedule;
 
   constructor(options: ActivityMonitorOptions) {
     this.#options = options;
+    this.#schedule = new RoleSchedule(options.postgres, INITIAL_DELAY_MS);
   }
 
   report(): ReturnType<InstanceComponent['report']> {
-    return this.#findings === null ? {} : { findings: this.#findings };
+    if (this.#findings === null) return {};
+    const findings = [...this.#options.pageFindings(), ...this.#findings];
+    return this.#activity === null ? { findings } : { findings, activity: this.#activity };
   }
 
   isEnabled(): boolean {
-    const {
-      postgres: { report },
-      state,
-    } = this.#options;
-    if (report.state !== this.#role) {
-      this.#role = report.state;
-      this.#dueAtMs = performance.now() + INITIAL_DELAY_MS;
-    }
-    const isOpen =
-      report.state === 'primary' || (report.state === 'standby' && report.isWarm !== true);
-    return isOpen && state.values.assignment !== null;
+    return this.#schedule.isOpen() && this.#options.state.values.assignment !== null;
   }
 
   isDue(): boolean {
-    return performance.now() >= this.#dueAtMs;
+    return this.#schedule.isDue();
+  }
+
+  /** Reads the current sessions with their query text, which must never be part of a report. */
+  async inspect(): Promise<ServerActivity> {
+    const connection = new LocalConnection(this.#options.machine);
+    try {
+      const transactionsPerSecond = this.#activity?.transactionsPerSecond ?? null;
+      return { ...(await listSessions(connection, 'detailed')), transactionsPerSecond };
+    } catch (error) {
+      throw new OperatingError('transient', 'QueryFailed', errorMessage(error), error);
+    } finally {
+      connection.close();
+    }
   }
 
   async run(): Promise<void> {
     const { state, machine, onSample } = this.#options;
-    const [settings, isPrimary] = [getAssignedSettings(state), this.#role === 'primary'];
+    const [settings, isPrimary] = [getAssignedSettings(state), this.#schedule.role === 'primary'];
     const { owner, database } = settings;
-    this.#dueAtMs = performance.now() + SAMPLE_INTERVAL_MS;
+    this.#schedule.dueIn(SAMPLE_INTERVAL_MS);
     const connection = new LocalConnection(machine);
     try {
       const logins = listLoginNames(settings);
@@ -78,10 +94,21 @@ export class ActivityMonitor implements Worker, InstanceComponent {
       const sample = await sampleActivity(connection, request);
       this.#findings = listActivityFindings(sample, settings, isPrimary);
       onSample({ sample, sizes: this.#sizes });
+      await this.#summarize(connection, sample);
       await this.#measureSizes(connection, sample.databases);
     } finally {
       connection.close();
     }
+  }
+
+  async #summarize(connection: LocalConnection, sample: ActivitySample): Promise<void> {
+    const current = { sample, atMs: performance.now() };
+    const transactionsPerSecond = computeTransactionRate(this.#previous, current);
+    this.#previous = current;
+    const sessions = hasNotableSessions(sample)
+      ? await listSessions(connection, 'brief')
+      : { states: sample.sessions, sessions: [] };
+    this.#activity = { ...sessions, transactionsPerSecond };
   }
 
   async #measureSizes(

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
 import { answersConnections, readScheduling } from '../../adapters/postgres/probe';
 import {
-  isPostmasterHung,
+  isProcessHung,
   PROBES_UNTIL_HUNG,
   PROBES_UNTIL_REPORTED,
   type UnansweredProbe,
@@ -60,7 +60,7 @@ export class ConnectionProbe implements Worker, InstanceComponent {
     const probe = await readScheduling(pid);
     if (pid !== this.#postgres.runningPid) return;
     this.#unanswered = { pid, probes: [...this.#probes, probe].slice(-PROBES_UNTIL_HUNG) };
-    if (isPostmasterHung(this.#probes)) await this.#postgres.killHung();
+    if (isProcessHung(this.#probes)) await this.#postgres.killHung();
   }
 
   get #probes(): readonly UnansweredProbe[] {

@@ -8,12 +8,9 @@ import { type PostgresReport } from '../../core/protocol';
 import { type LocalState } from '../local-state';
 import { workerInterval } from '../workers/interval';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
+import { RoleSchedule } from './role-schedule';
 
 const POLL_MS = 1000;
-/**
- * The delay before the first inspection after a start or promotion, which lets more urgent work
- * finish first.
- */
 const INITIAL_DELAY_MS = workerInterval(5000);
 const CHECK_INTERVAL_MS = workerInterval(60_000);
 /**
@@ -37,34 +34,28 @@ export class DatabaseInspector implements Worker {
   readonly intervalMs = POLL_MS;
   readonly maxBackoffMs = CHECK_INTERVAL_MS;
   readonly #options: DatabaseInspectorOptions;
-  #role: PostgresReport['state'] = 'stopped';
-  #dueAtMs = 0;
+  readonly #schedule: RoleSchedule;
 
   constructor(options: DatabaseInspectorOptions) {
     this.#options = options;
+    this.#schedule = new RoleSchedule(options.postgres, INITIAL_DELAY_MS);
   }
 
   isEnabled(): boolean {
-    const { report } = this.#options.postgres;
-    if (report.state !== this.#role) {
-      this.#role = report.state;
-      this.#dueAtMs = performance.now() + INITIAL_DELAY_MS;
-    }
-    return report.state === 'primary' || (report.state === 'standby' && report.isWarm !== true);
+    return this.#schedule.isOpen();
   }
 
   isDue(): boolean {
-    return performance.now() >= this.#dueAtMs;
+    return this.#schedule.isDue();
   }
 
   async run({ progress }: WorkerRunContext): Promise<void> {
     const { state, address } = this.#options;
-    const [role, beganAtMs] = [this.#role, performance.now()];
+    const [role, beganAtMs] = [this.#schedule.role, performance.now()];
     const contents = await inspectDatabases(address, progress);
     state.set({ contents });
-    if (role !== this.#role) return;
-    const nowMs = performance.now();
+    if (role !== this.#schedule.role) return;
     const everyMs = contents.collations.length > 0 ? PROBLEM_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS;
-    this.#dueAtMs = nowMs + Math.max(everyMs, PAUSE_FACTOR * (nowMs - beganAtMs));
+    this.#schedule.dueIn(Math.max(everyMs, PAUSE_FACTOR * (performance.now() - beganAtMs)));
   }
 }

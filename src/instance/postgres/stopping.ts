@@ -103,7 +103,7 @@ export class FencingTracker {
 
   throwIfFencedSince(count: number): void {
     if (count === this.#count && this.#inProgress === 0) return;
-    const message = 'the operation was aborted because PostgreSQL was fenced';
-    throw new OperatingError('stale', 'Fenced', message);
+    const message = 'the operation was aborted because the primary lost its lease';
+    throw new OperatingError('stale', 'LeaseEnded', message);
   }
 }

@@ -281,5 +281,5 @@ function recoveryOrder(
 }
 
 const MEGABYTE = 1024 ** 2;
-const formatReplayProgress = ({ lsn, at, bytesPerSecond }: RecoveryProgress): string =>
-  `replaying WAL at ${lsn}${at === null ? '' : ` (last transaction at ${at})`}, ${Math.round(bytesPerSecond / MEGABYTE)} MB/s`;
+const formatReplayProgress = ({ share, at, bytesPerSecond }: RecoveryProgress): string =>
+  `replaying WAL, ${share}${at === null ? '' : ` (last transaction at ${at})`}, ${Math.round(bytesPerSecond / MEGABYTE)} MB/s`;

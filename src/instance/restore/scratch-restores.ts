@@ -346,8 +346,8 @@ export class ScratchRestoreRunner {
     const reportProgress = this.#progressReporter(order);
     const { target, walEndsAtLsn, openEndLsn, isBehindAll } = plan;
     const { restoreCommand, inspectArchive } = copy;
-    const onProgress: RecoveryRequest['onProgress'] = ({ lsn }) =>
-      reportProgress(`replayed WAL up to ${lsn}`);
+    const onProgress: RecoveryRequest['onProgress'] = ({ share }) =>
+      reportProgress(`replaying WAL, ${share}`);
     return {
       target,
       walEndsAtLsn,

@@ -91,6 +91,8 @@ export interface RecoveryProgress {
   readonly at: string | null;
   /** The average WAL replay rate since replay began. */
   readonly bytesPerSecond: number;
+  /** The share of the available WAL that has been replayed, such as `40%`, or the LSN if unknown. */
+  readonly share: string;
 }
 
 /**
@@ -323,11 +325,18 @@ export class ScratchServer {
     log.debug(entry.message, { postgres: entry.level, throwaway: true, ...entry.fields });
   }
 
-  #reportProgress({ onProgress }: RecoveryRequest, lsn: Lsn | null, at: string | null): void {
+  #reportProgress(
+    { onProgress, walEndsAtLsn }: RecoveryRequest,
+    lsn: Lsn | null,
+    at: string | null,
+  ): void {
     const { redoFromLsn } = this.#log;
     if (onProgress === undefined || lsn === null || redoFromLsn === null) return;
     const seconds = (performance.now() - this.#startedAtMs) / 1000;
-    onProgress({ lsn, at, bytesPerSecond: Math.round(lagBytes(lsn, redoFromLsn) / seconds) });
+    const bytes = lagBytes(lsn, redoFromLsn);
+    const total = lagBytes(walEndsAtLsn ?? redoFromLsn, redoFromLsn);
+    const share = total <= 0 ? `at ${lsn}` : `${Math.min(100, Math.floor((100 * bytes) / total))}%`;
+    onProgress({ lsn, at, share, bytesPerSecond: Math.round(bytes / seconds) });
   }
 
   /**

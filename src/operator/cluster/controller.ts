@@ -9,15 +9,23 @@ import { decide, type Decision } from '../../core/decide';
 import { OperatingError, errorMessage, type ErrorKind } from '../../core/errors';
 import { mergeHistories, type HistoryEntry } from '../../core/history';
 import { LEADERSHIP_TIMING } from '../../core/failover/leadership';
-import { trackConditions, type TrackedCondition } from '../../core/conditions/tracking';
+import {
+  trackConditions,
+  type Condition,
+  type TrackedCondition,
+} from '../../core/conditions/tracking';
 import { type OperatorProblems } from '../../core/conditions/verdict';
 import { EMPTY_OPERATOR_PROBLEMS, evaluateConditions } from '../../core/conditions/verdicts';
 import { type ClusterObservation } from '../../core/observation';
-import { buildClusterDetail, type ClusterDetail } from '../../core/overview';
+import { buildClientDetails, buildClusterDetail, type ClusterDetail } from '../../core/overview';
 import { type Clock, type Store, type StoredRecord, type Swarm } from '../../core/ports';
 import { type HeartbeatResponse, type Report } from '../../core/protocol';
 import { topologyKey } from '../../core/failover/placement';
-import { type ClusterSnapshot, type ClusterView } from '../../core/situation';
+import {
+  hasReportGracePeriodElapsed,
+  type ClusterSnapshot,
+  type ClusterView,
+} from '../../core/situation';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { buildClusterStatus, type GitSourceProblem, type ClusterStatus } from '../../core/status';
@@ -82,6 +90,8 @@ export interface ControllerPorts {
   readonly onRecords?: (record: SpecRecord, state: ClusterState) => void;
   /** Returns the problems of the installation, which every cluster's status shows. */
   readonly warnings?: () => readonly ClusterWarning[];
+  /** Restores the time at which a condition changed under an earlier leader. */
+  readonly backdate?: (cluster: string, condition: Condition) => Condition;
   /** The recorder for reconciliation metrics. If absent, no metrics are collected. */
   readonly meter?: Pick<OperatorMetricsRecorder, 'recordIteration' | 'decided'>;
 }
@@ -303,7 +313,9 @@ export class ClusterController implements ClusterReconcileLoop {
     const view = this.#memory.view();
     if (view === null) return null;
     this.#track(view);
-    const conditions = this.#conditions.map(({ condition }) => condition);
+    const conditions = this.#conditions.map(
+      ({ condition }) => this.#ports.backdate?.(this.cluster, condition) ?? condition,
+    );
     const status = buildClusterStatus(view, this.#decision ?? decide(view.situation), conditions);
     return {
       ...status,
@@ -313,9 +325,20 @@ export class ClusterController implements ClusterReconcileLoop {
 
   /** Returns the data for the web UI, or null before the first decision. */
   detail(): ClusterDetail | null {
-    const [status, state] = [this.status(), this.#records.state];
-    if (status === null || state === null || this.#decision === null) return null;
-    return buildClusterDetail(status, state, this.#decision);
+    const [status, view] = [this.status(), this.#memory.view()];
+    if (status === null || view === null || this.#decision === null) return null;
+    return {
+      ...buildClusterDetail(status, view.state, this.#decision),
+      ...buildClientDetails(view),
+    };
+  }
+
+  /** Whether this operator has only just taken over, and a server has not found it yet. */
+  get isAwaitingReports(): boolean {
+    const view = this.#memory.view();
+    if (view === null) return !this.#hasTakenOver;
+    if (view.state.systemIdentifier === null || hasReportGracePeriodElapsed(view)) return false;
+    return view.swarm === null || view.servers.some(({ report }) => report === null);
   }
 
   /** Returns the reports and timestamps that the CLI uses to evaluate the rules locally. */

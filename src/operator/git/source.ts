@@ -31,7 +31,7 @@ import { validateSubmittedDocument, type ValidationPorts } from '../validate-spe
 export interface GitSourceDependencies extends ValidationPorts {
   readonly operator: Pick<
     Operator,
-    'clusters' | 'refuseSpec' | 'setSourceProblem' | 'specRecord' | 'written'
+    'clusters' | 'refuseSpec' | 'setSourceProblem' | 'setSourceWarning' | 'specRecord' | 'written'
   >;
   readonly log: Log;
   readonly clock: Pick<Clock, 'now'>;
@@ -166,7 +166,14 @@ function reportSyncResult(
   adopted: GitWriteBackResult,
 ): void {
   const names = operator.clusters();
-  const common = summarizeUnmatchedFiles(round.fileOutcomes, names);
+  // An unreadable file may belong to any cluster, but a file for a new cluster harms no other one.
+  const summarize = (isNamed: boolean): ReturnType<typeof summarizeUnmatchedFiles> =>
+    summarizeUnmatchedFiles(
+      round.fileOutcomes.filter(({ cluster }) => (cluster !== null) === isNamed),
+      names,
+    );
+  const common = summarize(false);
+  operator.setSourceWarning(summarize(true));
   for (const cluster of names) {
     const own = round.fileOutcomes.filter((fileResult) => fileResult.cluster === cluster);
     const refused = own.find(({ outcome }) => outcome === 'refused');

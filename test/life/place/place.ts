@@ -373,6 +373,7 @@ export class Place {
           git: () => Promise.resolve(null),
           version: () => Promise.resolve(version()),
           page: never,
+          activity: never,
           overlayFaults: never,
           testNotifications: never,
         },

@@ -1,0 +1,41 @@
+/** Formats a server's sessions for `pgswarm top`. */
+import { type ServerActivity, type SessionActivity } from '../../core/activity/sessions';
+import { formatDuration } from '../../core/spec/quantities';
+import { formatTable, wrapText } from './output';
+
+const QUERY_CHARACTERS = 200;
+
+/** Clients choose this text, so it must not break the table or control the terminal. */
+const plain = (text: string | null | undefined): string =>
+  (text ?? '').replaceAll(/[\s\p{Cc}]+/gu, ' ').trim() || '-';
+
+export function formatActivity(
+  server: string,
+  { states, transactionsPerSecond: rate, sessions }: ServerActivity,
+): string {
+  const counts = Object.entries(states).toSorted(([a], [b]) => a.localeCompare(b));
+  const total = counts.reduce((sum, [, count]) => sum + count, 0);
+  const detail = counts.map(([state, count]) => `${count} ${state}`).join(', ');
+  const connections = `${total} ${total === 1 ? 'connection' : 'connections'}`;
+  const speed = rate === null ? 'transaction rate not measured yet' : `${rate} transactions/s`;
+  const summary = wrapText(
+    `${server}: ${connections}${total === 0 ? '' : ` (${detail})`}, ${speed}`,
+    0,
+  );
+  if (sessions.length === 0) return `${summary}\n\nNo transaction is open.`;
+  const head = ['PID', 'ROLE', 'DATABASE', 'APPLICATION', 'STATE', 'AGE', 'BLOCKED BY', 'QUERY'];
+  return `${summary}\n\n${formatTable(head, sessions.map(formatSession), head.length - 1)}`;
+}
+
+function formatSession(session: SessionActivity): readonly string[] {
+  const { pid, role, database, application, state, transactionSeconds: seconds } = session;
+  const blockers = session.blockedBy.map((each) => (each === 0 ? 'prepared' : String(each)));
+  const query = plain(session.query);
+  return [
+    String(pid),
+    ...[role, database, application, state].map(plain),
+    seconds === null ? '-' : formatDuration(Math.max(0, seconds) * 1000),
+    plain(blockers.join(', ')),
+    query.length > QUERY_CHARACTERS ? `${query.slice(0, QUERY_CHARACTERS)}…` : query,
+  ];
+}

@@ -1,0 +1,37 @@
+/** Assembles the workers that check PostgreSQL from the outside, as a client or a DBA would. */
+import { type Log } from '../adapters/log';
+import { type ServerActivity } from '../core/activity/sessions';
+import { OperatingError } from '../core/errors';
+import { type InstanceComponent } from './instance-component';
+import { ActivityMonitor, type ActivityMonitorOptions } from './postgres/activity-monitor';
+import { ConnectionProbe } from './postgres/connection-probe';
+import { type LocalPostgres } from './postgres/local-postgres';
+import { PageChecker } from './postgres/page-checker';
+import { WalReceiverProbe } from './postgres/receiver-probe';
+import { type WorkerSupervisor } from './workers/supervisor';
+
+interface ProbeOptions extends Omit<ActivityMonitorOptions, 'pageFindings'> {
+  readonly postgres: LocalPostgres;
+  readonly directory: string;
+  readonly log: Log;
+}
+
+export class Probes {
+  #activity: ActivityMonitor | null = null;
+
+  /** Starts the workers, and returns those that contribute to the report. */
+  start(supervisor: WorkerSupervisor, options: ProbeOptions): readonly InstanceComponent[] {
+    const { postgres, machine, directory, log } = options;
+    const pages = new PageChecker(options);
+    const connections = new ConnectionProbe(postgres, machine);
+    this.#activity = new ActivityMonitor({ ...options, pageFindings: () => pages.findings() });
+    const receiver = new WalReceiverProbe(postgres, directory, log);
+    for (const worker of [connections, this.#activity, receiver, pages]) supervisor.start(worker);
+    return [connections, this.#activity];
+  }
+
+  async inspectActivity(): Promise<ServerActivity> {
+    if (this.#activity?.isEnabled() === true) return await this.#activity.inspect();
+    throw new OperatingError('refused', 'QueryFailed', 'PostgreSQL is not accepting queries');
+  }
+}
