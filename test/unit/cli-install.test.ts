@@ -97,7 +97,7 @@ describe('pgswarm install and upgrade', () => {
   it('retries after a concurrent service update', async () => {
     await pgswarm('install');
     docker.rivals = 2;
-    expect(await pgswarm('install --page')).to.include('web UI     off → port 7780');
+    expect(await pgswarm('install --page')).to.include('web UI           off → port 7780');
     expect(calls().filter((call) => call.endsWith('/update'))).to.have.length(3);
   });
 

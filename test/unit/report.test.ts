@@ -83,6 +83,7 @@ describe('pgswarm report', () => {
       'record.json',
       'events.json',
       'observation.json',
+      'activity.json',
       'recordings.jsonl',
       'docker/version.json',
       'docker/info.json',

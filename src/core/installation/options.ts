@@ -273,7 +273,7 @@ export function summarizeInstallationOptions(
   const hasHook = getEnvVariable(spec, WEBHOOK_SECRET_FILE_VARIABLE) !== null;
   return [
     ['image', stripImageDigest(spec.TaskTemplate.ContainerSpec.Image)],
-    ['registry', listRegistryLogins(spec).join(', ') || 'none'],
+    ['registry logins', listRegistryLogins(spec).join(', ') || 'none'],
     ['web UI', port(PAGE) ?? 'off'],
     ['Git', repository === '' ? 'off' : [repository, ...from.filter((each) => each)].join(' ')],
     ['webhook', hasHook ? (port(WEBHOOK_PORT_VARIABLE) ?? `port ${DEFAULT_WEBHOOK_PORT}`) : 'off'],
