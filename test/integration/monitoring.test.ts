@@ -25,7 +25,7 @@ const CLUSTER = 'orders';
 const OPERATOR_ADDRESS = '127.0.0.2';
 const INSTANCE_ADDRESS = '127.0.0.3';
 
-/** The cluster has one server, because local servers cannot share a port. Its leases are real. */
+/** The cluster has one server, because local servers cannot share a port. */
 const declared = spec({
   cluster: CLUSTER,
   servers: [{ name: 'pg1', node: { hostname: 'n1' }, port: 5432 }],
@@ -120,13 +120,12 @@ describe('monitoring with a real Prometheus', function () {
     ).to.have.members(['pgswarm_operator@n1 n1', 'pgswarm-orders-pg1@n1 n1']);
   });
 
-  it('reports the leader, the primary and the lease', async () => {
+  it('reports the leader, the primary, and no lease for a single server', async () => {
     await becomes('pgswarm_operator_leader', 1);
     await becomes('pgswarm_cluster_primary_up{cluster="orders"}', 1);
     await becomes('pgswarm_cluster_primary_info{cluster="orders", server="pg1"}', 1);
     await becomes('pgswarm_instance_role{cluster="orders", server="pg1", role="primary"}', 1);
-    await becomes('pgswarm_cluster_lease_seconds', 5);
-    await becomes('pgswarm_instance_lease_left_seconds <= bool 5', 1);
+    expect(await prometheus.query('{__name__=~"pgswarm_.*_lease_.*"}')).to.deep.equal([]);
   });
 
   it('counts loop iterations, decisions, writes and heartbeats', async () => {
@@ -185,7 +184,7 @@ describe('monitoring with a real Prometheus', function () {
     expect(expressions).to.have.length.above(30);
     // These series can be absent for a single healthy, idle server without backups.
     const absent =
-      /backup_last|drill_last|window_start|condition|write_gap|lag_bytes|decisions|off_site|certificate_expiry|slot_retained/;
+      /backup_last|drill_last|window_start|condition|write_gap|lag_bytes|decisions|off_site|certificate_expiry|slot_retained|_lease_/;
     for (const expression of expressions) {
       const asked = expression.replaceAll('$cluster', CLUSTER).replaceAll('$__rate_interval', '1m');
       await eventually(async () => {
