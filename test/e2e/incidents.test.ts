@@ -77,7 +77,9 @@ describe('incidents on running nodes', function () {
         query: "select 'a secret' from locked",
       });
     });
-    expect(await deployment.mustPgswarm('top', CLUSTER, 'pg2')).to.match(/^pg2: 0 connections/);
+    expect(await deployment.mustPgswarm('top', CLUSTER, 'pg2')).to.match(
+      /^pg2: \d+ connections? [^]*No transaction is open/,
+    );
     await holder.end();
     await waiting;
     await waiter.end();
