@@ -195,6 +195,13 @@ export function convertObservationToLocalClock(
     streamingSinceMs: shiftAll(observation.streamingSinceMs),
     ...(observation.feeds === undefined ? {} : { feeds: shiftFeedTimes(observation.feeds, shift) }),
     lateSinceMs: shiftAll(observation.lateSinceMs),
+    updates: Object.fromEntries(
+      Object.entries(observation.updates ?? {}).map(([server, update]) => [
+        server,
+        { ...update, atMs: shift(update.atMs) },
+      ]),
+    ),
+    volumesForgottenAtMs: shiftAll(observation.volumesForgottenAtMs ?? {}),
     leadingSinceMs: shift(observation.leadingSinceMs),
   };
 }
