@@ -225,6 +225,7 @@ export class Operator {
     const { clock } = this.#ports;
     const deadlineMs = clock.monotonicMs() + INFORMED_TIMEOUT_MS;
     const isAwaited = (): boolean =>
+      (this.#isLeading() && this.#storedClusters === null) ||
       [...this.#controllers.values()].some(
         (each) => (cluster ?? each.cluster) === each.cluster && each.isAwaitingReports,
       );

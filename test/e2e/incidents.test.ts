@@ -105,7 +105,8 @@ describe('incidents on running nodes', function () {
       expect(JSON.stringify(await deployment.record('pgswarm.transitions'))).to.include(since);
     });
     await deployment.killLeader();
-    expect((await deployment.status(CLUSTER))?.phase).not.to.equal('Unavailable');
+    const json = await deployment.mustPgswarm('status', CLUSTER, '-o', 'json');
+    expect(JSON.parse(json)).not.to.include({ phase: 'Unavailable' });
     expect(await readySince()).to.equal(since);
   });
 
