@@ -112,7 +112,7 @@ describe('incidents on running nodes', function () {
 
   for (const [name, cut, lost] of [
     ['all packets', {}, 'all packets from n2 to n1 and n3'],
-    ['large packets', { large: true }, 'full-size packets from n2 to n1 and n3'],
+    ['large packets', { large: true }, 'full-size packets from n1 to n2, and from n2 to n1 and n3'],
   ] as const) {
     it(`keeps the primary if the overlay loses ${name} on the node of the leader and the standby`, async () => {
       await leadFromStandby();
