@@ -249,20 +249,20 @@ describe('watchdog and fence', () => {
       expect(mayWrite).to.equal(true);
       await manager.call(fence(300, 600));
       expectFenced();
-      expect((await failure).code).to.equal('Fenced');
+      expect((await failure).code).to.equal('LeaseEnded');
     });
 
     it('cancels a pending start and rejects new starts while in progress', async () => {
       const early = failureOf(manager.call({ kind: 'start' }));
       await manager.call(fence(1000, 2000));
-      expect((await early).code).to.equal('Fenced');
+      expect((await early).code).to.equal('LeaseEnded');
       expectFenced();
 
       await manager.call({ kind: 'start' });
       await bare().silentStandby();
       const fenced = manager.call(fence(400, 1000));
       const late = failureOf(manager.call({ kind: 'start' }));
-      expect((await late).code).to.equal('Fenced');
+      expect((await late).code).to.equal('LeaseEnded');
       await fenced;
       expectFenced();
     });
@@ -275,7 +275,7 @@ describe('watchdog and fence', () => {
       const failure = failureOf(manager.call({ kind: 'promote' }));
       await manager.call(fence(500, 1000));
       expectFenced();
-      expect((await failure).code).to.be.oneOf(['Fenced', 'Unexpected']);
+      expect((await failure).code).to.be.oneOf(['LeaseEnded', 'Unexpected']);
       expect(manager.history.slice(seen).some(({ mayWrite }) => mayWrite)).to.equal(true);
     });
 
