@@ -7,6 +7,8 @@ export type OverlayTransport = Pick<OverlayMonitorPorts, 'listOperators' | 'send
 
 const CONNECT_TIMEOUT_MS = 700;
 const LATENCY_MS = 1;
+const LIST_MS = 10;
+const LIST_TIMEOUT_MS = 5_000;
 
 export function overlayTransportOf(world: World, process: SimProcess): OverlayTransport {
   const { network, raft, swarm } = world;
@@ -15,12 +17,15 @@ export function overlayTransportOf(world: World, process: SimProcess): OverlayTr
   const nodeAt = (address: string) =>
     world.node(swarm.nodes.find((node) => node.address === address)!.hostname);
   return {
+    // Like the probes, this draws no random numbers, so it does not shift the timing of other calls.
     listOperators: () =>
-      raft.call(process, () =>
-        swarm.nodes
+      new Promise((resolve, reject) => {
+        const running = swarm.nodes
           .filter(({ isManager, state }) => isManager && state === 'ready')
-          .map(({ hostname, address }) => ({ node: hostname, address })),
-      ),
+          .map(({ hostname, address }) => ({ node: hostname, address }));
+        if (raft.isServing(host)) process.after(LIST_MS, () => resolve(running));
+        else process.after(LIST_TIMEOUT_MS, () => reject(new Error('the Swarm has no leader')));
+      }),
     send: (address, probe) => {
       const { name, operator } = nodeAt(address);
       const channel = probe.isFullSize ? 'full-probe' : 'small-probe';
