@@ -251,7 +251,14 @@ describe('the activity of a server', function () {
       "select from pg_replication_slots, pg_drop_replication_slot(slot_name) where slot_name = 'pgswarm_pg2'",
     );
     leader.assign('pg1', { kind: 'stop', because: 'the test moves the counter' });
-    await leader.until('pg1', ({ postgres }) => postgres.state === 'stopped', PATIENCE_MS);
+    await leader.until(
+      'pg1',
+      ({ postgres, obeys }) =>
+        obeys?.task === 'stop' &&
+        postgres.state === 'stopped' &&
+        postgres.control?.clusterState === 'shut down',
+      PATIENCE_MS,
+    );
     await primary.die();
     const data = join(primary.volume, 'pgdata');
     const owner = runAs()!;
