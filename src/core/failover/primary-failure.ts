@@ -198,7 +198,7 @@ function detectUnreachablePrimary(
     return nowMs - (lastSeenMs ?? 0) >= delayMs ? 'its container exited' : null;
   }
   if (report !== null || state.contract === null || !isLeaseExpired(view)) return null;
-  // The primary's silence says nothing about its health if this operator hears nobody else either.
+  // If this operator is cut off from the overlay network, missing reports do not indicate a failure.
   if (view.situation.observation.isCutOff === true) return null;
   if (nowMs - view.situation.observation.leadingSinceMs < LEADER_DISCOVERY_TIMEOUT_MS) return null;
   const endMs = Math.max(...view.situation.observation.grants.map(({ endsAtMs }) => endsAtMs));
