@@ -7,7 +7,9 @@ import { type Log } from '../adapters/log';
 import { awaitWithTimeout } from '../adapters/timeout';
 import { errorMessage, OperatingError } from '../core/errors';
 import {
+  chooseLeaderLeaseMs,
   decideLeadership,
+  declareLeaderLease,
   highestLeaderEpoch,
   LEADERSHIP_TIMING,
   remainingLeadershipMs,
@@ -18,6 +20,8 @@ import {
   type LeadershipTiming,
   type LeadershipPeriod,
   type OperatorIdentity,
+  type RenewalDelay,
+  SLOW_RENEWAL_MEMORY_MS,
 } from '../core/failover/leadership';
 import { LEADER_RECORD_NAME } from '../core/names';
 import { type Clock, type Store, type StoredRecord } from '../core/ports';
@@ -68,6 +72,7 @@ export class LeaderElection {
   #lastEpoch = 0;
   /** The time by which all leases granted by the previous leader will have expired. */
   #leasesEndMs = 0;
+  #recentRenewals: readonly RenewalDelay[] = [];
   #pendingHandover: Handover | null = null;
   /** Ends the pause between iterations. */
   #wake = new AbortController();
@@ -88,16 +93,17 @@ export class LeaderElection {
    * correct even just after a process freeze.
    */
   isLeading(): boolean {
-    return this.leftMs() > 0;
+    if (this.#leadership === null) return false;
+    return remainingLeadershipMs(this.#leadership, this.#nowMs(), this.#timing) > 0;
   }
 
   /**
-   * Returns how long this operator will remain the leader if all further renewals fail. A lease
-   * granted to a primary must not last longer than that.
+   * Returns the time until an operator of any version could take over if all further renewals fail.
+   * A lease granted to a primary must not last longer than that.
    */
   leftMs(): number {
     if (this.#leadership === null) return 0;
-    return Math.max(0, remainingLeadershipMs(this.#leadership, this.#nowMs(), this.#timing));
+    return Math.max(0, this.#leadership.renewedAtMs + this.#timing.leaseMs - this.#nowMs());
   }
 
   /**
@@ -257,14 +263,30 @@ export class LeaderElection {
 
   async #renew(record: StoredRecord<LeaderRecord>): Promise<void> {
     const startedMs = this.#nowMs();
-    const written = await this.#withTimeout(
-      this.#ports.store.update(record, renewLeaderRecord(record.value)),
-    );
+    const leaseMs = this.#chooseLeaseMs();
+    this.#shortenLeadership(startedMs + leaseMs);
+    const next = declareLeaderLease(renewLeaderRecord(record.value), leaseMs, this.#timing);
+    const written = await this.#withTimeout(this.#ports.store.update(record, next));
     this.#observed = { record: written, firstSeenMs: this.#nowMs() };
     // If leadership expired while the write was in flight, the renewal does not restore it.
-    if (this.#leadership !== null) {
-      this.#extendLeadership({ ...this.#leadership, renewedAtMs: startedMs });
-    }
+    if (this.#leadership === null) return;
+    const atMs = this.#nowMs();
+    const usedMs = atMs - this.#leadership.renewedAtMs;
+    this.#recentRenewals = [...this.#recentRenewals, { atMs, usedMs }];
+    this.#extendLeadership({ ...this.#leadership, renewedAtMs: startedMs, leaseMs });
+  }
+
+  #chooseLeaseMs(): number {
+    const sinceMs = this.#nowMs() - SLOW_RENEWAL_MEMORY_MS;
+    this.#recentRenewals = this.#recentRenewals.filter(({ atMs }) => atMs > sinceMs);
+    return chooseLeaderLeaseMs(this.#recentRenewals, this.#timing);
+  }
+
+  /** A renewal with a shorter lease binds this operator even if its response is lost. */
+  #shortenLeadership(endMs: number): void {
+    const period = this.#leadership;
+    if (period?.leaseMs === undefined || period.renewedAtMs + period.leaseMs <= endMs) return;
+    this.#extendLeadership({ ...period, leaseMs: endMs - period.renewedAtMs });
   }
 
   async #takeOver(
@@ -284,14 +306,16 @@ export class LeaderElection {
       this.#lastEpoch,
       highestLeaderEpoch(others.map(({ value }) => value)),
     );
-    const next = claimLeaderRecord(record?.value ?? null, self, lastEpoch);
+    const leaseMs = this.#chooseLeaseMs();
+    const claim = claimLeaderRecord(record?.value ?? null, self, lastEpoch);
+    const next = declareLeaderLease(claim, leaseMs, this.#timing);
     const written = await this.#withTimeout(
       record === null ? store.create(LEADER_RECORD_NAME, next) : store.update(record, next),
     );
     this.#observed = { record: written, firstSeenMs: this.#nowMs() };
     if (this.#stop.signal.aborted) return;
     this.#lastEpoch = next.epoch;
-    this.#extendLeadership({ epoch: next.epoch, renewedAtMs: startedMs });
+    this.#extendLeadership({ epoch: next.epoch, renewedAtMs: startedMs, leaseMs });
     log.info('This operator is now the leader', { leaderEpoch: next.epoch });
     onElected(next.epoch, haveLeasesExpired);
   }
@@ -330,7 +354,8 @@ export class LeaderElection {
   }
 
   async #withTimeout<T>(answer: Promise<T>): Promise<T> {
-    const { callTimeoutMs } = this.#timing;
+    const slowdown = this.#chooseLeaseMs() / this.#timing.leaseMs;
+    const callTimeoutMs = Math.round(this.#timing.callTimeoutMs * slowdown);
     return await awaitWithTimeout(callTimeoutMs, answer, () => {
       const text = `The request to the Swarm store timed out after ${callTimeoutMs} ms.`;
       return new OperatingError('transient', 'StoreTimeout', text);

@@ -56,7 +56,9 @@ describe('simulated clusters', () => {
   }).timeout(60 * MINUTE);
 
   it('keep their primary (L2) when every process waits up to 1.2 s for the CPU', async () => {
-    for (let seed = 1; seed <= BUSY_SEEDS; seed += 1) {
+    const first = Array.from({ length: BUSY_SEEDS }, (_, index) => index + 1);
+    // In these seeds, several long waits follow each other.
+    for (const seed of [...first, 303, 361, 432, 438, 528]) {
       const course = { servers: null, ttlMs: 5_000, faults: ['machines are busy'], trace: null };
       const { violation } = await runSeed(seed, { ...course, invariant: 'L2' });
       expect(violation).to.equal(null);

@@ -39,6 +39,16 @@ const rows: readonly {
     view: { nowMs: 6_500 },
     move: 'takeOver',
   },
+  {
+    name: 'the longer lease that the leader has declared is still valid',
+    view: { record: { ...byB, leaseMs: 9_000 }, nowMs: 9_499 },
+    move: 'follow',
+  },
+  {
+    name: 'the longer lease has expired',
+    view: { record: { ...byB, leaseMs: 9_000 }, nowMs: 9_500 },
+    move: 'takeOver',
+  },
   { name: 'the leader has resigned', view: { record: releaseLeaderRecord(byB) }, move: 'takeOver' },
   {
     name: 'the leader has handed over to this operator',

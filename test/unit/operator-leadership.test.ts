@@ -70,6 +70,31 @@ describe('operator leadership', () => {
     expect((await record()).counter).to.be.within(29, 31);
   });
 
+  it('lasts longer while renewals are slow, but never extends the leases of primaries', async () => {
+    let delayMs = 0;
+    const slow: Store = {
+      ...through(store, { state: 'open' }),
+      update: async (before, value) => {
+        const written = await store.update(before, value);
+        await new Promise((resolve) => setTimeout(resolve, delayMs));
+        return written;
+      },
+    };
+    const a = start('a', slow);
+    await time.tickAsync(3_000);
+    const b = start('b');
+    expect(await record()).not.to.have.property('leaseMs');
+    for (delayMs of [1800, 3000, 5000]) await time.tickAsync(20_000);
+    expect([a.told, b.told]).to.deep.equal([['leads 1'], []]);
+    expect((await record()).leaseMs).to.equal(20_000);
+    expect(a.leadership.leftMs()).to.be.at.most(1000);
+    delayMs = 0;
+    await time.tickAsync(70_000);
+    expect(await record())
+      .to.include({ epoch: 1 })
+      .and.not.to.have.property('leaseMs');
+  });
+
   it('passes to the other operator immediately on release', async () => {
     const [a, b] = [start('a'), start('b')];
     await time.tickAsync(3_000);

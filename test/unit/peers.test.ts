@@ -6,7 +6,7 @@ import { TLSSocket } from 'node:tls';
 import { createSandbox } from 'sinon';
 import { createLogger } from 'winston';
 import {
-  PEER_TIMEOUT_MS,
+  LEASE_EXTENSION_TIMEOUT_MS,
   PeerClient,
   type LeaseExtensionRoundResult,
 } from '../../src/adapters/control/peer-client';
@@ -185,8 +185,8 @@ describe('requesting promises from peers', () => {
     const clock = freezeTimeouts(sandbox);
     const rounds = [ask('pg2', 'pg3'), ask('pg4', 'pg3')];
     expect(await ask('pg3')).to.deep.equal(all);
-    await resultAfter(clock, PEER_TIMEOUT_MS, Promise.race(rounds));
-    const because = `the request timed out after ${PEER_TIMEOUT_MS} ms`;
+    await resultAfter(clock, LEASE_EXTENSION_TIMEOUT_MS, Promise.race(rounds));
+    const because = `the request timed out after ${LEASE_EXTENSION_TIMEOUT_MS} ms`;
     expect(await Promise.all(rounds)).to.deep.equal([
       { isPromised: false, refusals: [{ peer: 'pg2', because }] },
       { isPromised: false, refusals: [{ peer: 'pg4', because }] },

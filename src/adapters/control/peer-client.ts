@@ -64,7 +64,9 @@ export interface PeerClientOptions {
  * The timeout for a peer request, including the DNS lookup. It must be long enough for a slow but
  * healthy peer to respond.
  */
-export const PEER_TIMEOUT_MS = 1900;
+const PEER_TIMEOUT_MS = 1900;
+/** Requests for a lease extension overlap, so even a very late response is worth waiting for. */
+export const LEASE_EXTENSION_TIMEOUT_MS = 3500;
 /** Interval at which `prepare` refreshes a peer's address. */
 const ADDRESS_REFRESH_MS = 10_000;
 /** How long DNS results are cached. The cache avoids a DNS query for every file in a backup. */
@@ -307,8 +309,8 @@ export class PeerClient {
 
   async #sendRequest(request: LeaseExtensionRequest): Promise<LeaseExtensionResponse> {
     const ended = new AbortController();
-    const timeoutError = new Error(`the request timed out after ${PEER_TIMEOUT_MS} ms`);
-    const timer = setTimeout(() => ended.abort(timeoutError), PEER_TIMEOUT_MS);
+    const timeoutError = new Error(`the request timed out after ${LEASE_EXTENSION_TIMEOUT_MS} ms`);
+    const timer = setTimeout(() => ended.abort(timeoutError), LEASE_EXTENSION_TIMEOUT_MS);
     try {
       const { address, answer } = await Promise.any(this.#attempts(request, ended.signal));
       this.#cachedAddresses.set(request.to, [address]);
@@ -336,7 +338,12 @@ export class PeerClient {
 
   async #requestAt(address: string, body: string, signal: AbortSignal): Promise<PeerResponse> {
     const endpoint = { host: address, port: this.#port };
-    const query = { path: LEASE_EXTENSION_API_PATH, body, timeoutMs: PEER_TIMEOUT_MS, signal };
+    const query = {
+      path: LEASE_EXTENSION_API_PATH,
+      body,
+      timeoutMs: LEASE_EXTENSION_TIMEOUT_MS,
+      signal,
+    };
     const exchanged = this.#exchange.request(endpoint, query).catch((error: unknown) => {
       if (signal.aborted) throw error;
       // A keep-alive connection may have gone stale. Retry once on a new connection.

@@ -6,6 +6,9 @@
  * the *start* of the last successful renewal. A follower can read that renewal only after it
  * started, and then waits longer than `leaseMs`. The takeover is a compare-and-set, which fails if
  * the leader has renewed in the meantime.
+ *
+ * A leader whose renewals are slow declares a longer lease in the record. Versions before 0.4.0
+ * ignore the declaration, so the leases of primaries are always limited by the standard duration.
  */
 
 /** The leader election record, stored as `pgswarm.leader`. */
@@ -30,6 +33,8 @@ export interface LeaderRecord {
    * The node whose operator should take over after the leader steps down; null for no preference.
    */
   readonly handedTo: string | null;
+  /** How long this renewal lasts, if that is longer than the standard duration. */
+  readonly leaseMs?: number;
 }
 
 /** The identity that an operator records when it takes over. */
@@ -90,6 +95,31 @@ export interface LeadershipPeriod {
   readonly epoch: number;
   /** Start of the last successful renewal. */
   readonly renewedAtMs: number;
+  /** How long leadership lasts from `renewedAtMs`, if that is not the standard duration. */
+  readonly leaseMs?: number;
+}
+
+/** A renewal that succeeded at `atMs`, when `usedMs` of the previous lease had passed. */
+export interface RenewalDelay {
+  readonly atMs: number;
+  readonly usedMs: number;
+}
+
+/** How long a slow renewal lengthens the leader lease. */
+export const SLOW_RENEWAL_MEMORY_MS = 60_000;
+const LEASE_PER_USED_TIME = 3;
+const MAX_LEADER_LEASE_MS = 20_000;
+
+/**
+ * Chooses the duration of the next leader lease. On starved machines, a short lease would expire
+ * again and again, and every new leader would have to start its work from the beginning.
+ */
+export function chooseLeaderLeaseMs(
+  recent: readonly RenewalDelay[],
+  timing: LeadershipTiming = LEADERSHIP_TIMING,
+): number {
+  const neededMs = LEASE_PER_USED_TIME * Math.max(0, ...recent.map(({ usedMs }) => usedMs));
+  return Math.max(timing.leaseMs, Math.min(MAX_LEADER_LEASE_MS, Math.ceil(neededMs)));
 }
 
 export type LeadershipAction =
@@ -122,7 +152,7 @@ export function decideLeadership(
     if (remainingLeadershipMs(leadershipPeriod, nowMs, timing) <= 0) {
       return {
         kind: 'standDown',
-        because: `The leader lease was not renewed within ${timing.leaseMs} ms.`,
+        because: `The leader lease was not renewed within ${leadershipPeriod.leaseMs ?? timing.leaseMs} ms.`,
       };
     }
     if (record === null) return { kind: 'standDown', because: 'The leader record was removed.' };
@@ -150,7 +180,7 @@ export function decideLeadership(
   if (record.holder === self.holder) {
     return takeOver('No other operator has taken over as leader.', nowMs >= view.ownLeasesEndMs);
   }
-  if (silentMs < timing.leaseMs + timing.driftMs) return { kind: 'follow' };
+  if (silentMs < (record.leaseMs ?? timing.leaseMs) + timing.driftMs) return { kind: 'follow' };
   return takeOver(
     `Operator ${record.holder} has not renewed its leader lease for ${silentMs} ms.`,
     true,
@@ -167,7 +197,7 @@ function cutOffDelayMs(
   { leaseMs, driftMs, handOverMs, pollIntervalMs }: LeadershipTiming,
 ): number {
   const isOwn = record.holder === self.holder;
-  if (!record.released) return isOwn ? 0 : leaseMs + driftMs + handOverMs;
+  if (!record.released) return isOwn ? 0 : (record.leaseMs ?? leaseMs) + driftMs + handOverMs;
   if (record.handedTo === self.node) return 0;
   return isOwn && record.handedTo === null ? 2 * pollIntervalMs : handOverMs + 2 * pollIntervalMs;
 }
@@ -178,7 +208,7 @@ export function remainingLeadershipMs(
   nowMs: number,
   timing: LeadershipTiming = LEADERSHIP_TIMING,
 ): number {
-  return leadershipPeriod.renewedAtMs + timing.leaseMs - nowMs;
+  return leadershipPeriod.renewedAtMs + (leadershipPeriod.leaseMs ?? timing.leaseMs) - nowMs;
 }
 
 /** Builds the record that the leader writes to renew its leadership. */
@@ -186,6 +216,15 @@ export const renewLeaderRecord = (record: LeaderRecord): LeaderRecord => ({
   ...record,
   counter: record.counter + 1,
 });
+
+/** Declares the duration of a renewal or a takeover. The standard duration is omitted. */
+export function declareLeaderLease(
+  { leaseMs: _, ...record }: LeaderRecord,
+  leaseMs: number,
+  timing: LeadershipTiming = LEADERSHIP_TIMING,
+): LeaderRecord {
+  return leaseMs > timing.leaseMs ? { ...record, leaseMs } : record;
+}
 
 /**
  * Returns the highest leader epoch in the clusters' records, for use when the leader record is

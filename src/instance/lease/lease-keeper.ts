@@ -10,7 +10,7 @@ import { elapsedMs, totalSuspendedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
 import { runAfterPendingIo } from '../../adapters/timeout';
 import { isLeaseEnforced, maxUnreachablePeers } from '../../core/failover/contract';
-import { computeLeaseTimings } from '../../core/failover/lease';
+import { computeLeaseTimings, HEARTBEAT_LATENCY_ALLOWANCE_MS } from '../../core/failover/lease';
 import { invalidatesLeaseExtensions } from '../../core/failover/lease-extension';
 import { type LeaseContract, type HeartbeatResponse } from '../../core/protocol';
 import { type Watchdog } from './watchdog';
@@ -38,10 +38,12 @@ const SILENCE_MS = 1500;
  */
 const ASK_BEFORE_MS = 1500;
 /**
- * The retry delay after a lease extension is refused. It is short because the peer may just be
- * restarting.
+ * The interval between requests for a lease extension, until one is granted. It is short because a
+ * peer may just be restarting. Requests overlap, so that a slow response does not delay the next.
  */
 const ASK_AGAIN_MS = 300;
+/** How long the peers are asked continuously after a slow response. */
+const SLOW_MEMORY_MS = 5000;
 /**
  * How much later the watchdog's deadline is than the instance manager's own. The delay ensures that
  * the watchdog acts only if the instance manager hangs.
@@ -73,7 +75,8 @@ export class LeaseKeeper {
   #grantedUntilMs = -Infinity;
   #timer: NodeJS.Timeout | null = null;
   #nextRequestAtMs = 0;
-  #isRequestingPromises = false;
+  #requestedAtMs = -Infinity;
+  #slowAtMs = -Infinity;
   /** Whether the lease was last extended without the operator. */
   #isFailsafe = false;
   #selfRenewAtMs = 0;
@@ -175,11 +178,13 @@ export class LeaseKeeper {
     this.#deadlineMs = Math.max(this.#deadlineMs, askedAtMs + leaseMs);
     const contract = this.#contract;
     if (contract === null) return;
-    this.#nextRequestAtMs = Math.min(
-      askedAtMs + SILENCE_MS,
-      this.#fenceAtMs(contract) - ASK_BEFORE_MS,
-    );
-    this.#selfRenewAtMs = this.#nextRequestAtMs;
+    const dueAtMs = Math.min(askedAtMs + SILENCE_MS, this.#fenceAtMs(contract) - ASK_BEFORE_MS);
+    // On busy machines, the next response is likely to be slow too, so there is no time to wait.
+    const nowMs = elapsedMs();
+    if (nowMs - askedAtMs > HEARTBEAT_LATENCY_ALLOWANCE_MS) this.#slowAtMs = nowMs;
+    const isSlow = nowMs - this.#slowAtMs < SLOW_MEMORY_MS;
+    this.#nextRequestAtMs = Math.max(isSlow ? 0 : dueAtMs, this.#requestedAtMs + ASK_AGAIN_MS);
+    this.#selfRenewAtMs = dueAtMs;
   }
 
   /**
@@ -221,8 +226,7 @@ export class LeaseKeeper {
       return;
     }
     if (this.#isPrimary && nowMs >= this.#nextRequestAtMs) void this.#requestPromises(contract);
-    const nextMs =
-      this.#isPrimary && !this.#isRequestingPromises ? this.#nextRequestAtMs : Infinity;
+    const nextMs = this.#isPrimary && !this.#isFencing ? this.#nextRequestAtMs : Infinity;
     this.#refreshIn(Math.min(nextMs, renewAtMs, fenceAtMs) - nowMs);
   }
 
@@ -277,11 +281,11 @@ export class LeaseKeeper {
   }
 
   async #requestPromises(contract: LeaseContract): Promise<void> {
-    if (this.#isRequestingPromises || this.#isFencing || this.#primaryAssignment === null) return;
-    this.#isRequestingPromises = true;
+    if (this.#isFencing || this.#primaryAssignment === null) return;
     const { peers, identity, log } = this.#ports;
     const { term } = this.#primaryAssignment;
     const askedAtMs = elapsedMs();
+    this.#requestedAtMs = askedAtMs;
     this.#nextRequestAtMs = askedAtMs + ASK_AGAIN_MS;
     const request = {
       cluster: identity.cluster,
@@ -322,7 +326,6 @@ export class LeaseKeeper {
     } catch (error) {
       log.warn('Could not request a lease extension from the standbys', { error: String(error) });
     } finally {
-      this.#isRequestingPromises = false;
       this.refresh();
     }
   }
