@@ -195,6 +195,7 @@ export function convertObservationToLocalClock(
     streamingSinceMs: shiftAll(observation.streamingSinceMs),
     ...(observation.feeds === undefined ? {} : { feeds: shiftFeedTimes(observation.feeds, shift) }),
     lateSinceMs: shiftAll(observation.lateSinceMs),
+    unansweredAtMs: shiftAll(observation.unansweredAtMs ?? {}),
     updates: Object.fromEntries(
       Object.entries(observation.updates ?? {}).map(([server, update]) => [
         server,

@@ -127,4 +127,6 @@ export interface Credentials {
   readonly isChanged?: boolean;
   /** True if the primary has not yet confirmed whether `password` is valid. */
   readonly isUnverified?: boolean;
+  /** Why a temporary superuser cannot log in on some standbys. */
+  readonly standbyErrors?: readonly string[];
 }

@@ -67,6 +67,8 @@ export interface ClusterObservation {
   readonly leadingSinceMs: number;
   /** Set while this operator reaches no other operator over the overlay network. */
   readonly isCutOff?: true;
+  /** When each server last reported that its running PostgreSQL could not be queried. */
+  readonly unansweredAtMs?: Readonly<Record<string, number>>;
 }
 
 /**

@@ -1,4 +1,5 @@
 /** The cluster status shown to users. The format of `status -o json` is a stable interface. */
+import { describeCorruption } from './activity/corruption';
 import { type ArchiveStatus } from './archive/status';
 import { type BackupResult } from './backup/task';
 import { type ScratchRestoreResult } from './restore/scratch-restore';
@@ -516,6 +517,10 @@ export function checkSwitchoverEligibility(
   }
   const because =
     findDataVolumeProblem(server, view) ?? findSwitchoverBlocker(view, server)?.because ?? null;
+  const damage = describeCorruption(server);
+  if (because === null && damage !== null) {
+    return { eligible: true, because: `only with pgswarm promote, because ${damage}` };
+  }
   return because === null
     ? {
         eligible: true,

@@ -1,4 +1,5 @@
 /** Builds the status report that endpoints use to route client connections. */
+import { REPLAY_PAUSED } from '../adapters/postgres/observe';
 import { intersectRanges, rejectsMore } from '../core/endpoint/proxy-access';
 import { type ServerRoutingReport } from '../core/endpoint/route';
 import { PASSWORD_LOOKUP_DATABASE } from '../core/names';
@@ -95,7 +96,7 @@ export function createClosureTracker(): (
 /** Leaving a standby closes its sessions, so this is longer than a restart of its upstream. */
 const STALE_AFTER_MS = 30_000;
 
-/** Returns a function that tells whether a standby has stopped streaming. A new term resets the time. */
+/** Returns a function that tells whether a standby has stopped replicating. A new term resets the time. */
 export function createStalenessTracker(): (
   postgres: PostgresReport,
   term: number | undefined,
@@ -104,7 +105,8 @@ export function createStalenessTracker(): (
   let current: { readonly term: number | undefined; readonly atMs: number } | null = null;
   return (postgres, term, nowMs) => {
     const isCurrent =
-      postgres.state === 'primary' || (postgres.state === 'standby' && isStreaming(postgres));
+      postgres.state === 'primary' ||
+      (postgres.state === 'standby' && isStreaming(postgres) && postgres.heldBy !== REPLAY_PAUSED);
     if (current === null || current.term !== term || isCurrent) current = { term, atMs: nowMs };
     return nowMs - current.atMs > STALE_AFTER_MS;
   };

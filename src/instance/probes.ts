@@ -7,7 +7,11 @@ import { ActivityMonitor, type ActivityMonitorOptions } from './postgres/activit
 import { ConnectionProbe } from './postgres/connection-probe';
 import { type LocalPostgres } from './postgres/local-postgres';
 import { PageChecker } from './postgres/page-checker';
-import { WalReceiverProbe } from './postgres/receiver-probe';
+import {
+  describeWalReceiver,
+  describeWalSenders,
+  ReplicationProbe,
+} from './postgres/replication-probe';
 import { type WorkerSupervisor } from './workers/supervisor';
 
 interface ProbeOptions extends Omit<ActivityMonitorOptions, 'pageFindings'> {
@@ -21,12 +25,16 @@ export class Probes {
 
   /** Starts the workers, and returns those that contribute to the report. */
   start(supervisor: WorkerSupervisor, options: ProbeOptions): readonly InstanceComponent[] {
-    const { postgres, machine, directory, log } = options;
+    const { postgres, machine, log } = options;
     const pages = new PageChecker(options);
     const connections = new ConnectionProbe(postgres, machine);
     this.#activity = new ActivityMonitor({ ...options, pageFindings: () => pages.findings() });
-    const receiver = new WalReceiverProbe(postgres, directory, log);
-    for (const worker of [connections, this.#activity, receiver, pages]) supervisor.start(worker);
+    const replication = [describeWalReceiver(options), describeWalSenders(options)].map(
+      (processes) => new ReplicationProbe(processes, log),
+    );
+    for (const worker of [connections, this.#activity, ...replication, pages]) {
+      supervisor.start(worker);
+    }
     return [connections, this.#activity];
   }
 

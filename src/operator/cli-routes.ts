@@ -11,7 +11,11 @@ import { loginName } from '../core/postgres/logins';
 import { type Keyring } from './keyring';
 import { type Operator } from './operator';
 import { type WebUiAccess } from './page';
-import { requestSuperuserLogin, SuperuserLoginIds } from './superuser-access';
+import {
+  admitSuperuserOnStandbys,
+  requestSuperuserLogin,
+  SuperuserLoginIds,
+} from './superuser-access';
 import { type GitPoller } from './git/poller';
 import { type Notifier } from './notifications/notifier';
 import { type OverlayMonitor } from './overlay-monitor';
@@ -27,6 +31,8 @@ export interface DatabaseCredentials {
   readonly isChanged: boolean;
   /** True if the primary has not yet confirmed whether `password` is valid. */
   readonly isUnverified?: boolean;
+  /** Why a temporary superuser cannot log in on some standbys. */
+  readonly standbyErrors?: readonly string[];
 }
 
 /** Creates the API routes for the CLI. `page` is null if the web UI is disabled. */
@@ -204,12 +210,17 @@ async function superuserCredentials(
 ): Promise<DatabaseCredentials> {
   const { spec, uid, key } = operator.controller(cluster);
   const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
-  const primary = operator.getStatus(cluster).status?.primary ?? null;
+  const { primary = null, servers = [] } = operator.getStatus(cluster).status ?? {};
   if (spec === null || secrets === null || primary === null) throw notCreatedYet(cluster);
   const id = superuserLoginIds.next(cluster, performance.now());
-  const login = await requestSuperuserLogin({ cluster, primary, control: secrets.control, by, id });
+  const request = { cluster, primary, control: secrets.control, by, id };
+  const standbys = servers.filter(({ streaming }) => streaming).map(({ name }) => name);
+  const [login, standbyErrors] = await Promise.all([
+    requestSuperuserLogin(request),
+    admitSuperuserOnStandbys(request, standbys),
+  ]);
   const { database } = spec.value.spec.postgres;
-  return { owner: login.role, database, password: login.password, isChanged: false };
+  return { owner: login.role, database, password: login.password, isChanged: false, standbyErrors };
 }
 
 /** Returns the CA certificates that clients need to verify the servers. */

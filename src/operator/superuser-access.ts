@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { SUPERUSER_API_PATH } from '../adapters/control/peer-server';
 import { decodeControlKey, deriveSuperuserPassword } from '../adapters/keys';
+import { errorMessage } from '../core/errors';
 import { SUPERUSER_ROLE } from '../core/names';
 import { askInstance } from './instance-request';
 
@@ -51,4 +52,22 @@ export async function requestSuperuserLogin({
   });
   const password = deriveSuperuserPassword(decodeControlKey({ control }), id);
   return { role: SUPERUSER_ROLE, password };
+}
+
+/** Asks the standbys to admit the login too. Returns the errors, which do not affect the primary. */
+export async function admitSuperuserOnStandbys(
+  { cluster, control, by, id }: SuperuserLoginRequest,
+  standbys: readonly string[],
+): Promise<readonly string[]> {
+  const requests = standbys.map((server) =>
+    askInstance({
+      ...{ cluster, control, server, path: SUPERUSER_API_PATH, timeoutMs: TIMEOUT_MS },
+      fields: { id, by, isForStandby: true },
+      failure: { code: 'NoSuperuserLogin', attempted: `${server} does not admit the superuser` },
+    }).then(
+      () => [],
+      (error: unknown) => [errorMessage(error)],
+    ),
+  );
+  return (await Promise.all(requests)).flat();
 }

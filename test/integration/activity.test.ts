@@ -1,6 +1,7 @@
 /** Tests how instance managers notice incidents in which PostgreSQL runs but applications cannot work. */
 import { execFileSync } from 'node:child_process';
 import { chownSync, closeSync, openSync, writeFileSync, writeSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Client } from 'pg';
@@ -161,6 +162,57 @@ describe('the activity of a server', function () {
     await Promise.all([migration, ...readers]);
   });
 
+  it('names the session that blocks all logins with a lock on a catalog', async () => {
+    const { port } = pair.primary;
+    const holder = await connect();
+    await sql('alter role app superuser');
+    const { rows } = await holder.query<{ pid: number }>('select pg_backend_pid() as pid');
+    await holder.query('begin; lock pg_class');
+    const logins = [1, 2, 3].map(async () => {
+      const client = new Client({ host: '127.0.0.1', port, user: 'app', password: 'known' });
+      await client.connect();
+      await client.end();
+    });
+    const finding = await untilFound('SessionsBlocked');
+    expect(finding.message).to.include(`blocked by PID ${rows[0]!.pid}`);
+    await pair.leader.until(
+      'pg1',
+      ({ activity }) =>
+        activity?.sessions.some(({ blockedBy }) => blockedBy[0] === rows[0]!.pid) === true,
+      PATIENCE_MS,
+    );
+    await followAdvice(finding);
+    await Promise.all(logins);
+    await sql('alter role app nosuperuser');
+  });
+
+  it('reports a setting that makes every login fail, and a removed password', async () => {
+    await sql("alter role app set session_preload_libraries = 'misspelled'");
+    for (let attempt = 0; attempt < 3; attempt += 1) {
+      expect(await connect().catch(String)).to.include('misspelled');
+    }
+    expect((await untilFound('SessionsFailing')).message).to.match(
+      /sessions of app: .*"misspelled"/,
+    );
+    await sql('alter role app reset session_preload_libraries; alter role app password null');
+    await untilFound('PasswordMissing');
+    await connect();
+    await untilClear();
+  });
+
+  it('restarts a hung WAL sender without restarting the primary', async () => {
+    const { primary, standby, leader } = pair;
+    await leader.until('pg2', isStreaming, PATIENCE_MS);
+    const postmaster = primary.postmasterPid;
+    process.kill(Number(await sql('select pid from pg_stat_replication')), 'SIGSTOP');
+    await sql('create table sent as select generate_series(1, 9) id');
+    await eventually(async () => {
+      expect(await standby.sql('select count(*) from sent', { database: 'app' })).to.equal('9');
+    });
+    expect(primary.log).to.match(/WAL sender is hung.*SIGTERM/);
+    expect(primary.postmasterPid).to.equal(postmaster);
+  });
+
   it('restarts a hung postmaster without losing a row', async () => {
     const [pid, rows] = [pair.primary.postmasterPid, await sql('select count(*) from item')];
     process.kill(pid, 'SIGSTOP');
@@ -222,7 +274,7 @@ describe('the activity of a server', function () {
     await pair.leader.until('pg2', ({ findings }) => findings?.length === 0, PATIENCE_MS);
   });
 
-  it('reports a damaged page on the server that has it', async () => {
+  it('reports a damaged page on the server that has it, even after a crash', async () => {
     const { standby, leader } = pair;
     await sql('create table damaged as select generate_series(1, 100) id');
     const file = await sql("select pg_relation_filepath('damaged')");
@@ -239,7 +291,25 @@ describe('the activity of a server', function () {
       await standby.sql('select count(*) from damaged', { database: 'app' }).catch(String);
     await leader.until('pg2', isStreaming, PATIENCE_MS);
     await eventually(async () => expect(await read()).to.include('invalid page'));
-    expect(await untilFound('ChecksumFailures', 'pg2')).to.include({ type: 'DataIntact' });
+    const message = `the checksum is wrong in page 0 of the file ${file}`;
+    const { report } = await leader.until(
+      'pg2',
+      ({ findings }) => findings?.[0]?.message === message,
+      PATIENCE_MS,
+    );
+    await eventually(async () => {
+      expect(await readFile(join(standby.volume, 'pgdata', PAGE_CHECK_FILE), 'utf8')).to.include(
+        file,
+      );
+    });
+    await standby.die();
+    await standby.start();
+    const { report: after } = await leader.until(
+      'pg2',
+      (each) => each.bootId !== report.bootId && isStreaming(each),
+      PATIENCE_MS,
+    );
+    expect(after.findings?.[0]).to.include({ type: 'DataIntact', message });
     await untilClear();
   });
 

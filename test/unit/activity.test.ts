@@ -3,7 +3,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { OutOfMemoryDetector } from '../../src/adapters/out-of-memory';
-import { listActivityFindings, listLoginNames } from '../../src/core/activity/findings';
+import { parseLogLine } from '../../src/adapters/postgres/log-line';
+import { listActivityFindings } from '../../src/core/activity/findings';
+import { listLoginNames } from '../../src/core/activity/logins';
+import {
+  findFailingSessions,
+  findRepeatedCrashes,
+  findWaitingCommits,
+} from '../../src/core/activity/recurring';
+import { listAdmittingMethods } from '../../src/core/postgres/hba-admission';
+import { checkHba } from '../../src/core/postgres/hba';
+import { chooseBackupServer } from '../../src/core/rules/backup';
+import { IncidentLog } from '../../src/instance/postgres/incident-log';
 import { isProcessHung } from '../../src/core/activity/hang';
 import { type ActivitySample } from '../../src/core/activity/sample';
 import { decide } from '../../src/core/decide';
@@ -22,11 +33,25 @@ import { running, spec, withReport, withSpec, withState } from '../support/world
 const YOUNG = { database: 'app', age: 1000, freezeAge: 200_000_000 };
 const QUIET: ActivitySample = {
   ...{ startedAtSeconds: 0, sessions: {}, waitingSessions: 0, longestTransactionSeconds: 0 },
-  ...{ lockQueue: null, oldestPrepared: null, horizon: null, readOnlyDefault: null },
+  ...{
+    lockQueue: null,
+    oldestPrepared: null,
+    horizon: null,
+    readOnlyDefault: null,
+    waitingCommit: null,
+  },
   ...{ transactionAge: YOUNG, multixactAge: YOUNG, checksumFailures: 0 },
   ...{ checkpoints: { timed: 0, requested: 0 }, databases: [], slots: [], logins: [] },
 };
-const SETTINGS = { owner: 'app', database: 'app' };
+const SETTINGS = { owner: 'app', database: 'app', hba: ['host all all all scram-sha-256'] };
+const LOGIN = {
+  name: 'app',
+  canLogin: true,
+  isExpired: false,
+  isAtLimit: false,
+  canConnect: true,
+  hasPassword: true,
+};
 const CORRUPT: ActivityFinding = {
   type: 'DataIntact',
   reason: 'ChecksumFailures',
@@ -94,6 +119,100 @@ describe('activity findings', () => {
   });
 });
 
+describe('the admission of a role', () => {
+  const SCRAM = 'scram-sha-256';
+  for (const [lines, methods] of [
+    [[`host all ap all ${SCRAM}`], []],
+    [[`host other app all ${SCRAM}`], []],
+    [[`local all all ${SCRAM}`], []],
+    [[`host all "all" all ${SCRAM}`], []],
+    [['host all app all reject', `host all all all ${SCRAM}`], []],
+    [['hostnossl all all all reject', `host app web,"app" all ${SCRAM}`], [SCRAM]],
+    [['host all all 10.0.0.0 255.0.0.0 reject', 'hostssl sameuser +staff all ldap'], ['ldap']],
+  ] as const) {
+    it(`has the methods [${methods.join()}] with: ${lines.join('; ')}`, () => {
+      expect(listAdmittingMethods(lines, 'app', 'app')).to.deep.equal(methods);
+    });
+  }
+
+  it('is checked in the cluster file and on the primary', () => {
+    const hba = [`host all ap all ${SCRAM}`];
+    expect(checkHba('hba', hba, SETTINGS).map(({ message }) => message)).to.deep.equal([
+      'no line admits the owner "app" to the database "app"',
+    ]);
+    const findings = listActivityFindings(
+      { ...QUIET, logins: [LOGIN] },
+      { ...SETTINGS, hba },
+      true,
+    );
+    expect(findings.map(({ reason }) => reason)).to.deep.equal(['LoginBlocked']);
+  });
+
+  it('needs a password only if no other method applies', () => {
+    const sample = { ...QUIET, logins: [{ ...LOGIN, hasPassword: false }] };
+    expect(find(sample).map(({ reason }) => reason)).to.deep.equal(['PasswordMissing']);
+    const hba = ['hostssl all all all cert'];
+    expect(listActivityFindings(sample, { ...SETTINGS, hba }, true)).to.deep.equal([]);
+  });
+});
+
+describe('recurring problems', () => {
+  const at = (...seconds: readonly number[]) =>
+    seconds.map((second) => ({ atMs: second * 1000, message: `was killed at ${second}` }));
+  const logOf = (...lines: readonly string[]): IncidentLog => {
+    const log = new IncidentLog();
+    for (const line of lines.map(parseLogLine)) {
+      if (line.kind === 'message') log.add(line.entry, 0);
+    }
+    return log;
+  };
+
+  it('include three crashes within five minutes, until two minutes have passed', () => {
+    expect(findRepeatedCrashes(at(0, 10, 300), 419_000)?.message).to.match(/it was killed at 300$/);
+    expect(findRepeatedCrashes(at(0, 10, 300), 420_000)).to.equal(null);
+    expect(findRepeatedCrashes(at(0, 10, 301), 301_000)).to.equal(null);
+    expect(findRepeatedCrashes(at(0, 10), 10_000)).to.equal(null);
+  });
+
+  it('include failed sessions only if the server is at fault', () => {
+    const findFor = (sqlstate: string): string | undefined => {
+      const line = `[1.0|7|${sqlstate}|client backend] <app@app> FATAL:  the cause`;
+      const failures = logOf(line, line, line).listSessionFailures('app');
+      return findFailingSessions('app', failures, 0)?.message.split(/[:.] /)[1];
+    };
+    expect(['58P01', 'P0001', '28P01', '57P01'].map(findFor)).to.deep.equal([
+      'the cause',
+      'a function raised an exception',
+      undefined,
+      undefined,
+    ]);
+  });
+
+  it('include the damaged pages that PostgreSQL logs', () => {
+    const lines = [
+      'invalid page in block 131073 of relation base/5/16384',
+      'invalid page in block 2 of relation "pg_tblspc/9/PG_18_202506291/5/7"',
+      'checksum verification failed in file "./base/5/8.2", block 3: calculated 1 but expected 2',
+      'invalid page in block 1 of relation base/5/16384_vm',
+      'invalid page in block 1 of relation base/../../etc/1',
+    ].map((message) => `[1.0|7|XX001|client backend] <app@app> ERROR:  ${message}`);
+    expect(logOf(...lines).takeSuspectPages()).to.deep.equal([
+      { file: 'base/5/16384.1', page: 1 },
+      { file: 'pg_tblspc/9/PG_18_202506291/5/7', page: 2 },
+      { file: 'base/5/8.2', page: 3 },
+    ]);
+  });
+
+  it('make the cluster unavailable while a commit is not confirmed', () => {
+    expect(findWaitingCommits(8999)).to.equal(null);
+    const now = status(withReport(healthy(), 'pg1', { findings: [findWaitingCommits(9000)!] }));
+    expect(listFailures(now)).to.deep.equal([
+      'Ready WritesBlocked',
+      'ClientsServed CommitsWaiting',
+    ]);
+  });
+});
+
 describe('the conditions on activity', () => {
   const withPrimary = (report: Partial<Report>): ClusterStatus =>
     status(withReport(healthy(), 'pg1', report));
@@ -119,16 +238,15 @@ describe('the conditions on activity', () => {
     expect(listFailures(withUsed(36))).to.deep.equal([]);
     expect(listFailures(withUsed(37))).to.deep.equal(['ClientsServed ConnectionsExhausted']);
     expect(isClusterRunningAsDeclared(withUsed(37))).to.equal(true);
+    const blocked = withPrimary({
+      postgres: { ...postgres, connections: { used: 37, allowed: 37 } } as Report['postgres'],
+      findings: find({ lockQueue: { sessions: 30, longestSeconds: 30, blocker: null } }),
+    });
+    expect(listFailures(blocked)).to.deep.equal(['ClientsServed SessionsBlocked']);
   });
 
   it('show a login that may be disabled on purpose as a warning', () => {
-    const login = {
-      name: 'app',
-      canLogin: false,
-      isExpired: false,
-      isAtLimit: false,
-      canConnect: true,
-    };
+    const login = { ...LOGIN, canLogin: false };
     const now = withPrimary({ findings: find({ logins: [login] }) });
     expect(now.phase).to.equal('Ready');
     expect(now.warnings?.map(({ reason }) => reason)).to.deep.equal(['LoginBlocked']);
@@ -169,6 +287,14 @@ describe('a server with damaged pages', () => {
       primaryIsDead: false,
     };
     expect(decide(withState(declared, { request })).rule).to.equal('switchover-begin');
+  });
+
+  it('takes a backup only if there is no other server', () => {
+    const choose = (situation: ClusterSnapshot): string | undefined =>
+      chooseBackupServer(buildClusterView(situation, situation.state!), { server: null })?.name;
+    const standbys = withReport(damaged, 'pg3', { findings: [CORRUPT] });
+    const all = withReport(standbys, 'pg1', { findings: [CORRUPT] });
+    expect([damaged, standbys, all].map(choose)).to.deep.equal(['pg3', 'pg1', 'pg2']);
   });
 
   it('is passed over when the primary must leave', () => {

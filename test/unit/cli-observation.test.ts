@@ -28,6 +28,7 @@ const observedAt = (atMs: number): Required<ClusterObservation> => ({
   volumesRemoved: [],
   leadingSinceMs: atMs,
   isCutOff: true,
+  unansweredAtMs: { pg2: atMs },
 });
 
 describe("the operator's observation in the CLI", () => {

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { REPLAY_PAUSED } from '../../src/adapters/postgres/observe';
 import { chooseRoute, type ServerRoutingReport } from '../../src/core/endpoint/route';
 import { type PostgresReport } from '../../src/core/protocol';
 import { createStalenessTracker } from '../../src/instance/endpoint-report';
@@ -111,6 +112,18 @@ describe('a standby that has stopped streaming', () => {
     expect(said('ro', primary('pg1'), stale, report('pg3'))).to.equal('pg3');
     expect(said('ro', primary('pg1'), stale)).to.equal('pg1');
     expect(said('ro', stale)).to.equal('pg2');
+  });
+
+  it('is stale after 30 seconds of paused replay', () => {
+    const receiver = { status: 'streaming' };
+    const paused = {
+      state: 'standby',
+      upstreamLsn: '0/1',
+      receiver,
+      heldBy: REPLAY_PAUSED,
+    } as PostgresReport;
+    const isStale = createStalenessTracker();
+    expect([0, 30_001].map((nowMs) => isStale(paused, 1, nowMs))).to.deep.equal([false, true]);
   });
 
   it('is stale after 30 seconds in one term', () => {

@@ -169,6 +169,15 @@ describe('endpoint status', () => {
       });
     });
 
+    it('makes ClientsServed false once clients have waited for ten seconds', () => {
+      const reasonAfter = (waitedMs: number): string | undefined =>
+        statusWith(on('n1', { load: { ...LOAD, waitedMs } })).conditions.find(
+          ({ type }) => type === 'ClientsServed',
+        )?.reason;
+      expect(reasonAfter(9999)).not.to.equal('PoolExhausted');
+      expect(reasonAfter(10_000)).to.equal('PoolExhausted');
+    });
+
     it('warns about long waits and about the client limit', () => {
       expect(warningOf(statusWith(on('n1')))).to.equal(undefined);
       expect(warningOf(statusWith(on('n1', { load: { ...LOAD, waitedMs: 7500 } })))).to.include(

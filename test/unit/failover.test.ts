@@ -100,6 +100,24 @@ const answering = (
   });
 };
 const answered = answering(answering(electing, 'pg2'), 'pg3');
+const RECEIVED_LSN = evaluateFailoverCandidates(buildClusterView(answered, answered.state!))
+  .eligible[0]!.receivedLsn;
+const bothDamaged = (situation: ClusterSnapshot): ClusterSnapshot =>
+  ['pg2', 'pg3'].reduce(
+    (now, server) =>
+      withReport(now, server, {
+        findings: [{ type: 'DataIntact', reason: 'ChecksumFailures', message: 'page 7' }],
+      }),
+    situation,
+  );
+const observing = (
+  situation: ClusterSnapshot,
+  changes: Partial<ClusterSnapshot['observation']>,
+): ClusterSnapshot => ({ ...situation, observation: { ...situation.observation, ...changes } });
+const unanswering = withReport(trio, 'pg1', {
+  postgres: stoppedReport('in production'),
+  problem: { reason: 'NotAnswering', message: 'timeout expired' },
+});
 const withHarmless = (situation: ClusterSnapshot, harmless: string | null): ClusterSnapshot =>
   withState(situation, { change: { ...situation.state!.change!, harmless } });
 const THREE = ['pg1', 'pg2', 'pg3'];
@@ -500,6 +518,32 @@ const CASES: readonly Case[] = [
     ),
     rule: 'failover-await',
     because: /pg3: .* extended the primary's lease/,
+  },
+  {
+    name: 'only damaged standbys remain shortly after the failure',
+    situation: observing(bothDamaged(answered), { phaseSinceMs: NOW_MS - 19_000 }),
+    rule: 'failover-await',
+    because: /waiting briefly for pg1 to return, because pg2 has damaged pages/,
+  },
+  {
+    name: 'only damaged standbys remain, and the old primary does not return',
+    situation: observing(bothDamaged(answered), { phaseSinceMs: NOW_MS - 20_000 }),
+    rule: decide(answered).rule,
+  },
+  {
+    name: 'the old primary returns while only damaged standbys remain',
+    situation: returned(bothDamaged(answered), RECEIVED_LSN),
+    rule: 'failover-undo',
+  },
+  {
+    name: 'no server could be queried, and the standbys have only just recovered',
+    situation: observing(unanswering, { unansweredAtMs: { pg2: NOW_MS - 9999, pg3: NOW_MS - 1 } }),
+    rule: 'primary-silent',
+  },
+  {
+    name: 'the primary cannot be queried, and a standby has recovered for ten seconds',
+    situation: observing(unanswering, { unansweredAtMs: { pg2: NOW_MS - 10_000, pg3: NOW_MS } }),
+    rule: 'failover-begin',
   },
   {
     name: 'the old primary returns with unreplicated WAL',

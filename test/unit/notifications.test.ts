@@ -135,6 +135,28 @@ describe('the notifier', () => {
     expect(requests[1]).to.deep.equal(requests[0]);
   });
 
+  it('announces closed logins once, and keeps calling the heartbeat', async () => {
+    const closed = { ...WELL, warnings: [{ reason: 'DatabaseClosed', message: 'app is closed' }] };
+    await show(
+      createNotifier(),
+      [0, closed],
+      [60, closed],
+      [65, closed],
+      [120, closed],
+      [125, WELL],
+    );
+    expect(received()).to.deep.equal([['logins are refused'], ['logins are allowed again']]);
+    await show(createNotifier('heartbeat /beat'), [200, closed], [260, closed], [320, closed]);
+    expect(received('/beat')).to.have.length(3);
+  });
+
+  it('withdraws a suspected loss that has been disproved', async () => {
+    const lastChange = { ...FAILED_OVER.lastChange, loss: 'none' } as const;
+    const disproved = { ...FAILED_OVER, lastChange, losses: [] };
+    await show(createNotifier(), [0, WELL], [5, FAILED_OVER], [10, disproved], [15, disproved]);
+    expect(received().slice(1)).to.deep.equal([['the failover lost no data']]);
+  });
+
   it('does not announce what happened before it was enabled', async () => {
     await show(createNotifier(), [0, FAILED_OVER], [5, FAILED_OVER]);
     expect(received()).to.deep.equal([]);

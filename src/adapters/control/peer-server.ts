@@ -65,7 +65,11 @@ export interface PeerServerPorts {
    * Grants a user a temporary superuser login. If this handler is omitted, such requests are
    * rejected.
    */
-  readonly onSuperuser?: (wanted: { readonly id: string; readonly by: string }) => Promise<void>;
+  readonly onSuperuser?: (wanted: {
+    readonly id: string;
+    readonly by: string;
+    readonly isForStandby?: boolean;
+  }) => Promise<void>;
   /** Reads the current sessions for `pgswarm top`. */
   readonly onActivity?: () => Promise<ServerActivity>;
   /** Handles routing requests from endpoints. If omitted, those requests are rejected. */
@@ -243,6 +247,7 @@ async function handlePeerRequest(
       await onSuperuser?.({
         id: requireStringField(payload, 'id'),
         by: requireStringField(payload, 'by'),
+        ...(payload['isForStandby'] === true ? { isForStandby: true } : {}),
       });
       return jsonResponse({});
     default:

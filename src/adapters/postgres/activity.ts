@@ -1,5 +1,6 @@
 /** Reads PostgreSQL's statistics views. The queries take no lock on a user's table and write no WAL. */
 import { MAX_SAMPLED_OBJECTS, type ActivitySample } from '../../core/activity/sample';
+import { LOGIN_DISABLED_MARKER, ROTATION_NUMBER_SETTING } from '../../core/postgres/logins';
 import { type LocalConnection } from './local-connection';
 
 const SAMPLE_TIMEOUT_MS = 10_000;
@@ -12,9 +13,12 @@ const CLIENTS = `select * from pg_stat_activity
 /** An interrupted DROP DATABASE leaves a row whose age PostgreSQL ignores. */
 const DATABASES = 'select * from pg_database where datconnlimit <> -2';
 
-/** Waiting for an advisory lock or, in CREATE INDEX CONCURRENTLY, for a transaction can be intended. */
+/**
+ * Waiting for an advisory lock or, in CREATE INDEX CONCURRENTLY, for a transaction can be intended.
+ * A session that waits for a catalog during its login appears only in `pg_locks`.
+ */
 const LOCK_QUEUE = `
-case when exists (select from clients where wait_event_type = 'Lock') then (
+(
   with waiting as (
     select pid, waitstart from pg_locks
      where not granted and locktype not in ('advisory', 'virtualxid') and waitstart is not null)
@@ -25,7 +29,7 @@ case when exists (select from clients where wait_event_type = 'Lock') then (
                   from pg_stat_activity where pid = any (first.blockers)
                  order by wait_event_type is not distinct from 'Lock', xact_start limit 1))
     from (select waitstart, pg_blocking_pids(pid) as blockers
-            from (select * from waiting order by waitstart limit 1) longest) first) end`;
+            from (select * from waiting order by waitstart limit 1) longest) first)`;
 
 const HORIZON = `
 select to_json(holder) from (
@@ -65,6 +69,8 @@ const LOGINS = `
 select coalesce(json_agg(json_build_object(
          'name', rolname, 'canLogin', rolcanlogin, 'isExpired', coalesce(rolvaliduntil < now(), false),
          'isAtLimit', rolconnlimit >= 0 and rolconnlimit <= (select count(*) from clients where usesysid = r.oid),
+         'hasPassword', (select a.rolpassword is not null from pg_authid a where a.oid = r.oid)
+                        or coalesce('${ROTATION_NUMBER_SETTING}=${LOGIN_DISABLED_MARKER}' = any (rolconfig), false),
          'canConnect', coalesce((select has_database_privilege(r.oid, d.oid, 'connect')
                                    from databases d where datname = $3), true)) order by rolname), '[]')
   from pg_roles r where rolname = any ($1::name[])`;
@@ -94,6 +100,8 @@ select json_build_object(
   'waitingSessions', (select count(*) from clients where wait_event_type = 'Lock'),
   'longestTransactionSeconds', (select greatest(0, extract(epoch from now() - min(xact_start))) from clients),
   'lockQueue', ${LOCK_QUEUE},
+  'waitingCommit', (select pid || ' ' || query_start from clients
+                     where wait_event = 'SyncRep' order by query_start limit 1),
   'oldestPrepared', (select json_build_object('id', gid, 'database', database,
                               'seconds', extract(epoch from now() - prepared))
                        from pg_prepared_xacts order by prepared limit 1),

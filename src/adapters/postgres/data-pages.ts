@@ -2,7 +2,7 @@
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isPageIntact, PAGE_BYTES } from '../../core/postgres/page-checksum';
+import { isPageIntact, PAGE_BYTES, PAGES_PER_FILE } from '../../core/postgres/page-checksum';
 import { fallbackIfNotFound } from '../files/missing';
 import { type PageAddress } from '../../core/activity/corruption';
 
@@ -14,7 +14,6 @@ export interface CheckedPages {
 
 /** A file of the main fork. The other forks can be rebuilt, and may be torn after a crash. */
 const RELATION_FILE = /^\d+(\.\d+)?$/;
-const PAGES_PER_FILE = 1024 ** 3 / PAGE_BYTES;
 /** A page that PostgreSQL is writing can be read half old and half new. */
 const REREAD_AFTER_MS = 200;
 const REREADS = 2;

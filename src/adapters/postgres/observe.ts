@@ -12,6 +12,8 @@ import { type Lsn } from '../../core/postgres/lsn';
 import { type LocalConnection } from './local-connection';
 import { SERVER_STATUS_SQL, SERVER_DETAILS_SQL } from './sql';
 
+export const REPLAY_PAUSED = 'replay is paused; to resume it, run: select pg_wal_replay_resume()';
+
 const TIMEOUT_MS = 2000;
 
 export type RunningServerReport = PrimaryReport | StandbyReport;
@@ -131,7 +133,7 @@ function describeReplayBlocker({
   blocker,
 }: ObservedRow): Pick<StandbyReport, 'heldBy'> {
   if (isPaused === true) {
-    return { heldBy: 'replay is paused; to resume it, run: select pg_wal_replay_resume()' };
+    return { heldBy: REPLAY_PAUSED };
   }
   if (blocker === null) return {};
   const query = blocker.query.replaceAll(/\s+/g, ' ').slice(0, QUERY_SHOWN_MAX);

@@ -9,11 +9,19 @@ const TIMEOUT_MS = 2500;
 const LIMITS = { brief: 3, detailed: 15 } as const;
 const QUERY_CHARACTERS = 1000;
 
-/** `pg_blocking_pids` locks the whole lock table, so it is called only for the listed sessions. */
+/**
+ * `pg_blocking_pids` locks the whole lock table, so it is called only for the listed sessions. Before
+ * PostgreSQL 18, a session that waits during its login is missing from `pg_stat_activity`.
+ */
 const buildQuery = (hasQueries: boolean): string => `
 with sessions as materialized (
-  select *, wait_event_type is not distinct from 'Lock' as is_waiting
-    from pg_stat_activity where pid <> pg_backend_pid()),
+  select pid, usename, datname, application_name, backend_type, state, state_change, xact_start, query,
+         wait_event_type is not distinct from 'Lock' as is_waiting
+    from pg_stat_activity where pid <> pg_backend_pid()
+  union all
+  select pid, null, (select datname from pg_database where oid = database), null, 'client backend',
+         'starting', waitstart, null, null, true
+    from pg_locks where not granted and pid not in (select pid from pg_stat_activity)),
 clients as (select * from sessions where backend_type = 'client backend' and state is not null),
 waiting as materialized (
   select pid, (pg_blocking_pids(pid))[1:5] as blockers

@@ -60,6 +60,7 @@ export async function run(
       ? access.operator.superuser(cluster, ports.user)
       : access.operator.credentials(cluster),
   );
+  if (role !== 'rw') for (const error of credentials.standbyErrors ?? []) ports.output.note(error);
   // If pgswarm does not know the password, psql prompts for it.
   const isKnown = credentials.isChanged !== true;
   if (!isKnown) {

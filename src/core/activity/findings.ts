@@ -1,14 +1,9 @@
 /** Finds what keeps applications from working, or soon will, in a sample of a server's activity. */
 import { quoteSqlIdentifier, quoteSqlLiteral } from '../postgres/declared';
-import { loginName } from '../postgres/logins';
-import { type ActivityFinding, type InstanceSettings } from '../protocol';
+import { type ActivityFinding } from '../protocol';
 import { quoteForMessage } from '../spec/findings';
+import { findLoginObstacles, type FindingSettings } from './logins';
 import { type ActivitySample, type CounterAge, type HorizonHolder } from './sample';
-
-export type FindingSettings = Pick<
-  InstanceSettings,
-  'owner' | 'database' | 'roles' | 'databases' | 'logins'
->;
 
 /** PostgreSQL refuses to assign IDs three million before they wrap around (varsup.c, multixact.c). */
 const STOP_AGE = 2 ** 31 - 1 - 3_000_000;
@@ -21,12 +16,6 @@ const ABANDONED_PREPARED_SECONDS = 300;
 const BLOCKED_SESSIONS_MIN = 3;
 const BLOCKED_SECONDS_MIN = 30;
 const READ_ONLY = 'default_transaction_read_only';
-
-/** The user names with which clients are expected to log in. The owner's comes first. */
-export const listLoginNames = ({ owner, roles = [], logins }: FindingSettings): readonly string[] =>
-  [...new Set([owner, ...roles.map(({ name }) => name)])].map((role) =>
-    loginName(role, logins?.[role]),
-  );
 
 /** A standby has the primary's catalogs, so only its own pages can add a finding. */
 export function listActivityFindings(
@@ -123,28 +112,4 @@ function findReadOnlyDefault(
   const scope = found.database === null ? '' : ` IN DATABASE ${quoteSqlIdentifier(found.database)}`;
   const message = `transactions of ${owner} in database ${database} are read-only by default. To allow writes, run: ALTER ROLE ${role}${scope} RESET ${READ_ONLY}`;
   return { type: 'ClientsServed', reason: 'ReadOnlyByDefault', message };
-}
-
-/** Obstacles that may be deliberate are warnings, so that they do not degrade the cluster. */
-function findLoginObstacles(
-  { logins }: ActivitySample,
-  settings: FindingSettings,
-): readonly (ActivityFinding | null)[] {
-  const [owner] = listLoginNames(settings);
-  const warning = (message: string): ActivityFinding => ({ reason: 'LoginBlocked', message });
-  return logins.map(({ name, canLogin, isExpired, isAtLimit, canConnect }) => {
-    const role = quoteSqlIdentifier(name);
-    if (!canLogin) {
-      return warning(`Role ${name} may not log in. To allow logins, run: ALTER ROLE ${role} LOGIN`);
-    }
-    if (isExpired) {
-      const message = `the password of ${name} has expired. To renew it, run: ALTER ROLE ${role} VALID UNTIL 'infinity'`;
-      return { type: 'ClientsServed', reason: 'PasswordExpired', message };
-    }
-    if (name === owner && !canConnect) {
-      const grant = `GRANT CONNECT ON DATABASE ${quoteSqlIdentifier(settings.database)} TO ${role}`;
-      return warning(`Role ${name} may not connect to its database. To allow that, run: ${grant}`);
-    }
-    return isAtLimit ? warning(`Role ${name} has reached its connection limit.`) : null;
-  });
 }

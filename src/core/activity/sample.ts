@@ -11,6 +11,8 @@ export interface ActivitySample {
   readonly longestTransactionSeconds: number;
   /** Null unless a session is waiting for a lock on a table or row. */
   readonly lockQueue: LockQueue | null;
+  /** Identifies the earliest commit that is waiting for a synchronous standby. */
+  readonly waitingCommit: string | null;
   readonly oldestPrepared: PreparedTransaction | null;
   /** Whatever has the oldest `xmin`, and thus limits what VACUUM can freeze. */
   readonly horizon: HorizonHolder | null;
@@ -82,6 +84,8 @@ export interface LoginFacts {
   readonly canLogin: boolean;
   readonly isExpired: boolean;
   readonly isAtLimit: boolean;
+  /** Also true while a password rotation is about to set the password. */
+  readonly hasPassword: boolean;
   /** Whether the role has the CONNECT privilege on the initial database, or that does not exist. */
   readonly canConnect: boolean;
 }

@@ -24,7 +24,7 @@ export interface SessionActivity {
 }
 
 export const hasNotableSessions = (sample: ActivitySample): boolean =>
-  sample.waitingSessions > 0 || sample.longestTransactionSeconds >= 1;
+  sample.waitingSessions > 0 || sample.lockQueue !== null || sample.longestTransactionSeconds >= 1;
 
 interface TimedSample {
   readonly sample: Pick<ActivitySample, 'databases' | 'startedAtSeconds'>;

@@ -1,5 +1,6 @@
 /** Conditions on what applications experience, from the findings of each server's activity worker. */
 import { describeCorruption } from '../activity/corruption';
+import { describeExhaustedPool } from '../endpoint/health';
 import { MIN_PROTOCOL_FOR_ACTIVITY, type ActivityFinding, type Report } from '../protocol';
 import {
   checkRunningServers,
@@ -39,18 +40,23 @@ const checkFindings = (
     (report.findings ?? []).map((finding) =>
       finding.type === type ? createFailedResult(finding.reason, finding.message) : null,
     ),
-  ) ?? checkEvidence(report);
+  );
 
-export const checkClientsServed: ConditionCheck = ({ primary }) => {
+/** Findings come first, because clients that wait for their cause also use up the connections. */
+export const checkClientsServed: ConditionCheck = (view) => {
+  const { primary } = view;
   if (primary?.asPrimary == null || primary.report === null) return NO_PRIMARY_RESULT;
+  const found = checkFindings(primary.report, 'ClientsServed');
+  if (found !== null) return found;
   const { used = 0, allowed = Infinity } = primary.asPrimary.connections ?? {};
   if (used >= allowed) {
     const message = `all ${allowed} connections on ${primary.name} are in use, so logins fail; reduce the applications' pools, or raise max_connections`;
     return createFailedResult('ConnectionsExhausted', message);
   }
+  const pool = describeExhaustedPool(view);
+  if (pool !== null) return createFailedResult('PoolExhausted', pool);
   return (
-    checkFindings(primary.report, 'ClientsServed') ??
-    createPassedResult('no obstacle to logins or writes was found')
+    checkEvidence(primary.report) ?? createPassedResult('no obstacle to logins or writes was found')
   );
 };
 
@@ -58,6 +64,7 @@ export const checkTransactionAge: ConditionCheck = ({ primary }) =>
   primary?.asPrimary == null || primary.report === null
     ? NO_PRIMARY_RESULT
     : (checkFindings(primary.report, 'TransactionAge') ??
+      checkEvidence(primary.report) ??
       createPassedResult('transaction and multixact IDs are far from wraparound'));
 
 export const checkDataIntact: ConditionCheck = (view) => {

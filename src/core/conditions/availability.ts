@@ -27,6 +27,8 @@ export const checkReady: ConditionCheck = (view, context) => {
   return writeObstacle(primary, context) ?? createPassedResult('the primary is accepting writes');
 };
 
+const WRITE_OBSTACLES = ['WraparoundLimit', 'CommitsWaiting'];
+
 /** Explains why a running primary cannot commit, or returns null if it can. */
 function writeObstacle(
   { name, report }: ServerView,
@@ -47,7 +49,7 @@ function writeObstacle(
   if (report?.areConnectionsHanging === true) {
     return createFailedResult('WritesBlocked', `${name} is not answering new connections`);
   }
-  const limit = report?.findings?.find(({ reason }) => reason === 'WraparoundLimit');
+  const limit = report?.findings?.find(({ reason }) => WRITE_OBSTACLES.includes(reason));
   if (limit !== undefined) return createFailedResult('WritesBlocked', limit.message);
   const worker = report?.workers?.find(
     (each) => each.name === DATA_VOLUME_SPACE_MEASUREMENT.worker,

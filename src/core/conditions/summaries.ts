@@ -223,8 +223,13 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
     fallback: 'applications cannot work',
     reasons: {
       ConnectionsExhausted: 'all connections are in use',
+      CommitsWaiting: 'commits are not being confirmed',
       PasswordExpired: 'a password has expired',
+      PasswordMissing: 'a password has been removed',
+      PoolExhausted: 'clients are waiting for connections',
       ReadOnlyByDefault: 'transactions are read-only by default',
+      RepeatedCrashes: 'PostgreSQL keeps crashing',
+      SessionsFailing: 'sessions are failing',
       SessionsBlocked: 'sessions are waiting for locks',
     },
   },

@@ -64,3 +64,21 @@ export function listEndpointWarnings(view: ClusterView): readonly Finding[] {
   });
   return messages.length === 0 ? [] : [{ reason: 'ClientsWaiting', message: messages.join(' ') }];
 }
+
+/** Twice the time after which the warning appears, so that a short burst is only a warning. */
+const POOL_WAIT_MAX_MS = 2 * ENDPOINT_GRACE_MS;
+
+/** Describes a read-write endpoint whose clients get no connection, or returns null. */
+export function describeExhaustedPool(view: ClusterView): string | null {
+  const endpoint = listEndpointStatuses(view)?.find(
+    ({ kind, servers, load }) =>
+      kind === 'rw' && servers.length > 0 && (load?.waitedMs ?? 0) >= POOL_WAIT_MAX_MS,
+  );
+  if (endpoint?.load === undefined) return null;
+  const idle = view.primary?.report?.activity?.states['idle in transaction'] ?? 0;
+  const remedy =
+    idle === 0
+      ? "reduce the applications' pools, or raise max_connections or connectionLimit"
+      : `sessions that are idle in a transaction: ${idle}. To list them, run: pgswarm top ${view.spec.cluster}`;
+  return `clients get no connection at ${describeEndpoint(endpoint)} (${describeLoad(endpoint.load)}); ${remedy}`;
+}

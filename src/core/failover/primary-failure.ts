@@ -254,9 +254,18 @@ function detectUnusablePrimary(
   // guarantees that no commits will be lost.
   const isFull = problem?.reason === 'DataVolumeFull' && state.sync.guaranteed !== null;
   if (downMs(view) < (isFull ? 0 : UNUSABLE_MAX_MS)) return null;
+  if (problem?.reason === 'NotAnswering' && isEveryCandidateJustAnswering(view)) return null;
   const detail = problem?.message ?? `PostgreSQL is ${postgres.state}`;
   // Older operator versions parse the prefix of this message, so its wording must not change.
   return { reason: `it cannot run: ${detail}`, cause: 'unusable' };
+}
+
+/** A replicated cause, such as a lock on a catalog, may end on a standby a moment earlier. */
+function isEveryCandidateJustAnswering(view: ClusterView): boolean {
+  const { unansweredAtMs = {} } = view.situation.observation;
+  return evaluateFailoverCandidates(view).eligible.every(
+    ({ server }) => view.nowMs - (unansweredAtMs[server.name] ?? -Infinity) < UNUSABLE_MAX_MS,
+  );
 }
 
 const hasPrimaryTask = ({ term }: ClusterState, { obeys }: Report): boolean =>

@@ -83,6 +83,7 @@ export interface ClusterCacheState {
   readonly updates: Readonly<Record<string, ServiceUpdateRecord>>;
   readonly volumes: TrackedVolumes;
   readonly isCutOff?: boolean;
+  readonly unansweredAtMs?: ClusterObservation['unansweredAtMs'];
 }
 
 export const createEmptyClusterCache = (nowMs: number): ClusterCacheState => ({
@@ -162,6 +163,9 @@ function applyReport(memory: ClusterCacheState, report: Report, nowMs: number): 
     ...(hasProgressed && memory.phase !== null
       ? { phase: { ...memory.phase, progressedAtMs: nowMs } }
       : {}),
+    ...(report.problem?.reason === 'NotAnswering'
+      ? { unansweredAtMs: { ...memory.unansweredAtMs, [report.server]: nowMs } }
+      : {}),
     reports,
     primaryPosition: advancePrimaryPosition(memory.primaryPosition ?? null, report, memory.state),
     gap: updateWriteDowntime(
@@ -239,6 +243,7 @@ export function buildObservation(memory: ClusterCacheState, nowMs: number): Clus
     volumesForgottenAtMs: volumes.forgottenAtMs,
     volumesRemoved: volumes.removed,
     leadingSinceMs: memory.leadingSinceMs,
+    ...(memory.unansweredAtMs === undefined ? {} : { unansweredAtMs: memory.unansweredAtMs }),
     ...(memory.isCutOff === true ? { isCutOff: true } : {}),
   };
 }

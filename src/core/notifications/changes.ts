@@ -2,6 +2,7 @@
 import { getConditionSummary } from '../conditions/summaries';
 import { AWAITING_EVIDENCE_REASON } from '../conditions/tracking';
 import { SERVER_UNAVAILABLE_REASON } from '../conditions/verdict';
+import { getDataLossStatus } from '../failover/data-loss';
 import { type ConditionType } from '../rules/rule';
 import { formatSize } from '../spec/quantities';
 import { type DataLoss } from '../state';
@@ -37,6 +38,7 @@ const DEFAULT_DELAY_MS = 2 * MINUTE_MS;
 /** How long a condition must be False. Routine work and automatic recovery end sooner. */
 const DELAYS_MS: Readonly<Partial<Record<ConditionType, number>>> = {
   Ready: MINUTE_MS / 2,
+  ClientsServed: MINUTE_MS,
   ServersReady: 5 * MINUTE_MS,
   OffSiteCopy: 5 * MINUTE_MS,
   ObjectsReady: 10 * MINUTE_MS,
@@ -62,29 +64,61 @@ export function findChanges(
 ): Changes {
   const events = [...listFailovers(status), ...listLosses(status)];
   const notifications = events.filter(({ id }) => before?.events.includes(id) === false);
+  notifications.push(...listDisprovedLosses(before, status, now));
   const problems: Record<string, Announced['problems'][string]> = {};
-  for (const condition of status.conditions) {
-    const known = before?.problems[condition.type];
-    const verdict = judge(condition, status);
+  for (const topic of listTopics(status)) {
+    const known = before?.problems[topic.name];
     if (known?.isSent === true) {
-      if (verdict !== 'well') problems[condition.type] = known;
-      else notifications.push(describe('recovery', condition, { ...known, status, now }));
-    } else if (verdict === 'failing') {
+      if (topic.verdict !== 'well') problems[topic.name] = known;
+      else notifications.push(describe('recovery', topic, { ...known, status, now }));
+    } else if (topic.verdict === 'failing') {
       const since = known?.since ?? now;
-      const delayMs = DELAYS_MS[condition.type] ?? DEFAULT_DELAY_MS;
-      const isSent = Date.parse(now) - Date.parse(since) >= delayMs;
-      problems[condition.type] = { since, isSent };
-      if (isSent) notifications.push(describe('problem', condition, { since, status, now }));
+      const isSent = Date.parse(now) - Date.parse(since) >= topic.delayMs;
+      problems[topic.name] = { since, isSent };
+      if (isSent) notifications.push(describe('problem', topic, { since, status, now }));
     }
   }
   return { announced: { problems, events: events.map(({ id }) => id) }, notifications };
 }
 
+/** Something whose failure and recovery are announced. */
+interface Topic {
+  readonly name: string;
+  readonly verdict: 'well' | 'failing' | 'unknown';
+  readonly delayMs: number;
+  readonly summary: string;
+  readonly message: string;
+  readonly runbook: string;
+}
+
+/** Closed logins may be deliberate, so they are announced once and do not stop the heartbeat. */
+const LOGINS_TOPIC = 'logins';
+const LOGIN_WARNINGS = ['LoginBlocked', 'DatabaseClosed'];
+
+export const hasAnnouncedProblem = ({ problems }: Announced): boolean =>
+  Object.entries(problems).some(([name, { isSent }]) => isSent && name !== LOGINS_TOPIC);
+
+function listTopics(status: ClusterStatus): readonly Topic[] {
+  const topics = status.conditions.map((condition) => ({
+    name: condition.type,
+    verdict: judge(condition, status),
+    delayMs: DELAYS_MS[condition.type] ?? DEFAULT_DELAY_MS,
+    summary: getConditionSummary(condition),
+    message: condition.message,
+    runbook: runbookOf(condition.type),
+  }));
+  const clients = topics.find(({ name }) => name === 'ClientsServed');
+  if (clients === undefined) return topics;
+  const warning = status.warnings?.find(({ reason }) => LOGIN_WARNINGS.includes(reason));
+  const logins = { ...clients, name: LOGINS_TOPIC, summary: 'logins are refused' };
+  if (warning !== undefined && clients.verdict !== 'unknown') {
+    return [...topics, { ...logins, verdict: 'failing', message: warning.message }];
+  }
+  return [...topics, { ...logins, verdict: clients.verdict === 'well' ? 'well' : 'unknown' }];
+}
+
 /** An unavailable server makes many conditions False, but only `Ready` or `ServersReady` announce it. */
-function judge(
-  { status, reason }: Condition,
-  { phase }: ClusterStatus,
-): 'well' | 'failing' | 'unknown' {
+function judge({ status, reason }: Condition, { phase }: ClusterStatus): Topic['verdict'] {
   if (phase === 'Creating' || phase === 'Deleting') return 'unknown';
   if (INCONCLUSIVE_REASONS.includes(reason)) return 'unknown';
   return status === 'True' ? 'well' : 'failing';
@@ -92,23 +126,23 @@ function judge(
 
 function describe(
   kind: 'problem' | 'recovery',
-  condition: Condition,
+  { name: type, summary, message, runbook }: Topic,
   {
     since,
     status,
     now,
   }: { readonly since: string; readonly status: ClusterStatus; readonly now: string },
 ): Notification {
-  const { type, message } = condition;
   const isProblem = kind === 'problem';
+  const recovery = type === LOGINS_TOPIC ? 'logins are allowed again' : `${type} has recovered`;
   return {
     id: `${status.cluster}/${type}/${since}/${kind}`,
     kind,
     cluster: status.cluster,
     at: isProblem ? since : now,
-    summary: isProblem ? getConditionSummary(condition) : `${type} has recovered`,
+    summary: isProblem ? summary : recovery,
     message,
-    runbook: isProblem ? runbookOf(type) : null,
+    runbook: isProblem ? runbook : null,
   };
 }
 
@@ -139,6 +173,27 @@ const listLosses = ({ cluster, losses }: ClusterStatus): readonly Notification[]
       message: describeLoss(loss),
       runbook: runbookOf('DataLost'),
     }));
+
+const ESTIMATED_LOSS = /\/loss\/(.+)\/estimated$/;
+
+/** Ends the alarm of a suspected loss that is no longer listed, if the last failover lost nothing. */
+function listDisprovedLosses(
+  before: Announced | undefined,
+  status: ClusterStatus,
+  now: string,
+): readonly Notification[] {
+  const { cluster, lastChange } = status;
+  if (lastChange?.kind !== 'failover' || getDataLossStatus(lastChange) !== 'none') return [];
+  const listed = listLosses(status).map(({ at }) => at);
+  return (before?.events ?? [])
+    .flatMap((id) => ESTIMATED_LOSS.exec(id)?.[1] ?? [])
+    .filter((at) => !listed.includes(at))
+    .map((at) => ({
+      ...{ id: `${cluster}/loss/${at}/none`, kind: 'recovery', cluster, at: now, runbook: null },
+      summary: 'the failover lost no data',
+      message: `${lastChange.to} has every commit of the former primary`,
+    }));
+}
 
 function describeLoss({ server, measured, estimatedBytes }: DataLoss): string {
   if (measured !== null) {

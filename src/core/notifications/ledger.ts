@@ -1,6 +1,6 @@
 /** The stored record from which any operator leader can continue to send notifications. */
 import { type ClusterStatus } from '../status';
-import { findChanges, type Announced, type Notification } from './changes';
+import { findChanges, hasAnnouncedProblem, type Announced, type Notification } from './changes';
 
 /** If a receiver is unavailable for long, it gets only this many of the newest notifications. */
 export const MAX_QUEUED = 100;
@@ -67,6 +67,4 @@ export function recordDeliveries(
 /** Whether every cluster is managed, and none has an announced problem. */
 export const isAllWell = ({ clusters }: NotificationLedger, statuses: ClusterStatuses): boolean =>
   [...statuses.values()].every((status) => status !== null) &&
-  Object.values(clusters).every(({ problems }) =>
-    Object.values(problems).every(({ isSent }) => !isSent),
-  );
+  !Object.values(clusters).some(hasAnnouncedProblem);

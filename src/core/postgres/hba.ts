@@ -9,6 +9,7 @@ import {
   type ValidationFinding,
 } from '../spec/findings';
 import { REPLICATION_ROLE } from '../names';
+import { listAdmittingMethods } from './hba-admission';
 
 const TYPES = ['local', 'host', 'hostssl', 'hostnossl', 'hostgssenc', 'hostnogssenc'];
 const STRONG = ['scram-sha-256', 'reject', 'peer', 'gss', 'ldap', 'radius', 'pam', 'ident', 'cert'];
@@ -35,14 +36,24 @@ const SCRAM = 'use scram-sha-256';
 export function checkHba(
   path: string,
   lines: readonly (string | undefined)[],
+  {
+    owner,
+    database,
+  }: { readonly owner?: string | undefined; readonly database?: string | undefined } = {},
 ): ValidationFinding[] {
   const catchAll = lines.findIndex((line) => line !== undefined && isCatchAll(line));
-  return lines.flatMap((line, index) => {
+  const findings = lines.flatMap((line, index) => {
     if (line === undefined) return [];
     const at = `${path}[${index}]`;
     const found = checkLine(at, line);
     return found.length > 0 ? found : checkOrder(at, line, { index, catchAll });
   });
+  const known = lines.filter((line) => line !== undefined);
+  if (findings.length > 0 || known.length === 0 || known.length < lines.length) return findings;
+  if (owner === undefined || database === undefined) return [];
+  if (listAdmittingMethods(known, owner, database).length > 0) return [];
+  const message = `no line admits the owner ${quoteForMessage(owner)} to the database ${quoteForMessage(database)}`;
+  return [createFieldWarning(path, message, 'add a line, unless applications use other roles')];
 }
 
 /** Whether the line is a catch-all for network connections. */

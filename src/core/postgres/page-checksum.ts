@@ -1,6 +1,7 @@
 /** Verifies the checksum of a data page (PostgreSQL: `checksum_impl.h` and `bufpage.c`). */
 
 export const PAGE_BYTES = 8192;
+export const PAGES_PER_FILE = 1024 ** 3 / PAGE_BYTES;
 const LANES = 32;
 const FNV_PRIME = 16_777_619;
 /** The initial value of each lane. */

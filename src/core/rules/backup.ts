@@ -1,4 +1,5 @@
 /** Rules that assign a requested backup to a server and record its result. */
+import { describeCorruption } from '../activity/corruption';
 import { type BackupInstruction } from '../backup/backup';
 import { nextBackupId } from '../backup/names';
 import { describeScheduleFailure, findBackupProblem, type BackupProblem } from '../backup/health';
@@ -128,8 +129,10 @@ export function chooseBackupServer(
       !hasDelayedReplay(server.spec) &&
       (!server.isRemoved || server === view.primary),
   );
-  const preferred = all.filter(isPreferred);
-  const candidates = preferred.length > 0 ? preferred : all;
+  const intact = all.filter((server) => describeCorruption(server) === null);
+  const usable = intact.length > 0 ? intact : all;
+  const preferred = usable.filter(isPreferred);
+  const candidates = preferred.length > 0 ? preferred : usable;
   return candidates.find(({ asStandby }) => asStandby !== null) ?? candidates[0] ?? null;
 }
 

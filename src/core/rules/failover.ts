@@ -6,6 +6,7 @@
  *   electing → promoting → done
  *       └─→ aborted: the old primary has returned and keeps its role
  */
+import { describeCorruption } from '../activity/corruption';
 import {
   evaluateFailoverCandidates,
   type FailoverCandidate,
@@ -78,6 +79,22 @@ function election(view: ClusterView): Election | null {
   return found === null ? null : { ...found, evaluation: evaluateFailoverCandidates(view) };
 }
 
+/** Long enough for Swarm to replace a container, and for its PostgreSQL to be inspected. */
+const DAMAGED_CANDIDATE_WAIT_MS = 20_000;
+
+/** Describes the damage of the best candidate, if the old primary would be a better choice. */
+function describeCandidateDamage(
+  { evaluation, change, from }: Election,
+  view: ClusterView,
+): string | null {
+  const best = evaluation.eligible[0]?.server;
+  if (best === undefined || change.cause === 'unusable' || view.state.request !== null) return null;
+  return from != null && describeCorruption(from) !== null ? null : describeCorruption(best);
+}
+
+const describeDamageWait = (found: Election, view: ClusterView): string | null =>
+  found.phaseAgeMs < DAMAGED_CANDIDATE_WAIT_MS ? describeCandidateDamage(found, view) : null;
+
 /**
  * Returns the best candidate, but only once promotion is safe and the other standbys have had time
  * to report their LSNs.
@@ -87,7 +104,9 @@ function electCandidate(found: Election, view: ClusterView): FailoverCandidate |
   // Check again that the old primary is fenced, because an operator that was unaware of this
   // failover may have granted it a new lease.
   if (change.harmless === null || fencingEvidence(view, found) === null) return null;
-  if (describeMissingPeers(found, view) !== '') return null;
+  if (describeMissingPeers(found, view) !== '' || describeDamageWait(found, view) !== null) {
+    return null;
+  }
   const isAwaited = evaluation.rejected.some(({ isTransient }) => isTransient);
   // Wait briefly in case a better candidate responds. The wait is limited so that a failed standby
   // cannot hold up the failover.
@@ -107,8 +126,8 @@ function returnedPrimaryLsn({ from, change }: Election): Lsn | null {
 }
 
 /**
- * Whether to reinstate the old primary, either because no candidate is eligible or because no
- * candidate has received all of the old primary's WAL.
+ * Whether to reinstate the old primary, because no candidate is eligible, intact and has
+ * received all of the old primary's WAL.
  */
 function shouldKeepOldPrimary(found: Election, view: ClusterView): boolean {
   const { spec, state } = view;
@@ -118,7 +137,9 @@ function shouldKeepOldPrimary(found: Election, view: ClusterView): boolean {
   if (isOldPrimaryFenced(found, view) && state.request?.acceptsLoss === true) return false;
   const best = found.evaluation.eligible[0];
   if (best !== undefined) {
-    return found.change.cause !== 'unusable' && compareLsn(best.receivedLsn, end) < 0;
+    const order = compareLsn(best.receivedLsn, end);
+    if (order === 0) return describeCandidateDamage(found, view) !== null;
+    return found.change.cause !== 'unusable' && order < 0;
   }
   // Limit the wait, because a standby that seems only temporarily ineligible may never become
   // eligible. For example, it may be waiting for the old primary to start.
@@ -261,6 +282,8 @@ export const failoverRules: readonly Rule[] = [
         if (isSelfRenewingOutOfReach(view)) return describeSelfRenewalRisk(view);
         return `${change.from} may still be accepting writes: its lease has not expired, and its shutdown has not been confirmed`;
       }
+      const damage = describeDamageWait(found, view);
+      if (damage !== null) return `waiting briefly for ${change.from} to return, because ${damage}`;
       const missing = evaluation.eligible.length === 0 ? '' : describeMissingPeers(found, view);
       return missing === ''
         ? `waiting for the standbys to report their WAL positions: ${describeRejections(evaluation)}`

@@ -3,6 +3,7 @@
  * the previous one is healthy again, so a setting that prevents startup takes down one standby
  * rather than the cluster.
  */
+import { describeCorruption } from '../activity/corruption';
 import { hasRestartedInSwitchover } from '../restarts/rollout';
 import { isReceivingWal } from '../replication/cascade';
 import { hasDelayedReplay } from '../replication/delayed';
@@ -86,7 +87,10 @@ function describeRestartProgress({ name, server }: CurrentRestart, view: Cluster
 
 function describeRestartWait(name: string, view: ClusterView): string {
   if (isSwitchoverRequiredForRestart(view.state)) {
-    return `waiting for a switchover before restarting ${name}`;
+    const damage = view.servers.flatMap((each) =>
+      each.name === name ? [] : (describeCorruption(each) ?? []),
+    );
+    return [`waiting for a switchover before restarting ${name}`, ...damage].join('; ');
   }
   const why = findRecordedRestartBlocker(view, name);
   return why === null

@@ -432,7 +432,7 @@ function checkPostgres(spec: SpecDraft): ValidationFinding[] {
       Object.fromEntries(definedEntries),
       spec.servers?.length ?? 1,
     ),
-    ...checkHba(`${at}.hba`, hba ?? []),
+    ...checkHba(`${at}.hba`, hba ?? [], { owner, database }),
   ];
 }
 

@@ -4,7 +4,14 @@ import {
   LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
-import { listActivityFindings, listLoginNames } from '../../core/activity/findings';
+import { listActivityFindings } from '../../core/activity/findings';
+import { listLoginNames } from '../../core/activity/logins';
+import {
+  findFailingSessions,
+  findRepeatedCrashes,
+  findWaitingCommits,
+  type Occurrence,
+} from '../../core/activity/recurring';
 import { type ActivitySample, type DatabaseStatistics } from '../../core/activity/sample';
 import { type PostgresStatistics } from '../../core/metrics/postgres';
 import { type ActivityFinding, type PostgresReport } from '../../core/protocol';
@@ -13,6 +20,7 @@ import { type LocalState } from '../local-state';
 import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
 import { getAssignedSettings } from './configuration';
+import { type IncidentLog } from './incident-log';
 import { RoleSchedule } from './role-schedule';
 import { listSessions } from '../../adapters/postgres/sessions';
 import {
@@ -31,7 +39,7 @@ const SIZE_BUDGET_MS = 200;
 
 export interface ActivityMonitorOptions {
   readonly state: LocalState;
-  readonly postgres: { readonly report: PostgresReport };
+  readonly postgres: { readonly report: PostgresReport; readonly incidents: IncidentLog };
   readonly machine: LocalPostgresAddress & { readonly majorVersion: number };
   /** Returns what the periodic check of the pages has found. */
   readonly pageFindings: () => readonly ActivityFinding[];
@@ -48,6 +56,9 @@ export class ActivityMonitor implements Worker, InstanceComponent {
   #findings: readonly ActivityFinding[] | null = null;
   #activity: ServerActivity | null = null;
   #previous: { readonly sample: ActivitySample; readonly atMs: number } | null = null;
+  #waitingCommit: { readonly id: string; readonly sinceMs: number } | null = null;
+  /** The crashes that are still among the server's interruptions, by ID. */
+  #crashes = new Map<string, Occurrence>();
   readonly #schedule: RoleSchedule;
 
   constructor(options: ActivityMonitorOptions) {
@@ -56,8 +67,8 @@ export class ActivityMonitor implements Worker, InstanceComponent {
   }
 
   report(): ReturnType<InstanceComponent['report']> {
-    if (this.#findings === null) return {};
-    const findings = [...this.#options.pageFindings(), ...this.#findings];
+    const findings = [...this.#options.pageFindings(), ...(this.#findings ?? [])];
+    if (this.#findings === null && findings.length === 0) return {};
     return this.#activity === null ? { findings } : { findings, activity: this.#activity };
   }
 
@@ -92,13 +103,42 @@ export class ActivityMonitor implements Worker, InstanceComponent {
       const logins = listLoginNames(settings);
       const request = { majorVersion: machine.majorVersion, logins, owner, database };
       const sample = await sampleActivity(connection, request);
-      this.#findings = listActivityFindings(sample, settings, isPrimary);
+      this.#findings = [
+        ...(isPrimary ? this.#findRecurringProblems(sample, logins) : []),
+        ...listActivityFindings(sample, settings, isPrimary),
+      ];
       onSample({ sample, sizes: this.#sizes });
       await this.#summarize(connection, sample);
       await this.#measureSizes(connection, sample.databases);
     } finally {
       connection.close();
     }
+  }
+
+  #findRecurringProblems(
+    { waitingCommit: id }: ActivitySample,
+    logins: readonly string[],
+  ): readonly ActivityFinding[] {
+    const { state, postgres } = this.#options;
+    const nowMs = performance.now();
+    if (id !== this.#waitingCommit?.id) {
+      this.#waitingCommit = id === null ? null : { id, sinceMs: nowMs };
+    }
+    const commits = findWaitingCommits(nowMs - (this.#waitingCommit?.sinceMs ?? nowMs));
+    // The cluster is shown as unavailable until the next sample.
+    if (commits !== null) this.#schedule.dueIn(POLL_MS);
+    this.#crashes = new Map(
+      state.values.interruptions
+        .filter(({ reason }) => reason === 'Crashed' || reason === 'SessionsEnded')
+        .map(({ id: key, message }) => [key, this.#crashes.get(key) ?? { atMs: nowMs, message }]),
+    );
+    return [
+      commits,
+      findRepeatedCrashes([...this.#crashes.values()], nowMs),
+      ...logins.map((role) =>
+        findFailingSessions(role, postgres.incidents.listSessionFailures(role), nowMs),
+      ),
+    ].filter((finding) => finding !== null);
   }
 
   async #summarize(connection: LocalConnection, sample: ActivitySample): Promise<void> {

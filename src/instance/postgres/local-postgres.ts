@@ -41,6 +41,7 @@ import {
 } from './data-directory';
 import { type PostgresMetricsRecorder } from '../instance-metrics';
 import { PostgresObserver } from './observer';
+import { IncidentLog } from './incident-log';
 import { RepeatedMessageFilter } from './repeated-messages';
 import { countConsecutiveCrashes, restartDelayMs } from './restart-backoff';
 import { isCrashRestartMessage, FailureLogCollector } from './server-messages';
@@ -126,6 +127,7 @@ export class LocalPostgres {
   readonly #messages = new FailureLogCollector();
   readonly #streamFailures = new StreamingFailureTracker();
   readonly subscriptionErrors = new SubscriptionErrorLog();
+  readonly incidents = new IncidentLog();
   readonly #repeated = new RepeatedMessageFilter();
   readonly #fences = new FencingTracker();
   #phase: Phase = 'stopped';
@@ -667,6 +669,7 @@ export class LocalPostgres {
     const nowMs = performance.now();
     this.#messages.add(entry);
     this.subscriptionErrors.add(entry, nowMs);
+    this.incidents.add(entry, nowMs);
     if (isCrashRestartMessage(entry)) {
       const detail = this.#messages.takeCrash() ?? 'a server process crashed';
       void this.#reportCrash('SessionsEnded', `terminated all sessions: ${detail}`);

@@ -1,7 +1,8 @@
 /**
  * Verifies all pages of this server once a week, at a limited rate. PostgreSQL notices damage only in
  * pages that it reads, and `pg_checksums` needs a stopped server. The position and the damaged pages
- * are kept in the data directory, so that they survive a restart.
+ * are kept in the data directory, so that they survive a restart. So are the pages that PostgreSQL
+ * has found, because a crash resets its own count.
  */
 import { endianness } from 'node:os';
 import { join } from 'node:path';
@@ -18,6 +19,7 @@ import { PAGE_BYTES } from '../../core/postgres/page-checksum';
 import { type ActivityFinding, type PostgresReport } from '../../core/protocol';
 import { workerInterval } from '../workers/interval';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
+import { type IncidentLog } from './incident-log';
 import { RoleSchedule } from './role-schedule';
 import { describeDamagedPages, type PageAddress } from '../../core/activity/corruption';
 
@@ -45,7 +47,7 @@ interface PageCheckState {
 }
 
 export interface PageCheckerOptions {
-  readonly postgres: { readonly report: PostgresReport };
+  readonly postgres: { readonly report: PostgresReport; readonly incidents: IncidentLog };
   readonly machine: LocalPostgresAddress & { readonly majorVersion: number };
   readonly directory: string;
   readonly log: Log;
@@ -69,17 +71,21 @@ export class PageChecker implements Worker {
   }
 
   isEnabled(): boolean {
-    return this.#schedule.isOpen();
+    // Known damage must be in the first report, before the server can be chosen as the primary.
+    return this.#schedule.isOpen() || this.#state === null;
   }
 
   isDue(): boolean {
-    return this.#schedule.isDue();
+    return this.#schedule.isDue() || this.#options.postgres.incidents.hasSuspectPages;
   }
 
   async run(run: WorkerRunContext): Promise<void> {
     const before = (this.#state ??= await this.#load());
-    const rechecked = await this.#recheck(before);
-    const after = Date.now() < rechecked.dueAtMs ? rechecked : await this.#continue(rechecked, run);
+    if (!this.isEnabled()) return;
+    const rechecked = await this.#addSuspects(await this.#recheck(before));
+    // A change is stored first, because a part of a pass takes a minute.
+    const isPassDue = rechecked === before && Date.now() >= before.dueAtMs;
+    const after = isPassDue ? await this.#continue(before, run) : rechecked;
     this.#state = after;
     this.#schedule.dueIn(Date.now() < after.dueAtMs ? RECHECK_INTERVAL_MS : 0);
     if (after === before || !this.isEnabled()) return;
@@ -112,6 +118,23 @@ export class PageChecker implements Worker {
     if (damaged.length === state.damaged.length) return state;
     const wasFull = state.damaged.length === MAX_DAMAGED_PAGES;
     return wasFull ? { dueAtMs: 0, next: START, damaged } : { ...state, damaged };
+  }
+
+  async #addSuspects(state: PageCheckState): Promise<PageCheckState> {
+    const { postgres, directory } = this.#options;
+    if (!postgres.incidents.hasSuspectPages) return state;
+    const isCheckable = await this.#isCheckable();
+    const damaged = [...state.damaged];
+    for (const suspect of postgres.incidents.takeSuspectPages()) {
+      const isKnown = damaged.some(
+        ({ file, page }) => file === suspect.file && page === suspect.page,
+      );
+      if (!isCheckable || isKnown || damaged.length === MAX_DAMAGED_PAGES) continue;
+      damaged.push(
+        ...(await checkPages(directory, suspect, this.#buffer.subarray(0, PAGE_BYTES))).damaged,
+      );
+    }
+    return damaged.length === state.damaged.length ? state : { ...state, damaged };
   }
 
   async #continue(state: PageCheckState, run: WorkerRunContext): Promise<PageCheckState> {

@@ -20,6 +20,8 @@ export interface SuperuserLoginRequest {
   readonly id: string;
   /** The requesting user, for the log. */
   readonly by: string;
+  /** Only admits the login. A standby receives the role and its password from the primary. */
+  readonly isForStandby?: boolean;
 }
 
 export interface SuperuserAccessOptions {
@@ -51,7 +53,11 @@ export class SuperuserAccess {
     await granted;
   }
 
-  async #grant({ id, by }: SuperuserLoginRequest): Promise<void> {
+  async #grant({ id, by, isForStandby }: SuperuserLoginRequest): Promise<void> {
+    if (isForStandby === true) {
+      await this.#updateHba();
+      return;
+    }
     const { address, secrets, log } = this.#options;
     const connection = new LocalConnection(address);
     const query = async (text: string): Promise<readonly object[]> =>
