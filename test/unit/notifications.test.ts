@@ -150,6 +150,12 @@ describe('the notifier', () => {
     expect(received('/beat')).to.have.length(3);
   });
 
+  it('names a failing overlay network before the remedy for a condition', async () => {
+    const warnings = [{ reason: 'OverlayFailing', message: 'n1 cannot reach n2.' }];
+    await show(createNotifier(), [0, BACKUP_FAILED], [120, { ...BACKUP_FAILED, warnings }]);
+    expect(requests[0]!.notifications[0]!.message).to.match(/^n1 cannot reach n2\. Repair/);
+  });
+
   it('withdraws a suspected loss that has been disproved', async () => {
     const lastChange = { ...FAILED_OVER.lastChange, loss: 'none' } as const;
     const disproved = { ...FAILED_OVER, lastChange, losses: [] };

@@ -99,12 +99,17 @@ export const hasAnnouncedProblem = ({ problems }: Announced): boolean =>
   Object.entries(problems).some(([name, { isSent }]) => isSent && name !== LOGINS_TOPIC);
 
 function listTopics(status: ClusterStatus): readonly Topic[] {
+  // A server behind a failing link only seems to be down, so the remedies for that would be risky.
+  const overlay = status.warnings?.find(({ reason }) => reason === 'OverlayFailing');
   const topics = status.conditions.map((condition) => ({
     name: condition.type,
     verdict: judge(condition, status),
     delayMs: DELAYS_MS[condition.type] ?? DEFAULT_DELAY_MS,
     summary: getConditionSummary(condition),
-    message: condition.message,
+    message:
+      overlay === undefined || condition.status === 'True'
+        ? condition.message
+        : `${overlay.message} Repair the network first. ${condition.message}`,
     runbook: runbookOf(condition.type),
   }));
   const clients = topics.find(({ name }) => name === 'ClientsServed');
