@@ -200,6 +200,18 @@ describe('the activity of a server', function () {
     await untilClear();
   });
 
+  it('names a stopped checkpointer', async () => {
+    const pid = Number(
+      await sql("select pid from pg_stat_activity where backend_type = 'checkpointer'"),
+    );
+    process.kill(pid, 'SIGSTOP');
+    const { message } = await untilFound('ProcessStopped').finally(() =>
+      process.kill(pid, 'SIGCONT'),
+    );
+    expect(message).to.match(new RegExp(`^the checkpointer process .* -CONT ${pid}$`));
+    await untilClear();
+  });
+
   it('restarts a hung WAL sender without restarting the primary', async () => {
     const { primary, standby, leader } = pair;
     await leader.until('pg2', isStreaming, PATIENCE_MS);

@@ -15,7 +15,7 @@ import { listAdmittingMethods } from '../../src/core/postgres/hba-admission';
 import { checkHba } from '../../src/core/postgres/hba';
 import { chooseBackupServer } from '../../src/core/rules/backup';
 import { IncidentLog } from '../../src/instance/postgres/incident-log';
-import { isProcessHung } from '../../src/core/activity/hang';
+import { findStoppedProcess, isProcessHung } from '../../src/core/activity/hang';
 import { type ActivitySample } from '../../src/core/activity/sample';
 import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
@@ -41,7 +41,7 @@ const QUIET: ActivitySample = {
     waitingCommit: null,
   },
   ...{ transactionAge: YOUNG, multixactAge: YOUNG, checksumFailures: 0 },
-  ...{ checkpoints: { timed: 0, requested: 0 }, databases: [], slots: [], logins: [] },
+  ...{ checkpoints: { timed: 0, requested: 0 }, helpers: [], databases: [], slots: [], logins: [] },
 };
 const SETTINGS = { owner: 'app', database: 'app', hba: ['host all all all scram-sha-256'] };
 const LOGIN = {
@@ -250,6 +250,18 @@ describe('the conditions on activity', () => {
     const now = withPrimary({ findings: find({ logins: [login] }) });
     expect(now.phase).to.equal('Ready');
     expect(now.warnings?.map(({ reason }) => reason)).to.deep.equal(['LoginBlocked']);
+  });
+
+  it('name a stopped background process on a standby', () => {
+    const found = ['S', 'T'].map((state) =>
+      findStoppedProcess({ pid: 7, type: 'startup' }, { state, switches: 0 }),
+    );
+    const { warnings = [] } = status(
+      withReport(healthy(), 'pg2', { findings: found.filter((each) => each !== null) }),
+    );
+    expect(warnings.map(({ message }) => message).join()).to.match(
+      /^On pg2, the startup process [^,]*, run [^,]* 7$/,
+    );
   });
 
   it('do not degrade a cluster whose servers run version 0.3.0', () => {

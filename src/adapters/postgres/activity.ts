@@ -102,6 +102,9 @@ select json_build_object(
   'lockQueue', ${LOCK_QUEUE},
   'waitingCommit', (select pid || ' ' || query_start from clients
                      where wait_event = 'SyncRep' order by query_start limit 1),
+  'helpers', (select coalesce(json_agg(json_build_object('pid', pid, 'type', backend_type)), '[]')
+                from pg_stat_activity where backend_type in
+                  ('startup', 'checkpointer', 'walwriter', 'background writer', 'archiver', 'autovacuum launcher')),
   'oldestPrepared', (select json_build_object('id', gid, 'database', database,
                               'seconds', extract(epoch from now() - prepared))
                        from pg_prepared_xacts order by prepared limit 1),

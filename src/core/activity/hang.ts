@@ -1,4 +1,5 @@
 /** Tells a hung process from one that is only slow, which a restart would not help. */
+import { type ActivityFinding } from '../protocol';
 
 export interface UnansweredProbe {
   /** The process state from `/proc/PID/status`, such as `S`. */
@@ -27,3 +28,17 @@ export function isProcessHung(probes: readonly UnansweredProbe[]): boolean {
     )
   );
 }
+
+export const PROCESS_STOPPED_REASON = 'ProcessStopped';
+
+/** These processes may sleep for long, so only a signal or a debugger is certain to have stopped one. */
+export const findStoppedProcess = (
+  { pid, type }: { readonly pid: number; readonly type: string },
+  { state }: UnansweredProbe,
+): ActivityFinding | null =>
+  state === 'T' || state === 't'
+    ? {
+        reason: PROCESS_STOPPED_REASON,
+        message: `the ${type} process has been stopped by a signal or a debugger. To resume it, run in the server's container: kill -CONT ${pid}`,
+      }
+    : null;

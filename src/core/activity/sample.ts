@@ -13,6 +13,8 @@ export interface ActivitySample {
   readonly lockQueue: LockQueue | null;
   /** Identifies the earliest commit that is waiting for a synchronous standby. */
   readonly waitingCommit: string | null;
+  /** The processes that PostgreSQL needs besides the sessions, such as the checkpointer. */
+  readonly helpers: readonly { readonly pid: number; readonly type: string }[];
   readonly oldestPrepared: PreparedTransaction | null;
   /** Whatever has the oldest `xmin`, and thus limits what VACUUM can freeze. */
   readonly horizon: HorizonHolder | null;

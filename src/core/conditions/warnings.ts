@@ -1,5 +1,6 @@
 /** Risks that deserve attention even if every condition is True. */
-import { type ClusterView } from '../situation';
+import { PROCESS_STOPPED_REASON } from '../activity/hang';
+import { type ClusterView, type ServerView } from '../situation';
 import { checkBackupListStaleness, checkRunningServers } from './evidence';
 import { listUsableBackups } from './recovery';
 import { currentLayout } from '../what-if/quorum-loss';
@@ -18,7 +19,7 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   const quorum = buildQuorumWarning(currentLayout(spec, state, view.swarm?.nodes ?? []));
   return [
     ...checkDatabase(view),
-    ...(view.primary?.report?.findings ?? []).filter(({ type }) => type === undefined),
+    ...view.servers.flatMap((server) => listServerWarnings(server, view)),
     ...checkSubscriptions(view),
     ...checkBackups(view),
     ...checkDataDisks(view),
@@ -26,6 +27,16 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
     ...(quorum === null ? [] : [{ reason: 'TooFewManagers', message: quorum.message }]),
   ];
 }
+
+const listServerWarnings = (
+  server: ServerView,
+  { primary }: ClusterView,
+): readonly ClusterWarning[] =>
+  (server.report?.findings ?? []).flatMap(({ type, reason, message }) => {
+    if (reason === PROCESS_STOPPED_REASON)
+      return [{ reason, message: `On ${server.name}, ${message}` }];
+    return type === undefined && server === primary ? [{ reason, message }] : [];
+  });
 
 function checkDatabase({ primary, spec }: ClusterView): readonly ClusterWarning[] {
   if (primary?.report?.closedDatabases?.includes(spec.postgres.database) !== true) return [];

@@ -1,4 +1,5 @@
 /** Compares a cluster's status with what has already been announced, and lists what is new. */
+import { PROCESS_STOPPED_REASON } from '../activity/hang';
 import { getConditionSummary } from '../conditions/summaries';
 import { AWAITING_EVIDENCE_REASON } from '../conditions/tracking';
 import { SERVER_UNAVAILABLE_REASON } from '../conditions/verdict';
@@ -87,16 +88,27 @@ interface Topic {
   readonly verdict: 'well' | 'failing' | 'unknown';
   readonly delayMs: number;
   readonly summary: string;
+  readonly recovery: string;
   readonly message: string;
   readonly runbook: string;
 }
 
-/** Closed logins may be deliberate, so they are announced once and do not stop the heartbeat. */
-const LOGINS_TOPIC = 'logins';
-const LOGIN_WARNINGS = ['LoginBlocked', 'DatabaseClosed'];
+/** The causes of these warnings may be deliberate, so they are announced but do not stop the heartbeat. */
+const WARNING_TOPICS = [
+  {
+    ...{ name: 'logins', reasons: ['LoginBlocked', 'DatabaseClosed'] },
+    ...{ summary: 'logins are refused', recovery: 'logins are allowed again' },
+  },
+  {
+    ...{ name: 'processes', reasons: [PROCESS_STOPPED_REASON] },
+    ...{ summary: 'a PostgreSQL process is stopped', recovery: 'no PostgreSQL process is stopped' },
+  },
+];
 
 export const hasAnnouncedProblem = ({ problems }: Announced): boolean =>
-  Object.entries(problems).some(([name, { isSent }]) => isSent && name !== LOGINS_TOPIC);
+  Object.entries(problems).some(
+    ([name, { isSent }]) => isSent && WARNING_TOPICS.every((topic) => topic.name !== name),
+  );
 
 function listTopics(status: ClusterStatus): readonly Topic[] {
   // A server behind a failing link only seems to be down, so the remedies for that would be risky.
@@ -106,6 +118,7 @@ function listTopics(status: ClusterStatus): readonly Topic[] {
     verdict: judge(condition, status),
     delayMs: DELAYS_MS[condition.type] ?? DEFAULT_DELAY_MS,
     summary: getConditionSummary(condition),
+    recovery: `${condition.type} has recovered`,
     message:
       overlay === undefined || condition.status === 'True'
         ? condition.message
@@ -114,12 +127,14 @@ function listTopics(status: ClusterStatus): readonly Topic[] {
   }));
   const clients = topics.find(({ name }) => name === 'ClientsServed');
   if (clients === undefined) return topics;
-  const warning = status.warnings?.find(({ reason }) => LOGIN_WARNINGS.includes(reason));
-  const logins = { ...clients, name: LOGINS_TOPIC, summary: 'logins are refused' };
-  if (warning !== undefined && clients.verdict !== 'unknown') {
-    return [...topics, { ...logins, verdict: 'failing', message: warning.message }];
-  }
-  return [...topics, { ...logins, verdict: clients.verdict === 'well' ? 'well' : 'unknown' }];
+  const warned = WARNING_TOPICS.map(({ reasons, ...texts }): Topic => {
+    const warning = status.warnings?.find(({ reason }) => reasons.includes(reason));
+    if (warning !== undefined && clients.verdict !== 'unknown') {
+      return { ...clients, ...texts, verdict: 'failing', message: warning.message };
+    }
+    return { ...clients, ...texts, verdict: clients.verdict === 'well' ? 'well' : 'unknown' };
+  });
+  return [...topics, ...warned];
 }
 
 /** An unavailable server makes many conditions False, but only `Ready` or `ServersReady` announce it. */
@@ -131,7 +146,7 @@ function judge({ status, reason }: Condition, { phase }: ClusterStatus): Topic['
 
 function describe(
   kind: 'problem' | 'recovery',
-  { name: type, summary, message, runbook }: Topic,
+  { name: type, summary, recovery, message, runbook }: Topic,
   {
     since,
     status,
@@ -139,7 +154,6 @@ function describe(
   }: { readonly since: string; readonly status: ClusterStatus; readonly now: string },
 ): Notification {
   const isProblem = kind === 'problem';
-  const recovery = type === LOGINS_TOPIC ? 'logins are allowed again' : `${type} has recovered`;
   return {
     id: `${status.cluster}/${type}/${since}/${kind}`,
     kind,

@@ -5,6 +5,8 @@ import {
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { listActivityFindings } from '../../core/activity/findings';
+import { findStoppedProcess } from '../../core/activity/hang';
+import { readScheduling } from '../../adapters/postgres/probe';
 import { listLoginNames } from '../../core/activity/logins';
 import {
   findFailingSessions,
@@ -103,7 +105,13 @@ export class ActivityMonitor implements Worker, InstanceComponent {
       const logins = listLoginNames(settings);
       const request = { majorVersion: machine.majorVersion, logins, owner, database };
       const sample = await sampleActivity(connection, request);
+      const stopped = await Promise.all(
+        sample.helpers.map(async (helper) =>
+          findStoppedProcess(helper, await readScheduling(helper.pid)),
+        ),
+      );
       this.#findings = [
+        ...stopped.filter((finding) => finding !== null),
         ...(isPrimary ? this.#findRecurringProblems(sample, logins) : []),
         ...listActivityFindings(sample, settings, isPrimary),
       ];
