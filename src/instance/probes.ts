@@ -14,7 +14,7 @@ import {
 } from './postgres/replication-probe';
 import { type WorkerSupervisor } from './workers/supervisor';
 
-interface ProbeOptions extends Omit<ActivityMonitorOptions, 'pageFindings'> {
+interface ProbeOptions extends Omit<ActivityMonitorOptions, 'otherFindings'> {
   readonly postgres: LocalPostgres;
   readonly directory: string;
   readonly log: Log;
@@ -27,8 +27,11 @@ export class Probes {
   start(supervisor: WorkerSupervisor, options: ProbeOptions): readonly InstanceComponent[] {
     const { postgres, machine, log } = options;
     const pages = new PageChecker(options);
-    const connections = new ConnectionProbe(postgres, machine);
-    this.#activity = new ActivityMonitor({ ...options, pageFindings: () => pages.findings() });
+    const connections = new ConnectionProbe(postgres, machine, options.directory);
+    this.#activity = new ActivityMonitor({
+      ...options,
+      otherFindings: () => [...pages.findings(), ...connections.findings()],
+    });
     const replication = [describeWalReceiver(options), describeWalSenders(options)].map(
       (processes) => new ReplicationProbe(processes, log),
     );

@@ -95,7 +95,7 @@ async function main(options: Options): Promise<void> {
   const url = `http://${address}:${(receiver.address() as AddressInfo).port}`;
   await deployment.secret(SECRET, `json ${url}\nheartbeat ${url}\n`);
   await deployment.mustPgswarm('install', '--notify', SECRET);
-  const prometheus = await deployPrometheus(deployment, programs);
+  const prometheus = await deployPrometheus(deployment, programs, '15s');
   const file = load(await deployment.mustPgswarm('init', CLUSTER)) as ClusterFile;
   await step('creating the cluster', () => apply(deployment, file));
   const uri = (await deployment.mustPgswarm('connect', CLUSTER, '--with-password')).trim();
@@ -111,7 +111,7 @@ async function main(options: Options): Promise<void> {
   for (; performance.now() < endMs; done += 1) {
     await step(...tasks[done % tasks.length]!);
     await pause(options.rest * 1000);
-    note(`alerts: ${(await listAlerts()).length}, notifications: ${received.length}`);
+    note(`alarms so far: ${[...(await listAlerts()), ...received].join('; ') || 'none'}`);
   }
   await client.stop();
   const { acknowledged, lost } = await client.judge();

@@ -14,6 +14,7 @@ const HOME = '/prometheus';
 export async function deployPrometheus(
   deployment: Deployment,
   programs: string,
+  interval = '1s',
 ): Promise<Prometheus> {
   const { lab } = deployment;
   const docker = (...args: readonly string[]): Promise<string> =>
@@ -21,7 +22,10 @@ export async function deployPrometheus(
   await deployment.docker(['service', 'rm', SERVICE]).catch(() => undefined);
   // This container is never started. It only serves to copy local files into the volume.
   const holder = await docker('create', '-v', `${SERVICE}:${HOME}`, productImage);
-  const configuration = deployment.file('prometheus.yml', fastScrapeConfig());
+  const configuration = deployment.file(
+    'prometheus.yml',
+    readMonitoring('prometheus.yml').replaceAll('15s', interval),
+  );
   const files = [configuration, deployment.file('alerts.yml', readMonitoring('alerts.yml'))];
   for (const file of [...files, join(programs, 'prometheus')]) {
     await docker('cp', file, `${holder}:${HOME}/`);
@@ -38,5 +42,3 @@ export async function deployPrometheus(
   ]);
   return Prometheus.at(`http://${lab.address('n1')}:${PORT}`);
 }
-
-const fastScrapeConfig = (): string => readMonitoring('prometheus.yml').replaceAll('15s', '1s');

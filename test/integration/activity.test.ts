@@ -200,15 +200,25 @@ describe('the activity of a server', function () {
     await untilClear();
   });
 
-  it('names a stopped checkpointer', async () => {
+  it('names and resumes a stopped checkpointer', async () => {
     const pid = Number(
       await sql("select pid from pg_stat_activity where backend_type = 'checkpointer'"),
     );
     process.kill(pid, 'SIGSTOP');
-    const { message } = await untilFound('ProcessStopped').finally(() =>
-      process.kill(pid, 'SIGCONT'),
+    expect((await untilFound('ProcessStopped')).message).to.include(
+      `checkpointer process (PID ${pid})`,
     );
-    expect(message).to.match(new RegExp(`^the checkpointer process .* -CONT ${pid}$`));
+    await untilClear();
+    await sql('checkpoint');
+  });
+
+  it('recognizes a lock that keeps pgswarm itself out', async () => {
+    await sql('alter role app superuser');
+    const holder = await connect();
+    await holder.query('begin; lock pg_authid');
+    await untilFound('CatalogLocked');
+    await holder.query('commit');
+    await sql('alter role app nosuperuser');
     await untilClear();
   });
 

@@ -260,7 +260,7 @@ describe('the conditions on activity', () => {
       withReport(healthy(), 'pg2', { findings: found.filter((each) => each !== null) }),
     );
     expect(warnings.map(({ message }) => message).join()).to.match(
-      /^On pg2, the startup process [^,]*, run [^,]* 7$/,
+      /^On pg2, the startup process .PID 7. is stopped[^O]*$/,
     );
   });
 

@@ -4,6 +4,7 @@
  * decide.
  */
 import { expect } from 'chai';
+import { CATALOG_LOCKED } from '../../src/core/activity/logins';
 import { buildAssignment } from '../../src/core/assignment';
 import { type VolumeSpace } from '../../src/core/disk-space';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
@@ -100,8 +101,6 @@ const answering = (
   });
 };
 const answered = answering(answering(electing, 'pg2'), 'pg3');
-const RECEIVED_LSN = evaluateFailoverCandidates(buildClusterView(answered, answered.state!))
-  .eligible[0]!.receivedLsn;
 const bothDamaged = (situation: ClusterSnapshot): ClusterSnapshot =>
   ['pg2', 'pg3'].reduce(
     (now, server) =>
@@ -531,13 +530,18 @@ const CASES: readonly Case[] = [
     rule: decide(answered).rule,
   },
   {
-    name: 'the old primary returns while only damaged standbys remain',
-    situation: returned(bothDamaged(answered), RECEIVED_LSN),
+    name: 'the old primary returns from a crash while only damaged standbys remain',
+    situation: returned(bothDamaged(answered), '0/1000000'),
     rule: 'failover-undo',
   },
   {
     name: 'no server could be queried, and the standbys have only just recovered',
     situation: observing(unanswering, { unansweredAtMs: { pg2: NOW_MS - 9999, pg3: NOW_MS - 1 } }),
+    rule: 'primary-silent',
+  },
+  {
+    name: 'the primary cannot be queried, because a catalog is locked',
+    situation: withReport(unanswering, 'pg1', { findings: [CATALOG_LOCKED] }),
     rule: 'primary-silent',
   },
   {

@@ -49,6 +49,10 @@ export const findWalReceivers = async (dataDirectory: string): Promise<readonly 
 export const findCheckpointers = async (dataDirectory: string): Promise<readonly number[]> =>
   await findByTitle(dataDirectory, CHECKPOINTER);
 
+/** Like `findWalReceivers`, for the sessions that are waiting for a lock during their login. */
+export const findWaitingLogins = async (dataDirectory: string): Promise<readonly number[]> =>
+  await findByTitle(dataDirectory, /^postgres: .* (authentication|startup) waiting[\0 ]/);
+
 async function findByTitle(dataDirectory: string, title: RegExp): Promise<readonly number[]> {
   const found: number[] = [];
   for (const pid of findServerProcesses(dataDirectory)) {

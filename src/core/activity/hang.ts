@@ -39,6 +39,6 @@ export const findStoppedProcess = (
   state === 'T' || state === 't'
     ? {
         reason: PROCESS_STOPPED_REASON,
-        message: `the ${type} process has been stopped by a signal or a debugger. To resume it, run in the server's container: kill -CONT ${pid}`,
+        message: `the ${type} process (PID ${pid}) is stopped. pgswarm resumes it, unless a debugger is attached.`,
       }
     : null;

@@ -54,3 +54,10 @@ export function findLoginObstacles(
     return isAtLimit ? warning(`Role ${name} has reached its connection limit.`) : null;
   });
 }
+
+/** Reported while such a lock keeps pgswarm from querying the server, so the holder is unknown. */
+export const CATALOG_LOCKED: ActivityFinding = {
+  reason: 'CatalogLocked',
+  message:
+    "Logins are waiting for a lock on a shared catalog, such as pg_authid. To find the session that holds it, list the processes in the primary's container.",
+};

@@ -2,6 +2,7 @@
  * Detects primary failure. A primary is not considered failed merely because it is slow, restarting
  * or not reporting.
  */
+import { CATALOG_LOCKED } from '../activity/logins';
 import { evaluateFailoverCandidates } from './candidates';
 import { maxUnreachablePeers } from './contract';
 import { isFencingQuorumReachable, getCurrentFencingQuorum } from './fencing-quorum';
@@ -254,7 +255,10 @@ function detectUnusablePrimary(
   // guarantees that no commits will be lost.
   const isFull = problem?.reason === 'DataVolumeFull' && state.sync.guaranteed !== null;
   if (downMs(view) < (isFull ? 0 : UNUSABLE_MAX_MS)) return null;
-  if (problem?.reason === 'NotAnswering' && isEveryCandidateJustAnswering(view)) return null;
+  const isLocked = report.findings?.some(({ reason }) => reason === CATALOG_LOCKED.reason) === true;
+  if (problem?.reason === 'NotAnswering' && (isLocked || isEveryCandidateJustAnswering(view))) {
+    return null;
+  }
   const detail = problem?.message ?? `PostgreSQL is ${postgres.state}`;
   // Older operator versions parse the prefix of this message, so its wording must not change.
   return { reason: `it cannot run: ${detail}`, cause: 'unusable' };

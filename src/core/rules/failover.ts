@@ -137,9 +137,9 @@ function shouldKeepOldPrimary(found: Election, view: ClusterView): boolean {
   if (isOldPrimaryFenced(found, view) && state.request?.acceptsLoss === true) return false;
   const best = found.evaluation.eligible[0];
   if (best !== undefined) {
-    const order = compareLsn(best.receivedLsn, end);
-    if (order === 0) return describeCandidateDamage(found, view) !== null;
-    return found.change.cause !== 'unusable' && order < 0;
+    // After a crash, `end` is only a lower bound, and a standby has no WAL that its primary lacks.
+    if (describeCandidateDamage(found, view) !== null) return true;
+    return found.change.cause !== 'unusable' && compareLsn(best.receivedLsn, end) < 0;
   }
   // Limit the wait, because a standby that seems only temporarily ineligible may never become
   // eligible. For example, it may be waiting for the old primary to start.

@@ -1,12 +1,11 @@
 /** Samples PostgreSQL's statistics over a new connection, for the conditions and the metrics. */
+import { type Log } from '../../adapters/log';
 import { measureDatabase, sampleActivity } from '../../adapters/postgres/activity';
 import {
   LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { listActivityFindings } from '../../core/activity/findings';
-import { findStoppedProcess } from '../../core/activity/hang';
-import { readScheduling } from '../../adapters/postgres/probe';
 import { listLoginNames } from '../../core/activity/logins';
 import {
   findFailingSessions,
@@ -23,6 +22,7 @@ import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';
 import { getAssignedSettings } from './configuration';
 import { type IncidentLog } from './incident-log';
+import { StoppedProcesses } from './stopped-processes';
 import { RoleSchedule } from './role-schedule';
 import { listSessions } from '../../adapters/postgres/sessions';
 import {
@@ -41,10 +41,11 @@ const SIZE_BUDGET_MS = 200;
 
 export interface ActivityMonitorOptions {
   readonly state: LocalState;
+  readonly log: Log;
   readonly postgres: { readonly report: PostgresReport; readonly incidents: IncidentLog };
   readonly machine: LocalPostgresAddress & { readonly majorVersion: number };
-  /** Returns what the periodic check of the pages has found. */
-  readonly pageFindings: () => readonly ActivityFinding[];
+  /** Returns what other workers have found. */
+  readonly otherFindings: () => readonly ActivityFinding[];
   readonly onSample: (statistics: PostgresStatistics) => void;
 }
 
@@ -62,14 +63,16 @@ export class ActivityMonitor implements Worker, InstanceComponent {
   /** The crashes that are still among the server's interruptions, by ID. */
   #crashes = new Map<string, Occurrence>();
   readonly #schedule: RoleSchedule;
+  readonly #stopped: StoppedProcesses;
 
   constructor(options: ActivityMonitorOptions) {
     this.#options = options;
+    this.#stopped = new StoppedProcesses(options.log);
     this.#schedule = new RoleSchedule(options.postgres, INITIAL_DELAY_MS);
   }
 
   report(): ReturnType<InstanceComponent['report']> {
-    const findings = [...this.#options.pageFindings(), ...(this.#findings ?? [])];
+    const findings = [...this.#options.otherFindings(), ...(this.#findings ?? [])];
     if (this.#findings === null && findings.length === 0) return {};
     return this.#activity === null ? { findings } : { findings, activity: this.#activity };
   }
@@ -105,13 +108,9 @@ export class ActivityMonitor implements Worker, InstanceComponent {
       const logins = listLoginNames(settings);
       const request = { majorVersion: machine.majorVersion, logins, owner, database };
       const sample = await sampleActivity(connection, request);
-      const stopped = await Promise.all(
-        sample.helpers.map(async (helper) =>
-          findStoppedProcess(helper, await readScheduling(helper.pid)),
-        ),
-      );
+      const stopped = await this.#stopped.check(sample.helpers);
       this.#findings = [
-        ...stopped.filter((finding) => finding !== null),
+        ...stopped,
         ...(isPrimary ? this.#findRecurringProblems(sample, logins) : []),
         ...listActivityFindings(sample, settings, isPrimary),
       ];

@@ -11,6 +11,9 @@ import {
   PROBES_UNTIL_REPORTED,
   type UnansweredProbe,
 } from '../../core/activity/hang';
+import { findWaitingLogins } from '../../adapters/postgres/processes';
+import { CATALOG_LOCKED } from '../../core/activity/logins';
+import { type ActivityFinding } from '../../core/protocol';
 import { type InstanceComponent } from '../instance-component';
 import { type Worker } from '../workers/worker';
 import { type LocalPostgres } from './local-postgres';
@@ -18,17 +21,19 @@ import { type LocalPostgres } from './local-postgres';
 const PROBE_INTERVAL_MS = 3000;
 const ANSWER_TIMEOUT_MS = 3000;
 
+type ProbedPostgres = Pick<LocalPostgres, 'runningPid' | 'killHung' | 'report'>;
+
 export class ConnectionProbe implements Worker, InstanceComponent {
   readonly name = 'connection-probe';
-  readonly #postgres: Pick<LocalPostgres, 'runningPid' | 'killHung'>;
+  readonly #postgres: ProbedPostgres;
   readonly #address: LocalPostgresAddress;
+  readonly #directory: string;
+  #isCatalogLocked = false;
   /** The consecutive unanswered probes of the postmaster with this PID. */
   #unanswered: { readonly pid: number; readonly probes: readonly UnansweredProbe[] } | null = null;
 
-  constructor(
-    postgres: Pick<LocalPostgres, 'runningPid' | 'killHung'>,
-    address: LocalPostgresAddress,
-  ) {
+  constructor(postgres: ProbedPostgres, address: LocalPostgresAddress, directory: string) {
+    this.#directory = directory;
     this.#postgres = postgres;
     this.#address = address;
   }
@@ -41,6 +46,10 @@ export class ConnectionProbe implements Worker, InstanceComponent {
     return this.#probes.length < PROBES_UNTIL_REPORTED ? {} : { areConnectionsHanging: true };
   }
 
+  findings(): readonly ActivityFinding[] {
+    return this.#isCatalogLocked && this.isEnabled() ? [CATALOG_LOCKED] : [];
+  }
+
   isEnabled(): boolean {
     return this.#postgres.runningPid !== null;
   }
@@ -51,6 +60,9 @@ export class ConnectionProbe implements Worker, InstanceComponent {
     const beganAtMs = performance.now();
     if (await answersConnections(this.#address, ANSWER_TIMEOUT_MS)) {
       this.#unanswered = null;
+      this.#isCatalogLocked =
+        this.#postgres.report.state === 'unknown' &&
+        (await findWaitingLogins(this.#directory)).length > 0;
       return;
     }
     // A full queue fails at once, and must not make the probes count faster.
