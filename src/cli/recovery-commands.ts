@@ -119,6 +119,17 @@ export function createRestoreCommands(
       .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .option('--cancel', 'cancel the running load')
+      .addOption(
+        new Option('--undo', 'return to the contents that --replace has replaced').conflicts([
+          'cancel',
+          'replace',
+        ]),
+      )
+      .addOption(
+        new Option('--discard-previous', 'drop the contents that --replace has replaced').conflicts(
+          ['cancel', 'replace', 'undo'],
+        ),
+      )
       .action(
         async (
           cluster: string,
@@ -128,7 +139,10 @@ export function createRestoreCommands(
         ) => {
           const load = lazyCommands.load();
           if (options.cancel === true) setExitCode(await load.cancel(ports, cluster));
-          else if (backup === undefined) command.error("error: missing required argument 'BACKUP'");
+          else if (options.undo === true || options.discardPrevious === true) {
+            setExitCode(await load.runOnPrevious(ports, cluster, backup, options));
+          } else if (backup === undefined)
+            command.error("error: missing required argument 'BACKUP'");
           else setExitCode(await load.run(ports, cluster, backup, options));
         },
       ),

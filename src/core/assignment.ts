@@ -132,6 +132,7 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
     rehearsal: scratchRestoreOrder(view, server),
     prospect: state.restore?.server === server.name ? state.restore.wanted : null,
     load: loadOrder(view, server),
+    ...(state.fileLoads === undefined ? {} : { fileLoads: state.fileLoads.map(({ id }) => id) }),
     reportEveryMs: reportEveryMs(state, server.name),
     ...(chooseOffSiteUploader(view) === server.name ? { copiesOffSite: true as const } : {}),
   };

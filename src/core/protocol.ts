@@ -753,6 +753,8 @@ export interface Assignment {
   readonly prospect: InPlaceRestoreRequest | null;
   /** A dump to load. It is loaded only once, even if several assignments include it. */
   readonly load?: DumpLoadInstruction | null;
+  /** The IDs of the loads of files that are running, if there are any. */
+  readonly fileLoads?: readonly string[];
   /** What the primary should do with an import's source; absent once the import has ended. */
   readonly import?: ImportOrder;
   /** Like `LogicalReplicationSettings.isSynchronous`, for the subscriptions of an import. */

@@ -65,6 +65,7 @@ import { Importer } from './import/importer';
 import { UpgradeFollowUpRunner } from './major-upgrade/follow-up';
 import { InstalledPrograms } from './major-upgrade/installed-programs';
 import { ensureArchiveOpen } from './postgres/starting';
+import { LoadCleaner } from './backup/load-cleaner';
 import { Probes } from './probes';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
@@ -380,7 +381,9 @@ function assemble(
   });
   const { cluster, secretsDirectory } = environment;
   const importer = new Importer({ environment, machine, postgres, supervisor, log, onChange });
+  const loads = new LoadCleaner({ state, postgres, machine, log, space: () => diskSpace.report() });
   const probes = dependencies.probes.start(supervisor, {
+    otherFindings: () => loads.findings(),
     ...{ state, postgres, machine, directory, log },
     onSample: (each) => metrics.sampled(each),
   });
@@ -389,6 +392,7 @@ function assemble(
     summaries,
     walConsistency,
     restoreMonitor,
+    loads,
     createRolesWorker({ machine, secrets, state, postgres }),
     ...(environment.sharedFolder === null
       ? []

@@ -14,7 +14,7 @@ import {
 } from './postgres/replication-probe';
 import { type WorkerSupervisor } from './workers/supervisor';
 
-interface ProbeOptions extends Omit<ActivityMonitorOptions, 'otherFindings'> {
+interface ProbeOptions extends ActivityMonitorOptions {
   readonly postgres: LocalPostgres;
   readonly directory: string;
   readonly log: Log;
@@ -30,7 +30,11 @@ export class Probes {
     const connections = new ConnectionProbe(postgres, machine, options.directory);
     this.#activity = new ActivityMonitor({
       ...options,
-      otherFindings: () => [...pages.findings(), ...connections.findings()],
+      otherFindings: () => [
+        ...pages.findings(),
+        ...connections.findings(),
+        ...options.otherFindings(),
+      ],
     });
     const replication = [describeWalReceiver(options), describeWalSenders(options)].map(
       (processes) => new ReplicationProbe(processes, log),

@@ -215,7 +215,11 @@ describe('dumps', function () {
     expect(await load()).to.equal('loaded');
     expect(sql('select sum(n) from t')).to.equal('1');
     expect(sql('select subname, subenabled from pg_subscription')).to.equal('manual|f');
-    expect(sql("select count(*) from pg_database where datname like 'pgswarm%'")).to.equal('0');
+    expect(
+      sql(
+        "select string_agg(left(datname, 22), ' ') from pg_database where datname like 'pgswarm%'",
+      ),
+    ).to.match(/^(pgswarm_load_previous_ ?)+$/);
     sql('alter subscription manual set (slot_name = none); drop subscription manual');
     server.sql('drop database feed');
   });
@@ -248,7 +252,7 @@ describe('dumps', function () {
       await backups.run({ kind: 'load', id, database: name, replace: true });
       expect(server.sql(CONTENTS, name), name).to.equal(before);
     }
-    const kept = "select count(*) from pg_database where datname like 'pgswarm%'";
+    const kept = "select count(*) from pg_database where datname ~ '^pgswarm(?!_load_previous_)'";
     expect(server.sql(kept)).to.equal('0');
   });
 

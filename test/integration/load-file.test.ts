@@ -1,25 +1,14 @@
 /** Loads the output of pg_dump and pg_dumpall in every format, complete and truncated. */
-import { execFileSync, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import {
-  chmodSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { type ClientRunner } from '../../src/adapters/postgres/load/client';
-import { openDumpPath, openDumpStream } from '../../src/cli/load-file/input';
-import { loadFile, type LoadFileOptions } from '../../src/cli/load-file/load-file';
-import { ImportSource } from './support/import-source';
+import { zip } from '../support/zip';
+import { FileLoader } from './support/file-loader';
+import { type ImportSource } from './support/import-source';
 import { findBinDirectory, runAs } from './support/instance-process';
 
 const ODD = `Öd'd "db"`;
@@ -39,64 +28,22 @@ create view recent as select * from orders;
 create view grouped as select id, note from orders group by id;
 select lo_from_bytea(4242, 'large');
 grant select on orders to reader`;
-const CONTENTS = `select count(*), md5(string_agg(note, '' order by id)), md5(replace(trap(), chr(13), '')),
+const CONTENTS = `select count(*), md5(string_agg(note, '' order by id)), md5(trap()),
   encode(lo_get(4242), 'escape'), (select last_value from orders_id_seq) from orders`;
 const OWNERS = `select string_agg(distinct refobjid::regrole::text, ' ') from pg_shdepend
   where deptype = 'o' and dbid = (select oid from pg_database where datname = current_database())`;
 
 describe('loading a file', function () {
-  this.timeout(120_000);
+  this.timeout(300_000);
   const binDirectory = findBinDirectory();
   let root: string;
   let source: ImportSource;
   let target: ImportSource;
   let expected: string;
-  let notes: string[];
-
-  const environment = ({ port }: ImportSource): NodeJS.ProcessEnv => ({
-    PATH: `${binDirectory}:${process.env['PATH']}`,
-    ...{ PGHOST: '127.0.0.1', PGPORT: String(port), PGUSER: 'admin' },
-  });
-  const dump = (command: string): Buffer =>
-    execFileSync('sh', ['-c', command], { env: environment(source), cwd: root });
-  const runner: ClientRunner = async ({ script, database, input }) => {
-    const env = {
-      ...environment(target),
-      PGUSER: 'loader',
-      PGPASSWORD: 'loader',
-      PGDATABASE: database,
-    };
-    const child = spawn('sh', ['-c', script], { env });
-    // The program exits at its first error, and the exit code reports that.
-    input.pipe(child.stdin.on('error', () => undefined));
-    const [stdout, stderr] = await Promise.all([
-      text(child.stdout),
-      text(child.stderr),
-      once(child, 'exit'),
-    ]);
-    return { code: child.exitCode ?? 1, stdout, stderr };
-  };
-
-  /** Returns the loaded databases, or the error message. */
-  async function load(
-    file: Buffer | string,
-    changes: Partial<LoadFileOptions> = {},
-  ): Promise<string> {
-    notes = [];
-    const options = {
-      ...{ runner, id: 'test', owner: 'app', database: 'app', isDatabaseChosen: false },
-      ...{ replace: true, keepsOwners: true, allowsSuperusers: false },
-      note: (note: string) => void notes.push(note),
-    };
-    try {
-      const input = await (typeof file === 'string'
-        ? openDumpPath(join(root, file))
-        : openDumpStream(Readable.from([file])));
-      return (await loadFile(input, { ...options, ...changes })).join();
-    } catch (error) {
-      return String(error);
-    }
-  }
+  let loader: FileLoader;
+  let load: FileLoader['load'];
+  let dump: FileLoader['dump'];
+  let runner: ClientRunner;
 
   const globals = async (): Promise<string> =>
     await target.sql(
@@ -105,10 +52,8 @@ describe('loading a file', function () {
 
   before(async function () {
     if (binDirectory === null || runAs() === null) this.skip();
-    root = mkdtempSync(join(tmpdir(), 'pgswarm-load-'));
-    chmodSync(root, 0o755);
-    source = await ImportSource.start(join(root, 'source'), binDirectory);
-    target = await ImportSource.start(join(root, 'target'), binDirectory, binDirectory);
+    loader = await FileLoader.start(binDirectory);
+    ({ root, source, target, load, dump, runner } = loader);
     await source.sql(
       "create role shop login superuser password 'x'; create role reader; grant reader to shop; create role app",
     );
@@ -120,16 +65,10 @@ describe('loading a file', function () {
     await source.sql(SHOP, 'shop');
     await source.sql('create table odd as select 8 as n', ODD);
     expected = await source.sql(CONTENTS, 'shop');
-    await target.sql("create role app login; create role loader login superuser password 'loader'");
-    await target.sql('create database app owner app');
     await target.sql("alter database app set work_mem = '5MB'");
   });
 
-  after(async () => {
-    if (binDirectory === null || runAs() === null) return;
-    await Promise.all([source.stop(), target.stop()]);
-    rmSync(root, { recursive: true, force: true });
-  });
+  after(async () => await (loader as FileLoader | undefined)?.stop());
 
   it('fills an empty database, and replaces a used one only on request', async () => {
     const sql = dump('pg_dump shop');
@@ -156,6 +95,14 @@ describe('loading a file', function () {
         tar: gzipSync(dump('pg_dump -Ft shop')),
         directory: 'directory',
       },
+      ...Object.fromEntries(
+        ['zstd', 'xz', 'bzip2'].map((program) => [program, dump(`pg_dump shop | ${program}`)]),
+      ),
+      tarredDirectory: dump('tar -czf - directory'),
+      tarredArchive: dump('mkdir backup && pg_dump -Fc -f backup/export shop && tar -cf - backup'),
+      zip: zip('shop.sql', sql),
+      schema: dump('pg_dump --schema=public --blobs shop'),
+      schemaArchive: dump('pg_dump -Fc --schema=public --blobs shop'),
       create: dump('pg_dump --create --clean shop'),
       clean: dump('pg_dump --clean shop'),
       cleanSchema: dump('pg_dump --clean --schema=public --blobs --quote-all-identifiers shop'),
@@ -197,6 +144,7 @@ describe('loading a file', function () {
       'after a statement': upTo(sql, 'ALTER TABLE ONLY'),
       'between two databases': upTo(all, '-- Database "shop"'),
       gzip: cut(gzipSync(sql), 0.999),
+      xz: cut(dump('pg_dump shop | xz'), 0.999),
       custom: cut(dump('pg_dump -Fc shop'), 0.8),
       tar: cut(dump('pg_dump -Ft shop'), 0.5),
       ...{ plain: 'plain', zipped: 'zipped' },
@@ -302,7 +250,7 @@ describe('loading a file', function () {
       return /rename to/.test(sql) ? { code: 2, stdout: '', stderr: 'connection lost' } : result;
     };
     const message = await load(Buffer.from('create table t (n int);'), { runner: losesResult });
-    const [kept = ''] = /pgswarm_load_\w+/.exec(message) ?? [];
+    const [kept = ''] = /pgswarm_load_previous\w+/.exec(message) ?? [];
     expect(await target.sql('table precious', kept)).to.equal('1');
     await target.sql(`drop database ${kept}`);
   });
@@ -340,9 +288,9 @@ describe('loading a file', function () {
         "select rolcanlogin, rolsuper from pg_roles where rolname in ('app', 'shop')",
       ),
     ).to.equal('t|f\nt|f');
-    expect(notes.join('\n'))
+    expect(loader.notes.join('\n'))
       .to.include('Role app already exists')
       .and.include('Role shop is not a superuser');
-    expect(await globals()).not.to.include('pgswarm_load_');
+    expect(await globals()).not.to.include('pgswarm_load_test');
   });
 });

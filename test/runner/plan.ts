@@ -33,7 +33,7 @@ const LIFE_WIDTH = 3;
 
 /** The integration files of `npm test`, slowest first. They need only Debian's packages. */
 const CORE = words(`
-  backup instance restore-in-place watchdog archive load-file standby-timeline diverged-wal
+  backup instance restore-in-place watchdog archive load-file load-properties standby-timeline diverged-wal
   time-zones
 `);
 
@@ -48,7 +48,7 @@ const SWARM_ADAPTERS = words('root-key store swarm');
 
 /** These depend on catalogs, parameters, WAL formats or programs that differ between versions. */
 const VERSION_SENSITIVE = words(`
-  rejoin backup instance logical-slots logical-replication-switchover import load-file restore-in-place
+  rejoin backup instance logical-slots logical-replication-switchover import load-file load-properties restore-in-place
   tablespaces-restored settings standby-timeline contents restore-subscriptions restore-summaries
   incremental logical-replication declared roles every-parameter parameter-forms diverged-wal
   rewind-after-crash fill-segment major-upgrade-obstacles monitoring activity

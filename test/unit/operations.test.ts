@@ -298,14 +298,16 @@ describe('the load of a file', () => {
     const ports = portsOf(made, recordingOutput());
     const read = async (): Promise<ClusterState> =>
       (await made.store.read<ClusterState>(stateRecordName('orders')))!.value;
-    return { ports, read, registration: new FileLoadRegistration(ports, 'orders', 'f1') };
+    return { ports, read, registration: new FileLoadRegistration(ports, 'orders') };
   }
 
   it('is recorded while it runs, and learns at its next renewal that it was cancelled', async () => {
     const clock = sinon.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     const { ports, read, registration } = await register(idle);
     await registration.begin(5);
-    expect((await read()).fileLoads).to.deep.equal([{ id: 'f1', by: 'ada', hasBegun: true }]);
+    expect((await read()).fileLoads).to.deep.equal([
+      { id: registration.id, by: 'ada', hasBegun: true },
+    ]);
     await runCli(['load', 'orders', '--cancel'], ports);
     registration.throwIfCancelled();
     clock.tick(FILE_LOAD_RENEWAL_MS);

@@ -1,10 +1,9 @@
 /** `pgswarm load` with a local file, a directory or standard input. */
-import { randomBytes } from 'node:crypto';
 import { errorMessage } from '../../core/errors';
 import { type Spec } from '../../core/spec/spec';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
-import { openDumpPath, openDumpStream } from '../load-file/input';
+import { openDumpPath, openDumpStream, withInputContext } from '../load-file/input';
 import { loadFile } from '../load-file/load-file';
 import { createOperatorClient } from '../load-file/operator-client';
 import { type CliPorts } from '../ports';
@@ -21,30 +20,37 @@ export async function loadLocalFile(
   path: string,
   options: LoadDumpOptions,
 ): Promise<ExitCode> {
-  const { cluster, postgres, roles = [] } = spec;
+  const { cluster, postgres, roles = [], databases = [] } = spec;
   const { database = postgres.database, replace = false, owner: keepsOwners = true } = options;
   const source = path === '-' ? 'standard input' : path;
   if (replace && options.yes !== true) {
-    const warning = `Database ${database} of cluster ${cluster}, or the databases that ${source} creates, will be replaced. Their sessions will be terminated, and their current contents will be lost.`;
+    const warning = `Database ${database} of cluster ${cluster}, or the databases that ${source} creates, will be replaced. Their sessions will be terminated, and their current contents will be kept for at most a day.`;
     await requireConfirmation(ports, { warning, expectedInput: database });
   }
-  const id = `${ports.now().getTime().toString(36)}${randomBytes(2).toString('hex')}`;
-  const registration = new FileLoadRegistration(ports, cluster, id);
+  const registration = new FileLoadRegistration(ports, cluster);
   let result = 'failed';
   try {
-    const input = await (path === '-' ? openDumpStream(process.stdin) : openDumpPath(path));
-    await registration.begin(options.wait);
-    const loaded = await loadFile(
-      { ...input, bytes: withProgress(ports, registration, input.bytes) },
-      {
-        runner: createOperatorClient(ports, spec),
-        id,
-        beforeSwap: async () => await registration.renew(),
-        ...{ database, replace, keepsOwners, owner: postgres.owner, note: ports.output.note },
-        isDatabaseChosen: options.database !== undefined,
-        allowsSuperusers: roles.some(({ name }) => name === 'postgres'),
-      },
-    );
+    const { note } = ports.output;
+    const loaded = await withInputContext(note, async (context) => {
+      const input = await (path === '-'
+        ? openDumpStream(process.stdin, context)
+        : openDumpPath(path, context));
+      await registration.begin(options.wait);
+      return await loadFile(
+        { ...input, bytes: withProgress(ports, registration, input.bytes) },
+        {
+          runner: createOperatorClient(ports, spec),
+          id: registration.id,
+          beforeSwap: async () => await registration.renew(),
+          ...{ database, replace, keepsOwners, owner: postgres.owner, note },
+          isDatabaseChosen: options.database !== undefined,
+          allowsSuperusers: roles.some(({ name }) => name === 'postgres'),
+          fixedLocales: databases.flatMap(({ name, locale }) =>
+            locale === undefined ? [] : [name],
+          ),
+        },
+      );
+    });
     result = 'completed';
     ports.output.print(
       loaded.length === 0
@@ -54,9 +60,10 @@ export async function loadLocalFile(
     return EXIT_SUCCESS;
   } catch (error) {
     const message = errorMessage(error);
-    const hint = /role ".*" does not exist/.test(message)
-      ? '\nCreate the role first, or use --no-owner.'
-      : '';
+    const remedy = keepsOwners
+      ? 'Create the role first, or use --no-owner.'
+      : 'A policy or a similar object names the role, so create it first.';
+    const hint = /role ".*" does not exist/.test(message) ? `\n${remedy}` : '';
     throw createCommandError('LoadFailed', `Could not load ${source}: ${message}${hint}`);
   } finally {
     await registration.end(`the load of a file by ${ports.user} ${result}`);

@@ -29,9 +29,13 @@ export interface LoadDumpOptions {
   /** False with `--no-owner`. */
   readonly owner?: boolean;
   readonly cancel?: boolean;
+  readonly undo?: boolean;
+  readonly discardPrevious?: boolean;
   readonly yes?: boolean;
   readonly wait: number;
 }
+
+export { run as runOnPrevious } from './load-undo';
 
 export async function run(
   ports: CliPorts,
@@ -57,7 +61,7 @@ export async function run(
   if (unloggedLoss !== null) ports.output.note(`Warning: ${unloggedLoss}`);
   if (options.yes !== true) {
     const loss = replace
-      ? ' The existing database will be replaced, its sessions will be terminated, and all changes made since the dump will be lost.'
+      ? ' The existing database will be replaced, its sessions will be terminated, and its current contents will be kept for at most a day.'
       : '';
     const warning = `This will load ${describeDumpLoad({ database, backup })} into the primary (${status.primary ?? ''}) of cluster ${cluster}.${loss}`;
     await requireConfirmation(ports, { warning, expectedInput: database });

@@ -1,10 +1,9 @@
 /** Opens a dump file, and recognizes its format by its contents. */
 import { createReadStream } from 'node:fs';
-import { open, readdir, stat } from 'node:fs/promises';
+import { mkdtemp, open, readdir, readFile, rm, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { buffer as readAll } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { createGunzip } from 'node:zlib';
 import { pack } from 'tar-stream';
 import {
   ARCHIVE_HEAD_BYTES,
@@ -13,32 +12,54 @@ import {
 } from '../../core/dump-file/archive-header';
 import { errorMessage } from '../../core/errors';
 import { createLoadError } from '../../adapters/postgres/load/client';
+import { decompress, gunzip, peek, restoreLineFeeds, skip, transcode, type Bytes } from './streams';
+import { unpack } from './unpack';
 
+/** `contents` is the archive's table of contents, `toc.dat`. */
 export type DumpInput =
-  | { readonly format: 'sql'; readonly bytes: AsyncIterable<Buffer> }
-  | { readonly format: 'custom' | 'tar'; readonly bytes: AsyncIterable<Buffer> }
+  | { readonly format: 'sql'; readonly bytes: Bytes }
+  | { readonly format: 'custom'; readonly bytes: Bytes }
+  | { readonly format: 'tar'; readonly bytes: Bytes; readonly contents: Buffer }
   /** `bytes` is a tar archive of the directory, whose files have `size` bytes in all. */
-  | { readonly format: 'directory'; readonly bytes: AsyncIterable<Buffer>; readonly size: number };
+  | {
+      readonly format: 'directory';
+      readonly bytes: Bytes;
+      readonly contents: Buffer;
+      readonly size: number;
+    };
 
+export interface InputContext {
+  readonly note: (text: string) => void;
+  readonly createDirectory: () => Promise<string>;
+}
+
+/** A table of contents is held in memory. This is enough for about a million objects. */
+export const MAX_CONTENTS_BYTES = 512 * 1024 ** 2;
+const MAX_NESTING = 3;
+/** pg_dump writes the table of contents first, with a fixed user and group (pg_backup_tar.c). */
+const PG_DUMP_TAR = /^toc\.dat[^]{101}0*4000[\0 ]+0*2000[\0 ]/;
+const CONVERTED_HEADER = /^--\r\n-- PostgreSQL database (cluster )?dump\r\n/;
 const TAR_HEADER_BYTES = 512;
 const HEAD_BYTES = TAR_HEADER_BYTES + ARCHIVE_HEAD_BYTES;
 /** SQL has no zero byte this close to its start. */
 const TEXT_BYTES = 512;
 const OTHER_COMPRESSION: Readonly<Record<string, RegExp>> = {
-  zstd: /^28b52ffd/,
+  zstd: /^(28b52ffd|502a4d18)/,
   xz: /^fd377a585a00/,
   bzip2: /^425a683.314159/,
   lz4: /^04224d18/,
 };
 const UTF16_MARKS: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' };
 
-export async function openDumpPath(path: string): Promise<DumpInput> {
-  if (!(await stat(path)).isDirectory()) return await openDumpStream(createReadStream(path));
+export async function openDumpPath(path: string, context: InputContext): Promise<DumpInput> {
+  if (!(await stat(path)).isDirectory())
+    return await openDumpStream(createReadStream(path), context);
   const names = await readdir(path);
   if (!names.includes('toc.dat')) {
     throw createLoadError('the directory is not a dump, because it has no toc.dat');
   }
-  assertIntactHeader(await readAll(createReadStream(join(path, 'toc.dat'), { end: HEAD_BYTES })));
+  const contents = await readFile(join(path, 'toc.dat'));
+  assertIntactHeader(contents.subarray(0, HEAD_BYTES));
   const files: { readonly name: string; readonly size: number }[] = [];
   for (const name of names) {
     const stats = await stat(join(path, name));
@@ -46,7 +67,7 @@ export async function openDumpPath(path: string): Promise<DumpInput> {
     if (stats.isFile()) files.push({ name, size: stats.size });
   }
   const size = files.reduce((sum, file) => sum + file.size, 0);
-  return { format: 'directory', size, bytes: packFiles(path, files) };
+  return { format: 'directory', size, contents, bytes: packFiles(path, files) };
 }
 
 function assertIntactHeader(head: Buffer): void {
@@ -78,63 +99,59 @@ async function* packFiles(
   yield* archive as AsyncIterable<Buffer>;
 }
 
-export async function openDumpStream(stream: AsyncIterable<Buffer>): Promise<DumpInput> {
-  const { head, bytes } = await peek(stream);
+export async function openDumpStream(stream: Bytes, context: InputContext): Promise<DumpInput> {
+  const { head, bytes } = await peek(stream, HEAD_BYTES);
   const hex = head.toString('hex');
-  if (hex.startsWith('1f8b')) return await openDumpStream(gunzip(bytes));
   const [program] = Object.entries(OTHER_COMPRESSION).find(([, magic]) => magic.test(hex)) ?? [];
-  if (program !== undefined) {
-    throw createLoadError(
-      `it is compressed with ${program}; pipe the output of ${program} -dc into pgswarm load, with - as the file name`,
-    );
-  }
+  if (hex.startsWith('1f8b')) return await openDumpStream(gunzip(bytes), context);
+  if (program !== undefined) return await openDumpStream(decompress(bytes, program), context);
   if (isArchive(head)) {
     assertIntactHeader(head);
     return { format: 'custom', bytes };
   }
-  if (head.toString('latin1', 257, 262) === 'ustar') {
-    // pg_dump writes the table of contents first.
+  const isTar = head.toString('latin1', 257, 262) === 'ustar';
+  if (isTar && PG_DUMP_TAR.test(head.toString('latin1', 0, TAR_HEADER_BYTES))) {
     assertIntactHeader(head.subarray(TAR_HEADER_BYTES));
-    return { format: 'tar', bytes };
+    const size = Number.parseInt(head.toString('latin1', 124, 136), 8);
+    const whole = await peek(bytes, TAR_HEADER_BYTES + Math.min(size, MAX_CONTENTS_BYTES));
+    return { format: 'tar', bytes: whole.bytes, contents: whole.head.subarray(TAR_HEADER_BYTES) };
   }
+  if (isTar || hex.startsWith('504b0304')) {
+    const path = await unpack(isTar ? 'tar' : 'zip', bytes, await context.createDirectory());
+    return await openDumpPath(path, context);
+  }
+  return await openText(head, bytes, context);
+}
+
+async function openText(head: Buffer, bytes: Bytes, context: InputContext): Promise<DumpInput> {
+  const hex = head.toString('hex');
   const encoding = UTF16_MARKS[hex.slice(0, 4)];
-  if (encoding !== undefined) return { format: 'sql', bytes: transcode(bytes, encoding) };
+  if (encoding !== undefined)
+    return await openDumpStream(transcode(bytes, encoding, context.note), context);
+  if (hex.startsWith('efbbbf')) return await openDumpStream(skip(bytes, 3), context);
   if (head.subarray(0, TEXT_BYTES).includes(0)) {
     throw createLoadError('it is neither SQL nor an archive of pg_dump');
   }
-  return { format: 'sql', bytes };
+  const isConverted = CONVERTED_HEADER.test(head.toString('latin1'));
+  return { format: 'sql', bytes: isConverted ? restoreLineFeeds(bytes) : bytes };
 }
 
-/** Reads the first bytes without consuming them, except for a UTF-8 byte order mark. */
-async function peek(
-  stream: AsyncIterable<Buffer>,
-): Promise<{ readonly head: Buffer; readonly bytes: AsyncIterable<Buffer> }> {
-  const iterator = stream[Symbol.asyncIterator]();
-  let read = Buffer.alloc(0);
-  while (read.length < HEAD_BYTES) {
-    const next = await iterator.next();
-    if (next.done === true) break;
-    read = Buffer.concat([read, next.value]);
-  }
-  async function* bytes(): AsyncIterable<Buffer> {
-    yield read.subarray(read.toString('hex', 0, 3) === 'efbbbf' ? 3 : 0);
-    yield* { [Symbol.asyncIterator]: () => iterator };
-  }
-  return { head: read.subarray(0, HEAD_BYTES), bytes: bytes() };
-}
-
-async function* gunzip(bytes: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
-  const output = createGunzip();
-  pipeline(bytes, output).catch((error: unknown) => output.destroy(new Error(errorMessage(error))));
+/** Provides temporary directories to `use`, and removes them afterwards. */
+export async function withInputContext<T>(
+  note: InputContext['note'],
+  use: (context: InputContext) => Promise<T>,
+): Promise<T> {
+  const directories: string[] = [];
+  const createDirectory = async (): Promise<string> => {
+    if (directories.length === MAX_NESTING)
+      throw createLoadError('it has too many archives within each other');
+    const path = await mkdtemp(join(tmpdir(), 'pgswarm-load-'));
+    directories.push(path);
+    return path;
+  };
   try {
-    yield* output as AsyncIterable<Buffer>;
-  } catch (error) {
-    throw createLoadError(`it is truncated or damaged (gzip: ${errorMessage(error)})`);
+    return await use({ note, createDirectory });
+  } finally {
+    for (const path of directories) await rm(path, { recursive: true, force: true });
   }
-}
-
-/** Windows PowerShell writes UTF-16 when the output of pg_dump is redirected to a file. */
-async function* transcode(bytes: AsyncIterable<Buffer>, encoding: string): AsyncIterable<Buffer> {
-  const decoder = new TextDecoder(encoding);
-  for await (const chunk of bytes) yield Buffer.from(decoder.decode(chunk, { stream: true }));
 }

@@ -1,4 +1,6 @@
 /** Keeps the load of a file in the state record while it runs, so that other operations wait for it. */
+import { randomBytes } from 'node:crypto';
+import { FILE_LOAD_ID_PREFIX } from '../../core/dump-file/previous';
 import { FILE_LOAD_RENEWAL_MS } from '../../core/backup/load';
 import { errorMessage } from '../../core/errors';
 import { findOperationBlocker } from '../../core/operations/active';
@@ -17,24 +19,24 @@ const POLL_INTERVAL_MS = 1000;
 export class FileLoadRegistration {
   readonly #ports: CliPorts;
   readonly #cluster: string;
-  readonly #id: string;
+  readonly id: string;
   #hasBegun = false;
   #cancellation: string | null = null;
   #timer: NodeJS.Timeout | undefined;
   #renewal: Promise<void> = Promise.resolve();
 
-  constructor(ports: CliPorts, cluster: string, id: string) {
+  constructor(ports: CliPorts, cluster: string) {
     this.#ports = ports;
     this.#cluster = cluster;
-    this.#id = id;
+    this.id = `${FILE_LOAD_ID_PREFIX}${ports.now().getTime().toString(36)}${randomBytes(2).toString('hex')}`;
   }
 
   /** Records the load, and waits until the table of conflicts lets it begin. */
-  async begin(seconds: number): Promise<void> {
+  async begin(seconds: number, message?: string): Promise<void> {
     const ports = this.#ports;
     await submitRequest(ports, this.#cluster, {
       verb: 'load',
-      message: `${ports.user} requested that a file be loaded`,
+      message: message ?? `${ports.user} requested that a file be loaded`,
       operation: { kind: 'fileLoad' },
       grant: (state) => this.#withEntry(state),
     });
@@ -71,11 +73,9 @@ export class FileLoadRegistration {
   async end(result: string): Promise<void> {
     clearInterval(this.#timer);
     await this.#renewal;
-    await this.#write(result, (state) => removeFileLoad(state, this.#id)).catch(
-      (error: unknown) => {
-        this.#ports.output.note(`Could not record the end of the load: ${errorMessage(error)}`);
-      },
-    );
+    await this.#write(result, (state) => removeFileLoad(state, this.id)).catch((error: unknown) => {
+      this.#ports.output.note(`Could not record the end of the load: ${errorMessage(error)}`);
+    });
   }
 
   /** Returns why the load must wait, or null if it has begun. */
@@ -87,18 +87,18 @@ export class FileLoadRegistration {
       verb: 'load',
       message: null,
       grant: (state) => {
-        this.#cancellation = findCancellation(state, 'fileLoad', this.#id);
+        this.#cancellation = findCancellation(state, 'fileLoad', this.id);
         return findBlocker(state) === null ? this.#withEntry(state, true) : state;
       },
     });
     this.throwIfCancelled();
-    this.#hasBegun = findFileLoad(after, this.#id)?.hasBegun === true;
+    this.#hasBegun = findFileLoad(after, this.id)?.hasBegun === true;
     return this.#hasBegun ? null : findBlocker(after);
   }
 
   /** An entry that has expired is added again, because the swap itself detects a new primary. */
   #withEntry(state: ClusterState, begins = false): ClusterState {
-    const id = this.#id;
+    const { id } = this;
     this.#cancellation = findCancellation(state, 'fileLoad', id);
     if (this.#cancellation !== null) return state;
     const hasBegun = begins || (findFileLoad(state, id)?.hasBegun ?? this.#hasBegun);

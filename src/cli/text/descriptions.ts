@@ -147,7 +147,7 @@ export const COMMAND_DESCRIPTIONS = {
   },
   load: {
     description:
-      'Restores one database from a dump into the running primary. Overwriting an existing database requires --replace, which keeps the old database until the new one is complete. From a backup, roles are not restored, and the load continues in the background if you press Ctrl-C. A file can be plain or gzipped SQL, or any output of pg_dump or pg_dumpall.',
+      'Restores one database from a dump into the running primary. Overwriting an existing database requires --replace, which keeps the old database for a day, so that --undo can return to it. From a backup, roles are not restored, and the load continues in the background if you press Ctrl-C. A file can be SQL or any output of pg_dump or pg_dumpall, and may be compressed.',
     summary: 'restore a database from a dump',
     examples: [
       'pgswarm load orders 20261121T050000Z --database app',

@@ -181,3 +181,9 @@ export class SqlScanner {
     this.#parts.push({ kind: 'raw', text: this.#take(end) });
   }
 }
+
+/** Lists the complete statements of a script, or of its beginning. */
+export const listStatements = (bytes: string): readonly string[] =>
+  new SqlScanner()
+    .scan(bytes, true)
+    .flatMap(({ kind, text }) => (kind === 'statement' ? [text] : []));

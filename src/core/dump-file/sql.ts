@@ -13,6 +13,18 @@ select (select count(*) from pg_class c where oid >= 16384 and relkind in ('r', 
      + (select count(*) from pg_proc p where oid >= 16384 and not ${IS_EXTENSION_MEMBER("'pg_proc'::regclass", 'p.oid')})
      + (select count(*) from pg_largeobject_metadata) as count`;
 
+/** The number of rows is PostgreSQL's estimate. */
+export const CONTENTS_SUMMARY_SQL = `
+select count(*) as tables, coalesce(sum(case when reltuples > 0 then reltuples else pg_stat_get_live_tuples(c.oid) end::float8), 0) as rows
+  from pg_class c where oid >= 16384 and relkind = 'r' and relpersistence <> 't'`;
+
+/** Lists the tables of the superuser that the database's owner cannot read. */
+export const UNREADABLE_TABLES_SQL = `
+select c.oid::regclass::text as name, pg_get_userbyid(datdba)::text as owner from pg_class c, pg_database
+ where datname = current_database() and c.oid >= 16384 and relkind in ('r', 'p')
+   and pg_get_userbyid(relowner) = 'postgres' and not has_table_privilege(datdba, c.oid, 'select')
+   and not ${IS_EXTENSION_MEMBER("'pg_class'::regclass", 'c.oid')} order by 1`;
+
 /**
  * Gives the objects for which the file names no owner to the database's owner, so that they do not
  * belong to the temporary superuser. A table's sequences change their owner together with the table.
@@ -38,6 +50,8 @@ export interface DatabaseSwap {
   readonly name: string;
   /** The name that the existing database gets; null if there is none. */
   readonly replaced: string | null;
+  /** Run after the renaming, in the same transaction. */
+  readonly statements: readonly string[];
 }
 
 /**
@@ -52,9 +66,10 @@ export function buildSwapSql(swaps: readonly DatabaseSwap[], startedAt: string):
       begin alter database ${quoteSqlIdentifier(from)} rename to ${quoteSqlIdentifier(to)}; exit;
       exception when object_in_use then if attempt = 5 then raise; end if; end;
     end loop;`;
-  const steps = swaps.flatMap(({ staging, name, replaced }) => [
+  const steps = swaps.flatMap(({ staging, name, replaced, statements }) => [
     ...(replaced === null ? [] : [rename(name, replaced)]),
     rename(staging, name),
+    ...statements.map((statement) => `${statement};`),
   ]);
   return `do ${quoteSqlLiteral(`begin
     if extract(epoch from pg_postmaster_start_time())::text <> ${quoteSqlLiteral(startedAt)} then

@@ -17,7 +17,13 @@ export type DumpStatement =
       /** The text before and after the name. */
       readonly around: readonly [string, string];
     }
-  | { readonly kind: 'role'; readonly name: string; readonly isCreation: boolean };
+  | {
+      readonly kind: 'role';
+      readonly name: string;
+      readonly isCreation: boolean;
+      /** The role that a GRANT makes `name` a member of. */
+      readonly group?: string;
+    };
 
 const NAME = String.raw`("(?:[^"]|"")+"|[\w$\x80-\xff]+)`;
 const pattern = (source: string): RegExp =>
@@ -61,12 +67,49 @@ export function classifyStatement(text: string): DumpStatement {
       around: [database[1] ?? '', text.slice(database[0].length)],
     };
   }
-  const role = (ROLE.exec(text) ?? MEMBERSHIP.exec(text))?.[2];
+  const [, group, member] = MEMBERSHIP.exec(text) ?? [];
+  if (group !== undefined && member !== undefined) {
+    const [name, isCreation] = [unquoteIdentifier(member), false];
+    return { kind: 'role', name, isCreation, group: unquoteIdentifier(group) };
+  }
+  const role = ROLE.exec(text)?.[2];
   if (role !== undefined) {
     return { kind: 'role', name: unquoteIdentifier(role), isCreation: /^create/i.test(text) };
   }
   return { kind: OWNERSHIP.test(text) ? 'ownership' : 'other' };
 }
+
+const CREATE_PUBLIC_SCHEMA = pattern(String.raw`create schema ("public"|public);$`);
+/** Only a superuser could then create tables in that schema. */
+const PUBLIC_SCHEMA_TO_SUPERUSER = pattern(
+  String.raw`alter schema "?public"? owner to "?postgres"?;$`,
+);
+/** The arguments of this extension's functions differ between major versions. */
+const STATISTICS_FUNCTION_PRIVILEGE = pattern(
+  String.raw`((?:grant|revoke) \w+ on function NAME\."?pg_stat_statements\w*"?)\([^)]*\)`,
+);
+const CREATE_CRON = pattern(String.raw`create extension (if not exists )?"?pg_cron"?[\s;]`);
+
+/** Rewrites the statements that would fail, or lock the application out, in a new database. */
+export function adaptStatement(text: string): string {
+  if (CREATE_PUBLIC_SCHEMA.test(text)) return 'create schema if not exists public;';
+  if (PUBLIC_SCHEMA_TO_SUPERUSER.test(text)) return '';
+  return text.replace(STATISTICS_FUNCTION_PRIVILEGE, '$1');
+}
+
+export const createsCronExtension = (text: string): boolean => CREATE_CRON.test(text);
+
+const DATA = pattern(
+  String.raw`(copy\s|insert into\s|select pg_catalog\.setval\(|alter table [^]* disable trigger all;$)`,
+);
+
+/** Whether the first of these statements that has contents needs an existing table. */
+export function isDataOnly(statements: readonly string[]): boolean {
+  const first = statements.find((text) => !SESSION_SETUP.test(text) && !/^begin\b/i.test(text));
+  return first !== undefined && DATA.test(first);
+}
+
+export const isSessionSetup = (text: string): boolean => SESSION_SETUP.test(text);
 
 const SESSION_SETUP = pattern(String.raw`(set\s|select pg_catalog\.set_config\()`);
 /** A new database has this schema, and a dump that drops it also creates it. */

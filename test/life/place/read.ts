@@ -1,9 +1,11 @@
 /** Reads the complete contents of a server. */
+import { PREVIOUS_DATABASE_PREFIX } from '../../../src/core/dump-file/previous';
 import { type Contents, type DatabaseContents, type TableContents } from '../model/contents';
 import { pad } from '../model/writes';
 import { type Sessions } from './sessions';
 
-const DATABASES = `select datname as name from pg_database where not datistemplate order by 1`;
+const DATABASES = `select datname as name from pg_database where not datistemplate
+  and not starts_with(datname, '${PREVIOUS_DATABASE_PREFIX}') order by 1`;
 
 const TABLES = `select c.relname as name, t.spcname as tablespace, c.relpersistence = 'u' as unlogged,
     pg_is_in_recovery() as standby,

@@ -3,9 +3,17 @@
  * that already exist are left unchanged.
  */
 import { randomBytes } from 'node:crypto';
+import {
+  hasSortOrder,
+  omitOptions,
+  parseDatabaseOptions,
+} from '../../../core/dump-file/database-options';
 import { SqlScanner, type ScriptPart } from '../../../core/dump-file/sql-scanner';
 import {
   adaptRoleStatement,
+  adaptStatement,
+  createsCronExtension,
+  isSessionSetup,
   classifyLeadingStatement,
   classifyStatement,
   parseConnectCommand,
@@ -30,6 +38,8 @@ export interface ScriptOptions {
 export interface ScriptResult {
   /** The temporary databases, by the name that they have in the script. */
   readonly databases: ReadonlyMap<string, string>;
+  /** The names of those that have a sort order from the script. */
+  readonly sorted: ReadonlySet<string>;
   readonly notes: readonly string[];
 }
 
@@ -63,6 +73,12 @@ export class ScriptLoader {
   readonly #options: ScriptOptions;
   readonly #databases = new Map<string, string>();
   readonly #notes = new Set<string>();
+  readonly #sorted = new Set<string>();
+  #current: string;
+  /** The settings at the start of the current session, which a new session must repeat. */
+  #setup = '';
+  #isInSetup = true;
+  #needsCron = false;
   /** The number of dumps that have begun and not yet ended. */
   #openDumps = 0;
   #hasStatement = false;
@@ -73,6 +89,7 @@ export class ScriptLoader {
 
   constructor(options: ScriptOptions) {
     this.#options = options;
+    this.#current = options.initial;
   }
 
   /** Starts a new psql for each `\connect`, because the login of the first one may have expired. */
@@ -94,11 +111,13 @@ export class ScriptLoader {
     while (next.database !== null) {
       const { database } = next;
       next.database = null;
+      if (this.#needsCron) await this.#options.staging.createCronExtension(database);
+      this.#needsCron = false;
       await this.#options.staging.beginRestore(database);
       await runClient(this.#options.runner, { script, database }, untilConnect());
     }
     if (!this.#hasReachedEnd) throw createLoadError('psql exited before the end of the input');
-    return { databases: this.#databases, notes: [...this.#notes] };
+    return { databases: this.#databases, sorted: this.#sorted, notes: [...this.#notes] };
   }
 
   /** Yields the text for psql, or the name of the database in which to continue. */
@@ -122,13 +141,21 @@ export class ScriptLoader {
     let text = '';
     for (const part of parts) {
       const database = part.kind === 'command' ? parseConnectCommand(part.text) : null;
-      if (database === null) {
-        text += this.#translatePart(part);
+      const isCron = part.kind === 'statement' && createsCronExtension(part.text);
+      if (database === null && !isCron) {
+        const translated = this.#translatePart(part);
+        text += typeof translated === 'string' ? translated : await translated;
         continue;
       }
       yield Buffer.from(text, 'latin1');
-      text = '';
-      yield await this.#findDatabase(decode(database));
+      // Creating pg_cron renames the database, so the session must end.
+      this.#needsCron = isCron;
+      if (database !== null) {
+        this.#current = await this.#findDatabase(decode(database));
+        [this.#setup, this.#isInSetup] = ['', true];
+      }
+      text = this.#setup;
+      yield this.#current;
     }
     yield Buffer.from(text, 'latin1');
   }
@@ -144,7 +171,7 @@ export class ScriptLoader {
     return database;
   }
 
-  #translatePart({ kind, text }: ScriptPart): string {
+  #translatePart({ kind, text }: ScriptPart): string | Promise<string> {
     if (kind === 'raw') return text;
     if (kind === 'embedded') {
       throw createLoadError(
@@ -184,36 +211,48 @@ export class ScriptLoader {
     return kind === 'cleanup';
   }
 
-  #translateStatement(text: string): string {
+  #translateStatement(text: string): string | Promise<string> {
     const statement = classifyStatement(text);
+    this.#isInSetup &&= isSessionSetup(text);
     switch (statement.kind) {
       case 'other':
-        return text;
+        if (this.#isInSetup) this.#setup += text;
+        return adaptStatement(text);
       case 'omitted':
         if (statement.because !== null) this.#notes.add(`${statement.because} were not loaded.`);
         return '';
       case 'ownership':
-        return this.#options.keepsOwners ? text : '';
+        return this.#options.keepsOwners ? adaptStatement(text) : '';
       case 'database':
         return this.#translateDatabaseStatement(statement);
       case 'role':
-        return this.#translateRoleStatement(text, decode(statement.name), statement.isCreation);
+        return this.#translateRoleStatement(text, statement);
     }
   }
 
-  #translateDatabaseStatement({
+  async #translateDatabaseStatement({
     around: [before, after],
     isCreation,
     isOwnership,
     ...statement
-  }: Extract<DumpStatement, { kind: 'database' }>): string {
+  }: Extract<DumpStatement, { kind: 'database' }>): Promise<string> {
     const { staging, initial, owner, keepsOwners, keepsTablespaces = false } = this.#options;
     const name = decode(statement.name);
     if (RESERVED_DATABASES.includes(name) || (isOwnership && !keepsOwners)) return '';
     if (!isCreation) return `${before}${this.#databases.get(name) ?? initial}${after}`;
+    const role = Buffer.from(quoteSqlIdentifier(owner)).toString('latin1');
+    const options = parseDatabaseOptions(decode(after));
+    if (options !== null && hasSortOrder(options)) {
+      // psql may not have created the owner yet.
+      const omitted = ['owner', ...(keepsTablespaces ? [] : ['tablespace'])];
+      const created = await staging.createWithOptions(omitOptions(options, omitted));
+      this.#databases.set(name, created);
+      this.#sorted.add(name);
+      const named = keepsOwners ? options['owner'] : undefined;
+      return `alter database ${created} owner to ${named === undefined ? role : Buffer.from(named).toString('latin1')};`;
+    }
     const database = staging.reserve();
     this.#databases.set(name, database);
-    const role = Buffer.from(quoteSqlIdentifier(owner)).toString('latin1');
     const setOwner = /\sowner[\s=]/i.test(after)
       ? ''
       : ` alter database ${database} owner to ${role};`;
@@ -223,11 +262,26 @@ export class ScriptLoader {
     return `${before}${database}${properties}${setOwner}`;
   }
 
-  #translateRoleStatement(text: string, name: string, isCreation: boolean): string {
+  #translateRoleStatement(
+    text: string,
+    { isCreation, group, ...statement }: Extract<DumpStatement, { kind: 'role' }>,
+  ): string {
     const { staging, allowsSuperusers } = this.#options;
-    if (staging.hadRole(name) || name.startsWith('pgswarm_')) {
-      if (!/^(postgres$|pgswarm_)/.test(name)) {
-        this.#notes.add(`Role ${name} already exists and was not changed.`);
+    const name = decode(statement.name);
+    const isInternal = /^(postgres$|pgswarm_)/.test(name);
+    // An existing role needs its memberships in the file's own roles to read the file's tables.
+    const joinsNewRole =
+      group !== undefined &&
+      !isInternal &&
+      staging.hasAddedRole(decode(group)) &&
+      !group.startsWith('pgswarm_');
+    if ((staging.hadRole(name) && !joinsNewRole) || name.startsWith('pgswarm_')) {
+      if (!isInternal) {
+        this.#notes.add(
+          `Role ${name} already exists, so it keeps its attributes, password and settings.`,
+        );
+        if (group !== undefined || /^alter role .* set /i.test(text))
+          this.#notes.add(`Skipped: ${decode(text)}`);
       }
       // Privileges in the file can refer to pgswarm's roles.
       if (staging.hadRole(name) || !isCreation) return '';

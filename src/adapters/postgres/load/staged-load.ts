@@ -3,21 +3,18 @@
  * either all of the existing databases or all of the loaded ones.
  */
 import { errorMessage } from '../../../core/errors';
+import { PREVIOUS_DATABASES_SQL, type PreviousDatabase } from '../../../core/dump-file/previous';
 import { END_TIMESCALEDB_RESTORE_SQL } from '../../../core/postgres/timescaledb';
 import { IMPORT_OBJECT_PREFIX } from '../import/sql';
-import { createLoadError, queryRows, runSql } from './client';
-import { Staging, type StagingOptions } from './staging';
-
-export interface StagedLoadOptions extends StagingOptions {
-  readonly note: (text: string) => void;
-}
+import { createLoadError, queryRows, runSql, type ClientRunner } from './client';
+import { ADMIN_DATABASE, Staging, type StagingOptions } from './staging';
 
 /**
  * `fill` loads the temporary databases, and maps their names to the final ones. Returns the names
  * of the loaded databases.
  */
 export async function loadWithStaging(
-  options: StagedLoadOptions,
+  options: StagingOptions,
   fill: (staging: Staging) => Promise<ReadonlyMap<string, string>>,
 ): Promise<readonly string[]> {
   const { note } = options;
@@ -38,6 +35,22 @@ export async function loadWithStaging(
   }
 }
 
+export const listPreviousDatabases = async (
+  runner: ClientRunner,
+): Promise<readonly PreviousDatabase[]> =>
+  await queryRows<PreviousDatabase>(runner, ADMIN_DATABASE, PREVIOUS_DATABASES_SQL);
+
+export async function undoLoad(
+  previous: PreviousDatabase,
+  options: Omit<StagingOptions, 'replace'>,
+): Promise<void> {
+  const replacing = { ...options, replace: true };
+  const staging = await Staging.begin(replacing);
+  await staging.reinstate(previous);
+  await restartJobs(previous.formerName, replacing);
+  await staging.cleanUp();
+}
+
 /**
  * A cluster that follows an import's source receives the sequence values only at the cutover. The
  * source has the import's schema too, but also a publication with the same name.
@@ -45,7 +58,7 @@ export async function loadWithStaging(
 async function assertNotImporting(
   database: string,
   target: string,
-  { runner }: StagedLoadOptions,
+  { runner }: StagingOptions,
 ): Promise<void> {
   const sql = `select nspname from pg_namespace where starts_with(nspname, '${IMPORT_OBJECT_PREFIX}')
     except select pubname from pg_publication`;
@@ -57,7 +70,7 @@ async function assertNotImporting(
 }
 
 /** The swap terminates TimescaleDB's job scheduler, which does not restart automatically. */
-async function restartJobs(database: string, { runner, note }: StagedLoadOptions): Promise<void> {
+async function restartJobs(database: string, { runner, note }: StagingOptions): Promise<void> {
   await runSql(runner, database, END_TIMESCALEDB_RESTORE_SQL).catch((error: unknown) => {
     note(
       `Could not connect to the loaded database ${database}. If it uses TimescaleDB, run timescaledb_post_restore() to start its jobs: ${errorMessage(error)}`,

@@ -8,6 +8,7 @@ import {
   ASSIGN_OWNER_SQL,
   buildDropDatabaseSql,
   buildSwapSql,
+  CONTENTS_SUMMARY_SQL,
   STAGING_DATABASE_PREFIX,
   USER_OBJECTS_SQL,
   type DatabaseSwap,
@@ -17,6 +18,19 @@ import {
   buildDatabasePropertyStatements,
   buildSettingStatement,
 } from '../../../core/import/database-statements';
+import {
+  chooseSubstituteLocale,
+  completeOptions,
+  isLocaleError,
+  renderDatabaseOptions,
+  type DatabaseOptions,
+} from '../../../core/dump-file/database-options';
+import {
+  buildReinstatementStatements,
+  buildRetirementStatements,
+  PREVIOUS_DATABASE_PREFIX,
+  type PreviousDatabase,
+} from '../../../core/dump-file/previous';
 import { errorMessage, OperatingError } from '../../../core/errors';
 import { type SourceDatabase, type SourceSetting } from '../../../core/import/source';
 import { quoteSqlIdentifier, quoteSqlLiteral } from '../../../core/postgres/declared';
@@ -33,12 +47,14 @@ export interface StagingOptions {
   /** The owner of a new database, unless the file names one. */
   readonly owner: string;
   readonly replace: boolean;
+  readonly note: (text: string) => void;
   /** Throws if the load has been cancelled. It is the last step before the swap. */
   readonly beforeSwap?: () => Promise<void> | void;
 }
 
 interface ServerFacts {
   readonly startedAt: string;
+  readonly majorVersion: number;
   readonly roles: readonly string[];
   readonly databases: readonly SourceDatabase[];
   readonly settings: readonly SourceSetting[];
@@ -48,9 +64,11 @@ export const ADMIN_DATABASE = 'template1';
 export const RESERVED_DATABASES: readonly string[] = ['postgres', 'template0', 'template1'];
 
 const CRON_TEST_DATABASE = 'contrib_regression';
+const COPY_ATTEMPTS = 5;
 
 const FACTS_SQL = `
 select extract(epoch from pg_postmaster_start_time())::text as "startedAt",
+       current_setting('server_version_num')::int / 10000 as "majorVersion",
        (select json_agg(rolname) from pg_roles) as roles,
        (select json_agg(d) from (${DATABASES_SQL}) d) as databases,
        (select coalesce(json_agg(s), '[]') from (${SETTINGS_SQL}) s) as settings`;
@@ -64,7 +82,7 @@ async function readFacts(runner: ClientRunner): Promise<ServerFacts> {
 export class Staging {
   readonly #options: StagingOptions;
   readonly #facts: ServerFacts;
-  #names: string[] = [];
+  readonly #names: string[] = [];
   readonly #createdRoles: string[] = [];
   #hasSwapBegun = false;
 
@@ -77,11 +95,13 @@ export class Staging {
     this.#facts = facts;
   }
 
-  /** The temporary databases of other loads, which may have been killed. */
-  get leftovers(): readonly string[] {
-    return this.#facts.databases
-      .map(({ name }) => name)
-      .filter((name) => name.startsWith(STAGING_DATABASE_PREFIX));
+  get majorVersion(): number {
+    return this.#facts.majorVersion;
+  }
+
+  /** Describes a database as it was when the load began. */
+  findExisting(name: string): SourceDatabase | undefined {
+    return this.#facts.databases.find((each) => each.name === name);
   }
 
   /** Whether the existing databases may have been replaced. */
@@ -95,6 +115,10 @@ export class Staging {
 
   hadRole(name: string): boolean {
     return this.#facts.roles.includes(name);
+  }
+
+  hasAddedRole(name: string): boolean {
+    return this.#createdRoles.includes(name);
   }
 
   addRole(name: string): void {
@@ -111,7 +135,7 @@ export class Staging {
   /** Creates a temporary database, with the owner and locale of `model` if that database exists. */
   async create(model: string): Promise<string> {
     const name = this.reserve();
-    const existing = this.#facts.databases.find((each) => each.name === model);
+    const existing = this.findExisting(model);
     const statement =
       existing === undefined
         ? `create database ${name} owner ${quoteSqlIdentifier(this.#options.owner)} template template0`
@@ -123,9 +147,41 @@ export class Staging {
     return name;
   }
 
+  /** Creates a temporary database with a dump's sort order, or with the closest one available. */
+  async createWithOptions(recorded: DatabaseOptions): Promise<string> {
+    const [name, wanted] = [this.reserve(), completeOptions(recorded)];
+    const create = async (options: DatabaseOptions): Promise<void> =>
+      await this.#run(`create database ${name} ${renderDatabaseOptions(options)}`);
+    try {
+      await create(wanted);
+    } catch (error) {
+      const substitute = isLocaleError(errorMessage(error)) ? chooseSubstituteLocale(wanted) : null;
+      if (substitute === null) throw error;
+      await create(substitute.options);
+      if (substitute.change !== null) this.#options.note(substitute.change);
+    }
+    return name;
+  }
+
+  /** Creates a temporary copy of a database. PostgreSQL allows no session in it meanwhile. */
+  async copy(model: SourceDatabase): Promise<string> {
+    const name = this.reserve();
+    const sql = `select pg_terminate_backend(pid) from pg_stat_activity where datname = ${quoteSqlLiteral(model.name)};
+      create database ${name} owner ${quoteSqlIdentifier(model.owner)} template ${quoteSqlIdentifier(model.name)}`;
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        await this.#run(sql);
+        return name;
+      } catch (error) {
+        const hasReconnected = errorMessage(error).includes('being accessed by other users');
+        if (!hasReconnected || attempt === COPY_ATTEMPTS) throw error;
+      }
+    }
+  }
+
   /** Gives a temporary database the privileges and settings of the database that it replaces. */
   async copyProperties(name: string, model: string): Promise<void> {
-    const existing = this.#facts.databases.find((each) => each.name === model);
+    const existing = this.findExisting(model);
     if (existing === undefined) return;
     const settings = this.#facts.settings.filter(({ database }) => database === model);
     await this.#run(
@@ -204,34 +260,76 @@ export class Staging {
       await runSql(this.#options.runner, staging, statements.join(';\n'));
     }
     const swaps: DatabaseSwap[] = [];
-    for (const [staging, name] of targets) {
-      swaps.push({
-        staging,
-        name,
-        replaced: (await this.checkTarget(name)) ? this.reserve() : null,
-      });
-    }
-    await this.#options.beforeSwap?.();
-    this.#hasSwapBegun = true;
+    for (const [staging, name] of targets) swaps.push(await this.#planSwap(staging, name));
     await this.#swap(swaps);
     this.#createdRoles.length = 0;
   }
 
-  /** The swap may have been committed even if it reports an error, so keep what it replaced. */
+  /** Puts a previous database back. The current one is kept in turn. */
+  async reinstate(previous: PreviousDatabase): Promise<void> {
+    const swap = await this.#planSwap(previous.name, previous.formerName);
+    await this.#swap([
+      { ...swap, statements: [...swap.statements, ...buildReinstatementStatements(previous)] },
+    ]);
+  }
+
+  /** A database that has contents is kept, so that the load can be undone. */
+  async #planSwap(staging: string, name: string): Promise<DatabaseSwap> {
+    const { runner, note } = this.#options;
+    if (!(await this.checkTarget(name))) return { staging, name, replaced: null, statements: [] };
+    const [current] = await queryRows<{ connectionLimit: number; isOpen: boolean; nowMs: number }>(
+      runner,
+      ADMIN_DATABASE,
+      `select datconnlimit as "connectionLimit", datallowconn as "isOpen",
+              floor(extract(epoch from now()) * 1000) as "nowMs"
+         from pg_database where datname = ${quoteSqlLiteral(name)}`,
+    );
+    if (current === undefined) return { staging, name, replaced: null, statements: [] };
+    const { connectionLimit, isOpen, nowMs } = current;
+    if (isOpen && (await this.isEmpty(name))) {
+      return { staging, name, replaced: this.reserve(), statements: [] };
+    }
+    const before = isOpen ? await this.#summarize(name) : 'closed to connections';
+    note(`Replacing database ${name} (${before}) with ${await this.#summarize(staging)}.`);
+    const replaced = `${PREVIOUS_DATABASE_PREFIX}${nowMs}_${this.#names.length}`;
+    const statements = buildRetirementStatements({
+      name: replaced,
+      formerName: name,
+      connectionLimit,
+    });
+    return { staging, name, replaced, statements };
+  }
+
+  async #summarize(database: string): Promise<string> {
+    const [{ tables, rows } = { tables: 0, rows: 0 }] = await queryRows<{
+      tables: number;
+      rows: number;
+    }>(this.#options.runner, database, CONTENTS_SUMMARY_SQL);
+    return `${tables} ${tables === 1 ? 'table' : 'tables'}, about ${Math.round(rows)} rows`;
+  }
+
+  /** The swap may have been committed even if it reports an error. */
   async #swap(swaps: readonly DatabaseSwap[]): Promise<void> {
+    await this.#options.beforeSwap?.();
+    this.#hasSwapBegun = true;
+    const kept = swaps.flatMap(({ replaced }) =>
+      replaced?.startsWith(PREVIOUS_DATABASE_PREFIX) === true ? [replaced] : [],
+    );
     try {
       await this.#run(buildSwapSql(swaps, this.#facts.startedAt));
+      if (kept.length === 0) return;
+      this.#options.note(
+        `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run pgswarm load with --undo.`,
+      );
     } catch (error) {
-      const kept = swaps.flatMap(({ replaced }) => replaced ?? []);
       if (kept.length === 0) throw error;
-      this.#names = this.#names.filter((name) => !kept.includes(name));
       const message = `${errorMessage(error)}. If ${kept.join(' or ')} exists, the dump was loaded nevertheless, and that database has the previous contents`;
       throw new OperatingError('refused', 'ProgramFailed', message, error);
     }
   }
 
   /**
-   * Drops the temporary databases, which after a commit are the replaced ones. After a failure, it
+   * Drops the temporary databases, which after a commit are the replaced empty ones. After a failure, it
    * also drops the new roles.
    */
   async cleanUp(): Promise<void> {

@@ -1,0 +1,102 @@
+/** Reads an archive's table of contents, before any of its rows are sent. */
+import { createLoadError, runClient, type ClientRunner } from '../../adapters/postgres/load/client';
+import { isDatabaseTocEntry, parseTocEntry } from '../../core/backup/dump';
+import { listStatements } from '../../core/dump-file/sql-scanner';
+import { errorMessage } from '../../core/errors';
+import { MAX_CONTENTS_BYTES, type DumpInput } from './input';
+import { peek, type Bytes } from './streams';
+
+export type ArchiveInput = Exclude<DumpInput, { format: 'sql' }>;
+
+export interface ArchiveContents {
+  /** The whole archive. */
+  readonly bytes: Bytes;
+  /** The lines of `pg_restore --list` that pg_restore loads itself. */
+  readonly entries: readonly string[];
+  /** The SQL of the other entries, as a string of bytes. It must be adapted. */
+  readonly statements: readonly string[];
+  readonly restoreMajorVersion: number;
+}
+
+export const TEMPORARY_DIRECTORY = `d=$(mktemp -d) && trap 'rm -rf "$d"' EXIT`;
+const FIRST_HEAD_BYTES = 1024 ** 2;
+const HEAD_GROWTH = 8;
+const ADAPTED_ENTRY = /^(SCHEMA - public |ACL .* FUNCTION "?pg_stat_statements)/;
+
+const isAdapted = (line: string): boolean =>
+  isDatabaseTocEntry(line) || ADAPTED_ENTRY.test(parseTocEntry(line) ?? '');
+
+/** Returns a command that stores the list, which must be the start of the standard input. */
+export function passList(entries: readonly string[]): {
+  readonly script: string;
+  readonly bytes: Buffer;
+} {
+  const bytes = Buffer.from(entries.map((line) => `${Number.parseInt(line, 10)}\n`).join(''));
+  return { script: `head -c ${bytes.length} > "$d/list"`, bytes };
+}
+
+export async function readArchiveContents(
+  input: ArchiveInput,
+  runner: ClientRunner,
+  note: (text: string) => void,
+): Promise<ArchiveContents> {
+  const [file, archive] = input.format === 'custom' ? ['dump', '"$d/dump"'] : ['toc.dat', '"$d"'];
+  const run = async (
+    head: Buffer,
+    command: string,
+    entries: readonly string[] = [],
+  ): Promise<string> => {
+    const list = passList(entries);
+    const script = `${TEMPORARY_DIRECTORY} && ${list.script} && cat > "$d/${file}" && ${command}`;
+    return await runClient(runner, { script, database: 'template1' }, [list.bytes, head]);
+  };
+  const listContents = async (head: Buffer): Promise<string> =>
+    await run(head, `pg_restore --version && pg_restore --create --list ${archive}`);
+  const { head, bytes, list } =
+    input.format === 'custom'
+      ? await findContents(input.bytes, listContents)
+      : { head: input.contents, bytes: input.bytes, list: await listContents(input.contents) };
+  const all = list.split('\n').filter((line) => parseTocEntry(line) !== undefined);
+  const printing = `pg_restore --use-list="$d/list" --file="$d/sql"`;
+  const print = async (entries: readonly string[], option: string): Promise<readonly string[]> => {
+    if (entries.length === 0) return [];
+    const encoded = await run(head, `${printing} ${option} ${archive} && base64 "$d/sql"`, entries);
+    return listStatements(Buffer.from(encoded, 'base64').toString('latin1'));
+  };
+  // pg_restore refuses to print a database whose name contains a line break.
+  const database = await print(all.filter(isDatabaseTocEntry), '--create').catch(
+    (error: unknown) => {
+      note(
+        `The database's locale and settings could not be read from the archive: ${errorMessage(error)}`,
+      );
+      return [];
+    },
+  );
+  const objects = await print(
+    all.filter((line) => isAdapted(line) && !isDatabaseTocEntry(line)),
+    '',
+  );
+  return {
+    bytes,
+    entries: all.filter((line) => !isAdapted(line)),
+    statements: [...database, ...objects],
+    restoreMajorVersion: Number(/\d+/.exec(list)?.[0]),
+  };
+}
+
+/** A custom archive does not record the length of its table of contents. */
+async function findContents(
+  stream: Bytes,
+  listContents: (head: Buffer) => Promise<string>,
+  size = FIRST_HEAD_BYTES,
+): Promise<{ readonly head: Buffer; readonly bytes: Bytes; readonly list: string }> {
+  const { head, bytes } = await peek(stream, size);
+  try {
+    return { head, bytes, list: await listContents(head) };
+  } catch (error) {
+    if (head.length < size || !errorMessage(error).includes('end of file')) throw error;
+    if (size >= MAX_CONTENTS_BYTES)
+      throw createLoadError('its table of contents is damaged or too large');
+    return await findContents(bytes, listContents, size * HEAD_GROWTH);
+  }
+}

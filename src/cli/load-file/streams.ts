@@ -1,0 +1,100 @@
+/** Converts the bytes of a dump file as they are read. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { text } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
+import { createGunzip } from 'node:zlib';
+import { createLoadError } from '../../adapters/postgres/load/client';
+import { errorMessage } from '../../core/errors';
+
+export type Bytes = AsyncIterable<Buffer>;
+
+/** Reads up to `size` bytes. `bytes` yields the whole stream, including those. */
+export async function peek(
+  stream: Bytes,
+  size: number,
+): Promise<{ readonly head: Buffer; readonly bytes: Bytes }> {
+  const iterator = stream[Symbol.asyncIterator]();
+  const chunks: Buffer[] = [];
+  for (let length = 0; length < size;) {
+    const next = await iterator.next();
+    if (next.done === true) break;
+    chunks.push(next.value);
+    length += next.value.length;
+  }
+  async function* bytes(): Bytes {
+    yield* chunks.splice(0);
+    yield* { [Symbol.asyncIterator]: () => iterator };
+  }
+  return { head: Buffer.concat(chunks).subarray(0, size), bytes: bytes() };
+}
+
+export async function* skip(bytes: Bytes, count: number): Bytes {
+  let left = count;
+  for await (const chunk of bytes) {
+    yield chunk.subarray(left);
+    left = Math.max(0, left - chunk.length);
+  }
+}
+
+export async function* gunzip(bytes: Bytes): Bytes {
+  const output = createGunzip();
+  pipeline(bytes, output).catch((error: unknown) => output.destroy(new Error(errorMessage(error))));
+  try {
+    yield* output as Bytes;
+  } catch (error) {
+    throw createLoadError(`it is truncated or damaged (gzip: ${errorMessage(error)})`);
+  }
+}
+
+/** Node has no decoder for these formats, so `program` must be installed. */
+export async function* decompress(bytes: Bytes, program: string): Bytes {
+  const child = spawn(program, ['-dc']);
+  await once(child, 'spawn').catch((error: unknown) => {
+    throw createLoadError(
+      `it is compressed with ${program}, which could not be started; install it (${errorMessage(error)})`,
+    );
+  });
+  const ended = Promise.all([text(child.stderr), once(child, 'close')]);
+  const written = pipeline(bytes, child.stdin).then(() => null, errorMessage);
+  try {
+    yield* child.stdout as Bytes;
+    const [stderr] = await ended;
+    const problem = child.exitCode === 0 ? await written : stderr.trim() || program;
+    if (problem !== null) throw createLoadError(`it is truncated or damaged (${problem})`);
+  } finally {
+    child.kill();
+  }
+}
+
+/** Windows PowerShell writes UTF-16 when the output of pg_dump is redirected to a file. */
+export async function* transcode(
+  bytes: Bytes,
+  encoding: string,
+  note: (text: string) => void,
+): Bytes {
+  const decoder = new TextDecoder(encoding);
+  let isAscii = true;
+  for await (const chunk of bytes) {
+    const decoded = decoder.decode(chunk, { stream: true });
+    const encoded = Buffer.from(decoded);
+    if (isAscii && encoded.length !== decoded.length) {
+      isAscii = false;
+      note(
+        "The file is in UTF-16, as from a redirection in PowerShell, which can garble characters outside ASCII. Check those, or dump again with pg_dump's option -f.",
+      );
+    }
+    yield encoded;
+  }
+}
+
+/** Reverses the conversion of every line feed, which also affected values and function bodies. */
+export async function* restoreLineFeeds(bytes: Bytes): Bytes {
+  let held = '';
+  for await (const chunk of bytes) {
+    const all = held + chunk.toString('latin1');
+    held = all.endsWith('\r') ? '\r' : '';
+    yield Buffer.from(all.slice(0, all.length - held.length).replaceAll('\r\n', '\n'), 'latin1');
+  }
+  yield Buffer.from(held);
+}

@@ -1,0 +1,78 @@
+/** The steps that prepare and describe a file's temporary database, whatever the format. */
+import { DATABASES_SQL } from '../../adapters/postgres/import/sql';
+import { createLoadError, queryRows } from '../../adapters/postgres/load/client';
+import {
+  ADMIN_DATABASE,
+  type Staging,
+  type StagingOptions,
+} from '../../adapters/postgres/load/staging';
+import { UNREADABLE_TABLES_SQL } from '../../core/dump-file/sql';
+import { type SourceDatabase } from '../../core/import/source';
+
+export interface LoadFileOptions extends StagingOptions {
+  /** Receives the contents for which the file names no database. */
+  readonly database: string;
+  /** Whether the user chose `database`, which then also renames a file's only database. */
+  readonly isDatabaseChosen: boolean;
+  readonly keepsOwners: boolean;
+  readonly allowsSuperusers: boolean;
+  /** The databases whose locale is declared in the cluster file. */
+  readonly fixedLocales?: readonly string[];
+}
+
+/** A file without a schema is added to a copy of the database. */
+export async function copyForData(
+  staging: Staging,
+  { database, note }: LoadFileOptions,
+): Promise<string> {
+  const existing = (await staging.checkTarget(database))
+    ? staging.findExisting(database)
+    : undefined;
+  if (existing === undefined || (await staging.isEmpty(database))) {
+    throw createLoadError(
+      `it has only data, and database ${database} has no tables; load the schema first`,
+    );
+  }
+  note(`The file has only data, which is added to a copy of database ${database}.`);
+  return await staging.copy(existing);
+}
+
+const describeLocale = ({ provider, locale, collate, encoding }: SourceDatabase): string =>
+  `${provider === 'i' ? 'ICU ' : ''}locale ${locale ?? collate} and encoding ${encoding}`;
+
+/** `because` says what chose the locale, and is null if nothing did. */
+export async function noteSortOrder(
+  staged: string,
+  name: string,
+  because: string | null,
+  { runner, note }: LoadFileOptions,
+): Promise<void> {
+  const databases = await queryRows<SourceDatabase>(runner, ADMIN_DATABASE, DATABASES_SQL);
+  const [after, before] = [staged, name].map((wanted) =>
+    databases
+      .filter((each) => each.name === wanted)
+      .map(describeLocale)
+      .join(),
+  );
+  const change = before === '' || before === after ? '' : `, instead of ${before}`;
+  note(
+    `${because ?? 'The file records no sort order'}, so database ${name} has ${after}${change}.`,
+  );
+}
+
+export async function noteUnreadableTables(
+  staged: string,
+  { runner, note }: LoadFileOptions,
+): Promise<void> {
+  const tables = await queryRows<{ name: string; owner: string }>(
+    runner,
+    staged,
+    UNREADABLE_TABLES_SQL,
+  );
+  const [first] = tables;
+  if (first === undefined) return;
+  const others = tables.length === 1 ? '' : ` and ${tables.length - 1} more`;
+  note(
+    `Role ${first.owner} cannot read table ${first.name}${others}, because postgres is the owner. To change that, load the file with --no-owner.`,
+  );
+}

@@ -1,0 +1,94 @@
+/** Drops what loads have left on the primary: expired previous databases, and abandoned temporary ones. */
+import { type Log } from '../../adapters/log';
+import {
+  LocalConnection,
+  type LocalPostgresAddress,
+} from '../../adapters/postgres/local-connection';
+import { type VolumeSpace } from '../../core/disk-space';
+import {
+  choosePreviousToDrop,
+  describePreviousDatabase,
+  listAbandonedDatabases,
+  PREVIOUS_DATABASES_SQL,
+  type PreviousDatabase,
+} from '../../core/dump-file/previous';
+import { STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
+import { quoteSqlIdentifier } from '../../core/postgres/declared';
+import { type ActivityFinding, type PostgresReport } from '../../core/protocol';
+import { type LocalState } from '../local-state';
+import { workerInterval } from '../workers/interval';
+import { type Worker } from '../workers/worker';
+
+const INTERVAL_MS = workerInterval(20_000);
+const QUERY = { timeoutMs: 10_000 };
+/** Dropping a database waits for a checkpoint. */
+const DROP = { timeoutMs: 30 * 60_000 };
+const MAX_REPORTED = 5;
+/** A load that still has a session is running, even if its entry has expired. */
+const UNUSED_SQL = `
+select datname::text as name from pg_database d where starts_with(datname, '${STAGING_DATABASE_PREFIX}')
+   and not exists (select from pg_stat_activity where datid = d.oid and backend_type = 'client backend')`;
+
+export interface LoadCleanerOptions {
+  readonly state: LocalState;
+  readonly postgres: { readonly report: PostgresReport };
+  readonly machine: LocalPostgresAddress;
+  readonly space: () => VolumeSpace | null;
+  readonly log: Log;
+}
+
+export class LoadCleaner implements Worker {
+  readonly name = 'load-cleanup';
+  readonly intervalMs = INTERVAL_MS;
+  readonly stallAfterMs = DROP.timeoutMs;
+  readonly #options: LoadCleanerOptions;
+  #previous: readonly PreviousDatabase[] = [];
+  #abandoned: readonly string[] = [];
+
+  constructor(options: LoadCleanerOptions) {
+    this.#options = options;
+  }
+
+  findings(): readonly ActivityFinding[] {
+    return this.isEnabled()
+      ? this.#previous.slice(-MAX_REPORTED).map(describePreviousDatabase)
+      : [];
+  }
+
+  /** A restored copy is left as it is while a user inspects it. */
+  isEnabled(): boolean {
+    const { assignment } = this.#options.state.values;
+    return (
+      this.#options.postgres.report.state === 'primary' &&
+      assignment !== null &&
+      assignment.settings.isIsolated !== true
+    );
+  }
+
+  async run(): Promise<void> {
+    const { machine, space, state, log } = this.#options;
+    const connection = new LocalConnection(machine);
+    const drop = async (name: string, because: string): Promise<void> => {
+      log.warn('Dropping a database that a load has left', { database: name, because });
+      await connection.query(`alter database ${quoteSqlIdentifier(name)} is_template false`, QUERY);
+      await connection.query(`drop database ${quoteSqlIdentifier(name)} with (force)`, DROP);
+    };
+    try {
+      const all = await connection.query<PreviousDatabase>(PREVIOUS_DATABASES_SQL, QUERY);
+      const chosen = choosePreviousToDrop(all, space(), Date.now());
+      if (chosen !== null) await drop(chosen.name, chosen.because);
+      this.#previous = all.filter(({ name }) => name !== chosen?.name);
+      const unused = (await connection.query<{ name: string }>(UNUSED_SQL, QUERY)).map(
+        ({ name }) => name,
+      );
+      // A database must be abandoned in two runs, because the assignment may lag behind a new load.
+      const before = this.#abandoned;
+      this.#abandoned = listAbandonedDatabases(unused, state.values.assignment?.fileLoads ?? []);
+      for (const name of this.#abandoned.filter((each) => before.includes(each))) {
+        await drop(name, 'its load has ended without a result');
+      }
+    } finally {
+      connection.close();
+    }
+  }
+}

@@ -1,0 +1,191 @@
+/** Checks that a loaded database behaves like the dumped one, and that a load can be undone. */
+import { expect } from 'chai';
+import { listPreviousDatabases, undoLoad } from '../../src/adapters/postgres/load/staged-load';
+import fc from '../support/properties';
+import { zip } from '../support/zip';
+import { FileLoader } from './support/file-loader';
+import { findBinDirectory, runAs } from './support/instance-process';
+
+const ORDER = "select string_agg(name, ' ' order by name) from fruit";
+const ROWS = "select count(*), md5(string_agg(n::text || note, '' order by n)) from item";
+const SHOP = `
+create table fruit as select unnest(array['apple', 'Banana', 'cherry']) as name;
+create table item as select n, md5(n::text) as note from generate_series(1, 2000) n;
+create extension pg_stat_statements;
+grant all on all functions in schema public to staff;
+grant select on fruit to staff`;
+
+describe('a loaded database', function () {
+  this.timeout(180_000);
+  const binDirectory = findBinDirectory();
+  let loader: FileLoader;
+
+  const sql = async (text: string, database = 'app'): Promise<string> =>
+    await loader.target.sql(text, database);
+  const notes = (): string => loader.notes.join('\n');
+
+  before(async function () {
+    if (binDirectory === null || runAs() === null) this.skip();
+    loader = await FileLoader.start(binDirectory, process.env['PGSWARM_TEST_TARGET_BIN']);
+    for (const statement of [
+      'create role staff; create role app in role staff; create role absent',
+      "create database shop template template0 locale_provider icu icu_locale 'en'",
+      "alter database shop set search_path = public, extensions; comment on database shop is 'Grüße'",
+      'revoke temporary on database shop from public; grant create on database shop to absent',
+    ]) {
+      await loader.source.sql(statement);
+    }
+    await loader.source.sql(SHOP, 'shop');
+  });
+
+  after(async () => await (loader as FileLoader | undefined)?.stop());
+
+  it('lets an existing role join the roles from pg_dumpall', async () => {
+    const all = loader
+      .dump('pg_dumpall --roles-only')
+      .toString()
+      .replaceAll(/^.* absent.*$/gm, '');
+    expect(await loader.load(Buffer.from(all))).to.equal('');
+    expect(await sql("select pg_has_role('app', 'staff', 'member')")).to.equal('t');
+  });
+
+  for (const format of ['custom', 'tar', 'directory']) {
+    it(`keeps the sort order, settings and privileges of a ${format} archive`, async () => {
+      loader.dump(`pg_dump --format=${format} -f ${format} shop`);
+      const database = format === 'custom' ? 'app' : format;
+      expect(await loader.load(format, { database })).to.equal(database);
+      expect(await sql(ORDER, database)).to.equal('apple Banana cherry');
+      const properties = `select current_setting('search_path'), shobj_description(oid, 'pg_database'),
+        has_database_privilege('staff', oid, 'temporary'), has_table_privilege('app', 'fruit', 'select'),
+        (select proacl::text ~ 'staff=X' from pg_proc where proname = 'pg_stat_statements_reset')
+        from pg_database where datname = current_database()`;
+      expect(await sql(properties, database)).to.equal('public, extensions|Grüße|f|t|t');
+      expect(notes())
+        .to.include('has ICU locale en')
+        .and.to.match(/Skipped: GRANT CREATE .* \(role "absent" does not exist/);
+    });
+  }
+
+  it('keeps a locale that the cluster file declares, and names the one that SQL gets', async () => {
+    await loader.target.sql('create database fixed');
+    expect(await loader.load('custom', { database: 'fixed', fixedLocales: ['fixed'] })).to.equal(
+      'fixed',
+    );
+    expect(await sql(ORDER, 'fixed')).to.equal('Banana apple cherry');
+    await loader.load(loader.dump('pg_dump shop'), { database: 'plain' });
+    expect(notes()).to.include('The file records no sort order, so database plain has locale C ');
+  });
+
+  for (const [options, order, note] of [
+    ["ENCODING = 'UTF8' LOCALE = 'C'", 'Banana apple', ''],
+    ["ENCODING = 'LATIN1' OWNER = staff", 'Banana apple', ''],
+    [
+      "ENCODING = 'UTF8' LC_COLLATE = 'de_XX.utf8' LC_CTYPE = 'de_XX.utf8'",
+      'apple Banana',
+      'ICU locale de-XX',
+    ],
+    ["ENCODING = 'UTF8' LOCALE = 'English_United States.1252'", 'apple Banana', 'ICU locale en '],
+  ] as const) {
+    it(`is created from an old or foreign dump with ${options}`, async () => {
+      const script = `CREATE DATABASE old WITH TEMPLATE = template0 ${options};\n\\connect old
+        create table fruit as select unnest(array['apple', 'Banana']) as name;`;
+      expect(await loader.load(Buffer.from(script))).to.equal('old');
+      expect(await sql(ORDER, 'old')).to.equal(order);
+      expect(notes()).to.include(note);
+      expect(
+        await sql(
+          'select pg_get_userbyid(datdba) from pg_database where datname = current_database()',
+          'old',
+        ),
+      ).to.equal(options.includes('OWNER') ? 'staff' : 'app');
+    });
+  }
+
+  it('accepts a privilege on a function whose arguments have changed', async () => {
+    const script = `create extension pg_stat_statements; create table t ();
+      GRANT ALL ON FUNCTION public.pg_stat_statements_reset(userid oid) TO staff;`;
+    expect(await loader.load(Buffer.from(script), { database: 'changed' })).to.equal('changed');
+    expect(
+      await sql(
+        "select has_function_privilege('staff', 'pg_stat_statements_reset'::regproc, 'execute')",
+        'changed',
+      ),
+    ).to.equal('t');
+  });
+
+  it('receives a dump that has only data', async () => {
+    const expected = await loader.source.sql(ROWS, 'shop');
+    for (const options of ['', '--inserts', '-Fc']) {
+      const file = loader.dump(`pg_dump --data-only -t item ${options} shop`);
+      expect(await loader.load(file, { database: 'missing' })).to.include('load the schema first');
+      await sql('truncate item');
+      expect(await loader.load(file)).to.equal('app');
+      expect([await sql(ROWS), await sql(ORDER)]).to.deep.equal([expected, 'apple Banana cherry']);
+    }
+  });
+
+  it('can be exchanged for the previous one, and back', async () => {
+    await loader.target.sql('alter database app connection limit 7');
+    const expected = await sql(ROWS);
+    expect(await loader.load(Buffer.from('create table wrong as select 1 as n;'))).to.equal('app');
+    expect(notes()).to.match(
+      /Replacing database app \(2 tables, about 2003 rows\) with 1 table, about 1 rows/,
+    );
+    const undo = async (): Promise<void> => {
+      const previous = (await listPreviousDatabases(loader.runner)).at(-1)!;
+      expect(
+        await sql(`select datconnlimit from pg_database where datname = '${previous.name}'`),
+      ).to.equal('0');
+      await undoLoad(previous, loader.options);
+    };
+    await sql('insert into wrong values (2)');
+    await undo();
+    expect(await sql(ROWS)).to.equal(expected);
+    const properties = `select datconnlimit, setconfig from pg_database join pg_db_role_setting on setdatabase = oid where datname = 'app'`;
+    expect(await sql(properties)).to.equal('7|{"search_path=public, extensions"}');
+    await undo();
+    expect(await sql('select sum(n) from wrong')).to.equal('3');
+  });
+
+  it('is read from an archive with a long table of contents', async () => {
+    await loader.source.sql('create database wide');
+    await loader.source.sql(
+      `create table item as select 1 as n, '' as note; comment on table item is '${'x'.repeat(3e6)}'`,
+      'wide',
+    );
+    expect(await loader.load(loader.dump('pg_dump -Fc wide'), { database: 'wide' })).to.equal(
+      'wide',
+    );
+    expect(
+      await sql("select length(obj_description('item'::regclass)), count(*) from item", 'wide'),
+    ).to.equal('3000000|1');
+  });
+
+  it('has all rows if the load of a truncated or damaged file succeeds', async () => {
+    const expected = await loader.source.sql(ROWS, 'shop');
+    const script = loader.dump('pg_dump -t item shop');
+    const compressed = [
+      zip('item.sql', script),
+      ...['gzip', 'zstd'].map((program) => loader.dump(`pg_dump -t item shop | ${program}`)),
+    ];
+    const archives = ['-Fc', '-Ft'].map((format) => loader.dump(`pg_dump ${format} -t item shop`));
+    const share = fc.nat(9999);
+    const at = (file: Buffer, part: number): number => Math.floor((file.length * part) / 10_000);
+    const truncated = fc
+      .tuple(fc.constantFrom(script, ...compressed, ...archives), share)
+      .map(([file, part]) => file.subarray(0, at(file, part)));
+    // Only these formats have checksums.
+    const damaged = fc
+      .tuple(fc.constantFrom(...compressed), share)
+      .map(([file, part]) =>
+        Buffer.from(file).fill(file[at(file, part)]! ^ 1, at(file, part), at(file, part) + 1),
+      );
+    await fc.assert(
+      fc.asyncProperty(fc.oneof(truncated, damaged), async (file) => {
+        const result = await loader.load(file, { database: 'damaged' });
+        if (!result.includes('Error')) expect(await sql(ROWS, 'damaged')).to.equal(expected);
+      }),
+      { numRuns: 30 },
+    );
+  });
+});
