@@ -141,9 +141,9 @@ export function createRestoreCommands(
           if (options.cancel === true) setExitCode(await load.cancel(ports, cluster));
           else if (options.undo === true || options.discardPrevious === true) {
             setExitCode(await load.runOnPrevious(ports, cluster, backup, options));
-          } else if (backup === undefined)
+          } else if (backup === undefined) {
             command.error("error: missing required argument 'BACKUP'");
-          else setExitCode(await load.run(ports, cluster, backup, options));
+          } else setExitCode(await load.run(ports, cluster, backup, options));
         },
       ),
   ];

@@ -156,6 +156,19 @@ describe('extensions on a real Swarm', function () {
     });
   }
 
+  for (const format of ['plain', 'custom']) {
+    it(`include pg_cron's jobs after a load in the ${format} format`, async () => {
+      const script = `pg_dump -h /run/pgswarm -F ${format} jobs | base64`;
+      const file = deployment.file(`jobs.${format}`, '');
+      writeFileSync(
+        file,
+        Buffer.from(await deployment.inside('pgswarm-orders-pg1', ['sh', '-c', script]), 'base64'),
+      );
+      await deployment.mustPgswarm('load', CLUSTER, file, '--database=jobs', '--replace', '--yes');
+      await expectJobToRun();
+    });
+  }
+
   it('updates TimescaleDB although the image lacks the old library', async () => {
     const versionSql = "select extversion from pg_extension where extname = 'timescaledb'";
     const current = await sql('app', versionSql);

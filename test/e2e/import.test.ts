@@ -174,6 +174,20 @@ describe('an import on a real Swarm', function () {
     );
     await deployment.mustPgswarm('load', CLUSTER, file, '--replace', '--yes');
     expect(await contents('shop')).to.deep.equal(expected);
+    const untilKept = async (isKept: boolean): Promise<unknown> =>
+      await deployment.until(
+        CLUSTER,
+        'the previous database',
+        ({ warnings = [] }) =>
+          warnings.some(({ reason }) => reason === 'PreviousDatabaseKept') === isKept,
+      );
+    await untilKept(true);
+    await deployment.mustPgswarm('load', CLUSTER, '--undo', '--yes');
+    expect(await contents('shop')).to.deep.equal([{ md5: null }]);
+    await deployment.mustPgswarm('load', CLUSTER, '--undo', '--yes');
+    expect(await contents('shop')).to.deep.equal(expected);
+    await deployment.mustPgswarm('load', CLUSTER, '--discard-previous', '--yes');
+    await untilKept(false);
 
     await dumpTo(file, '-Fc');
     await deployment.mustPgswarm('load', CLUSTER, file, '--database=custom', '--no-owner');

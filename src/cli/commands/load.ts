@@ -61,7 +61,7 @@ export async function run(
   if (unloggedLoss !== null) ports.output.note(`Warning: ${unloggedLoss}`);
   if (options.yes !== true) {
     const loss = replace
-      ? ' The existing database will be replaced, its sessions will be terminated, and its current contents will be kept for at most a day.'
+      ? ' The existing database will be replaced, its sessions will be terminated, and all changes made since the dump will be lost unless you use --undo within a day.'
       : '';
     const warning = `This will load ${describeDumpLoad({ database, backup })} into the primary (${status.primary ?? ''}) of cluster ${cluster}.${loss}`;
     await requireConfirmation(ports, { warning, expectedInput: database });

@@ -95,8 +95,9 @@ async function findContents(
     return { head, bytes, list: await listContents(head) };
   } catch (error) {
     if (head.length < size || !errorMessage(error).includes('end of file')) throw error;
-    if (size >= MAX_CONTENTS_BYTES)
+    if (size >= MAX_CONTENTS_BYTES) {
       throw createLoadError('its table of contents is damaged or too large');
+    }
     return await findContents(bytes, listContents, size * HEAD_GROWTH);
   }
 }

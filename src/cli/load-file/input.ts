@@ -52,8 +52,9 @@ const OTHER_COMPRESSION: Readonly<Record<string, RegExp>> = {
 const UTF16_MARKS: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' };
 
 export async function openDumpPath(path: string, context: InputContext): Promise<DumpInput> {
-  if (!(await stat(path)).isDirectory())
+  if (!(await stat(path)).isDirectory()) {
     return await openDumpStream(createReadStream(path), context);
+  }
   const names = await readdir(path);
   if (!names.includes('toc.dat')) {
     throw createLoadError('the directory is not a dump, because it has no toc.dat');
@@ -126,8 +127,9 @@ export async function openDumpStream(stream: Bytes, context: InputContext): Prom
 async function openText(head: Buffer, bytes: Bytes, context: InputContext): Promise<DumpInput> {
   const hex = head.toString('hex');
   const encoding = UTF16_MARKS[hex.slice(0, 4)];
-  if (encoding !== undefined)
+  if (encoding !== undefined) {
     return await openDumpStream(transcode(bytes, encoding, context.note), context);
+  }
   if (hex.startsWith('efbbbf')) return await openDumpStream(skip(bytes, 3), context);
   if (head.subarray(0, TEXT_BYTES).includes(0)) {
     throw createLoadError('it is neither SQL nor an archive of pg_dump');
@@ -143,8 +145,9 @@ export async function withInputContext<T>(
 ): Promise<T> {
   const directories: string[] = [];
   const createDirectory = async (): Promise<string> => {
-    if (directories.length === MAX_NESTING)
+    if (directories.length === MAX_NESTING) {
       throw createLoadError('it has too many archives within each other');
+    }
     const path = await mkdtemp(join(tmpdir(), 'pgswarm-load-'));
     directories.push(path);
     return path;

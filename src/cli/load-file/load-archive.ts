@@ -56,8 +56,9 @@ export async function loadArchive(
     : await createDatabase(contents, staging, options);
   if (hasEntry(contents, /^EXTENSION - pg_cron\b/)) await staging.createCronExtension(staged);
   await staging.beginRestore(staged);
-  if (input.format !== 'custom')
+  if (input.format !== 'custom') {
     await requireTemporarySpace(runner, 'size' in input ? input.size : 0);
+  }
   const list = passList(contents.entries);
   const script = `${TEMPORARY_DIRECTORY} && ${list.script} && ${buildRestoreScript(input, contents, staging, options)}`;
   async function* listAndArchive(): Bytes {
@@ -162,8 +163,9 @@ function selectStatement(
   { keepsOwners, isReplacing }: { readonly keepsOwners: boolean; readonly isReplacing: boolean },
 ): string {
   const statement = classifyStatement(text);
-  if (statement.kind === 'ownership')
+  if (statement.kind === 'ownership') {
     return keepsOwners && !/^(re)?set /i.test(text) ? adaptStatement(text) : '';
+  }
   if (statement.kind !== 'database' || statement.isCreation) return '';
   const [before, after] = statement.around;
   // An existing database keeps its owner, and a new one does not go to the superuser.

@@ -50,8 +50,9 @@ async function loadScript(
   if (targets.has(initial)) await staging.copyProperties(initial, database);
   const recorded = [...sorted].map((name) => databases.get(name));
   for (const [staged, name] of targets) {
-    if (!hasOnlyData && !recorded.includes(staged))
+    if (!hasOnlyData && !recorded.includes(staged)) {
       await noteSortOrder(staged, name, null, options);
+    }
   }
   return targets;
 }

@@ -33,8 +33,9 @@ const listServerWarnings = (
   { primary }: ClusterView,
 ): readonly ClusterWarning[] =>
   (server.report?.findings ?? []).flatMap(({ type, reason, message }) => {
-    if (reason === PROCESS_STOPPED_REASON)
+    if (reason === PROCESS_STOPPED_REASON) {
       return [{ reason, message: `On ${server.name}, ${message}` }];
+    }
     return type === undefined && server === primary ? [{ reason, message }] : [];
   });
 

@@ -84,8 +84,9 @@ export function chooseSubstituteLocale(options: DatabaseOptions): SubstituteLoca
 /** Understands `de_DE.UTF-8`, `de-DE` and Windows' `German_Germany.1252`. */
 function findLanguageTag(locale: string): string | null {
   const [, language = '', region] = /^([A-Za-z]+)(?:[_-]([A-Z]{2})\b)?/.exec(locale) ?? [];
-  if (/^[a-z]{2,3}$/.test(language))
+  if (/^[a-z]{2,3}$/.test(language)) {
     return region === undefined ? language : `${language}-${region}`;
+  }
   const names = new Intl.DisplayNames('en', { type: 'language', fallback: 'none' });
   const letters = 'abcdefghijklmnopqrstuvwxyz'.split('');
   const codes = letters.flatMap((first) => letters.map((second) => first + second));

@@ -280,8 +280,9 @@ export class ScriptLoader {
         this.#notes.add(
           `Role ${name} already exists, so it keeps its attributes, password and settings.`,
         );
-        if (group !== undefined || /^alter role .* set /i.test(text))
+        if (group !== undefined || /^alter role .* set /i.test(text)) {
           this.#notes.add(`Skipped: ${decode(text)}`);
+        }
       }
       // Privileges in the file can refer to pgswarm's roles.
       if (staging.hadRole(name) || !isCreation) return '';
