@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { OutOfMemoryDetector } from '../../src/adapters/out-of-memory';
 import { parseLogLine } from '../../src/adapters/postgres/log-line';
-import { listActivityFindings } from '../../src/core/activity/findings';
+import { listActivityFindings, listWriters } from '../../src/core/activity/findings';
 import { listLoginNames } from '../../src/core/activity/logins';
 import {
   findFailingSessions,
@@ -96,14 +96,13 @@ describe('activity findings', () => {
     expect(messageWith(5)).to.match(/^1144 million .*; run VACUUM in database "app"$/);
   });
 
-  it('accept a read-only default that the cluster file declares', () => {
-    const sample = { ...QUIET, readOnlyDefault: { role: null, database: 'app' } };
-    const settings = { default_transaction_read_only: 'on' };
-    const databases = [
-      { name: 'app', owner: 'app', extensions: [], connectionLimit: -1, settings },
-    ];
-    expect(find(sample)).to.have.length(1);
-    expect(listActivityFindings(sample, { ...SETTINGS, databases }, true)).to.deep.equal([]);
+  it('expect writes from every declared owner, unless the file declares a read-only default', () => {
+    const shop = { name: 'shop', owner: 'clerk', extensions: [], connectionLimit: -1 };
+    const app = { ...shop, name: 'app', settings: { default_transaction_read_only: 'on' } };
+    expect(listWriters(SETTINGS)).to.deep.equal([{ role: 'app', database: 'app' }]);
+    expect(listWriters({ ...SETTINGS, databases: [app, shop] })).to.deep.equal([
+      { role: 'clerk', database: 'shop' },
+    ]);
   });
 
   it('are limited to damaged pages on a standby', () => {

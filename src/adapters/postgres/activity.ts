@@ -1,5 +1,5 @@
 /** Reads PostgreSQL's statistics views. The queries take no lock on a user's table and write no WAL. */
-import { MAX_SAMPLED_OBJECTS, type ActivitySample } from '../../core/activity/sample';
+import { MAX_SAMPLED_OBJECTS, type ActivitySample, type Writer } from '../../core/activity/sample';
 import { LOGIN_DISABLED_MARKER, ROTATION_NUMBER_SETTING } from '../../core/postgres/logins';
 import { type LocalConnection } from './local-connection';
 
@@ -77,14 +77,16 @@ select coalesce(json_agg(json_build_object(
 
 /** The most specific setting applies (manual: "ALTER ROLE"). */
 const READ_ONLY_DEFAULT = `
-select case when split_part(setting, '=', 2)::boolean
-            then json_build_object('role', rolname, 'database', datname) end
-  from pg_db_role_setting cross join unnest(setconfig) setting
-  left join pg_roles r on r.oid = setrole
-  left join databases d on d.oid = setdatabase
- where starts_with(setting, 'default_transaction_read_only=')
-   and (setrole = 0 or rolname = $2) and (setdatabase = 0 or datname = $3)
- order by setrole = 0, setdatabase = 0 limit 1`;
+select json_build_object('writer', writer, 'role', rolname, 'database', datname)
+  from json_array_elements($2) writer, lateral (
+    select rolname, datname, split_part(setting, '=', 2)::boolean as is_on
+      from pg_db_role_setting cross join unnest(setconfig) setting
+      left join pg_roles r on r.oid = setrole
+      left join databases d on d.oid = setdatabase
+     where starts_with(setting, 'default_transaction_read_only=')
+       and (setrole = 0 or rolname = writer ->> 'role') and (setdatabase = 0 or datname = writer ->> 'database')
+     order by setrole = 0, setdatabase = 0 limit 1) applied
+ where is_on limit 1`;
 
 const checkpoints = (majorVersion: number): string =>
   majorVersion >= FIRST_VERSION_WITH_CHECKPOINTER_VIEW
@@ -121,19 +123,19 @@ select json_build_object(
 export interface SampleRequest {
   readonly majorVersion: number;
   readonly logins: readonly string[];
-  readonly owner: string;
+  readonly writers: readonly Writer[];
   readonly database: string;
 }
 
 export async function sampleActivity(
   connection: LocalConnection,
-  { majorVersion, logins, owner, database }: SampleRequest,
+  { majorVersion, logins, writers, database }: SampleRequest,
 ): Promise<ActivitySample> {
   const row = await queryOne<{ sample: ActivitySample }>(
     connection,
     buildSampleQuery(majorVersion),
     {
-      values: [logins, owner, database],
+      values: [logins, JSON.stringify(writers), database],
       timeoutMs: SAMPLE_TIMEOUT_MS,
     },
   );

@@ -23,19 +23,24 @@ export function formatActivity(
     0,
   );
   if (sessions.length === 0) return `${summary}\n\nNo transaction is open.`;
-  const head = ['PID', 'ROLE', 'DATABASE', 'APPLICATION', 'STATE', 'AGE', 'BLOCKED BY', 'QUERY'];
-  return `${summary}\n\n${formatTable(head, sessions.map(formatSession), head.length - 1)}`;
+  const head = ['PID', 'ROLE', 'DATABASE', 'APPLICATION', 'STATE', 'AGE', 'BLOCKED BY'];
+  // The other columns leave too little room for a query.
+  const queries = sessions.map(formatQuery).join('\n');
+  return `${summary}\n\n${formatTable(head, sessions.map(formatSession))}\n\n${queries}`;
 }
 
 function formatSession(session: SessionActivity): readonly string[] {
   const { pid, role, database, application, state, transactionSeconds: seconds } = session;
   const blockers = session.blockedBy.map((each) => (each === 0 ? 'prepared' : String(each)));
-  const query = plain(session.query);
   return [
     String(pid),
     ...[role, database, application, state].map(plain),
     seconds === null ? '-' : formatDuration(Math.max(0, seconds) * 1000),
     plain(blockers.join(', ')),
-    query.length > QUERY_CHARACTERS ? `${query.slice(0, QUERY_CHARACTERS)}…` : query,
   ];
+}
+
+function formatQuery({ pid, query }: SessionActivity): string {
+  const text = plain(query);
+  return `${pid}: ${text.length > QUERY_CHARACTERS ? `${text.slice(0, QUERY_CHARACTERS)}…` : text}`;
 }

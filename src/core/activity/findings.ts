@@ -2,8 +2,9 @@
 import { quoteSqlIdentifier, quoteSqlLiteral } from '../postgres/declared';
 import { type ActivityFinding } from '../protocol';
 import { quoteForMessage } from '../spec/findings';
+import { type DatabaseSpec, type RoleSpec } from '../spec/spec';
 import { findLoginObstacles, type FindingSettings } from './logins';
-import { type ActivitySample, type CounterAge, type HorizonHolder } from './sample';
+import { type ActivitySample, type CounterAge, type HorizonHolder, type Writer } from './sample';
 
 /** PostgreSQL refuses to assign IDs three million before they wrap around (varsup.c, multixact.c). */
 const STOP_AGE = 2 ** 31 - 1 - 3_000_000;
@@ -28,7 +29,7 @@ export function listActivityFindings(
     findWraparound('multixact ID', sample.multixactAge, null),
     findAbandonedTransaction(sample),
     findBlockedSessions(sample),
-    findReadOnlyDefault(sample, settings),
+    findReadOnlyDefault(sample),
     ...findLoginObstacles(sample, settings),
   ];
   return [findCorruption(sample), ...(isPrimary ? ofPrimary : [])].filter((each) => each !== null);
@@ -96,20 +97,25 @@ function findBlockedSessions({ lockQueue: queue }: ActivitySample): ActivityFind
   return { type: 'ClientsServed', reason: 'SessionsBlocked', message };
 }
 
-/** A default that the cluster file declares is intended. */
-function findReadOnlyDefault(
-  { readOnlyDefault: found }: ActivitySample,
-  { owner, database, roles = [], databases = [] }: FindingSettings,
-): ActivityFinding | null {
-  const declared = [
-    roles.find(({ name }) => name === owner),
-    databases.find(({ name }) => name === database),
-  ];
-  if (found === null || declared.some((each) => each?.settings?.[READ_ONLY] !== undefined)) {
-    return null;
-  }
+/** Lists the owners of the declared databases. A read-only default that the file declares is intended. */
+export function listWriters({
+  owner,
+  database,
+  roles = [],
+  databases = [],
+}: FindingSettings): readonly Writer[] {
+  const isDeclared = (objects: readonly (RoleSpec | DatabaseSpec)[], name: string): boolean =>
+    objects.some((each) => each.name === name && each.settings?.[READ_ONLY] !== undefined);
+  return [
+    { role: owner, database },
+    ...databases.map((each) => ({ role: each.owner, database: each.name })),
+  ].filter((writer) => !isDeclared(roles, writer.role) && !isDeclared(databases, writer.database));
+}
+
+function findReadOnlyDefault({ readOnlyDefault: found }: ActivitySample): ActivityFinding | null {
+  if (found === null) return null;
   const role = found.role === null ? 'ALL' : quoteSqlIdentifier(found.role);
   const scope = found.database === null ? '' : ` IN DATABASE ${quoteSqlIdentifier(found.database)}`;
-  const message = `transactions of ${owner} in database ${database} are read-only by default. To allow writes, run: ALTER ROLE ${role}${scope} RESET ${READ_ONLY}`;
+  const message = `transactions of ${found.writer.role} in database ${found.writer.database} are read-only by default. To allow writes, run: ALTER ROLE ${role}${scope} RESET ${READ_ONLY}`;
   return { type: 'ClientsServed', reason: 'ReadOnlyByDefault', message };
 }

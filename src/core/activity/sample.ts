@@ -27,11 +27,18 @@ export interface ActivitySample {
   readonly slots: readonly SlotStatistics[];
   /** The requested roles that exist. */
   readonly logins: readonly LoginFacts[];
-  /** The setting that makes the owner's transactions in the initial database read-only, if any. */
+  /** The setting that makes the transactions of one of the requested writers read-only, if any. */
   readonly readOnlyDefault: {
+    readonly writer: Writer;
     readonly role: string | null;
     readonly database: string | null;
   } | null;
+}
+
+/** A role that is expected to write to a database. */
+export interface Writer {
+  readonly role: string;
+  readonly database: string;
 }
 
 export interface LockQueue {

@@ -5,7 +5,7 @@ import {
   LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
-import { listActivityFindings } from '../../core/activity/findings';
+import { listActivityFindings, listWriters } from '../../core/activity/findings';
 import { listLoginNames } from '../../core/activity/logins';
 import {
   findFailingSessions,
@@ -101,12 +101,12 @@ export class ActivityMonitor implements Worker, InstanceComponent {
   async run(): Promise<void> {
     const { state, machine, onSample } = this.#options;
     const [settings, isPrimary] = [getAssignedSettings(state), this.#schedule.role === 'primary'];
-    const { owner, database } = settings;
+    const [writers, { database }] = [listWriters(settings), settings];
     this.#schedule.dueIn(SAMPLE_INTERVAL_MS);
     const connection = new LocalConnection(machine);
     try {
       const logins = listLoginNames(settings);
-      const request = { majorVersion: machine.majorVersion, logins, owner, database };
+      const request = { majorVersion: machine.majorVersion, logins, writers, database };
       const sample = await sampleActivity(connection, request);
       const stopped = await this.#stopped.check(sample.helpers);
       this.#findings = [
