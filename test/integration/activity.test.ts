@@ -1,6 +1,6 @@
 /** Tests how instance managers notice incidents in which PostgreSQL runs but applications cannot work. */
 import { execFileSync } from 'node:child_process';
-import { chownSync, closeSync, openSync, writeFileSync, writeSync } from 'node:fs';
+import { chownSync, closeSync, openSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -353,6 +353,8 @@ describe('the activity of a server', function () {
     );
     await primary.die();
     const data = join(primary.volume, 'pgdata');
+    // The shutdown checkpoint is complete, but the postmaster may have been killed before its exit.
+    rmSync(join(data, 'postmaster.pid'), { force: true });
     const owner = runAs()!;
     execFileSync(join(binDirectory!, 'pg_resetwal'), ['-x', NEAR_LIMIT.id, data], {
       ...owner,

@@ -310,12 +310,14 @@ describe('base backups', function () {
     primary.sql('drop role keeper');
     expect((await restoring(name)).code).to.equal('RoleMissing');
     expect(primary.sql('select count(*) from goods', name)).to.equal('20');
-    expect(primary.sql("select count(*) from pg_database where datname ~ '^pgswarm_'")).to.equal(
-      '0',
-    );
+    expect(
+      primary.sql("select count(*) from pg_database where datname ~ '^pgswarm_(?!load_previous)'"),
+    ).to.equal('0');
     primary.sql(`drop database ${quoted}`);
     expect((await restoring(name)).code).to.equal('RoleMissing');
-    expect(primary.sql('select count(*) from pg_database')).to.equal('3');
+    expect(primary.sql("select count(*) from pg_database where datname !~ '_previous_'")).to.equal(
+      '3',
+    );
 
     const dump = folder(primary, 'backups', id, 'data/globals.sql');
     flip(dump, 100);

@@ -350,6 +350,9 @@ describe('dumps', function () {
       '0',
     );
     server.sql('drop database tower');
+    server.sql(
+      `drop database ${server.sql("select datname from pg_database where datdba = 'climber'::regrole")}`,
+    );
     server.sql('drop role climber');
   });
 

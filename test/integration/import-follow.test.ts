@@ -254,33 +254,52 @@ describe('a followed import', function () {
     expect(report.message).to.include('shop has changes that logical replication does not carry');
   });
 
-  it('refuses to identify rows by columns that cannot be compared', async () => {
-    const columns = {
-      plain: 'a json',
-      nested: 'a pair[]',
-      keyed: 'id int primary key, a json',
-      fine: 'a varchar(3)[], b jsonb, c int4range, d mood, e cidr, f xid',
-    };
+  it('copies what cannot be followed during the cutover', async () => {
+    const tables = ['keyless', 'incomparable', 'cache', 'secured', 'referring', 'guarded', 'total'];
     await source.sql(
-      `set role shop; create domain spot as point; create type pair as (n int, at spot);
-       create type mood as enum ('ok');
-       ${Object.entries(columns)
-         .map(
-           ([name, list]) =>
-             `create table ${name} (${list}); alter table ${name} replica identity full`,
-         )
-         .join(';')}`,
+      `set role shop;
+       create table keyless (n int unique, at timestamptz default now(), share float8 default random(), "A b" text,
+         id int generated always as identity, twice int generated always as (n * 2) stored);
+       create table referring (id int primary key, n int references keyless (n) on delete cascade);
+       create table incomparable (a json); alter table incomparable replica identity full;
+       create unlogged table cache (id int primary key);
+       create table secured (id int primary key);
+       alter table secured enable row level security, force row level security;
+       create function is_ordinary() returns bool language sql as $$ select current_user = 'shop' $$;
+       create table guarded (n int check (is_ordinary()));
+       create materialized view later as select count(*) from keyless with no data;
+       insert into keyless (n) values (1), (2); insert into referring values (1, 1); insert into incomparable values ('{}');
+       select lo_from_bytea(7, 'changed'), lo_from_bytea(8, 'dropped'), lo_from_bytea(9, 'kept')`,
       'shop',
     );
-    expect(await server.copy(source.uri('shop'), { follow: true })).to.include(
-      'cannot replicate updates to public.nested, public.plain, because',
+    await copyAndFollow('admin');
+    await source.sql(
+      `insert into secured values (1); set role shop;
+       update keyless set "A b" = E'a\\tb\\n\\\\.ü' where n = 2; update incomparable set a = '[]';
+       insert into cache values (1); insert into guarded values (1), (1); refresh materialized view later;
+       select lo_put(7, 9000000, 'x'), lo_unlink(8), lo_from_bytea(10, 'new'); grant select on large object 9 to public`,
+      'shop',
     );
-    await source.sql("drop table plain, nested; insert into keyed values (1, '{}')", 'shop');
-    await source.sql("insert into fine values ('{a}', '1', '[1,2)', 'ok', '::1', '7')", 'shop');
-    await copyAndFollow();
-    await source.sql("update keyed set a = '[]'; update fine set b = '2'", 'shop');
+    await server.sql('update total set orders = 99');
+    const client = await source.connect('shop');
+    const write = 'insert into keyless (n) select max(n) + 1 from keyless; select pg_sleep(0.01)';
+    const writing = (async () => {
+      while (await client.query(write).then(Boolean, () => false));
+    })();
     expect(await cutOver()).to.include({ state: 'drained' });
-    expect(await server.sql('select keyed.a, b from keyed, fine')).to.equal('[]|2');
+    await writing;
+    await server.order({ kind: 'finish' }, ['complete']);
+    await source.sql('alter database shop allow_connections true', 'template1');
+    for (const query of [
+      ...tables.map(
+        (table) =>
+          `select count(*), md5(string_agg(t::text, '' order by t::text collate "C")) from ${table} t`,
+      ),
+      'select oid, md5(lo_get(oid)), lomowner::regrole, lomacl from pg_largeobject_metadata order by 1',
+      "select relname, relispopulated, relforcerowsecurity from pg_class where relname in ('later', 'secured') order by 1",
+    ]) {
+      expect(await server.sql(query), query).to.equal(await source.sql(query, 'shop'));
+    }
   });
 
   it('ends a cutover with the error that stops replication', async () => {
@@ -401,13 +420,8 @@ describe('a followed import', function () {
   it('refuses a cutover after changes that were not replicated, and can be cancelled', async () => {
     await source.sql(WRITE, 'shop');
     await copyAndFollow();
-    await server.sql('update orders set price = 5');
-    const compared = await cutOver();
-    expect(compared.message).to.include('public.orders in shop: its rows differ');
-    expect(compared.isDifferent).to.equal(true);
     for (const [change, undo, kind] of [
       ['create table later (n int)', 'drop table later', 'tables, views or indexes'],
-      ['select lo_create(7)', 'select lo_unlink(7)', 'large objects'],
       [
         "create function f() returns int language sql as 'select 1'",
         'drop function f()',
@@ -417,9 +431,9 @@ describe('a followed import', function () {
       ['alter table orders add column note text', 'select', 'columns'],
     ] as const) {
       await source.sql(change, 'shop');
-      expect((await cutOver()).message, change)
-        .to.include('does not carry')
-        .and.include(kind);
+      const { message, isDifferent } = await cutOver();
+      expect(isDifferent).to.equal(true);
+      expect(message, change).to.include('does not carry').and.include(kind);
       await source.sql(undo, 'shop');
     }
     expect(await isSourceOpen()).to.equal('true true');

@@ -296,11 +296,9 @@ describe('an import', function () {
       'begin read write; create publication everything for all tables; commit',
       'shop',
     );
-    expect(await server.copy(source.uri('shop'), { follow: true }))
-      .to.include('database shop has large objects')
-      .and.include('has a publication FOR ALL TABLES')
-      .and.include('unlogged tables cannot be followed (public.cache)')
-      .and.match(/without a replica identity \([^)]*public\.child/);
+    expect(await server.copy(source.uri('shop'), { follow: true })).to.include(
+      'has a publication FOR ALL TABLES',
+    );
     await source.sql('begin read write; drop publication everything; commit', 'shop');
     await source.sql('create table private (n int)', ODD);
     expect(await server.copy(source.uri('managed'), selected)).to.include(

@@ -96,7 +96,7 @@ describe('loading a file', function () {
         directory: 'directory',
       },
       ...Object.fromEntries(
-        ['zstd', 'xz', 'bzip2'].map((program) => [program, dump(`pg_dump shop | ${program}`)]),
+        ['zstd', 'lz4'].map((program) => [program, dump(`pg_dump shop | ${program}`)]),
       ),
       tarredDirectory: dump('tar -czf - directory'),
       tarredArchive: dump('mkdir backup && pg_dump -Fc -f backup/export shop && tar -cf - backup'),
@@ -144,7 +144,7 @@ describe('loading a file', function () {
       'after a statement': upTo(sql, 'ALTER TABLE ONLY'),
       'between two databases': upTo(all, '-- Database "shop"'),
       gzip: cut(gzipSync(sql), 0.999),
-      xz: cut(dump('pg_dump shop | xz'), 0.999),
+      zstd: cut(dump('pg_dump shop | zstd'), 0.999),
       custom: cut(dump('pg_dump -Fc shop'), 0.8),
       tar: cut(dump('pg_dump -Ft shop'), 0.5),
       ...{ plain: 'plain', zipped: 'zipped' },

@@ -1,7 +1,7 @@
 /** Describes what an import copies, and what it changes or leaves out. */
 import { MANAGED_PARAMETER_NAMES } from '../postgres/settings';
 import { formatMegabytes } from '../spec/quantities';
-import { listSome } from './obstacles';
+import { canFollow, listSome } from './obstacles';
 import { isImportedRole, isScramVerifier } from './role-statements';
 import { type ImportTarget, type InspectedSource, type SourceRole } from './source';
 import { type ImportSpec } from './task';
@@ -35,7 +35,9 @@ export function buildImportNotes(
   const names = listSome(databases.map(({ name }) => name));
   return [
     `The source runs PostgreSQL ${server.version}. The imported databases (${names}) have ${formatMegabytes(total)}, and the copy needs about ${formatMegabytes(estimateImportBytes(source))} on the primary's data volume.`,
-    ...(follow ? [] : ['Writes to the source after the start of the copy are not imported.']),
+    ...(follow
+      ? describeLateCopies(source)
+      : ['Writes to the source after the start of the copy are not imported.']),
     ...describeRoles(source, target),
     ...(server.usesMusl && locale === undefined
       ? ['The source uses musl (Alpine), so its libc locales become C to keep the sort order.']
@@ -52,8 +54,27 @@ export function buildImportNotes(
   ];
 }
 
+function describeLateCopies({ server, databases }: InspectedSource): readonly string[] {
+  const tables = databases
+    .flatMap((each) => each.tables)
+    .filter((table) => !canFollow(table, server));
+  const size = formatMegabytes(tables.reduce((sum, { bytes }) => sum + bytes, 0));
+  return [
+    ...note(
+      tables.map(({ name }) => name),
+      (list) =>
+        `These tables (about ${size}) cannot be followed, so the cutover compares and copies them while the source is closed: ${list}. If one of them is large and lacks a key, set its REPLICA IDENTITY and import again.`,
+    ),
+    ...note(
+      databases.filter(({ largeObjects }) => largeObjects > 0).map(({ name }) => name),
+      (list) =>
+        `The cutover compares and copies the large objects of ${list} while the source is closed.`,
+    ),
+  ];
+}
+
 function describeRoles(
-  { server, roles }: InspectedSource,
+  { server, roles, databases }: InspectedSource,
   { allowsSuperusers }: ImportTarget,
 ): readonly string[] {
   const named = (matches: (role: SourceRole) => boolean): readonly string[] =>
@@ -75,6 +96,14 @@ function describeRoles(
       named(({ isSuperuser }) => isSuperuser && !allowsSuperusers),
       (list) =>
         `SUPERUSER is removed from ${list}, because postgres.networkSuperuser is not set. These roles keep their objects.`,
+    ),
+    ...note(
+      named(({ isSuperuser }) => isSuperuser && !allowsSuperusers).length === 0
+        ? []
+        : databases
+            .flatMap(({ tables }) => tables.filter((each) => each.forcesRowSecurity))
+            .map(({ name }) => name),
+      (list) => `Without SUPERUSER, a role sees only the rows that the policies of ${list} allow.`,
     ),
     ...(server.user === 'postgres' && !allowsSuperusers
       ? ['Applications cannot log in as postgres unless you set postgres.networkSuperuser.']

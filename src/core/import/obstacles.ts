@@ -107,16 +107,22 @@ export function findFollowObstacles(
   ];
 }
 
-/** Finds contents that logical replication does not carry, or whose updates it would break. */
+/**
+ * Whether logical replication carries a table's changes without breaking its updates. The other tables
+ * are copied during the cutover. An apply worker cannot write to a table that forces row-level security.
+ */
+export const canFollow = (table: SourceTable, { versionNumber }: SourceServer): boolean =>
+  table.hasReplicaIdentity &&
+  !table.isUnlogged &&
+  !table.hasIncomparableIdentity &&
+  !table.forcesRowSecurity &&
+  !(table.hasGeneratedIdentity && versionNumber >= 180_000);
+
 export const findReplicationObstacles = (
   database: InspectedDatabase,
-  { user, versionNumber }: SourceServer,
+  { user }: SourceServer,
 ): readonly string[] => [
   ...when(!database.isOwned, `following requires ${user} to own database ${database.name}`),
-  ...when(
-    database.largeObjects > 0,
-    `database ${database.name} has large objects, which cannot be followed`,
-  ),
   ...when(
     database.publishesAllTables,
     `database ${database.name} has a publication FOR ALL TABLES, whose subscribers would fail on the table that following adds`,
@@ -125,29 +131,6 @@ export const findReplicationObstacles = (
     database,
     ({ isOwned }) => !isOwned,
     (names) => `following requires ${user} to own ${names}`,
-  ),
-  ...tablesWhere(
-    database,
-    ({ isUnlogged }) => isUnlogged,
-    (names) => `unlogged tables cannot be followed (${names}); run ALTER TABLE … SET LOGGED`,
-  ),
-  ...tablesWhere(
-    database,
-    ({ hasReplicaIdentity, isUnlogged }) => !hasReplicaIdentity && !isUnlogged,
-    (names) =>
-      `following would make updates fail in tables without a replica identity (${names}); add a primary key that is not deferrable, or run ALTER TABLE … REPLICA IDENTITY FULL`,
-  ),
-  ...tablesWhere(
-    database,
-    ({ hasIncomparableIdentity }) => hasIncomparableIdentity,
-    (names) =>
-      `REPLICA IDENTITY FULL cannot replicate updates to ${names}, because a column type such as json, xml or point has no equality operator; add a primary key`,
-  ),
-  ...tablesWhere(
-    database,
-    ({ hasGeneratedIdentity }) => hasGeneratedIdentity && versionNumber >= 180_000,
-    (names) =>
-      `following would make updates fail in tables whose replica identity has a generated column (${names})`,
   ),
   ...tablesWhere(
     database,

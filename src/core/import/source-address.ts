@@ -14,6 +14,7 @@ export interface SourceAddress {
   /** The database for the first connection. */
   readonly database: string;
   readonly sslMode: (typeof SSL_MODES)[number];
+  readonly requiresChannelBinding?: true;
   /** PEM text, or null if the server's certificate is not verified. */
   readonly rootCertificate: string | null;
 }
@@ -52,6 +53,9 @@ export function parseSourceAddress(secret: string): SourceAddress {
     password: decode(url.password),
     database: decode(url.pathname.slice(1)) || 'postgres',
     sslMode,
+    ...(url.searchParams.get('channel_binding') === 'require'
+      ? { requiresChannelBinding: true }
+      : {}),
     rootCertificate: isVerified ? `${certificate}\n` : null,
   };
 }
@@ -63,10 +67,12 @@ function parseUri(uri: string): URL {
 }
 
 function parseSslMode(parameters: URLSearchParams): SourceAddress['sslMode'] {
-  if ([...parameters.keys()].some((name) => ![...IGNORED_PARAMETERS, 'sslmode'].includes(name))) {
+  const known = [...IGNORED_PARAMETERS, 'sslmode', 'ssl', 'channel_binding'];
+  if ([...parameters.keys()].some((name) => !known.includes(name))) {
     refuse('the URI has an unsupported parameter; remove all parameters other than sslmode');
   }
-  const wanted = parameters.get('sslmode') ?? 'prefer';
+  const wanted =
+    parameters.get('sslmode') ?? (parameters.get('ssl') === 'true' ? 'require' : 'prefer');
   return (
     SSL_MODES.find((mode) => mode === wanted) ??
     refuse(`sslmode must be one of ${SSL_MODES.join(', ')}`)
@@ -95,13 +101,14 @@ export interface SourceCredentialFiles {
  * stores it in the encoding of its database.
  */
 export function renderSourceConninfo(
-  { host, port, user, sslMode, rootCertificate }: SourceAddress,
+  { host, port, user, sslMode, rootCertificate, requiresChannelBinding }: SourceAddress,
   database: string,
   files: SourceCredentialFiles,
 ): string {
   const parameters = Object.entries({
     ...{ host, port: String(port), user, dbname: database, passfile: files.password },
     sslmode: sslMode,
+    ...(requiresChannelBinding === true ? { channel_binding: 'require' } : {}),
     ...(rootCertificate === null ? {} : { sslrootcert: files.rootCertificate }),
     connect_timeout: '10',
     keepalives_idle: '10',

@@ -74,8 +74,11 @@ export interface SourceDatabase {
 export interface SourceTable {
   /** The quoted, schema-qualified name. */
   readonly name: string;
-  /** The quoted column names in alphabetical order, separated by commas. */
+  /** The quoted names of the columns that are not generated, in alphabetical order. */
   readonly columns: string;
+  /** As of the last VACUUM or ANALYZE. */
+  readonly bytes: number;
+  readonly forcesRowSecurity: boolean;
   readonly isReadable: boolean;
   readonly isOwned: boolean;
   readonly isUnlogged: boolean;

@@ -27,7 +27,7 @@ import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-d
 import { runProgram } from '../../adapters/postgres/programs';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { formatMegabytes } from '../../core/spec/quantities';
-import { findReplicationObstacles } from '../../core/import/obstacles';
+import { canFollow, findReplicationObstacles } from '../../core/import/obstacles';
 import { type InspectedDatabase, type SourceServer } from '../../core/import/source';
 import { renderConninfo } from '../../core/import/source-address';
 import { quoteSqlLiteral } from '../../core/postgres/declared';
@@ -165,7 +165,11 @@ async function takeSnapshot(
     });
     // The publication must be older than the slot, because decoding uses the catalog of its time.
     await dropPublication(session, replicationName);
-    await createPublication(session, replicationName, database.tables);
+    await createPublication(
+      session,
+      replicationName,
+      database.tables.filter((table) => canFollow(table, server)),
+    );
     await importSnapshot(session, await createSlot(replication, replicationName));
     replication.close();
   }
@@ -185,12 +189,12 @@ function assertStillPublished(
   copied: InspectedDatabase,
   server: SourceServer,
 ): void {
-  const names = new Set(published.tables.map(({ name }) => name));
+  const followed = new Map(published.tables.map((table) => [table.name, canFollow(table, server)]));
   const obstacles = [
     ...findReplicationObstacles(copied, server),
     ...copied.tables
-      .filter(({ name }) => !names.has(name))
-      .map(({ name }) => `table ${name} was created while the import was starting`),
+      .filter((table) => followed.get(table.name) !== canFollow(table, server))
+      .map(({ name }) => `table ${name} was created or altered while the import was starting`),
   ];
   if (obstacles.length > 0) refuseImport(obstacles);
 }

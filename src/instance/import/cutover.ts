@@ -19,6 +19,7 @@ import { type SessionFactory, type SqlSession } from '../../adapters/postgres/im
 import {
   DATABASES_SQL,
   MATERIALIZED_VIEWS_SQL,
+  PUBLISHED_TABLES_SQL,
   SEQUENCES_SQL,
   TABLES_SQL,
 } from '../../adapters/postgres/import/sql';
@@ -31,9 +32,10 @@ import { type SourceAddress } from '../../core/import/source-address';
 import { type CutoverTask } from '../../core/import/task';
 import { quoteSqlLiteral } from '../../core/postgres/declared';
 import { type Lsn } from '../../core/postgres/lsn';
+import { finishLateCopy, rehearseLateCopy, type LateCopy } from './late-copy';
 import { type CopiedDatabase, type FollowedSource } from './manifest';
 import { type StagingAddress } from './staging-server';
-import { catchUp, verifyFollowedTable } from './verify-following';
+import { catchUp, compareFollowedTable } from './verify-following';
 
 export interface SourceContext {
   readonly sessions: SessionFactory;
@@ -45,11 +47,13 @@ export interface SourceContext {
 }
 
 /** A database with a session on each side. The one on the source outlasts the fence. */
-export interface ConnectedDatabase extends CopiedDatabase {
+interface ConnectedDatabase extends CopiedDatabase {
   readonly source: SqlSession;
   readonly target: SqlSession;
   readonly getRecentError: () => string | null;
 }
+
+export type PreparedDatabase = ConnectedDatabase & LateCopy;
 
 const SEQUENCES_PER_QUERY = 500;
 export const DIFFERENCE_HINT =
@@ -61,24 +65,23 @@ export const RESTART_HINT =
 export async function prepareCutover(
   context: SourceContext,
   onProgress: (message: string) => void,
-): Promise<readonly ConnectedDatabase[]> {
+): Promise<readonly PreparedDatabase[]> {
   const { sessions, address, machine, followed } = context;
-  const databases: ConnectedDatabase[] = [];
+  const databases: PreparedDatabase[] = [];
   for (const copied of followed.databases) {
     const source = await sessions.openSource(address, copied.database);
     const target = await sessions.openTarget(machine, copied.database);
     await assertPrimary(source);
     const getRecentError = (): string | null => context.getRecentError(copied.name);
     const database = { ...copied, source, target, getRecentError };
-    databases.push(database);
-    await verifyDatabase(context, database, onProgress);
+    databases.push(await verifyDatabase(context, database, onProgress));
   }
   for (const database of databases) {
-    const { source, target } = database;
+    const { source } = database;
+    onProgress(`copying what cannot be followed in database ${database.database}`);
+    await rehearseLateCopy(database);
     onProgress(`refreshing the materialized views in database ${database.database}`);
-    for (const { name } of await target.query<{ name: string }>(MATERIALIZED_VIEWS_SQL)) {
-      await target.query(`refresh materialized view ${name}`);
-    }
+    await refreshViews(database, true);
     assertUnchanged(database, await readFingerprint(source));
     assertUnchanged(database, await readExtensionFingerprint(source));
   }
@@ -92,7 +95,7 @@ async function verifyDatabase(
   { sessions, address }: SourceContext,
   database: ConnectedDatabase,
   onProgress: (message: string) => void,
-): Promise<void> {
+): Promise<PreparedDatabase> {
   const { source, target } = database;
   const locker = await sessions.openSource(address, database.database);
   const reader = await sessions.openSource(address, database.database);
@@ -100,13 +103,55 @@ async function verifyDatabase(
   for (const session of [source, reader, target]) await matchFloatFormat(session, versionNumber);
   assertUnchanged(database, await readFingerprint(source));
   const hash = await chooseRowHash(source, target);
-  const tables = await source.query<ComparedTable>(TABLES_SQL);
+  const all = await source.query<ComparedTable>(TABLES_SQL);
+  const rows = await source.query<{ name: string }>(PUBLISHED_TABLES_SQL, [database.name]);
+  const published = new Set(rows.map(({ name }) => name));
+  const tables = all.filter(({ name }) => published.has(name));
+  const differing: ComparedTable[] = [];
   for (const [index, table] of tables.entries()) {
     onProgress(`verifying database ${database.database}: table ${index + 1} of ${tables.length}`);
-    await verifyFollowedTable({ ...database, locker, reader }, table, hash);
+    if (!(await compareFollowedTable({ ...database, locker, reader }, table, hash))) {
+      differing.push(table);
+    }
   }
   locker.close();
   reader.close();
+  return {
+    ...database,
+    hash,
+    differing,
+    unfollowed: all.filter(({ name }) => !published.has(name)),
+  };
+}
+
+/** Populates the views that are populated on the source: all of them, or only those that are not yet. */
+async function refreshViews(
+  { source, target }: ConnectedDatabase,
+  includesPopulated: boolean,
+): Promise<void> {
+  const list = async (session: SqlSession) =>
+    await session.query<{ name: string; isPopulated: boolean }>(MATERIALIZED_VIEWS_SQL);
+  const wanted = new Set(
+    (await list(source)).flatMap(({ name, isPopulated }) => (isPopulated ? [name] : [])),
+  );
+  for (const { name, isPopulated } of await list(target)) {
+    if (wanted.has(name) && (includesPopulated || !isPopulated)) {
+      await target.query(`refresh materialized view ${name}`);
+    }
+  }
+}
+
+/** Repeats the late copy to predict its duration, and refuses one that would outlast the timeout. */
+export async function measureLateCopy(
+  databases: readonly PreparedDatabase[],
+  timeoutMs: number,
+): Promise<number> {
+  const beganAtMs = performance.now();
+  await Promise.all(databases.map(rehearseLateCopy));
+  const elapsedMs = performance.now() - beganAtMs;
+  if (elapsedMs < timeoutMs) return elapsedMs;
+  const message = `copying what cannot be followed takes about ${Math.ceil(elapsedMs / 1000)} s, so the source was not closed. Raise --timeout to accept that pause`;
+  throw new OperatingError('transient', 'CutoverRefused', message);
 }
 
 function assertUnchanged({ database, fingerprint }: CopiedDatabase, current: Fingerprint): void {
@@ -143,7 +188,7 @@ async function syncGlobals({ sessions, address, machine, followed }: SourceConte
  */
 export async function closeAndDrain(
   control: SqlSession,
-  databases: readonly ConnectedDatabase[],
+  databases: readonly PreparedDatabase[],
   { id, timeoutMs }: Pick<CutoverTask, 'id' | 'timeoutMs'>,
 ): Promise<Lsn> {
   const pids: number[] = [];
@@ -178,11 +223,14 @@ export async function assertCanCommit(target: SqlSession, timeoutMs: number): Pr
   });
 }
 
-async function drain(database: ConnectedDatabase): Promise<void> {
+async function drain(database: PreparedDatabase): Promise<void> {
   const { source, target, name } = database;
   assertUnchanged(database, await readFingerprint(source));
   assertUnchanged(database, await readExtensionFingerprint(source));
   await waitUntilApplied(database, Infinity);
+  await finishLateCopy(database);
+  // A view that was refreshed earlier may have been computed from the differing rows.
+  await refreshViews(database, database.differing.length > 0);
   const sequences = await source.query<{ name: string }>(SEQUENCES_SQL);
   for (let from = 0; from < sequences.length; from += SEQUENCES_PER_QUERY) {
     const reads = sequences

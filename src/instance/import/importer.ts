@@ -21,6 +21,7 @@ import { copySource } from './copy-source';
 import {
   assertCanCommit,
   closeAndDrain,
+  measureLateCopy,
   prepareCutover,
   DIFFERENCE_HINT,
   type SourceContext,
@@ -390,11 +391,16 @@ export class Importer implements InstanceComponent {
     await assertCanCommit(admin, order.timeoutMs);
     admin.close();
     const databases = await prepareCutover(context, onProgress);
+    const lateMs = await measureLateCopy(databases, order.timeoutMs);
+    const again = databases.flatMap(({ differing }) => differing.map(({ name }) => name));
+    if (again.length > 0) log.warn('Copying the tables whose rows differ again', { tables: again });
     onProgress(CONFIRMING);
     if (databases[0] !== undefined) await assertCanCommit(databases[0].target, order.timeoutMs);
     const control = await openControlSession(context);
     const responses = this.#responses;
-    onProgress('closing the source and applying its last changes');
+    onProgress(
+      `closing the source for about ${Math.ceil(lateMs / 1000)} s and applying its last changes`,
+    );
     await this.#awaitResponseAfter(responses, order, signal);
     const drainedLsn = await closeAndDrain(control, databases, order).catch(
       async (error: unknown) => {

@@ -5,8 +5,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DatabaseError } from 'pg';
 import {
-  assertSameRows,
   computeTableChecksum,
+  haveSameRows,
   type ComparedTable,
   type RowHash,
 } from '../../adapters/postgres/import/checksums';
@@ -52,11 +52,12 @@ export async function catchUp(
   throw new OperatingError('transient', 'CutoverRefused', message);
 }
 
-export async function verifyFollowedTable(
+/** Returns whether both sides have the same rows. */
+export async function compareFollowedTable(
   sessions: ComparisonSessions,
   table: ComparedTable,
   hash: RowHash,
-): Promise<void> {
+): Promise<boolean> {
   const { database, reader, target } = sessions;
   for (let attempt = 1; ; attempt += 1) {
     await catchUp(sessions);
@@ -73,7 +74,7 @@ export async function verifyFollowedTable(
     computeTableChecksum(target, table, hash),
   ]);
   await Promise.all([reader.query('commit'), target.query('commit')]);
-  assertSameRows(`${table.name} in ${database}`, expected, actual);
+  return haveSameRows(expected, actual);
 }
 
 async function takeMatchingSnapshots(

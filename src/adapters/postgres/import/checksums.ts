@@ -67,13 +67,16 @@ export async function computeTableChecksum(
   return checksum;
 }
 
+export const haveSameRows = (source: TableChecksum, target: TableChecksum): boolean =>
+  source.rows === target.rows && source.checksum === target.checksum;
+
 export function assertSameRows(
   subject: string,
   source: TableChecksum | undefined,
   target: TableChecksum | undefined,
 ): void {
   if (source === undefined || target === undefined) throw new Error(`${subject} was not compared`);
-  if (source.rows === target.rows && source.checksum === target.checksum) return;
+  if (haveSameRows(source, target)) return;
   const difference =
     source.rows === target.rows
       ? 'its rows differ from those on the source'

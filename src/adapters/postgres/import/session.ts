@@ -3,7 +3,9 @@
  * reconnects, because it may hold a snapshot or a lock.
  */
 import { Socket } from 'node:net';
+import { type Readable, type Writable } from 'node:stream';
 import { Client, DatabaseError, type ClientConfig } from 'pg';
+import { from as copyFrom, to as copyTo } from 'pg-copy-streams';
 import { errorMessage, OperatingError } from '../../../core/errors';
 import { hasDedicatedSessions, POOLING_PROBES } from '../../../core/import/pooling';
 import { describeSourceAddress, type SourceAddress } from '../../../core/import/source-address';
@@ -15,6 +17,10 @@ export interface SqlSession {
   query<Row extends object>(text: string, values?: readonly unknown[]): Promise<readonly Row[]>;
   /** Runs a query that returns exactly one row. */
   one<Row extends object>(text: string, values?: readonly unknown[]): Promise<Row>;
+  /** Runs `COPY … TO STDOUT`. */
+  copyOut(text: string): Readable;
+  /** Runs `COPY … FROM STDIN`. */
+  copyIn(text: string): Writable;
   close(): void;
 }
 
@@ -133,6 +139,7 @@ export class SessionFactory {
     const { host, port, user, password, sslMode } = address;
     const config = {
       ...{ host, port, user, database, password: () => password },
+      enableChannelBinding: address.requiresChannelBinding === true,
       ...(isReplication ? { replication: 'database' } : {}),
     };
     try {
@@ -199,6 +206,8 @@ export class SessionFactory {
         if (row === undefined) throw new Error(`a query returned no row: ${text}`);
         return row;
       },
+      copyOut: (text) => client.query(copyTo(text)),
+      copyIn: (text) => client.query(copyFrom(text)),
       close: () => void socket.destroy(),
     };
   }

@@ -88,8 +88,11 @@ select pg_database_size(current_database()) as bytes,
        exists (select from pg_class where reltablespace <> 0 and relnamespace in ${USER_SCHEMAS})
          as "usesTablespaces"`;
 
-const COLUMNS = `coalesce((select string_agg(quote_ident(attname), ',' order by attname::text collate "C")
-  from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped), '')`;
+const listColumns = (condition: string): string => `coalesce((
+  select string_agg(quote_ident(attname), ',' order by attname::text collate "C")
+    from pg_attribute a where attrelid = c.oid and attnum > 0 and not attisdropped and ${condition}), '')`;
+/** A newer version may compute a generated column differently, as for full-text search. */
+const IS_NOT_GENERATED = "coalesce(to_jsonb(a) ->> 'attgenerated', '') = ''";
 
 const IDENTITY_INDEX = `from pg_index i where indrelid = c.oid and indisvalid and indimmediate
   and (relreplident = 'd' and indisprimary or relreplident = 'i' and indisreplident)`;
@@ -115,7 +118,9 @@ const LACKS_EQUALITY = `exists (
 
 /** Lists the tables whose rows are copied, largest first. Partitions are listed individually. */
 export const TABLES_SQL = `
-select format('%I.%I', nspname, relname) as name, ${COLUMNS} as columns,
+select format('%I.%I', nspname, relname) as name, ${listColumns(IS_NOT_GENERATED)} as columns,
+       relpages::float8 * current_setting('block_size')::int as bytes,
+       relrowsecurity and relforcerowsecurity as "forcesRowSecurity",
        has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')
          and not row_security_active(c.oid) as "isReadable",
        pg_has_role(relowner, 'usage') as "isOwned", relpersistence = 'u' as "isUnlogged",
@@ -137,7 +142,7 @@ select format('%I.%I', nspname, relname) as name, ${COLUMNS} as columns,
 
 /** Lists the tables in which extensions keep user data. pg_cron's log changes all the time. */
 export const EXTENSION_TABLES_SQL = `
-select c.oid::regclass::text as name, ${COLUMNS} as columns from pg_class c
+select c.oid::regclass::text as name, ${listColumns('true')} as columns from pg_class c
  where relkind = 'r' and c.oid in (select unnest(extconfig) from pg_extension)
    and c.oid::regclass::text <> 'cron.job_run_details' order by 1`;
 
@@ -145,9 +150,12 @@ export const SEQUENCES_SQL = `
 select c.oid::regclass::text as name from pg_class c where relkind = 'S' and relnamespace in ${USER_SCHEMAS}
    and (${isNotInExtension('pg_class', 'c.oid')} or c.oid in (select unnest(extconfig) from pg_extension))`;
 
+export const PUBLISHED_TABLES_SQL = `
+select format('%I.%I', schemaname, tablename) as name from pg_publication_tables where pubname = $1`;
+
 /** A restore creates materialized views in dependency order, so their OIDs have that order too. */
 export const MATERIALIZED_VIEWS_SQL = `
-select oid::regclass::text as name from pg_class where relkind = 'm' and relispopulated order by oid`;
+select oid::regclass::text as name, relispopulated as "isPopulated" from pg_class where relkind = 'm' order by oid`;
 
 const inUserSchema = (catalog: string, column: string): string =>
   `select c::text from ${catalog} c where ${column} in ${USER_SCHEMAS}`;
@@ -185,7 +193,6 @@ const DEFINITIONS: Readonly<Record<string, string>> = {
   functions: inUserSchema('pg_proc', 'pronamespace'),
   types: `${inUserSchema('pg_type', 'typnamespace')} union all ${all('pg_enum', 'pg_cast')}`,
   extensions: all('pg_extension'),
-  'large objects': 'select oid::text from pg_largeobject_metadata',
   'other objects': [
     inUserSchema('pg_operator', 'oprnamespace'),
     inUserSchema('pg_opclass', 'opcnamespace'),
