@@ -32,7 +32,8 @@ interface ClusterFile {
 
 type Task = readonly [name: string, perform: () => Promise<unknown>];
 
-const CLUSTER = 'quiet';
+/** The volumes of a removed server outlast its cluster, so each run needs its own name. */
+const CLUSTER = `quiet-${Date.now().toString(36)}`;
 const SECRET = 'quiet-notify';
 
 const program = new Command('bench:quiet')

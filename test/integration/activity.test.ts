@@ -5,6 +5,10 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Client } from 'pg';
+import {
+  buildRetirementStatements,
+  PREVIOUS_DATABASE_PREFIX,
+} from '../../src/core/dump-file/previous';
 import { type ActivityFinding } from '../../src/core/protocol';
 import { eventually } from '../support/eventually';
 import { settingsWith } from './support/assignments';
@@ -14,6 +18,7 @@ import { isPrimary, isStreaming } from './support/reports';
 import { PAGE_CHECK_FILE } from '../../src/instance/postgres/page-checker';
 
 const PATIENCE_MS = 100_000;
+const DAY_MS = 24 * 3_600_000;
 /** A thousand transactions before the stop limit, and the file of `pg_xact` that covers them. */
 const NEAR_LIMIT = { id: '2144483400', file: '07FD', bytes: 262_144 };
 
@@ -197,6 +202,28 @@ describe('the activity of a server', function () {
     await sql('alter role app reset session_preload_libraries; alter role app password null');
     await untilFound('PasswordMissing');
     await connect();
+    await untilClear();
+  });
+
+  it('reports the database that a load has replaced, and drops it after a day', async () => {
+    const nowMs = Date.now();
+    const [recent, expired] = [nowMs, nowMs - DAY_MS].map(
+      (atMs) => `${PREVIOUS_DATABASE_PREFIX}${atMs}_1`,
+    );
+    for (const name of [recent!, expired!]) {
+      await sql(`create database ${name}`);
+      await sql(
+        buildRetirementStatements({ name, formerName: 'app', connectionLimit: -1 }).join(';'),
+      );
+    }
+    const { message } = await untilFound('PreviousDatabaseKept');
+    expect(message).to.include(`${recent} until ${new Date(nowMs + DAY_MS).toISOString()}`);
+    await eventually(async () =>
+      expect(await sql("select datname from pg_database where datname ~ '^pgswarm'")).to.equal(
+        recent,
+      ),
+    );
+    await sql(`drop database ${recent}`);
     await untilClear();
   });
 

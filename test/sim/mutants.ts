@@ -4,6 +4,7 @@
  */
 import { type TimelineHistory } from '../../src/core/replication/timelines';
 import * as assignmentModule from '../../src/core/assignment';
+import { PeerClient } from '../../src/adapters/control/peer-client';
 import { LEADERSHIP_TIMING } from '../../src/core/failover/leadership';
 import * as contractModule from '../../src/core/failover/contract';
 import * as lossProofModule from '../../src/core/failover/loss-proof';
@@ -401,13 +402,22 @@ export const MUTANTS: readonly Mutant[] = [
       })),
   },
   {
-    name: 'the leadership is renewed so rarely that most leases are cut short',
+    name: 'the leadership is renewed rarely, and no standby extends the short leases',
     invariant: 'L2',
     faults: ['machines are busy'],
     servers: null,
     ttlMs: 5_000,
     seedsMax: 20,
-    install: () => replaced(LEADERSHIP_TIMING, { renewIntervalMs: 2_000 }),
+    install: (): Undo => {
+      const refuse = async () => await Promise.resolve({ isPromised: false, refusals: [] });
+      const undos = [
+        replaced(LEADERSHIP_TIMING, { renewIntervalMs: 2_000 }),
+        replaced(PeerClient.prototype, { requestPromises: refuse }),
+      ];
+      return () => {
+        for (const undo of undos) undo();
+      };
+    },
   },
   {
     name: 'a role change never completes',

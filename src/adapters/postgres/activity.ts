@@ -148,7 +148,7 @@ export async function measureDatabase(
   connection: LocalConnection,
   name: string,
 ): Promise<number | null> {
-  const text = 'select pg_database_size(oid)::float8 as bytes from pg_database where datname = $1';
+  const text = 'select pg_database_size(oid) as bytes from pg_database where datname = $1';
   const options = { values: [name], timeoutMs: SIZE_TIMEOUT_MS };
   return (await queryOne<{ bytes: number | null }>(connection, text, options))?.bytes ?? null;
 }

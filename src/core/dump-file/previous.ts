@@ -23,7 +23,7 @@ export interface PreviousDatabase {
 /** Lists the oldest first. */
 export const PREVIOUS_DATABASES_SQL = `
 select datname::text as name, origin[2] as "formerName", origin[1]::int as "connectionLimit",
-       substring(datname from '[0-9]+')::float8 as "replacedAtMs"
+       substring(datname from '[0-9]+')::int8 as "replacedAtMs"
   from pg_database join pg_db_role_setting on setdatabase = oid and setrole = 0, unnest(setconfig) setting,
        regexp_match(setting, '^${ORIGIN_SETTING}=(-?[0-9]{1,9}) (.*)$') origin
  where datname ~ '^${PREVIOUS_DATABASE_PREFIX}[0-9]{13}_' and origin is not null order by datname`;

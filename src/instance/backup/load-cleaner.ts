@@ -42,7 +42,7 @@ export class LoadCleaner implements Worker {
   readonly intervalMs = INTERVAL_MS;
   readonly stallAfterMs = DROP.timeoutMs;
   readonly #options: LoadCleanerOptions;
-  #previous: readonly PreviousDatabase[] = [];
+  #findings: readonly ActivityFinding[] = [];
   #abandoned: readonly string[] = [];
 
   constructor(options: LoadCleanerOptions) {
@@ -50,9 +50,7 @@ export class LoadCleaner implements Worker {
   }
 
   findings(): readonly ActivityFinding[] {
-    return this.isEnabled()
-      ? this.#previous.slice(-MAX_REPORTED).map(describePreviousDatabase)
-      : [];
+    return this.isEnabled() ? this.#findings : [];
   }
 
   /** A restored copy is left as it is while a user inspects it. */
@@ -77,7 +75,8 @@ export class LoadCleaner implements Worker {
       const all = await connection.query<PreviousDatabase>(PREVIOUS_DATABASES_SQL, QUERY);
       const chosen = choosePreviousToDrop(all, space(), Date.now());
       if (chosen !== null) await drop(chosen.name, chosen.because);
-      this.#previous = all.filter(({ name }) => name !== chosen?.name);
+      const kept = all.filter(({ name }) => name !== chosen?.name);
+      this.#findings = kept.slice(-MAX_REPORTED).map(describePreviousDatabase);
       const unused = (await connection.query<{ name: string }>(UNUSED_SQL, QUERY)).map(
         ({ name }) => name,
       );

@@ -119,7 +119,7 @@ const LACKS_EQUALITY = `exists (
 /** Lists the tables whose rows are copied, largest first. Partitions are listed individually. */
 export const TABLES_SQL = `
 select format('%I.%I', nspname, relname) as name, ${listColumns(IS_NOT_GENERATED)} as columns,
-       relpages::float8 * current_setting('block_size')::int as bytes,
+       relpages::int8 * current_setting('block_size')::int as bytes,
        relrowsecurity and relforcerowsecurity as "forcesRowSecurity",
        has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')
          and not row_security_active(c.oid) as "isReadable",
