@@ -325,6 +325,10 @@ describe('base backups', function () {
     expect(problem).to.equal('data/globals.sql does not match its checksum');
     await backups.run({ kind: 'remove', id });
     primary.sql(`drop database if exists ${quoted}`);
+    const [previous] = primary
+      .sql("select datname from pg_database where datname ~ '^pgswarm_load_previous'")
+      .split('\n');
+    primary.sql(`drop database ${previous}`);
     primary.sql('drop role other');
   });
 
