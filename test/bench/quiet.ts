@@ -97,6 +97,9 @@ async function main(options: Options): Promise<void> {
   await deployment.secret(SECRET, `json ${url}\nheartbeat ${url}\n`);
   await deployment.mustPgswarm('install', '--notify', SECRET);
   const prometheus = await deployPrometheus(deployment, programs, '15s');
+  // Prometheus keeps the series of earlier runs in its volume.
+  const startMs = performance.now();
+  const range = (): string => `[${Math.ceil(performance.now() - startMs)}ms]`;
   const file = load(await deployment.mustPgswarm('init', CLUSTER)) as ClusterFile;
   await step('creating the cluster', () => apply(deployment, file));
   const uri = (await deployment.mustPgswarm('connect', CLUSTER, '--with-password')).trim();
@@ -105,8 +108,8 @@ async function main(options: Options): Promise<void> {
   const tasks = listTasks(deployment, file);
   const endMs = performance.now() + options.minutes * 60_000;
   const listAlerts = async (): Promise<readonly string[]> =>
-    (await prometheus.query('count_over_time(ALERTS{alertstate="firing"}[1d])')).map((series) =>
-      JSON.stringify(series),
+    (await prometheus.query(`count_over_time(ALERTS{alertstate="firing"}${range()})`)).map(
+      (series) => JSON.stringify(series),
     );
   let done = 0;
   for (; performance.now() < endMs; done += 1) {

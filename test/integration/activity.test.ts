@@ -278,6 +278,20 @@ describe('the activity of a server', function () {
     expect(await sql('select count(*) from item')).to.equal(rows);
   });
 
+  it('restarts a server that another program has told to wait for its sessions to end', async () => {
+    const [pid, rows] = [pair.primary.postmasterPid, await sql('select count(*) from item')];
+    process.kill(pid, 'SIGTERM');
+    await pair.leader.until(
+      'pg1',
+      (each) =>
+        isPrimary(each) &&
+        each.interruptions?.at(-1)?.message === 'was shut down by another program',
+      PATIENCE_MS,
+    );
+    expect(pair.primary.postmasterPid).not.to.equal(pid);
+    expect(await sql('select count(*) from item')).to.equal(rows);
+  });
+
   it('restarts a hung WAL receiver without restarting the standby', async () => {
     const { standby, leader } = pair;
     await leader.until('pg2', isStreaming, PATIENCE_MS);

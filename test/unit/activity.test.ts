@@ -173,6 +173,17 @@ describe('recurring problems', () => {
     expect(findRepeatedCrashes(at(0, 10), 10_000)).to.equal(null);
   });
 
+  it('recommend another server if sessions fail because of a data file', () => {
+    const remedies = [
+      'could not open file "base/5/pg_filenode.map"',
+      'could not access file "x"',
+    ].map((message) => {
+      const failures = [0, 1, 2].map((atMs) => ({ atMs, message }));
+      return findFailingSessions('app', failures, 2)?.message.includes('Promote another server');
+    });
+    expect(remedies).to.deep.equal([true, false]);
+  });
+
   it('include failed sessions only if the server is at fault', () => {
     const findFor = (sqlstate: string): string | undefined => {
       const line = `[1.0|7|${sqlstate}|client backend] <app@app> FATAL:  the cause`;

@@ -150,6 +150,11 @@ export class Postmaster {
     return lines[0] === String(this.#child.pid) ? (lines[STATUS_LINE - 1]?.trim() ?? null) : null;
   }
 
+  async isShuttingDown(): Promise<boolean> {
+    const lines = await this.#lockFile();
+    return Number(lines[0]) === this.pid && lines[STATUS_LINE - 1]?.trim() === 'stopping';
+  }
+
   /** Returns the lines of `postmaster.pid`, which may be left over from a previous process. */
   async #lockFile(): Promise<readonly string[]> {
     const path = join(this.#directory, 'postmaster.pid');

@@ -33,6 +33,8 @@ export function findRepeatedCrashes(
   return { type: 'ClientsServed', reason: 'RepeatedCrashes', message };
 }
 
+const DATA_FILE = /\b(base\/\d+|global\/|pg_tblspc\/)/;
+
 export function findFailingSessions(
   role: string,
   failures: readonly Occurrence[],
@@ -40,7 +42,10 @@ export function findFailingSessions(
 ): ActivityFinding | null {
   const last = findRecurrence(failures, nowMs, { withinMs: MINUTE_MS, forMs: MINUTE_MS / 2 });
   if (last === null) return null;
-  const message = `PostgreSQL keeps refusing or ending the sessions of ${role}: ${last.message}. Check the settings of the role and the database, and any login trigger`;
+  const remedy = DATA_FILE.test(last.message)
+    ? 'A file on this server is missing or damaged. Promote another server, and reclone this one'
+    : 'Check the settings of the role and the database, and any login trigger';
+  const message = `PostgreSQL keeps refusing or ending the sessions of ${role}: ${last.message}. ${remedy}`;
   return { type: 'ClientsServed', reason: 'SessionsFailing', message };
 }
 

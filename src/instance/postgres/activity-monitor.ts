@@ -72,7 +72,11 @@ export class ActivityMonitor implements Worker, InstanceComponent {
   }
 
   report(): ReturnType<InstanceComponent['report']> {
-    const findings = [...this.#options.otherFindings(), ...(this.#findings ?? [])];
+    const findings = [
+      ...this.#options.otherFindings(),
+      ...this.#findFailingSessions(),
+      ...(this.#findings ?? []),
+    ];
     if (this.#findings === null && findings.length === 0) return {};
     return this.#activity === null ? { findings } : { findings, activity: this.#activity };
   }
@@ -111,7 +115,7 @@ export class ActivityMonitor implements Worker, InstanceComponent {
       const stopped = await this.#stopped.check(sample.helpers);
       this.#findings = [
         ...stopped,
-        ...(isPrimary ? this.#findRecurringProblems(sample, logins) : []),
+        ...(isPrimary ? this.#findRecurringProblems(sample) : []),
         ...listActivityFindings(sample, settings, isPrimary),
       ];
       onSample({ sample, sizes: this.#sizes });
@@ -122,11 +126,19 @@ export class ActivityMonitor implements Worker, InstanceComponent {
     }
   }
 
-  #findRecurringProblems(
-    { waitingCommit: id }: ActivitySample,
-    logins: readonly string[],
-  ): readonly ActivityFinding[] {
+  /** Does not depend on a sample, which may fail for the same reason. */
+  #findFailingSessions(): readonly ActivityFinding[] {
     const { state, postgres } = this.#options;
+    if (!this.isEnabled() || this.#schedule.role !== 'primary') return [];
+    const nowMs = performance.now();
+    return listLoginNames(getAssignedSettings(state)).flatMap(
+      (role) =>
+        findFailingSessions(role, postgres.incidents.listSessionFailures(role), nowMs) ?? [],
+    );
+  }
+
+  #findRecurringProblems({ waitingCommit: id }: ActivitySample): readonly ActivityFinding[] {
+    const { state } = this.#options;
     const nowMs = performance.now();
     if (id !== this.#waitingCommit?.id) {
       this.#waitingCommit = id === null ? null : { id, sinceMs: nowMs };
@@ -139,13 +151,9 @@ export class ActivityMonitor implements Worker, InstanceComponent {
         .filter(({ reason }) => reason === 'Crashed' || reason === 'SessionsEnded')
         .map(({ id: key, message }) => [key, this.#crashes.get(key) ?? { atMs: nowMs, message }]),
     );
-    return [
-      commits,
-      findRepeatedCrashes([...this.#crashes.values()], nowMs),
-      ...logins.map((role) =>
-        findFailingSessions(role, postgres.incidents.listSessionFailures(role), nowMs),
-      ),
-    ].filter((finding) => finding !== null);
+    return [commits, findRepeatedCrashes([...this.#crashes.values()], nowMs)].filter(
+      (finding) => finding !== null,
+    );
   }
 
   async #summarize(connection: LocalConnection, sample: ActivitySample): Promise<void> {

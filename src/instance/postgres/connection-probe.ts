@@ -21,7 +21,10 @@ import { type LocalPostgres } from './local-postgres';
 const PROBE_INTERVAL_MS = 3000;
 const ANSWER_TIMEOUT_MS = 3000;
 
-type ProbedPostgres = Pick<LocalPostgres, 'runningPid' | 'killHung' | 'report'>;
+type ProbedPostgres = Pick<
+  LocalPostgres,
+  'runningPid' | 'killHung' | 'completeForeignShutdown' | 'report'
+>;
 
 export class ConnectionProbe implements Worker, InstanceComponent {
   readonly name = 'connection-probe';
@@ -63,6 +66,7 @@ export class ConnectionProbe implements Worker, InstanceComponent {
       this.#isCatalogLocked =
         this.#postgres.report.state === 'unknown' &&
         (await findWaitingLogins(this.#directory)).length > 0;
+      await this.#postgres.completeForeignShutdown();
       return;
     }
     // A full queue fails at once, and must not make the probes count faster.

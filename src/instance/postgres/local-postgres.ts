@@ -132,7 +132,8 @@ export class LocalPostgres {
   readonly #fences = new FencingTracker();
   #phase: Phase = 'stopped';
   #postmaster: Postmaster | null = null;
-  #hungPostmaster: Postmaster | null = null;
+  /** A postmaster that is known to be exiting without a request, and why. */
+  #doomed: { readonly postmaster: Postmaster | null; readonly cause: string } | null = null;
   readonly #memory = new OutOfMemoryDetector();
   /** Resolves when the postmaster is gone and its control data has been read. */
   #ended: Promise<void> = Promise.resolve();
@@ -251,8 +252,31 @@ export class LocalPostgres {
   /** Kills a postmaster that handles no signals. Its exit is treated as a crash. */
   async killHung(): Promise<void> {
     this.#options.log.error('The postmaster is hung; killing all PostgreSQL processes');
-    this.#hungPostmaster = this.#postmaster;
+    this.#doomed = {
+      postmaster: this.#postmaster,
+      cause: 'was killed, because the postmaster was hung',
+    };
     await this.#postmaster?.kill();
+  }
+
+  /**
+   * Completes a shutdown that someone else has begun, so that PostgreSQL is restarted. After SIGTERM,
+   * it would reject new clients for as long as any session lasts, including the observer's.
+   */
+  async completeForeignShutdown(): Promise<void> {
+    const postmaster = this.#postmaster;
+    if (postmaster === null || !(await postmaster.isShuttingDown())) return;
+    if (postmaster.pid !== this.runningPid) return;
+    const { log } = this.#options;
+    log.warn('Another program has begun to shut down PostgreSQL; ending all sessions');
+    this.#doomed = { postmaster, cause: 'was shut down by another program' };
+    if (this.details !== null) await this.#disconnectWalConsumers();
+    await stopPostmaster(
+      postmaster,
+      DEFAULT_SHUTDOWN_TIMEOUTS,
+      this.createCheckpointMonitor(),
+      log,
+    );
   }
 
   /** False if the data directory is a fresh copy that has never been started. */
@@ -646,8 +670,8 @@ export class LocalPostgres {
     this.#options.log.error('PostgreSQL exited unexpectedly', { ...exit });
     // A failed start is reported as a persistent problem, not as an interruption.
     if (this.#readyAtMs === Infinity) return;
-    if (this.#hungPostmaster === this.#postmaster) {
-      this.#options.onInterruption?.('Crashed', 'was killed, because the postmaster was hung');
+    if (this.#doomed?.postmaster === this.#postmaster) {
+      this.#options.onInterruption?.('Crashed', this.#doomed.cause);
       return;
     }
     const how = exit.signal === null ? `exit code ${exit.code ?? 0}` : `signal ${exit.signal}`;
