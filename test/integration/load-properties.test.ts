@@ -66,6 +66,23 @@ describe('a loaded database', function () {
     });
   }
 
+  for (const format of ['plain', 'custom']) {
+    it(`gets the roles that its policies name, even without owners: ${format}`, async () => {
+      const database = `policies_${format}`;
+      await loader.source.sql(`create database ${database}`);
+      await loader.source.sql(
+        `create role "Signed in, ${format}"; create table t as select 1 as n;
+         create policy own on t as restrictive for select to staff, "Signed in, ${format}" using (n = 1)`,
+        database,
+      );
+      const file = loader.dump(`pg_dump --format=${format} ${database}`);
+      expect(await loader.load(file, { database, keepsOwners: false })).to.equal(database);
+      const roles = 'select roles from pg_policies';
+      expect(await sql(roles, database)).to.equal(await loader.source.sql(roles, database));
+      expect(notes()).to.include(`Role Signed in, ${format} was created without a login`);
+    });
+  }
+
   it('keeps a locale that the cluster file declares, and names the one that SQL gets', async () => {
     await loader.target.sql('create database fixed');
     expect(await loader.load('custom', { database: 'fixed', fixedLocales: ['fixed'] })).to.equal(

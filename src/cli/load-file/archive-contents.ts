@@ -2,6 +2,7 @@
 import { createLoadError, runClient, type ClientRunner } from '../../adapters/postgres/load/client';
 import { isDatabaseTocEntry, parseTocEntry } from '../../core/backup/dump';
 import { listStatements } from '../../core/dump-file/sql-scanner';
+import { listPolicyRoles } from '../../core/dump-file/statements';
 import { errorMessage } from '../../core/errors';
 import { MAX_CONTENTS_BYTES, type DumpInput } from './input';
 import { peek, type Bytes } from './streams';
@@ -15,6 +16,7 @@ export interface ArchiveContents {
   readonly entries: readonly string[];
   /** The SQL of the other entries, as a string of bytes. It must be adapted. */
   readonly statements: readonly string[];
+  readonly policyRoles: readonly string[];
   readonly restoreMajorVersion: number;
 }
 
@@ -76,8 +78,15 @@ export async function readArchiveContents(
     all.filter((line) => isAdapted(line) && !isDatabaseTocEntry(line)),
     '',
   );
+  const policies = await print(
+    all.filter((line) => parseTocEntry(line)?.startsWith('POLICY ') === true),
+    '',
+  );
   return {
     bytes,
+    policyRoles: policies
+      .flatMap(listPolicyRoles)
+      .map((name) => Buffer.from(name, 'latin1').toString()),
     entries: all.filter((line) => !isAdapted(line)),
     statements: [...database, ...objects],
     restoreMajorVersion: Number(/\d+/.exec(list)?.[0]),

@@ -99,6 +99,16 @@ export function adaptStatement(text: string): string {
 
 export const createsCronExtension = (text: string): boolean => CREATE_CRON.test(text);
 
+const POLICY_ROLES = pattern(
+  String.raw`create policy NAME on NAME(?:\.NAME)?(?: as \w+)?(?: for \w+)? to ((?:NAME\s*,\s*)*NAME)`,
+);
+
+/** Returns the roles that a policy applies to, or none for any other statement. */
+export const listPolicyRoles = (text: string): readonly string[] =>
+  (POLICY_ROLES.exec(text)?.[4]?.match(new RegExp(NAME, 'g')) ?? [])
+    .filter((name) => !/^(public|current_role|(current|session)_user)$/i.test(name))
+    .map(unquoteIdentifier);
+
 const DATA = pattern(
   String.raw`(copy\s|insert into\s|select pg_catalog\.setval\(|alter table [^]* disable trigger all;$)`,
 );

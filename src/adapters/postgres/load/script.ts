@@ -14,6 +14,7 @@ import {
   adaptStatement,
   createsCronExtension,
   isSessionSetup,
+  listPolicyRoles,
   classifyLeadingStatement,
   classifyStatement,
   parseConnectCommand,
@@ -217,7 +218,9 @@ export class ScriptLoader {
     switch (statement.kind) {
       case 'other':
         if (this.#isInSetup) this.#setup += text;
-        return adaptStatement(text);
+        return /^create\s+policy\s/i.test(text)
+          ? this.#translatePolicy(text)
+          : adaptStatement(text);
       case 'omitted':
         if (statement.because !== null) this.#notes.add(`${statement.because} were not loaded.`);
         return '';
@@ -228,6 +231,12 @@ export class ScriptLoader {
       case 'role':
         return this.#translateRoleStatement(text, statement);
     }
+  }
+
+  async #translatePolicy(text: string): Promise<string> {
+    const { staging, keepsOwners } = this.#options;
+    if (!keepsOwners) await staging.createPolicyRoles(listPolicyRoles(text).map(decode));
+    return text;
   }
 
   async #translateDatabaseStatement({
@@ -290,7 +299,7 @@ export class ScriptLoader {
     if (isCreation) staging.addRole(name);
     if (/ PASSWORD 'md5[\da-f]{32}'/.test(text)) {
       this.#notes.add(
-        `Role ${name} has an MD5 password, and cannot log in until you set it again.`,
+        `Role ${name} has an MD5 password, which works only with postgres.allowMd5Passwords.`,
       );
     }
     const adapted = adaptRoleStatement(text, allowsSuperusers) ?? '';

@@ -125,6 +125,18 @@ export class Staging {
     this.#createdRoles.push(name);
   }
 
+  /** A policy cannot be loaded without its roles, and omitting it would change who sees which rows. */
+  async createPolicyRoles(names: readonly string[]): Promise<void> {
+    for (const name of names) {
+      if (this.hadRole(name) || this.hasAddedRole(name)) continue;
+      this.addRole(name);
+      await this.#run(`create role ${quoteSqlIdentifier(name)} nologin`);
+      this.#options.note(
+        `Role ${name} was created without a login, because a policy refers to it.`,
+      );
+    }
+  }
+
   /** Returns the name for a temporary database that the caller creates. */
   reserve(): string {
     const name = `${STAGING_DATABASE_PREFIX}${this.#options.id}_${this.#names.length}`;
