@@ -96,6 +96,12 @@ export function createRestoreCommands(
           'abandon the running cutover, reopen the source and keep following',
         ).conflicts('cancel'),
       )
+      .addOption(
+        new Option(
+          '--accept-data-loss',
+          'open the copy although the source is lost, without its last changes',
+        ).conflicts(['cancel', 'abort']),
+      )
       .option(
         '--timeout <SECONDS>',
         'how long the source may be closed before the cutover is abandoned',

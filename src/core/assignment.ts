@@ -314,6 +314,7 @@ function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined)
     ...(roles === undefined ? {} : { roles }),
     ...(databases === undefined ? {} : { databases }),
     ...(spec.tls?.mode === 'required' ? { isTlsRequired: true as const } : {}),
+    ...(spec.postgres.allowMd5Passwords === true ? { allowsMd5Passwords: true as const } : {}),
   };
   return late === undefined ? settings : { ...settings, late };
 }

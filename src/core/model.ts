@@ -131,7 +131,14 @@ function swarmAfter(
     case 'update-service': {
       const services = swarm.services.map((service) =>
         service.id === step.id
-          ? { ...service, spec: mergeUserSettings(step.service.spec, service.spec) }
+          ? {
+              ...service,
+              spec: mergeUserSettings(
+                step.service.spec,
+                service.spec,
+                step.service.formerImportNetworkId,
+              ),
+            }
           : service,
       );
       // Assume that the update fixes the previous container's error.

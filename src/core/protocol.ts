@@ -1048,6 +1048,7 @@ export interface InstanceSettings {
   readonly activeKey?: string;
   /** Set if clients must use TLS. */
   readonly isTlsRequired?: true;
+  readonly allowsMd5Passwords?: true;
   /** The endpoint settings. Absent if clients connect directly to the servers. */
   readonly endpoint?: EndpointSettings;
 }

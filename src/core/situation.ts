@@ -28,7 +28,7 @@ import { type NodeSelector, type ServerSpec, type Spec, type SpecRecord } from '
 import { type ClusterState } from './state';
 import { withActiveStorage } from './storage/active';
 import { resolveJoinedNetworks } from './swarm/joined-networks';
-import { findImportSource } from './import/task';
+import { findFormerImportNetwork, findImportSource } from './import/task';
 import { hasSupersededData, withoutSupersededEvidence } from './major-upgrade/superseded-data';
 import { getDataVersion, withPostgresVersion } from './major-upgrade/task';
 import { listServersWithoutArchive } from './storage/archive-disk';
@@ -176,6 +176,9 @@ function desiredFor(
       ? {}
       : { endpointNodes: endpointNodes(spec.endpoint.nodes, situation.observation.swarm) }),
     ...findImportSource(spec, state),
+    formerImportNetworkId: situation.observation.swarm?.networks.find(
+      ({ name }) => name === findFormerImportNetwork(state),
+    )?.id,
     ...findProxySubnet(spec, situation.observation.swarm),
     joinedNetworks: resolveJoinedNetworks(spec, situation.observation.swarm).networks,
     withoutArchive: listServersWithoutArchive(situation, state, servers),

@@ -82,6 +82,8 @@ export interface DesiredService {
    * endpoint runs on.
    */
   readonly isEndpoint?: true;
+  /** The network of an import that has ended. An update detaches it. */
+  readonly formerImportNetworkId?: string;
   /**
    * Docker's `ServiceSpec`. Network and secret names must be resolved to IDs before it is sent to
    * Docker.

@@ -1,6 +1,7 @@
 /**
  * Measures a followed import of a pgbench database on a Swarm: the copy, against `pg_dump -j2` and
- * `pg_restore -j2` on the same node, and the write downtime of a cutover under load.
+ * `pg_restore -j2` on the same node, and the write downtime of a cutover under load. The history table has
+ * 100,000 rows and no key, so the cutover copies it.
  */
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -79,6 +80,8 @@ async function measureCutover(deployment: Deployment, uri: Uri): Promise<number>
 
 async function compareRows(deployment: Deployment, uri: Uri): Promise<void> {
   await deployment.until(CLUSTER, 'the cleanup', (status) => status.import?.phase === 'done');
+  // The backup and the update that follow a cutover would interrupt the comparison.
+  await deployment.mustPgswarm('apply', '-f', join(ROOT, 'examples/import.yaml'), '--wait=3600');
   await queryOnce(uri(SHOP.sourcePort, 'template1'), 'alter database shop allow_connections true');
   await queryOnce(
     uri(SHOP.sourcePort, 'template1'),
@@ -99,7 +102,7 @@ async function main(): Promise<void> {
       deployment,
       `pgbench -i -q -I dtGvp -s ${values.scale} shop
        psql shop -c 'alter table orders add primary key (n)' -c checkpoint \\
-         -c 'alter table pgbench_history replica identity full'`,
+         -c 'insert into pgbench_history select n, n, n, n, now() from generate_series(1, 100000) n'`,
     );
     for (let run = 0; run < Number(values.runs); run += 1) {
       times.baseline.push(Number(await onSource(deployment, BASELINE)));

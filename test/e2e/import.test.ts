@@ -106,6 +106,18 @@ describe('an import on a real Swarm', function () {
     expect(await slots()).to.deep.equal([]);
   });
 
+  it("takes a backup, and leaves the source's network and secret", async () => {
+    await deployment.until(CLUSTER, 'the backup', ({ backups }) => backups.length > 0);
+    await deployment.mustPgswarm('apply', '-f', FILE, '--wait=300');
+    const network = await deployment.docker(['network', 'inspect', '--format={{.Id}}', NETWORK]);
+    for (const server of ['pg1', 'pg2']) {
+      const inspect = ['service', 'inspect', '--format={{json .Spec}}', `pgswarm-shop-${server}`];
+      expect(await deployment.docker(inspect))
+        .not.to.include(network.trim())
+        .and.not.include('shop-source');
+    }
+  });
+
   it('serves the application under its old host name, user and password', async () => {
     await deployment.docker(['service', 'rm', OLD_SERVICE]);
     await deployment.mustPgswarm('promote', CLUSTER, 'pg1');

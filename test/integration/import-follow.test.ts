@@ -302,6 +302,98 @@ describe('a followed import', function () {
     }
   });
 
+  describe('of large tables without a key', () => {
+    const IDENTITIES = `select string_agg(relname || ' ' || relreplident::text, ', ' order by relname)
+      from pg_class where relname in ('coded', 'plain', 'shapes', 'small')`;
+    const ORIGINAL = 'coded n, plain d, shapes d, small d';
+    const ROWS = `select (select (count(*), sum(code)) from coded), (select (count(*), sum(n)) from plain),
+      (select count(*) from shapes)`;
+
+    beforeEach(async () => {
+      await source.sql(
+        `set role shop; create table small (n int);
+         create table plain as select n / 2 as n, repeat('x', 1000) as pad from generate_series(1, 9000) n;
+         create table coded as select n as code, n as maybe, repeat('x', 1000) as pad from generate_series(1, 9000) n;
+         alter table coded alter code set not null, replica identity nothing;
+         create unique index a on coded (maybe); create unique index "B" on coded (code);
+         create table shapes as select point(n, n), pad from plain`,
+        'shop',
+      );
+      const options = { follow: true, changeReplicaIdentity: true };
+      expect(await server.copy(source.uri('shop'), options)).to.equal('copied');
+      await server.order({ kind: 'follow' }, ['following']);
+      expect(await source.sql(IDENTITIES, 'shop')).to.equal('coded i, plain f, shapes d, small d');
+    });
+
+    it('follows them under a changed replica identity, which neither side keeps', async () => {
+      await source.sql(
+        `update coded set code = -code where code < 9; delete from plain where n = 7;
+         update plain set n = -1 where n = 9`,
+        'shop',
+      );
+      const expected = await source.sql(ROWS, 'shop');
+      await eventually(async () => expect(await server.sql(ROWS)).to.equal(expected));
+      expect(await cutOver()).to.include({ state: 'drained' });
+      await server.order({ kind: 'finish' }, ['complete']);
+      expect(await server.sql(IDENTITIES)).to.equal(ORIGINAL);
+      await source.sql('alter database shop allow_connections true', 'template1');
+      expect(await source.sql(IDENTITIES, 'shop')).to.equal(ORIGINAL);
+    });
+
+    it('reverts the change on cancellation', async () => {
+      await server.order({ kind: 'cancel' }, ['complete']);
+      expect(await source.sql(IDENTITIES, 'shop')).to.equal(ORIGINAL);
+      expect(await source.sql(OWN_OBJECTS, 'shop')).to.equal('0');
+    });
+  });
+
+  it('ignores changes in an excluded schema', async () => {
+    await source.sql('create schema provider; create table provider.log (n serial)', 'shop');
+    const options = { follow: true, excludeSchemas: ['provider'] };
+    expect(await server.copy(source.uri('shop'), options)).to.equal('copied');
+    await server.order({ kind: 'follow' }, ['following']);
+    await source.sql(`create table provider.more (n serial); ${WRITE}`, 'shop');
+    const expected = await source.sql(CONTENTS, 'shop');
+    expect(await cutOver()).to.include({ state: 'drained' });
+    expect(await server.sql(CONTENTS)).to.equal(expected);
+  });
+
+  it('can be opened without its source only once that is lost, and then reuses no key', async () => {
+    await source.sql(
+      `set role shop; create table keyless (n int);
+       create table falling (id int generated always as identity (increment -1) primary key)`,
+      'shop',
+    );
+    await copyAndFollow();
+    const force = async (): Promise<ImportReport> =>
+      await server.order(
+        { kind: 'cutover', id: `c${(attempts += 1)}`, timeoutMs: 30_000, isForced: true },
+        ['drained', 'failed'],
+      );
+    expect((await force()).message).to.include('the source is reachable');
+    await resume();
+    await source.sql(`${WRITE}; ${WRITE}; insert into falling default values`, 'shop');
+    await eventually(async () => expect(await server.sql('table falling')).to.equal('-1'));
+    await source.stop();
+
+    const { state, missing = [] } = await force();
+    expect(state).to.equal('drained');
+    expect(missing.join('\n'))
+      .to.match(
+        /Database shop lacks any transactions that the source committed after its WAL position 0\//,
+      )
+      .and.include('as old as the first copy: public.keyless.')
+      .and.include('advance them yourself: public.unused.');
+    await server.order({ kind: 'finish', isForced: true }, ['complete']);
+    await eventually(async () =>
+      expect(await server.login('shop', SOURCE_PASSWORD)).to.equal('admitted'),
+    );
+    await server.sql(`${WRITE}; insert into falling default values`);
+    const keys = `select (select array_agg(id order by id) from orders), array_agg(id order by id),
+      (table counted), (select count(*) from pg_subscription) from falling`;
+    expect(await server.sql(keys)).to.equal('{1,2,3}|{-2,-1}|2|0');
+  });
+
   it('ends a cutover with the error that stops replication', async () => {
     await copyAndFollow();
     await server.sql('alter table orders add check (price > 5)');

@@ -3,8 +3,14 @@ import { chmodSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { chooseRowHash, computeTableChecksum } from '../../src/adapters/postgres/import/checksums';
+import {
+  chooseRowHash,
+  computeTableChecksum,
+  type ComparedTable,
+} from '../../src/adapters/postgres/import/checksums';
 import { SessionFactory } from '../../src/adapters/postgres/import/session';
+import { TABLES_SQL } from '../../src/adapters/postgres/import/sql';
+import { NO_EXCLUSIONS } from '../../src/core/import/exclusions';
 import { parseSourceAddress } from '../../src/core/import/source-address';
 import { quoteSqlLiteral } from '../../src/core/postgres/declared';
 import { eventually } from '../support/eventually';
@@ -42,7 +48,7 @@ insert into parts select generate_series(0, 9);
 create unlogged table cache as select 1 as n;
 create table nothing ();
 create materialized view totals as select count(*) from "Sales".orders;
-select lo_from_bytea(4242, 'large');
+select lo_from_bytea(4242, 'large'); grant select on large object 4242 to legacy; comment on large object 4242 is 'a file';
 grant usage on schema "Sales" to readers;
 grant select on "Sales".orders to readers;
 revoke all on database shop from public;
@@ -58,6 +64,7 @@ const CONTENTS = [
   'select * from cache',
   'select * from totals',
   "select encode(lo_get(4242), 'escape')",
+  "select lomacl, obj_description(oid, 'pg_largeobject') from pg_largeobject_metadata",
   'select last_value from "Sales".orders_id_seq',
   `select has_table_privilege('Report User', '"Sales".orders', 'select'), has_table_privilege('legacy', 'child', 'select'),
           has_database_privilege('managed', 'shop', 'connect'), has_schema_privilege('legacy', 'public', 'create')`,
@@ -178,13 +185,13 @@ describe('an import', function () {
     );
     const rows = await SessionFactory.use(new AbortController().signal, async (sessions) => {
       const session = await sessions.openSource(parseSourceAddress(source.uri('shop')), 'places');
-      const table = { name: 'public.shops', columns: 'at' };
-      return [
-        (await computeTableChecksum(session, table, 'md5')).rows,
-        await session.one('show search_path'),
-      ];
+      const [table] = await session.query<ComparedTable>(TABLES_SQL, [NO_EXCLUSIONS]);
+      const before = await computeTableChecksum(session, table!, 'md5');
+      await source.sql('set search_path = public, geo; update shops set at = 2.5', 'places');
+      const after = await computeTableChecksum(session, table!, 'md5');
+      return [before.rows, after.rows, before.checksum === after.checksum];
     });
-    expect(rows).to.deep.equal([1, { search_path: 'pg_catalog' }]);
+    expect(rows).to.deep.equal([1, 1, false]);
     expect(await server.copy(source.uri('shop'), { databases: ['places'] })).to.match(
       /retried after 20.*could not copy database places: .*earth\(\).*ALTER FUNCTION/s,
     );
@@ -216,6 +223,100 @@ describe('an import', function () {
     } finally {
       await source.sql('drop database traps');
     }
+  });
+
+  it("runs an ordinary role's functions without superuser privileges, on both sides", async () => {
+    await source.sql('create database folded owner managed');
+    await source.sql(
+      `grant create on schema public to managed; set role managed;
+       create function who() returns int immutable language plpgsql as $$ begin
+         if (select rolsuper from pg_catalog.pg_roles where rolname = current_user) then
+           raise 'called by %', current_user;
+         end if;
+         return 1;
+       end $$;
+       create domain checked as int check (value > who());
+       create table t (n int check (n > who()), g int generated always as (who()) stored, d checked[] default '{5}');
+       create index on t ((n + who()));
+       create function fits(t) returns bool immutable language sql as 'select public.who() = 1';
+       alter table t add check (fits(t));
+       create view v as select * from t;
+       create function viewed() returns bool stable language sql begin atomic select count(*) >= public.who() - 1 from t; end;
+       alter table t add constraint late check (viewed());
+       insert into t (n) values (7)`,
+      'folded',
+    );
+    const definitions = `select string_agg(proname || prosecdef, ' ' order by proname) from pg_proc where oid >= 16384`;
+    try {
+      expect(await server.copy(source.uri('shop'), { databases: ['folded'] })).to.equal('copied');
+      await server.order({ kind: 'follow' }, ['complete']);
+      expect(await server.sql('set role managed; table t', 'folded')).to.equal('7|1|{5}');
+      expect(await server.sql(definitions, 'folded')).to.equal('fitsfalse viewedfalse whofalse');
+      expect(await server.sql('select count(*) from pg_event_trigger', 'folded')).to.equal('0');
+    } finally {
+      await source.sql('drop database folded');
+    }
+  });
+
+  it("leaves out a provider's schema and extensions, and tries the schema before any row", async () => {
+    await source.sql('create database hosted owner managed');
+    await source.sql(
+      `create schema "_Pro*vider"; create table "_Pro*vider".secret as select 1 as n;
+       create function "_Pro*vider".audit() returns event_trigger language plpgsql as 'begin end';
+       create event trigger "Audit" on ddl_command_end execute function "_Pro*vider".audit();
+       comment on event trigger "Audit" is 'of the provider';
+       create extension citext schema "_Pro*vider";
+       create extension "uuid-ossp"; create extension hstore;
+       grant execute on all functions in schema public to legacy;
+       create schema other; create table other.parent (id int primary key); insert into other.parent values (1);
+       grant usage on schema other to managed; grant select on other.parent to managed;
+       create table kept (id int references other.parent); insert into kept values (1);
+       alter table kept owner to managed`,
+      'hosted',
+    );
+    const copy = async (...excludeSchemas: string[]): Promise<string> =>
+      await server.copy(source.uri('managed'), {
+        databases: ['hosted'],
+        excludeSchemas,
+        excludeExtensions: ['uuid-ossp', 'misspelled'],
+      });
+    try {
+      expect(await copy()).to.include('list their schemas in bootstrap.import.excludeSchemas');
+      const reads = "select seq_tup_read from pg_stat_user_tables where relname = 'kept'";
+      const readsBefore = await source.sql(reads, 'hosted');
+      expect(await copy('_Pro*vider', 'other')).to.match(/"other" does not exist.*is excluded/s);
+      expect(await source.sql(reads, 'hosted')).to.equal(readsBefore);
+      expect(await copy('_Pro*vider')).to.equal('copied');
+      const { notes } = await server.order({ kind: 'follow' }, ['complete']);
+      expect(notes.join('\n'))
+        .to.include('schemas are left out: _Pro*vider.')
+        .and.include('event triggers are left out: Audit.')
+        .and.include('match nothing on the source: misspelled.')
+        .and.match(/Privileges on objects .*: function public.uuid_/);
+      const contents = `select (table kept), string_agg(extname, ' ' order by extname),
+        (select proacl::text ~ 'legacy' from pg_proc where proname = 'akeys') from pg_extension`;
+      expect(await server.sql(contents, 'hosted')).to.equal('1|hstore plpgsql|t');
+    } finally {
+      await source.sql('drop database hosted');
+    }
+  });
+
+  it('keeps MD5 passwords for as long as the cluster allows them', async () => {
+    const { settings } = server;
+    server.settings = { ...settings, allowsMd5Passwords: true };
+    expect(await server.copy(source.uri('shop'))).to.equal('copied');
+    const { notes } = await server.order({ kind: 'finish' }, ['complete']);
+    expect(notes.join('\n')).not.to.include('MD5');
+    await eventually(async () =>
+      expect(await server.login('legacy', 'legacy')).to.equal('admitted'),
+    );
+    expect(await server.login('legacy', 'wrong')).to.include('password authentication failed');
+    expect(await server.login('Report User', 'reports')).to.equal('admitted');
+    server.settings = settings;
+    await server.order({ kind: 'finish' }, ['complete']);
+    await eventually(async () =>
+      expect(await server.login('legacy', 'legacy')).to.include('failed'),
+    );
   });
 
   describe('through a pooler', () => {

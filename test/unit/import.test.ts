@@ -14,11 +14,14 @@ import {
 import { parseSourceAddress } from '../../src/core/import/source-address';
 import { buildImportStatus, describeClosedImport } from '../../src/core/import/status';
 import { setImportPhase, type ImportReport, type ImportTask } from '../../src/core/import/task';
+import { admitMd5Passwords } from '../../src/core/postgres/hba-file';
 import { type Assignment } from '../../src/core/protocol';
 import { isRecoverySourceMissing } from '../../src/core/recovery/identity';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterStatus } from '../../src/core/status';
 import { type RoleChange } from '../../src/core/state';
+import { diffServiceSpec } from '../../src/core/swarm/diff';
+import { mergeUserSettings } from '../../src/core/swarm/user-settings';
 import { finishRoleChange } from '../../src/core/transitions/roles';
 import { createClosureTracker } from '../../src/instance/endpoint-report';
 import {
@@ -175,9 +178,47 @@ describe("an import's rules", () => {
       'open open',
       { kind: 'finish' },
     ]);
-    expect(afterRecord(answer(opened, { state: 'complete' })).state?.import?.phase).to.equal(
-      'done',
+    const done = afterRecord(afterRecord(answer(opened, { state: 'complete' })));
+    expect(done.state?.import?.phase).to.equal('done');
+  });
+
+  it('request one backup after a cutover, once the primary admits clients', () => {
+    const opened = afterRecord(drained);
+    expect(decide(withReport(opened, 'pg1', { isClosedToClients: true })).steps).to.deep.equal([]);
+    const { backup, import: task } = afterRecord(opened).state!;
+    expect(backup?.request).to.include({ method: 'base', by: 'the cutover' });
+    expect(task).not.to.have.property('isBackupDue');
+  });
+
+  it('clear the losses of earlier failovers, unless the cutover was forced', () => {
+    const loss = { term: 0, server: 'pg2', at: drained.now, estimatedBytes: 9, measured: null };
+    const doubtful = withState(cuttingOver, { losses: [loss] });
+    const verified = afterRecord(answer(doubtful, { state: 'drained' })).state!;
+    expect([verified.losses, verified.synchronousTerms]).to.deep.equal([[], [0]]);
+    const forced = afterRecord(answer(doubtful, { state: 'drained', missing: ['some rows'] }));
+    expect(forced.state?.losses).to.deep.equal([loss]);
+    expect(assignmentOf(forced).import).to.deep.equal({ kind: 'finish', isForced: true });
+    const { import: status } = buildImportStatus(buildClusterView(forced, forced.state!));
+    expect(status?.notes).to.deep.equal(['a note', 'some rows']);
+  });
+
+  it("detach the source's network together with its secret, but not later", () => {
+    const [during, after] = [following, withTask(following, { phase: 'done' })].map(
+      (situation) => buildClusterView(situation, situation.state!).desired!.services[0]!.spec,
     );
+    const attached = (spec = during!) => ({
+      ...spec,
+      TaskTemplate: { ...spec.TaskTemplate, Networks: [{ Target: 'apps' }, { Target: 'own' }] },
+    });
+    const networks = (actual: unknown): unknown =>
+      mergeUserSettings(after!, actual, 'apps')
+        .TaskTemplate.Networks.map(({ Target }) => Target)
+        .filter((name) => !name.startsWith('pgswarm'));
+    expect(diffServiceSpec(after!, during)).to.deep.equal(['secret import not in the spec']);
+    expect([networks(attached()), networks(attached(after))]).to.deep.equal([
+      ['own'],
+      ['apps', 'own'],
+    ]);
   });
 
   it('do not promote a standby that lacks the cutover, however small its lag', () => {
@@ -309,7 +350,7 @@ describe("an import's rules", () => {
   });
 
   it('give up cleaning a source that has been shut down', () => {
-    const opened = answer(afterRecord(drained), { state: 'failed' });
+    const opened = answer(afterRecord(afterRecord(drained)), { state: 'failed' });
     expect(readiness(opened)).to.equal('ready');
     const { notes, phase } = afterRecord(withTask(opened, { since: '2020-01-01T00:00:00Z' })).state!
       .import!;
@@ -398,6 +439,21 @@ describe("an import's source", () => {
     expect(obstacles[0]).to.match(/^database metrics uses TimescaleDB.*pgswarm load$/);
   });
 
+  it('has its MD5 passwords admitted by changing only the method of a rule', () => {
+    const rules = {
+      'host all all all scram-sha-256': 'host all all all md5',
+      ' hostssl "a b" scram-sha-256 10.0.0.0 255.0.0.0 scram-sha-256 clientcert=verify-ca # scram-sha-256':
+        ' hostssl "a b" scram-sha-256 10.0.0.0 255.0.0.0 md5 clientcert=verify-ca # scram-sha-256',
+      'host all all all reject # scram-sha-256': 'host all all all reject # scram-sha-256',
+    };
+    for (const [rule, admitting] of Object.entries(rules)) {
+      expect([admitMd5Passwords(rule, undefined), admitMd5Passwords(rule, true)]).to.deep.equal([
+        rule,
+        admitting,
+      ]);
+    }
+  });
+
   it('keeps the sort order of an Alpine database', () => {
     const database = {
       name: 'a',
@@ -433,7 +489,7 @@ describe("an import's source", () => {
     const privileges = (allowsSuperusers: boolean): unknown =>
       buildImportedRoleStatements(
         { roles: [role], memberships },
-        { allowsSuperusers, majorVersion: 15, parameters: {} },
+        { allowsSuperusers, allowsMd5Passwords: false, majorVersion: 15, parameters: {} },
       )
         .join(' ')
         .match(/\b(superuser|createrole|postgres|pg\w+)\b/g);

@@ -103,7 +103,11 @@ async function createService(
 
 async function updateService(
   docker: Docker,
-  { id, version, service: { spec } }: Extract<SwarmStep, { kind: 'update-service' }>,
+  {
+    id,
+    version,
+    service: { spec, formerImportNetworkId },
+  }: Extract<SwarmStep, { kind: 'update-service' }>,
   authFor: RegistryAuthLookup,
 ): Promise<void> {
   const path = `/services/${id}`;
@@ -111,7 +115,7 @@ async function updateService(
   const wanted = await withIds(docker, spec);
   // Preserve the settings that the user added to the service. An update replaces the whole service
   // spec, so any omitted field would be lost.
-  const next = mergeUserSettings(wanted, current);
+  const next = mergeUserSettings(wanted, current, formerImportNetworkId);
   const isReplaced = diffServiceSpec(wanted, current).some(replacesContainer);
   const body = isReplaced ? await withRotation(docker, next) : next;
   const registryAuth = authFor(imageOf(next)) ?? fallbackAuth(imageOf(current), imageOf(next));

@@ -14,6 +14,8 @@ export interface CutoverOptions {
   readonly cancel?: boolean;
   /** Abandon the running attempt, and keep following. */
   readonly abort?: boolean;
+  /** Open the copy although the source is lost. */
+  readonly acceptDataLoss?: boolean;
   readonly timeout: number;
   readonly yes?: boolean;
   readonly wait: number;
@@ -29,12 +31,10 @@ export async function run(
   if (options.abort === true) return await abort(ports, cluster);
   const isCancel = options.cancel === true;
   const { view } = await loadCluster(ports, cluster);
-  requireFollowing(view.state, isCancel);
+  requireFollowing(view.state, options);
   if (!isCancel) warnAboutStandbys(ports, view);
   if (options.yes !== true) {
-    const warning = isCancel
-      ? `Cluster ${cluster} will stop following its source, and can then only be deleted. The source keeps running.`
-      : `The source's sessions will be terminated, and its imported databases will no longer accept connections. Cluster ${cluster} will then accept clients.`;
+    const warning = describeConsequences(cluster, options);
     await requireConfirmation(ports, { warning, expectedInput: cluster });
   }
   try {
@@ -43,6 +43,18 @@ export async function run(
   } catch (error) {
     throw addOperationInProgressHint(error, cluster);
   }
+}
+
+function describeConsequences(
+  cluster: string,
+  { cancel: isCancel, acceptDataLoss }: CutoverOptions,
+): string {
+  if (isCancel === true) {
+    return `Cluster ${cluster} will stop following its source, and can then only be deleted. The source keeps running.`;
+  }
+  return acceptDataLoss === true
+    ? `Cluster ${cluster} will accept clients without the changes that it has not received from the source. Make sure that the source stays down.`
+    : `The source's sessions will be terminated, and its imported databases will no longer accept connections. Cluster ${cluster} will then accept clients.`;
 }
 
 function warnAboutStandbys({ output }: CliPorts, view: LoadedCluster['view']): void {
@@ -55,9 +67,16 @@ function warnAboutStandbys({ output }: CliPorts, view: LoadedCluster['view']): v
   }
 }
 
-function requireFollowing(state: ClusterState, isCancel: boolean): ImportTask {
+/** Without its source, an import cannot leave the phases `copied` and `cancelling` in another way. */
+function requireFollowing(
+  state: ClusterState,
+  {
+    cancel: isCancel = false,
+    acceptDataLoss = false,
+  }: Pick<CutoverOptions, 'cancel' | 'acceptDataLoss'>,
+): ImportTask {
   const { cluster, import: task } = state;
-  const phases = isCancel ? ['copied', 'following', 'cancelling'] : ['following'];
+  const phases = isCancel || acceptDataLoss ? ['copied', 'following', 'cancelling'] : ['following'];
   if (task === undefined || !phases.includes(task.phase)) {
     const text = `Cluster ${cluster} is not following an import source. See: pgswarm status ${cluster}`;
     throw createCommandError('NotFollowing', text);
@@ -79,12 +98,17 @@ const waitFor = async (
   });
 
 async function cutOver(ports: CliPorts, cluster: string, options: CutoverOptions): Promise<void> {
-  const cutover = { id: ports.now().toISOString(), timeoutMs: options.timeout * 1000 };
+  const isForced = options.acceptDataLoss === true;
+  const id = ports.now().toISOString();
+  const cutover = { id, timeoutMs: options.timeout * 1000, ...(isForced ? { isForced } : {}) };
   await submitRequest(ports, cluster, {
     verb: 'cutover',
-    message: `${ports.user} requested a cutover`,
+    message: `${ports.user} requested a ${isForced ? 'forced ' : ''}cutover`,
     operation: { kind: 'cutover' },
-    grant: (state) => ({ ...state, import: { ...requireFollowing(state, false), cutover } }),
+    grant: (state) => ({
+      ...state,
+      import: { ...setImportPhase(requireFollowing(state, options), 'following', id), cutover },
+    }),
   });
   const { view } = await waitFor(
     ports,
@@ -98,12 +122,14 @@ async function cutOver(ports: CliPorts, cluster: string, options: CutoverOptions
   const result = last?.id === cutover.id ? last : undefined;
   if (result?.problem === null) {
     ports.output.print(`Cluster ${cluster} now accepts clients, and the source does not.`);
-    ports.output.print(`To take the first backup, run: pgswarm backup ${cluster}`);
+    for (const text of result.missing ?? []) ports.output.note(`warning: ${text}`);
+    ports.output.print(`A backup starts now. To follow it, run: pgswarm status ${cluster}`);
     return;
   }
   ports.output.note(
     `Could not switch to ${cluster}: ${result?.problem ?? 'the result is unknown'}`,
   );
+  if (isForced) throw createCommandError('CutoverFailed', 'The cutover failed.');
   await waitForOpenSource(ports, cluster);
   throw createCommandError('CutoverFailed', 'The cutover failed. The source accepts connections.');
 }
@@ -145,7 +171,7 @@ async function cancel(ports: CliPorts, cluster: string, options: CutoverOptions)
     grant: (state) => ({
       ...state,
       import: setImportPhase(
-        requireFollowing(state, true),
+        requireFollowing(state, options),
         'cancelling',
         ports.now().toISOString(),
       ),

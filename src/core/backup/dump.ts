@@ -65,19 +65,22 @@ export const buildPgDumpArguments = (plan: DumpPlan): readonly string[] => [
 export type PgRestoreSection = 'pre-data' | 'data' | 'post-data';
 
 export interface PgRestoreOptions {
-  readonly section: PgRestoreSection;
   /**
    * If true, pg_restore creates the database, which must not already exist. `database` is then used
    * only for the initial connection.
    */
   readonly create: boolean;
   readonly database: string;
-  /** The file that lists the table-of-contents entries to restore (`--use-list`). */
-  readonly list?: string;
+  /**
+   * The file that lists the table-of-contents entries to restore. `--section` must not be added,
+   * because a listed grant or comment would get the section of whichever entry precedes it.
+   */
+  readonly list: string;
   readonly jobs?: number | undefined;
   /** Whether to put all objects into the default tablespace. */
   readonly omitsTablespaces?: boolean | undefined;
   readonly omitsOwners?: boolean | undefined;
+  readonly continuesOnError?: boolean;
 }
 
 /** The number of parallel jobs, kept low to leave capacity for other work. */
@@ -85,13 +88,20 @@ export const DUMP_PARALLEL_JOBS = 2;
 
 export const buildPgRestoreArguments = (
   directory: string,
-  { section, create, database, list, jobs, omitsTablespaces, omitsOwners }: PgRestoreOptions,
+  {
+    create,
+    database,
+    list,
+    jobs,
+    omitsTablespaces,
+    omitsOwners,
+    continuesOnError,
+  }: PgRestoreOptions,
 ): readonly string[] => [
   connectionArgument(database),
-  `--section=${section}`,
   ...(create ? ['--create'] : []),
-  ...(list === undefined ? [] : [`--use-list=${list}`]),
-  '--exit-on-error',
+  `--use-list=${list}`,
+  ...(continuesOnError === true ? [] : ['--exit-on-error']),
   ...(omitsTablespaces === true ? ['--no-tablespaces'] : []),
   ...(omitsOwners === true ? ['--no-owner'] : []),
   `--jobs=${jobs ?? DUMP_PARALLEL_JOBS}`,
@@ -111,6 +121,8 @@ export const isDatabaseTocEntry = (line: string): boolean =>
 export const isEventTriggerTocEntry = (line: string): boolean =>
   /^((COMMENT|SECURITY LABEL) - )?EVENT TRIGGER /.test(parseTocEntry(line) ?? '');
 
+const LARGE_OBJECT_ENTRY = /^(BLOB|(ACL|COMMENT|SECURITY LABEL) - LARGE OBJECT)/;
+
 /**
  * Splits `pg_restore --list` output into the entries that must be restored as a superuser and all
  * others. A superuser is required for large objects and for the tables and sequences listed in
@@ -125,7 +137,7 @@ export function partitionSuperuserTocEntries(
     const entry = parseTocEntry(line);
     return entry === undefined
       ? []
-      : [{ line, isTheirs: superuserEntries.has(entry) || /^BLOB/.test(entry) }];
+      : [{ line, isTheirs: superuserEntries.has(entry) || LARGE_OBJECT_ENTRY.test(entry) }];
   });
   const linesOf = (isWanted: boolean): readonly string[] =>
     entries.flatMap(({ line, isTheirs }) => (isTheirs === isWanted ? [line] : []));

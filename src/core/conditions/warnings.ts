@@ -13,12 +13,19 @@ export interface ClusterWarning {
   readonly message: string;
 }
 
+const MD5_PASSWORDS: ClusterWarning = {
+  reason: 'Md5PasswordsAllowed',
+  message:
+    'Roles can log in with MD5 passwords, whose hashes work in place of the password. Set those passwords again, and remove postgres.allowMd5Passwords.',
+};
+
 export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   const { state, situation, spec } = view;
   if (state.systemIdentifier === null || situation.record.deletion !== null) return [];
   const quorum = buildQuorumWarning(currentLayout(spec, state, view.swarm?.nodes ?? []));
   return [
     ...checkDatabase(view),
+    ...(spec.postgres.allowMd5Passwords === true ? [MD5_PASSWORDS] : []),
     ...view.servers.flatMap((server) => listServerWarnings(server, view)),
     ...checkSubscriptions(view),
     ...checkBackups(view),

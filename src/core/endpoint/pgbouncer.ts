@@ -95,12 +95,13 @@ export function renderPgBouncerConfig(
   const { port, role, files, lookupDatabase, peerId } = environment;
   const settings = to[0]?.settings;
   const isHbaWanted = settings?.hba !== undefined;
+  const method = settings?.allowsMd5Passwords === true ? 'md5' : 'scram-sha-256';
   const values: Readonly<Record<string, string | number>> = {
     listen_addr: '*',
     listen_port: port,
     unix_socket_dir: files.directory,
     unix_socket_mode: '0700',
-    auth_type: isHbaWanted ? 'hba' : 'scram-sha-256',
+    auth_type: isHbaWanted ? 'hba' : method,
     ...(isHbaWanted ? { auth_hba_file: files.hba } : {}),
     auth_file: files.users,
     auth_user: role,

@@ -28,6 +28,7 @@ export interface EndpointSettings {
   readonly admitsSuperuser?: true;
   /** Set if clients must use TLS. */
   readonly isTlsRequired?: true;
+  readonly allowsMd5Passwords?: true;
   /** The `pg_hba.conf` lines applied to clients. Absent if clients may log in from any address. */
   readonly hba?: readonly string[];
 }

@@ -1,4 +1,5 @@
 /** Derives the settings for servers and endpoints from `spec.endpoint`. */
+import { admitMd5Passwords } from '../postgres/hba-file';
 import { userParameters } from '../postgres/settings';
 import { type DatabaseSpec, type EndpointSpec, type RoleSpec, type Spec } from '../spec/spec';
 import { translateHbaForPgBouncer } from './hba';
@@ -32,7 +33,10 @@ export function buildEndpointSettings(
     ...(spec.roles?.some(({ name }) => name === 'postgres') === true
       ? { admitsSuperuser: true as const }
       : {}),
-    ...(rules === null ? {} : { hba: rules }),
+    ...(spec.postgres.allowMd5Passwords === true ? { allowsMd5Passwords: true as const } : {}),
+    ...(rules === null
+      ? {}
+      : { hba: rules.map((rule) => admitMd5Passwords(rule, spec.postgres.allowMd5Passwords)) }),
   };
 }
 

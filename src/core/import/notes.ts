@@ -1,7 +1,8 @@
 /** Describes what an import copies, and what it changes or leaves out. */
 import { MANAGED_PARAMETER_NAMES } from '../postgres/settings';
 import { formatMegabytes } from '../spec/quantities';
-import { canFollow, listSome } from './obstacles';
+import { listExclusions } from './exclusions';
+import { canFollow, listIdentityChanges, listSome } from './obstacles';
 import { isImportedRole, isScramVerifier } from './role-statements';
 import { type ImportTarget, type InspectedSource, type SourceRole } from './source';
 import { type ImportSpec } from './task';
@@ -28,16 +29,18 @@ const note = (names: readonly string[], describe: (list: string) => string): rea
 export function buildImportNotes(
   source: InspectedSource,
   target: ImportTarget,
-  { follow, locale }: Pick<ImportSpec, 'follow' | 'locale'>,
+  spec: ImportSpec,
 ): readonly string[] {
+  const { follow, locale } = spec;
   const { server, databases } = source;
   const total = databases.reduce((sum, { bytes }) => sum + bytes, 0);
   const names = listSome(databases.map(({ name }) => name));
   return [
     `The source runs PostgreSQL ${server.version}. The imported databases (${names}) have ${formatMegabytes(total)}, and the copy needs about ${formatMegabytes(estimateImportBytes(source))} on the primary's data volume.`,
     ...(follow
-      ? describeLateCopies(source)
+      ? describeLateCopies(source, target, spec)
       : ['Writes to the source after the start of the copy are not imported.']),
+    ...describeExclusions(source, spec),
     ...describeRoles(source, target),
     ...(server.usesMusl && locale === undefined
       ? ['The source uses musl (Alpine), so its libc locales become C to keep the sort order.']
@@ -54,16 +57,47 @@ export function buildImportNotes(
   ];
 }
 
-function describeLateCopies({ server, databases }: InspectedSource): readonly string[] {
-  const tables = databases
+function describeExclusions({ databases }: InspectedSource, spec: ImportSpec): readonly string[] {
+  const found = (kind: 'schemas' | 'extensions' | 'eventTriggers'): readonly string[] => [
+    ...new Set(databases.flatMap(({ excluded }) => excluded[kind])),
+  ];
+  const unknown = (['schemas', 'extensions'] as const).flatMap((kind) =>
+    listExclusions(spec)[kind].filter((name) => !found(kind).includes(name)),
+  );
+  return [
+    ...note(found('schemas'), (list) => `These schemas are left out: ${list}.`),
+    ...note(found('extensions'), (list) => `These extensions are left out: ${list}.`),
+    ...note(found('eventTriggers'), (list) => `These event triggers are left out: ${list}.`),
+    ...note(unknown, (list) => `These exclusions match nothing on the source: ${list}.`),
+  ];
+}
+
+function describeLateCopies(
+  { server, databases }: InspectedSource,
+  { majorVersion }: ImportTarget,
+  { changeReplicaIdentity }: ImportSpec,
+): readonly string[] {
+  const versions = { source: server.versionNumber, target: majorVersion };
+  const unfollowed = databases
     .flatMap((each) => each.tables)
-    .filter((table) => !canFollow(table, server));
+    .filter((table) => !canFollow(table, versions));
+  const changeable = unfollowed.filter((each) => listIdentityChanges([each], versions).length > 0);
+  const tables = unfollowed.filter(
+    (table) => changeReplicaIdentity !== true || !changeable.includes(table),
+  );
   const size = formatMegabytes(tables.reduce((sum, { bytes }) => sum + bytes, 0));
   return [
     ...note(
       tables.map(({ name }) => name),
       (list) =>
-        `These tables (about ${size}) cannot be followed, so the cutover compares and copies them while the source is closed: ${list}. If one of them is large and lacks a key, set its REPLICA IDENTITY and import again.`,
+        `These tables (about ${size}) cannot be followed, so the cutover compares and copies them while the source is closed: ${list}.`,
+    ),
+    ...note(
+      changeable.map(({ name }) => name),
+      (list) =>
+        changeReplicaIdentity === true
+          ? `The replica identity of ${list} is changed on the source until the import ends.`
+          : `To follow ${list} and shorten the cutover, import again with bootstrap.import.changeReplicaIdentity.`,
     ),
     ...note(
       databases.filter(({ largeObjects }) => largeObjects > 0).map(({ name }) => name),
@@ -75,16 +109,18 @@ function describeLateCopies({ server, databases }: InspectedSource): readonly st
 
 function describeRoles(
   { server, roles, databases }: InspectedSource,
-  { allowsSuperusers }: ImportTarget,
+  { allowsSuperusers, allowsMd5Passwords }: ImportTarget,
 ): readonly string[] {
   const named = (matches: (role: SourceRole) => boolean): readonly string[] =>
     roles.filter((role) => isImportedRole(role.name) && matches(role)).map(({ name }) => name);
   const lacksPassword = ({ name, canLogin, verifier }: SourceRole): boolean =>
     canLogin &&
     name !== server.user &&
-    (verifier === null ? !server.canReadPasswords : !isScramVerifier(verifier));
+    (verifier === null
+      ? !server.canReadPasswords
+      : !isScramVerifier(verifier) && !allowsMd5Passwords);
   const cause = server.canReadPasswords
-    ? 'they use MD5, which pgswarm does not accept'
+    ? 'they use MD5 and postgres.allowMd5Passwords is not set'
     : `${server.user} cannot read them`;
   return [
     ...note(

@@ -40,7 +40,7 @@ export const findCopyObstacles = ({ server, databases }: InspectedSource): reado
       database,
       ({ isReadable }) => !isReadable,
       (names) =>
-        `${server.user} cannot read all rows of ${names}; use a role that has SELECT and is not subject to row-level security`,
+        `${server.user} cannot read all rows of ${names}; use a role that has SELECT and is not subject to row-level security, or list their schemas in bootstrap.import.excludeSchemas`,
     ),
     ...tablesWhere(
       database,
@@ -62,7 +62,7 @@ export function findMissingExtensions(
     const missing = extensions.filter((extension) => !available.includes(extension));
     return when(
       missing.length > 0,
-      `database ${name} uses extensions that the image lacks (${listSome(missing)}); add them with pgswarm image build --extensions if they exist for this PostgreSQL version, drop them, or leave the database out`,
+      `database ${name} uses extensions that the image lacks (${listSome(missing)}); add them with pgswarm image build --extensions if they exist for this PostgreSQL version, or list them in bootstrap.import.excludeExtensions`,
     );
   });
 }
@@ -107,16 +107,47 @@ export function findFollowObstacles(
   ];
 }
 
+export interface FollowedVersions {
+  /** The source's `server_version_num`. */
+  readonly source: number;
+  /** The cluster's major version. */
+  readonly target: number;
+}
+
 /**
  * Whether logical replication carries a table's changes without breaking its updates. The other tables
- * are copied during the cutover. An apply worker cannot write to a table that forces row-level security.
+ * are copied during the cutover. An apply worker cannot write to a table that forces row-level
+ * security, and before PostgreSQL 16, it would call the owner's functions as a superuser.
  */
-export const canFollow = (table: SourceTable, { versionNumber }: SourceServer): boolean =>
+export const canFollow = (table: SourceTable, { source, target }: FollowedVersions): boolean =>
   table.hasReplicaIdentity &&
   !table.isUnlogged &&
   !table.hasIncomparableIdentity &&
   !table.forcesRowSecurity &&
-  !(table.hasGeneratedIdentity && versionNumber >= 180_000);
+  !(table.hasGeneratedIdentity && source >= 180_000) &&
+  !(table.callsUserFunctions && target < 16);
+
+export interface IdentityChange {
+  readonly table: string;
+  /** Completes `ALTER TABLE … REPLICA IDENTITY`. */
+  readonly identity: string;
+}
+
+/** A smaller table adds less than a second to the cutover. */
+const MIN_BYTES_FOR_IDENTITY = 8 * 1024 ** 2;
+
+/** Lists the large tables that lack only a replica identity to be followed. */
+export const listIdentityChanges = (
+  tables: readonly SourceTable[],
+  versions: FollowedVersions,
+): readonly IdentityChange[] =>
+  tables.flatMap((table) =>
+    table.possibleIdentity !== null &&
+    table.bytes >= MIN_BYTES_FOR_IDENTITY &&
+    canFollow({ ...table, hasReplicaIdentity: true }, versions)
+      ? [{ table: table.name, identity: table.possibleIdentity }]
+      : [],
+  );
 
 export const findReplicationObstacles = (
   database: InspectedDatabase,

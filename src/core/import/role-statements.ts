@@ -71,15 +71,17 @@ function grant({ role, member, isAdmin, inherits, canSet }: SourceMembership): s
 }
 
 /**
- * Builds the statements that copy SCRAM passwords. `login` is the role in the source's URI, whose
+ * Builds the statements that copy the passwords. `login` is the role in the source's URI, whose
  * password is known even if the source stores it as MD5 or does not reveal it.
  */
 export function buildImportedPasswordStatements(
   roles: readonly SourceRole[],
   login: { readonly name: string; readonly verifier: string } | null,
+  keepsMd5: boolean,
 ): readonly string[] {
   return roles.flatMap(({ name, verifier: stored }) => {
-    const known = name === login?.name ? login.verifier : null;
+    const md5 = keepsMd5 ? stored : null;
+    const known = name === login?.name ? login.verifier : md5;
     const verifier = stored !== null && isScramVerifier(stored) ? stored : known;
     return verifier === null || !isImportedRole(name)
       ? []

@@ -76,7 +76,7 @@ export interface SourceTable {
   readonly name: string;
   /** The quoted names of the columns that are not generated, in alphabetical order. */
   readonly columns: string;
-  /** As of the last VACUUM or ANALYZE. */
+  /** As of the last VACUUM or ANALYZE, unless the table has no replica identity. */
   readonly bytes: number;
   readonly forcesRowSecurity: boolean;
   readonly isReadable: boolean;
@@ -87,8 +87,26 @@ export interface SourceTable {
   /** Whether rows are identified by all columns, although one of them has no equality operator. */
   readonly hasIncomparableIdentity: boolean;
   readonly hasGeneratedIdentity: boolean;
+  /** What `REPLICA IDENTITY` could be set to, if the table has none. */
+  readonly possibleIdentity: string | null;
+  /** Whether planning a query on the table can call a function that is not built in. */
+  readonly hasIndexFunctions: boolean;
+  /** Whether inserting a row can call a function that belongs to no extension. */
+  readonly callsUserFunctions: boolean;
   /** Whether a trigger would also fire for replicated rows. */
   readonly hasReplicaTrigger: boolean;
+}
+
+export interface Exclusions {
+  readonly schemas: readonly string[];
+  readonly extensions: readonly string[];
+}
+
+/** What a database has of the excluded objects, and what is left out because of them. */
+export interface ExcludedObjects extends Exclusions {
+  /** The quoted, schema-qualified names of the excluded extensions' tables and sequences. */
+  readonly tables: readonly string[];
+  readonly eventTriggers: readonly string[];
 }
 
 export interface SourceContents {
@@ -103,6 +121,7 @@ export interface SourceContents {
 
 export interface InspectedDatabase extends SourceDatabase, SourceContents {
   readonly tables: readonly SourceTable[];
+  readonly excluded: ExcludedObjects;
 }
 
 export interface InspectedSource {
@@ -122,5 +141,6 @@ export interface ImportTarget {
   readonly majorVersion: number;
   /** Whether the spec sets `postgres.networkSuperuser`. */
   readonly allowsSuperusers: boolean;
+  readonly allowsMd5Passwords: boolean;
   readonly parameters: Readonly<Record<string, string>>;
 }

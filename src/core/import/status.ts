@@ -38,7 +38,8 @@ export function buildImportStatus(view: ClusterView): { readonly import?: Import
     const copying = servers.find(({ name }) => name === state.initialising);
     return isDeclared && copying !== undefined ? { import: buildCopyStatus(copying) } : {};
   }
-  const { phase, notes } = state.import;
+  const { phase, lastCutover } = state.import;
+  const notes = [...state.import.notes, ...(lastCutover?.missing ?? [])];
   if (phase === 'done' && !isDeclared) return {};
   if (phase !== 'following') return { import: { phase, notes } };
   return { import: buildFollowingStatus(view, state.import) };

@@ -20,7 +20,10 @@ export interface ImportSpec {
   readonly databases?: readonly string[];
   /** Replaces the locale of every imported database. */
   readonly locale?: string;
+  readonly excludeSchemas?: readonly string[];
+  readonly excludeExtensions?: readonly string[];
   readonly follow: boolean;
+  readonly changeReplicaIdentity?: boolean;
   readonly jobs: number;
 }
 
@@ -47,12 +50,16 @@ export interface ImportTask extends Pick<ImportSpec, 'secret' | 'network'> {
   readonly mayLackRows?: true;
   /** A standby before this position lacks the source's last rows and all of its sequence values. */
   readonly openedAt?: { readonly timeline: number; readonly lsn: Lsn };
+  /** Set from the cutover until the first backup has been requested. */
+  readonly isBackupDue?: true;
 }
 
 export interface CutoverTask {
   readonly id: string;
   /** How long the source may be closed before the cutover is abandoned. */
   readonly timeoutMs: number;
+  /** Set if the user accepts the copy as it is, because the source is lost. */
+  readonly isForced?: true;
   /** The instance manager that runs the cutover; absent until it starts. */
   readonly begun?: { readonly server: string; readonly bootId: string; readonly term: number };
 }
@@ -61,6 +68,8 @@ export interface CutoverResult {
   readonly id: string;
   /** Null if the cutover succeeded. */
   readonly problem: string | null;
+  /** What may be missing after a forced cutover; absent after a normal one. */
+  readonly missing?: readonly string[];
 }
 
 /** What the primary should do with the source. */
@@ -70,8 +79,8 @@ export type ImportOrder =
       /** The ID of a failed cutover, which may have left the source closed. */
       readonly reopensAfter?: string;
     }
-  | ({ readonly kind: 'cutover' } & Pick<CutoverTask, 'id' | 'timeoutMs'>)
-  | { readonly kind: 'finish' }
+  | ({ readonly kind: 'cutover' } & Pick<CutoverTask, 'id' | 'timeoutMs' | 'isForced'>)
+  | { readonly kind: 'finish'; readonly isForced?: true }
   | { readonly kind: 'cancel' };
 
 export interface ImportReport {
@@ -86,6 +95,8 @@ export interface ImportReport {
   readonly lagBytes?: number;
   /** In the state `drained`, the end of the cluster's WAL that contains the cutover. */
   readonly drainedLsn?: Lsn;
+  /** In the state `drained` of a forced cutover, what the copy may lack. */
+  readonly missing?: readonly string[];
   /** Set once the source is known to accept connections. */
   readonly isSourceOpen?: true;
   /** In the state `complete`, set if the data shows that a cutover has succeeded. */
@@ -135,13 +146,20 @@ export function findImportSource(
   return importSource === undefined ? {} : { importSource };
 }
 
+/** The source's network once the servers no longer need it. */
+export const findFormerImportNetwork = ({ import: task }: ClusterState): string | undefined =>
+  task === undefined || usesImportSource(task) ? undefined : task.network;
+
 export function buildImportOrder(task: ImportTask, bootId: string | undefined): ImportOrder | null {
   const { phase, cutover, lastCutover } = task;
   if (!usesImportSource(task)) return null;
-  if (phase === 'opened') return { kind: 'finish' };
+  if (phase === 'opened') {
+    return { kind: 'finish', ...(lastCutover?.missing === undefined ? {} : { isForced: true }) };
+  }
   if (phase === 'cancelling') return { kind: 'cancel' };
   if (cutover?.begun !== undefined && cutover.begun.bootId === bootId) {
-    return { kind: 'cutover', id: cutover.id, timeoutMs: cutover.timeoutMs };
+    const { begun: _, ...order } = cutover;
+    return { kind: 'cutover', ...order };
   }
   return { kind: 'follow', ...(lastCutover === undefined ? {} : { reopensAfter: lastCutover.id }) };
 }

@@ -47,28 +47,44 @@ export function renderHba(
     ...(proxySubnet === null ? [] : proxiedHba(settings, proxySubnet)),
     '',
     '# spec.postgres.hba',
-    ...settings.hba,
+    ...settings.hba.map((line) => admitMd5Passwords(line, settings.allowsMd5Passwords)),
   ]);
 }
+
+/** Under the method `md5`, PostgreSQL and PgBouncer still use SCRAM for a role with such a password. */
+export const admitMd5Passwords = (line: string, isAllowed: true | undefined): string =>
+  isAllowed === true
+    ? line.replace(
+        /^((?:(?:"[^"]*"|[^\s"#])+\s+|\s+){3,6})"?scram-sha-256"?(?=\s*(#|$)|\s+\w+=)/,
+        '$1md5',
+      )
+    : line;
 
 /**
  * Rules that admit connections from the endpoints. The user's rules are enforced by the endpoints
  * instead, because PostgreSQL does not see the original client's address.
  */
-const endpointHba = ({ subnet, database }: InstanceSettings): readonly string[] => [
+const endpointHba = ({
+  subnet,
+  database,
+  allowsMd5Passwords,
+}: InstanceSettings): readonly string[] => [
   hbaLine('host', PASSWORD_LOOKUP_DATABASE, `+${ENDPOINT_ROLE}`, subnet, 'scram-sha-256'),
   hbaLine('host', database, `+${ENDPOINT_ROLE}`, subnet, 'scram-sha-256'),
   hbaLine('host', 'all', `+${ENDPOINT_ROLE}`, 'all', 'reject'),
-  hbaLine('host', 'all', 'all', subnet, 'scram-sha-256'),
+  admitMd5Passwords(hbaLine('host', 'all', 'all', subnet, 'scram-sha-256'), allowsMd5Passwords),
 ];
 
 /**
  * Rules for clients of a transparent endpoint, which has already checked their addresses. The final
  * rule keeps the user's lines from being matched against the endpoint's address.
  */
-const proxiedHba = ({ endpoint }: InstanceSettings, subnet: string): readonly string[] => [
+const proxiedHba = (
+  { endpoint, allowsMd5Passwords }: InstanceSettings,
+  subnet: string,
+): readonly string[] => [
   ...(endpoint?.proxy?.rules ?? []).map(({ type, databases, users, method }) =>
-    hbaLine(type, databases, users, subnet, method),
+    admitMd5Passwords(hbaLine(type, databases, users, subnet, method), allowsMd5Passwords),
   ),
   hbaLine('host', 'all', 'all', subnet, 'reject'),
 ];

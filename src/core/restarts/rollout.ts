@@ -13,8 +13,8 @@ import { deferredParameters, pendingRestartParameters } from './pending';
 import { type ServerView, type ClusterView } from '../situation';
 import { isSameImage, readServiceImage } from '../swarm/image';
 import { findImportSource } from '../import/task';
+import { mountsSecret } from '../swarm/user-settings';
 import { IMPORT_SECRET_FILE } from '../names';
-import { type ObservedService } from '../observation';
 
 /**
  * Returns the standbys that are not fenced and are allowed to become primary, even if they are not
@@ -145,18 +145,8 @@ function isUpdateRequested(
   if (state.key !== undefined || situation.fingerprints?.next !== undefined) return true;
   const service = servers.find((each) => each.name === name)?.service ?? undefined;
   const hasImportEnded = findImportSource(spec, state).importSource === undefined;
-  if (hasImportEnded && mountsSecret(service, IMPORT_SECRET_FILE)) return true;
+  if (hasImportEnded && mountsSecret(service?.spec, IMPORT_SECRET_FILE)) return true;
   const image = readServiceImage(service);
   const wanted = spec.image ?? state.image;
   return wanted !== undefined && image != null && !isSameImage(wanted, image);
-}
-
-function mountsSecret(service: ObservedService | undefined, file: string): boolean {
-  type Secrets = readonly { readonly File?: { readonly Name?: string } }[];
-  const spec = service?.spec as
-    | { readonly TaskTemplate?: { readonly ContainerSpec?: { readonly Secrets?: Secrets } } }
-    | undefined;
-  return (
-    spec?.TaskTemplate?.ContainerSpec?.Secrets?.some(({ File }) => File?.Name === file) === true
-  );
 }

@@ -13,6 +13,9 @@ import {
   type ImportTask,
 } from '../import/task';
 import { type ClusterView } from '../situation';
+import { type ClusterState } from '../state';
+import { recordBackupRequest } from '../transitions/backups';
+import { dismissEarlierLosses } from '../transitions/losses';
 import { buildStateUpdateSteps, rule, type Rule, type StateUpdate } from './rule';
 import { findOperationBlocker } from '../operations/active';
 
@@ -20,15 +23,18 @@ import { findOperationBlocker } from '../operations/active';
 const CLEANUP_TIMEOUT_MS = 60 * 60_000;
 const CLEANUP_NOTE =
   'The source could not be cleaned up. If it still exists, drop its replication slots whose names start with pgswarm_import_.';
+const BACKUP_RETRIES = 2;
 
 interface Transition {
   readonly next: ImportTask;
   readonly message: string;
+  /** Set if the rest of the state record changes too. */
+  readonly state?: ClusterState;
 }
 
-const record = ({ next, message }: Transition, { state }: ClusterView): readonly StateUpdate[] =>
+const record = ({ next, message, state }: Transition, view: ClusterView): readonly StateUpdate[] =>
   buildStateUpdateSteps(
-    { ...state, import: next },
+    { ...(state ?? view.state), import: next },
     { summary: 'record the state of the import', message },
   );
 
@@ -91,14 +97,40 @@ function findCutoverResult(view: ClusterView): Transition | null {
     const failed = report.isDifferent === true ? { ...task, differedIn: id } : task;
     return moveTo(view, failed, 'following', `the cutover failed: ${report.message}`);
   }
-  return report?.state === 'drained'
-    ? moveTo(
-        view,
-        withCutoverPosition(task, report, view),
-        'opened',
-        'the source is closed, and the cluster is being opened to clients',
-      )
-    : null;
+  return report?.state === 'drained' ? commitCutover(view, task, report) : null;
+}
+
+function commitCutover(view: ClusterView, task: ImportTask, report: ImportReport): Transition {
+  const { missing } = report;
+  const source = missing === undefined ? 'the source is closed' : 'the source is lost';
+  const { next, message } = moveTo(
+    view,
+    { ...withCutoverPosition(task, report, view), isBackupDue: true },
+    'opened',
+    `${source}, and the cluster is being opened to clients`,
+  );
+  // The comparison has shown that earlier failovers lost none of the source's rows.
+  if (missing === undefined) return { next, message, state: dismissEarlierLosses(view.state) };
+  const lastCutover = { id: task.cutover?.id ?? '', problem: null, missing };
+  return { next: { ...next, lastCutover }, message };
+}
+
+/** Earlier backups lack the source's sequence values. */
+function findFirstBackup(view: ClusterView): Transition | null {
+  const { state, primary, situation } = view;
+  if (state.import?.isBackupDue !== true || state.backup !== null) return null;
+  if (isClosedForImport(state) || isOpeningAfterImport(view) || primary?.asPrimary == null) {
+    return null;
+  }
+  const { isBackupDue: _, ...next } = state.import;
+  return {
+    next,
+    message: 'requested a backup of the imported data',
+    state: recordBackupRequest(state, {
+      ...{ method: 'base', incremental: false, format: 'tar', bytesPerSecondMax: null },
+      ...{ server: null, by: 'the cutover', retries: BACKUP_RETRIES, at: situation.now },
+    }),
+  };
 }
 
 function withCutoverPosition(
@@ -188,6 +220,7 @@ export const importRules: readonly Rule[] = [
     'Opens the cluster after a plain import, or records that it follows the source.',
     findCopyResult,
   ),
+  transitionRule('import-backup', 'Requests a backup after a cutover.', findFirstBackup),
   transitionRule(
     'import-end',
     "Records that the import's slots and publications have been removed from the source.",

@@ -62,6 +62,7 @@ export function applySpecDefaults(
       version: postgres.version,
       parameters: parametersAsText(postgres.parameters),
       hba: [...postgres.hba],
+      ...(postgres.allowMd5Passwords === true ? { allowMd5Passwords: true as const } : {}),
       database: postgres.database,
       owner: postgres.owner,
     },

@@ -47,6 +47,10 @@ export interface PostgresCluster {
         [k: string]: string | number | boolean;
       };
       /**
+       * Lets roles that have an MD5 password log in, and makes an import copy those passwords. Other roles still use SCRAM. An MD5 hash can be used in place of the password, so `status` shows a warning.
+       */
+      allowMd5Passwords?: boolean;
+      /**
        * Allows network logins as the superuser `postgres`, subject to `hba`. Use this only for applications that cannot use a different role, because a superuser can read the cluster's keys and break replication.
        */
       networkSuperuser?: {
@@ -839,6 +843,28 @@ export interface ImportSource {
    * Operating system locale for all imported databases. Defaults to the locale that each one has on the source.
    */
   locale?: string;
+  /**
+   * Schemas to leave out of every database, with their extensions and event triggers.
+   *
+   * @minItems 1
+   * @maxItems 100
+   *
+   * Items: Name of a schema on the source.
+   */
+  excludeSchemas?: string[];
+  /**
+   * Extensions to leave out of every database, with their data.
+   *
+   * @minItems 1
+   * @maxItems 100
+   *
+   * Items: Name of an extension on the source.
+   */
+  excludeExtensions?: string[];
+  /**
+   * Lets `follow` set the replica identity of large tables that have no key, which briefly locks them on the source. The change is reverted when the import ends. Otherwise, the cutover copies those tables.
+   */
+  changeReplicaIdentity?: boolean;
   /**
    * Whether to keep the copy current by logical replication until `pgswarm cutover`.
    */

@@ -329,6 +329,7 @@ export interface PostgresSpec {
   readonly parameters: Readonly<Record<string, string>>;
   /** The user's `pg_hba.conf` rules, which are appended after pgswarm's built-in rules. */
   readonly hba: readonly string[];
+  readonly allowMd5Passwords?: true;
   /** The database that is created with the cluster. `owner` is the role that owns it. */
   readonly database: string;
   readonly owner: string;

@@ -136,6 +136,7 @@ export interface DesiredSwarmObjectInputs {
   readonly joinedNetworks?: readonly EndpointNetworkSpec[];
   /** The secret and network of an import's source, for as long as the servers need them. */
   readonly importSource?: Pick<ImportSpec, 'secret' | 'network'>;
+  readonly formerImportNetworkId?: string | undefined;
   /** The servers that run without their archive, because its disk is not mounted. */
   readonly withoutArchive?: readonly string[];
   readonly fingerprints: KeyFingerprints;
@@ -187,10 +188,12 @@ function desiredService(
   const { cluster } = spec;
   const name = serviceName(cluster, server.name);
   const { [server.name]: port = server.port } = inputs.ports ?? {};
+  const { formerImportNetworkId } = inputs;
   const identity = { [CLUSTER_LABEL]: cluster, [SERVER_LABEL]: server.name };
   return {
     name,
     server: server.name,
+    ...(formerImportNetworkId === undefined ? {} : { formerImportNetworkId }),
     spec: {
       Name: name,
       Labels: { ...identity, [CLUSTER_UID_LABEL]: inputs.uid, ...specManagedLabel(spec) },

@@ -2,6 +2,7 @@
  * Preserves changes made with `docker service update`, such as limits, labels, variables and
  * mounts. Fields that the spec sets, or previously set, are overwritten or removed.
  */
+import { IMPORT_SECRET_FILE } from '../names';
 import { type DesiredServiceSpec } from '../steps';
 
 /**
@@ -17,17 +18,17 @@ export const MANAGED_SETTINGS_LABEL = 'dev.pgswarm.from-spec';
  * port, because another server may need it.
  */
 export const isReservedServiceSetting = (item: string): boolean =>
-  /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret (next|remote|tls)$|^env PGSWARM_((DATA|ARCHIVE)_DISK|PROXY_CLIENTS)$|^constraint node\.id ?==|^port 5432$/.test(
+  /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret (next|remote|tls|import)$|^env PGSWARM_((DATA|ARCHIVE)_DISK|PROXY_CLIENTS)$|^constraint node\.id ?==|^port 5432$/.test(
     item,
   );
 
 /**
  * Whether a service update removes this setting once it is no longer wanted. This includes unused
- * password secrets for roles, publishers and imports, which are not reported as drift because they do not
+ * password secrets for roles and publishers, which are not reported as drift because they do not
  * justify a restart.
  */
 const isRemovedOnUpdate = (item: string): boolean =>
-  isReservedServiceSetting(item) || /^secret (password\.|publisher\.|import$)/.test(item);
+  isReservedServiceSetting(item) || /^secret (password|publisher)\./.test(item);
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -50,13 +51,36 @@ const REPLACED_FIELDS: ReadonlySet<string> = new Set(['Mode', 'LogDriver']);
 
 /**
  * Merges the desired service into the existing one. Both must refer to networks and secrets by ID.
+ * An import's network is detached together with its secret, so that users can attach it again.
  */
-export function mergeUserSettings(ours: DesiredServiceSpec, actual: unknown): DesiredServiceSpec {
-  return mergeField(
-    '',
-    ours,
-    withoutPreviousSpecSettings(actual as DesiredServiceSpec),
-  ) as DesiredServiceSpec;
+export function mergeUserSettings(
+  ours: DesiredServiceSpec,
+  actual: unknown,
+  formerImportNetworkId?: string,
+): DesiredServiceSpec {
+  const existing = actual as DesiredServiceSpec;
+  const { TaskTemplate: template } = existing;
+  const theirs =
+    formerImportNetworkId !== undefined && mountsSecret(existing, IMPORT_SECRET_FILE)
+      ? {
+          ...existing,
+          TaskTemplate: {
+            ...template,
+            Networks: template.Networks.filter(({ Target }) => Target !== formerImportNetworkId),
+          },
+        }
+      : existing;
+  return mergeField('', ours, withoutPreviousSpecSettings(theirs)) as DesiredServiceSpec;
+}
+
+export function mountsSecret(serviceSpec: unknown, file: string): boolean {
+  type Secrets = readonly { readonly File?: { readonly Name?: string } }[];
+  const spec = serviceSpec as
+    | { readonly TaskTemplate?: { readonly ContainerSpec?: { readonly Secrets?: Secrets } } }
+    | undefined;
+  return (
+    spec?.TaskTemplate?.ContainerSpec?.Secrets?.some(({ File }) => File?.Name === file) === true
+  );
 }
 
 function mergeField(name: string, ours: unknown, theirs: unknown): unknown {

@@ -78,6 +78,19 @@ export function clearSuspectedDataLoss(state: ClusterState, loss: DataLoss): Clu
   );
 }
 
+/** Records that no client's commit was acknowledged before the current term, as during an import. */
+export function dismissEarlierLosses(state: ClusterState): ClusterState {
+  if (state.losses.length === 0) return state;
+  const terms = new Set([
+    ...(state.synchronousTerms ?? []),
+    ...state.losses.map(({ term }) => term),
+  ]);
+  return setDataLossRecords(
+    { ...state, synchronousTerms: [...terms].slice(-MAX_DATA_LOSS_RECORDS) },
+    [],
+  );
+}
+
 /**
  * Records a measured data loss: the WAL that exists on a rejoining server but not on the primary.
  * `subscriptions` lists the OIDs of the subscriptions that may have lost changes.

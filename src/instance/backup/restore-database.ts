@@ -11,6 +11,12 @@ import {
   LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
+import {
+  DROP_GUARD_SQL,
+  GUARD_OWNER_FUNCTIONS_SQL,
+  RELEASE_STATEMENTS_SQL,
+  STOP_GUARDING_SQL,
+} from '../../adapters/postgres/owner-functions';
 import { buildScramVerifier } from '../../adapters/postgres/scram';
 import {
   CONNECTION_LIMIT_SQL,
@@ -20,6 +26,7 @@ import {
 } from '../../adapters/postgres/sql';
 import { type ProgramOptions } from '../../adapters/postgres/programs';
 import {
+  isDatabaseTocEntry,
   isEventTriggerTocEntry,
   parseTocEntry,
   buildPgRestoreArguments,
@@ -27,6 +34,7 @@ import {
   type PgRestoreOptions,
   type PgRestoreSection,
 } from '../../core/backup/dump';
+import { errorMessage } from '../../core/errors';
 import { DUMP_LOADER_ROLE } from '../../core/names';
 import {
   BEGIN_TIMESCALEDB_RESTORE_SQL,
@@ -45,22 +53,23 @@ export interface RestoreDatabaseOptions
   readonly withRows: boolean;
   /** Gives event triggers to `postgres`, because only a superuser can own one. */
   readonly reassignsEventTriggers?: boolean;
+  readonly omitsEntry?: (entry: string) => boolean;
+  /** If set, privileges on objects that do not exist are skipped. They belong to extensions. */
+  readonly onSkippedGrant?: (reason: string) => void;
 }
 
 /** The timeout is long because a single statement may change the privileges of every table. */
 const TIMEOUT_MS = 10 * 60_000;
 const DEPENDENT_OBJECTS_STILL_EXIST = '2BP01';
 const PASSWORD_BYTES = 24;
+const MISSING_OBJECT = /ERROR: +((?!role ).* does not exist)$/;
 
 export async function restoreDatabase(
   directory: string,
   options: RestoreDatabaseOptions,
 ): Promise<void> {
-  const { database, shouldCreate, withRows } = options;
-  const begin = shouldCreate
-    ? { create: true, database: 'template1' }
-    : { create: false, database };
-  await restore(directory, { section: 'pre-data', ...begin }, options);
+  const { withRows } = options;
+  await restorePreData(directory, options);
   const hasTimescale = (await queryOnce(HAS_TIMESCALEDB_SQL, options)).length > 0;
   if (hasTimescale) await queryOnce(BEGIN_TIMESCALEDB_RESTORE_SQL, options);
   if (withRows) await restoreRows(directory, hasTimescale ? { ...options, jobs: 1 } : options);
@@ -68,30 +77,93 @@ export async function restoreDatabase(
   if (hasTimescale) await queryOnce(END_TIMESCALEDB_RESTORE_SQL, options);
 }
 
+const hasType = (type: string) => (line: string) =>
+  parseTocEntry(line)?.startsWith(`${type} `) === true;
+
+async function restorePreData(directory: string, options: RestoreDatabaseOptions): Promise<void> {
+  const part = { create: false, database: options.database };
+  const lines = await listEntries(directory, 'pre-data', options);
+  const creation = { ...part, create: true, database: 'template1' };
+  await restoreEntries(directory, lines.filter(isDatabaseTocEntry), creation, options);
+  const contents = lines.filter((line) => !isDatabaseTocEntry(line));
+  const objects = contents.filter((line) => !hasType('ACL')(line));
+  await restoreGuarded(directory, objects, part, options);
+  await restoreGrants(directory, contents.filter(hasType('ACL')), part, options);
+}
+
 /** Creates event triggers last, because refreshing the materialized views would fire them. */
 async function restorePostData(directory: string, options: RestoreDatabaseOptions): Promise<void> {
-  const part = { section: 'post-data', create: false, database: options.database } as const;
-  const lines = (await listEntries(directory, part.section, options)).split('\n');
-  const triggers = lines.filter(isEventTriggerTocEntry);
-  if (triggers.length === 0) {
-    await restore(directory, part, options);
-    return;
-  }
-  const others = lines.filter((line) => !isEventTriggerTocEntry(line));
+  const part = { create: false, database: options.database };
+  const lines = (await listEntries(directory, 'post-data', options)).filter(
+    (line) => !isDatabaseTocEntry(line),
+  );
+  // Unlike indexes and foreign keys, these are validated as the current role.
+  const isCheck = hasType('CHECK CONSTRAINT');
+  await restoreGuarded(directory, lines.filter(isCheck), part, options);
+  const others = lines.filter((line) => !isEventTriggerTocEntry(line) && !isCheck(line));
   await restoreEntries(directory, others, part, options);
+  const triggers = lines.filter(isEventTriggerTocEntry);
   const omitsOwners = options.reassignsEventTriggers;
   await restoreEntries(directory, triggers, { ...part, omitsOwners }, { ...options, jobs: 1 });
 }
 
-const listEntries = async (
+/** A failure leaves the guard in the database, which the caller then discards. */
+async function restoreGuarded(
+  directory: string,
+  entries: readonly string[],
+  part: Part,
+  options: RestoreDatabaseOptions,
+): Promise<void> {
+  if (entries.length === 0) return;
+  await queryOnce(GUARD_OWNER_FUNCTIONS_SQL, options);
+  await restoreEntries(directory, entries, part, options);
+  const connection = new LocalConnection({ ...options.address, database: options.database });
+  const limit = { timeoutMs: TIMEOUT_MS };
+  try {
+    await connection.query(STOP_GUARDING_SQL, limit);
+    const releases = await connection.query<{ text: string }>(RELEASE_STATEMENTS_SQL, limit);
+    for (const { text } of [...releases, { text: DROP_GUARD_SQL }]) {
+      await connection.query(text, limit);
+    }
+  } finally {
+    connection.close();
+  }
+}
+
+async function restoreGrants(
+  directory: string,
+  entries: readonly string[],
+  part: Part,
+  options: RestoreDatabaseOptions,
+): Promise<void> {
+  const { onSkippedGrant } = options;
+  const reasons: string[] = [];
+  const onLine = (line: string): void =>
+    void reasons.push(...(MISSING_OBJECT.exec(line)?.slice(1) ?? []));
+  const tolerant = { ...part, continuesOnError: onSkippedGrant !== undefined };
+  try {
+    await restoreEntries(directory, entries, tolerant, { ...options, jobs: 1, onLine });
+  } catch (error) {
+    if (!errorMessage(error).endsWith(`errors ignored on restore: ${reasons.length}`)) throw error;
+    for (const reason of reasons) onSkippedGrant?.(reason);
+  }
+}
+
+async function listEntries(
   directory: string,
   section: PgRestoreSection,
-  { binDirectory, signal }: ProgramOptions,
-): Promise<string> =>
-  await runPostgresClient('pg_restore', ['--list', `--section=${section}`, directory], {
-    binDirectory,
-    ...(signal === undefined ? {} : { signal }),
+  { binDirectory, signal, shouldCreate, omitsEntry }: RestoreDatabaseOptions,
+): Promise<readonly string[]> {
+  const list = await runPostgresClient(
+    'pg_restore',
+    ['--list', ...(shouldCreate ? ['--create'] : []), `--section=${section}`, directory],
+    { binDirectory, ...(signal === undefined ? {} : { signal }) },
+  );
+  return list.split('\n').filter((line) => {
+    const entry = parseTocEntry(line);
+    return entry !== undefined && omitsEntry?.(entry) !== true;
   });
+}
 
 async function restoreEntries(
   directory: string,
@@ -122,21 +194,19 @@ async function queryOnce(
   }
 }
 
-interface Part extends Pick<PgRestoreOptions, 'omitsOwners'> {
-  readonly section: PgRestoreSection;
+interface Part extends Pick<PgRestoreOptions, 'omitsOwners' | 'continuesOnError'> {
   readonly create: boolean;
   readonly database: string;
-  /** A file that lists the entries to restore (manual: pg_restore, `--use-list`). */
-  readonly list?: string;
   /** Password of the role that loads rows. If absent, pg_restore connects as the superuser. */
   readonly password?: string;
 }
 
 async function restore(
   directory: string,
-  { password, ...part }: Part,
-  { address, binDirectory, signal, isLowPriority, jobs, omitsTablespaces }: RestoreDatabaseOptions,
+  { password, ...part }: Part & Pick<PgRestoreOptions, 'list'>,
+  options: RestoreDatabaseOptions,
 ): Promise<void> {
+  const { address, binDirectory, signal, isLowPriority, onLine, jobs, omitsTablespaces } = options;
   const user = password === undefined ? 'postgres' : DUMP_LOADER_ROLE;
   const connectionArguments = [`--host=${address.socketDirectory}`, `--port=${address.port}`];
   await runPostgresClient(
@@ -151,6 +221,7 @@ async function restore(
       binDirectory,
       ...(signal === undefined ? {} : { signal }),
       ...(isLowPriority === undefined ? {} : { isLowPriority }),
+      ...(onLine === undefined ? {} : { onLine }),
       ...(password === undefined ? {} : { kind: 'user' as const, password }),
     },
   );
@@ -167,10 +238,10 @@ async function restoreRows(directory: string, options: RestoreDatabaseOptions): 
       }),
     ]);
     const parts = partitionSuperuserTocEntries(
-      list,
+      list.filter((line) => !isDatabaseTocEntry(line)).join('\n'),
       superusers.map(({ entry }) => entry),
     );
-    const part = { section: 'data', create: false, database } as const;
+    const part = { create: false, database };
     await restoreEntries(directory, parts.superusers, part, options);
     await withLoaderRole(connection, database, (password) =>
       writeAsOwners(connection, parts.others, (lines) =>

@@ -17,7 +17,9 @@ import {
   type TableChecksum,
 } from '../../adapters/postgres/import/checksums';
 import { inspectDatabase, refuseImport } from '../../adapters/postgres/import/inspect';
+import { changeReplicaIdentities } from '../../adapters/postgres/import/replica-identity';
 import {
+  createMarker,
   createPublication,
   createSlot,
   dropPublication,
@@ -27,11 +29,18 @@ import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-d
 import { runProgram } from '../../adapters/postgres/programs';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { formatMegabytes } from '../../core/spec/quantities';
-import { canFollow, findReplicationObstacles } from '../../core/import/obstacles';
+import { buildExclusionArguments, isExcludedEntry } from '../../core/import/exclusions';
+import {
+  canFollow,
+  findReplicationObstacles,
+  listIdentityChanges,
+  type FollowedVersions,
+} from '../../core/import/obstacles';
 import { type InspectedDatabase, type SourceServer } from '../../core/import/source';
 import { renderConninfo } from '../../core/import/source-address';
+import { type ImportSpec } from '../../core/import/task';
 import { quoteSqlLiteral } from '../../core/postgres/declared';
-import { restoreDatabase } from '../backup/restore-database';
+import { restoreDatabase, type RestoreDatabaseOptions } from '../backup/restore-database';
 import { type SourceAccess } from './source-access';
 import { type StagingAddress } from './staging-server';
 
@@ -39,25 +48,33 @@ export interface CopyContext extends NewDataDirectoryOptions {
   readonly access: SourceAccess;
   readonly server: SourceServer;
   readonly target: StagingAddress;
-  readonly jobs: number;
+  readonly spec: ImportSpec;
+  readonly onSkippedGrant: (reason: string) => void;
 }
 
 interface Snapshot {
   /** The session that keeps the snapshot valid. */
   readonly session: SqlSession;
   readonly id: string;
+  /** The database as it was when its tables were published. */
+  readonly published: InspectedDatabase;
 }
 
 const COPY_HINTS: readonly (readonly [RegExp, string])[] = [
   [
-    /(function|type|relation) .* does not exist/,
+    /does not exist[^]*(CONTEXT|QUERY): /,
     '. If a function uses unqualified names, run ALTER FUNCTION … SET search_path on the source',
+  ],
+  [
+    /does not exist/,
+    '. The object depends on something that is excluded, or that this PostgreSQL version lacks. Change it on the source, or list its schema in bootstrap.import.excludeSchemas',
   ],
   [
     /pg_restore: .*permission denied/,
     ". If the object's owner relies on being a superuser, set postgres.networkSuperuser",
   ],
 ];
+const DUMP_DIRECTORY = 'pgswarm-import.dump';
 const PROGRESS_INTERVAL_MS = 2000;
 const LOCK_WAIT_TIMEOUT_MS = 5 * 60_000;
 
@@ -78,16 +95,39 @@ export async function copyDatabase(
       async (sessions) => await copy({ ...context, signal }, sessions, database, replicationName),
     );
   } catch (error) {
-    if (context.signal.aborted || (error instanceof OperatingError && error.kind === 'refused')) {
-      throw error;
-    }
-    const cause = errorMessage(error);
-    const hint = COPY_HINTS.find(([pattern]) => pattern.test(cause))?.[1] ?? '';
-    const message = `could not copy database ${database.name}: ${cause}${hint}`;
-    throw new OperatingError('transient', 'ImportCopyFailed', message, error);
+    throw explainFailure(context, database, error);
   } finally {
     failed.abort();
   }
+}
+
+/** Restores only the definitions, so that a problem with them appears before any rows are read. */
+export async function rehearseSchema(
+  context: CopyContext,
+  database: InspectedDatabase,
+): Promise<void> {
+  const directory = join(context.directory, DUMP_DIRECTORY);
+  try {
+    const quiet = { ...context, onProgress: () => undefined };
+    context.onProgress(`trying the schema of database ${database.name}`);
+    await dump(quiet, database, '--schema-only', directory);
+    await restoreDatabase(directory, { ...restoreOptions(context, database), withRows: false });
+    await removeLargeTree(directory);
+  } catch (error) {
+    throw explainFailure(context, database, error);
+  }
+}
+
+function explainFailure(
+  { signal }: CopyContext,
+  { name }: InspectedDatabase,
+  error: unknown,
+): unknown {
+  if (signal.aborted || (error instanceof OperatingError && error.kind === 'refused')) return error;
+  const cause = errorMessage(error);
+  const hint = COPY_HINTS.find(([pattern]) => pattern.test(cause))?.[1] ?? '';
+  const message = `could not copy database ${name}: ${cause}${hint}`;
+  return new OperatingError('transient', 'ImportCopyFailed', message, error);
 }
 
 async function copy(
@@ -96,21 +136,22 @@ async function copy(
   database: InspectedDatabase,
   replicationName: string | null,
 ): Promise<Fingerprint> {
-  const { access, server, onProgress } = context;
+  const { access, onProgress } = context;
+  const { excluded } = database;
   onProgress(`taking a snapshot of database ${database.name} on the source`);
   const snapshot = await takeSnapshot(context, sessions, database, replicationName);
   const fingerprint =
     replicationName === null
       ? {}
       : {
-          ...(await readFingerprint(snapshot.session)),
-          ...(await readExtensionFingerprint(snapshot.session)),
+          ...(await readFingerprint(snapshot.session, excluded)),
+          ...(await readExtensionFingerprint(snapshot.session, excluded)),
         };
-  const copied = await inspectDatabase(snapshot.session, database);
-  if (replicationName !== null) assertStillPublished(database, copied, server);
+  const copied = await inspectDatabase(snapshot.session, database, excluded);
+  if (replicationName !== null) assertStillPublished(context, snapshot.published, copied);
 
-  const directory = join(context.directory, 'pgswarm-import.dump');
-  await dump(context, copied, snapshot.id, directory);
+  const directory = join(context.directory, DUMP_DIRECTORY);
+  await dump(context, copied, `--snapshot=${snapshot.id}`, directory);
   const target = await sessions.openTarget(context.target, database.name);
   const hash = await chooseRowHash(snapshot.session, target);
   const readSource = async (): Promise<ReadonlyMap<string, TableChecksum>> => {
@@ -151,30 +192,53 @@ async function copy(
 }
 
 async function takeSnapshot(
-  { access: { address }, server }: CopyContext,
+  context: CopyContext,
   sessions: SessionFactory,
   database: InspectedDatabase,
   replicationName: string | null,
 ): Promise<Snapshot> {
+  const { address } = context.access;
   const session = await sessions.openSource(address, database.name);
-  await matchFloatFormat(session, server.versionNumber);
+  await matchFloatFormat(session, context.server.versionNumber);
+  let published = database;
   if (replicationName === null) await session.query(BEGIN_SNAPSHOT);
   else {
     const replication = await sessions.connectToSource(address, database.name, {
       isReplication: true,
     });
     // The publication must be older than the slot, because decoding uses the catalog of its time.
-    await dropPublication(session, replicationName);
-    await createPublication(
-      session,
-      replicationName,
-      database.tables.filter((table) => canFollow(table, server)),
-    );
+    published = await publish(context, session, database, replicationName);
     await importSnapshot(session, await createSlot(replication, replicationName));
     replication.close();
   }
   const { id } = await session.one<{ id: string }>('select pg_export_snapshot() as id');
-  return { session, id };
+  return { session, id, published };
+}
+
+const versionsOf = ({ server, target }: CopyContext): FollowedVersions => ({
+  source: server.versionNumber,
+  target: target.majorVersion,
+});
+
+async function publish(
+  context: CopyContext,
+  source: SqlSession,
+  database: InspectedDatabase,
+  name: string,
+): Promise<InspectedDatabase> {
+  const versions = versionsOf(context);
+  const inspect = async (): Promise<InspectedDatabase> =>
+    await inspectDatabase(source, database, database.excluded);
+  await dropPublication(source, name);
+  await createMarker(source, name);
+  if (context.spec.changeReplicaIdentity === true) {
+    const { tables } = await inspect();
+    await changeReplicaIdentities(source, name, listIdentityChanges(tables, versions));
+  }
+  const published = await inspect();
+  const tables = published.tables.filter((table) => canFollow(table, versions));
+  await createPublication(source, name, tables);
+  return published;
 }
 
 const BEGIN_SNAPSHOT = 'begin isolation level repeatable read, read only';
@@ -185,24 +249,27 @@ async function importSnapshot(session: SqlSession, id: string): Promise<void> {
 
 /** The schema may have changed between the checks and the snapshot. */
 function assertStillPublished(
+  context: CopyContext,
   published: InspectedDatabase,
   copied: InspectedDatabase,
-  server: SourceServer,
 ): void {
-  const followed = new Map(published.tables.map((table) => [table.name, canFollow(table, server)]));
+  const versions = versionsOf(context);
+  const followed = new Map(
+    published.tables.map((table) => [table.name, canFollow(table, versions)]),
+  );
   const obstacles = [
-    ...findReplicationObstacles(copied, server),
+    ...findReplicationObstacles(copied, context.server),
     ...copied.tables
-      .filter((table) => followed.get(table.name) !== canFollow(table, server))
+      .filter((table) => followed.get(table.name) !== canFollow(table, versions))
       .map(({ name }) => `table ${name} was created or altered while the import was starting`),
   ];
   if (obstacles.length > 0) refuseImport(obstacles);
 }
 
 async function dump(
-  { access, binDirectory, signal, jobs, machine, onProgress }: CopyContext,
-  { name, tables }: InspectedDatabase,
-  snapshot: string,
+  { access, binDirectory, signal, spec: { jobs }, machine, onProgress }: CopyContext,
+  { name, tables, excluded }: InspectedDatabase,
+  selection: string,
   directory: string,
 ): Promise<void> {
   let started = 0;
@@ -214,7 +281,8 @@ async function dump(
   await runProgram(
     'pg_dump',
     [
-      ...['--format=directory', `--file=${directory}`, `--jobs=${jobs}`, `--snapshot=${snapshot}`],
+      ...['--format=directory', `--file=${directory}`, `--jobs=${jobs}`, selection],
+      ...buildExclusionArguments(excluded),
       `--compress=${machine.majorVersion >= 16 ? 'lz4' : '1'}`,
       `--lock-wait-timeout=${LOCK_WAIT_TIMEOUT_MS}`,
       ...['--no-subscriptions', '--no-sync', '--no-password', '--verbose'],
@@ -233,19 +301,29 @@ async function dump(
   );
 }
 
+const restoreOptions = (
+  { target: address, binDirectory, signal, spec: { jobs }, onSkippedGrant }: CopyContext,
+  { name, excluded }: InspectedDatabase,
+): RestoreDatabaseOptions => ({
+  ...{ address, binDirectory, signal, jobs, database: name, onSkippedGrant },
+  ...{ shouldCreate: false, withRows: true, omitsTablespaces: true, reassignsEventTriggers: true },
+  omitsEntry: (entry) => isExcludedEntry(entry, excluded),
+});
+
 async function restore(
-  { target: address, binDirectory, signal, jobs, onProgress }: CopyContext,
+  context: CopyContext,
   target: SqlSession,
-  { name, bytes }: InspectedDatabase,
+  database: InspectedDatabase,
   directory: string,
 ): Promise<void> {
+  const { name, bytes } = database;
   const restored = new AbortController();
   const showProgress = async (): Promise<void> => {
     while (!restored.signal.aborted) {
       const { size } = await target.one<{ size: number }>(
         'select pg_database_size(current_database()) as size',
       );
-      onProgress(
+      context.onProgress(
         `restoring database ${name}: ${formatMegabytes(size)} of about ${formatMegabytes(bytes)}`,
       );
       await sleep(PROGRESS_INTERVAL_MS, undefined, { signal: restored.signal }).catch(
@@ -253,20 +331,14 @@ async function restore(
       );
     }
   };
-  const options = { address, binDirectory, signal, jobs, database: name, omitsTablespaces: true };
   await Promise.all([
-    restoreDatabase(directory, {
-      ...options,
-      shouldCreate: false,
-      withRows: true,
-      reassignsEventTriggers: true,
-    }).finally(() => restored.abort()),
+    restoreDatabase(directory, restoreOptions(context, database)).finally(() => restored.abort()),
     showProgress(),
   ]);
 }
 
 async function computeChecksums(
-  { jobs, server }: CopyContext,
+  { spec: { jobs }, server }: CopyContext,
   tables: readonly ComparedTable[],
   hash: RowHash,
   open: () => Promise<SqlSession>,
@@ -290,7 +362,7 @@ async function computeChecksums(
  * through the WAL to all standbys and archives.
  */
 async function freezeAndAnalyze(
-  { target, binDirectory, signal, jobs }: CopyContext,
+  { target, binDirectory, signal, spec: { jobs } }: CopyContext,
   dbname: string,
 ): Promise<void> {
   const { socketDirectory: host, port } = target;

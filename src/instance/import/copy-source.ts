@@ -23,6 +23,7 @@ import {
   buildSettingStatement,
   listImportedSettings,
 } from '../../core/import/database-statements';
+import { listExclusions } from '../../core/import/exclusions';
 import { buildImportNotes, estimateImportBytes } from '../../core/import/notes';
 import {
   chooseControlDatabase,
@@ -37,11 +38,12 @@ import {
 } from '../../core/import/role-statements';
 import { type ImportTarget, type InspectedSource } from '../../core/import/source';
 import { type ImportSpec } from '../../core/import/task';
+import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { requireDiskSpace } from '../backup/disk-space';
-import { copyDatabase } from './copy-database';
+import { copyDatabase, rehearseSchema, type CopyContext } from './copy-database';
 import { writeImportManifest, type CopiedDatabase, type FollowedSource } from './manifest';
 import { type SourceAccess } from './source-access';
-import { withStagingServer, type StagingAddress } from './staging-server';
+import { withStagingServer } from './staging-server';
 
 export interface CopySourceOptions extends NewDataDirectoryOptions {
   readonly cluster: string;
@@ -69,11 +71,25 @@ export async function copySource(options: CopySourceOptions): Promise<void> {
       await inTarget(async (admin) => await createGlobals(options, source, admin));
       const notes = buildImportNotes(source, target, spec);
       options.onChecked(notes);
-      const databases = await copyDatabases(options, source, address);
+      const grants = new Set<string>();
+      const context = {
+        ...options,
+        server: source.server,
+        target: address,
+        onSkippedGrant: (reason: string) => grants.add(reason),
+      };
+      for (const database of source.databases) {
+        await rehearseSchema(context, database);
+        await inTarget(async (admin) => {
+          await admin.query(`drop database ${quoteSqlIdentifier(database.name)} with (force)`);
+          await admin.query(buildCreateDatabaseStatement(database, chooseLocale(source, spec)));
+        });
+      }
+      const databases = await copyDatabases(options, source, context);
       const skipped = await inTarget(async (admin) => await applyProperties(source, admin));
       await writeImportManifest(directory, {
-        notes: [...notes, ...skipped],
-        ...(spec.follow ? { followed: describeFollowed(source, databases, spec) } : {}),
+        notes: [...notes, ...skipped, ...describeSkippedGrants([...grants])],
+        ...(spec.follow ? { followed: describeFollowed(source, databases, options) } : {}),
       });
     });
   } catch (error) {
@@ -94,6 +110,7 @@ async function checkSource(options: CopySourceOptions): Promise<InspectedSource>
         address: access.address,
         targetVersion: target.majorVersion,
         databases: spec.databases,
+        exclusions: listExclusions(spec),
         slotOf: (database) => replicationObjectName(cluster, database),
       }),
   );
@@ -121,7 +138,7 @@ async function createGlobals(
   const login = password === '' ? null : { name, verifier: buildScramVerifier(password) };
   for (const statement of [
     ...buildImportedRoleStatements(source, target),
-    ...buildImportedPasswordStatements(source.roles, login),
+    ...buildImportedPasswordStatements(source.roles, login, target.allowsMd5Passwords),
   ]) {
     await admin.query(statement);
   }
@@ -132,7 +149,7 @@ async function createGlobals(
       available.map((each) => each.name),
     ),
   ];
-  const choice = { usesMusl: source.server.usesMusl, locale: spec.locale };
+  const choice = chooseLocale(source, spec);
   for (const database of source.databases) {
     if (database.name === 'postgres') await admin.query('drop database postgres');
     const refusal = await tryStatement(admin, buildCreateDatabaseStatement(database, choice));
@@ -143,6 +160,18 @@ async function createGlobals(
   }
   if (obstacles.length > 0) refuseImport(obstacles);
 }
+
+const chooseLocale = ({ server }: InspectedSource, { locale }: ImportSpec) => ({
+  usesMusl: server.usesMusl,
+  locale,
+});
+
+const describeSkippedGrants = (reasons: readonly string[]): readonly string[] =>
+  reasons.length === 0
+    ? []
+    : [
+        `Privileges on objects of changed or excluded extensions are left out: ${listSome(reasons)}.`,
+      ];
 
 /** Returns PostgreSQL's error message if it rejects the statement. */
 async function tryStatement(session: SqlSession, statement: string): Promise<string | null> {
@@ -158,16 +187,16 @@ async function tryStatement(session: SqlSession, statement: string): Promise<str
 async function copyDatabases(
   options: CopySourceOptions,
   source: InspectedSource,
-  target: StagingAddress,
+  context: CopyContext,
 ): Promise<readonly CopiedDatabase[]> {
   const { cluster, spec, signal } = options;
   if (spec.follow) await removeReplicationObjects(options, source, signal);
-  const context = { ...options, server: source.server, target, jobs: spec.jobs };
   const copied: CopiedDatabase[] = [];
   for (const database of source.databases) {
     const name = replicationObjectName(cluster, database.name);
     const fingerprint = await copyDatabase(context, database, spec.follow ? name : null);
-    copied.push({ database: database.name, name, fingerprint });
+    const { schemas, extensions } = database.excluded;
+    copied.push({ database: database.name, name, fingerprint, excluded: { schemas, extensions } });
   }
   return copied;
 }
@@ -193,8 +222,9 @@ async function applyProperties(
 const describeFollowed = (
   source: InspectedSource,
   databases: readonly CopiedDatabase[],
-  spec: ImportSpec,
+  { spec, target }: CopySourceOptions,
 ): FollowedSource => ({
+  keepsMd5Passwords: target.allowsMd5Passwords,
   controlDatabase: chooseControlDatabase(source) ?? '',
   databases,
   ...(spec.databases === undefined ? { knownDatabases: source.connectable } : {}),

@@ -24,7 +24,9 @@ import {
   TABLES_SQL,
 } from '../../adapters/postgres/import/sql';
 import { waitForStandbys } from '../../adapters/postgres/import/standbys';
+import { buildScramVerifier } from '../../adapters/postgres/scram';
 import { OperatingError } from '../../core/errors';
+import { NO_EXCLUSIONS } from '../../core/import/exclusions';
 import { listSome } from '../../core/import/obstacles';
 import { buildImportedPasswordStatements } from '../../core/import/role-statements';
 import { type SourceDatabase } from '../../core/import/source';
@@ -82,8 +84,8 @@ export async function prepareCutover(
     await rehearseLateCopy(database);
     onProgress(`refreshing the materialized views in database ${database.database}`);
     await refreshViews(database, true);
-    assertUnchanged(database, await readFingerprint(source));
-    assertUnchanged(database, await readExtensionFingerprint(source));
+    assertUnchanged(database, await readFingerprint(source, database.excluded));
+    assertUnchanged(database, await readExtensionFingerprint(source, database.excluded));
   }
   await syncGlobals(context);
   onProgress('catching up with the source');
@@ -101,9 +103,9 @@ async function verifyDatabase(
   const reader = await sessions.openSource(address, database.database);
   const { versionNumber } = await readServer(source);
   for (const session of [source, reader, target]) await matchFloatFormat(session, versionNumber);
-  assertUnchanged(database, await readFingerprint(source));
+  assertUnchanged(database, await readFingerprint(source, database.excluded));
   const hash = await chooseRowHash(source, target);
-  const all = await source.query<ComparedTable>(TABLES_SQL);
+  const all = await source.query<ComparedTable>(TABLES_SQL, [database.excluded ?? NO_EXCLUSIONS]);
   const rows = await source.query<{ name: string }>(PUBLISHED_TABLES_SQL, [database.name]);
   const published = new Set(rows.map(({ name }) => name));
   const tables = all.filter(({ name }) => published.has(name));
@@ -163,7 +165,7 @@ function assertUnchanged({ database, fingerprint }: CopiedDatabase, current: Fin
 
 /** Copies the passwords again, and checks for databases that were created after the copy. */
 async function syncGlobals({ sessions, address, machine, followed }: SourceContext): Promise<void> {
-  const { knownDatabases } = followed;
+  const { knownDatabases, keepsMd5Passwords = false } = followed;
   // Use the same databases as the copy did, because their encodings determine how names are read.
   const source = await sessions.openSource(address, address.database);
   const target = await sessions.openTarget(machine, 'template1');
@@ -175,7 +177,11 @@ async function syncGlobals({ sessions, address, machine, followed }: SourceConte
     throw new OperatingError('refused', 'ImportDiffers', message);
   }
   const roles = await readRoles(source, await readServer(source));
-  for (const statement of buildImportedPasswordStatements(roles, null)) {
+  // The URI's role already has its password as a SCRAM verifier.
+  const { user: name, password } = address;
+  const login =
+    keepsMd5Passwords && password !== '' ? { name, verifier: buildScramVerifier(password) } : null;
+  for (const statement of buildImportedPasswordStatements(roles, login, keepsMd5Passwords)) {
     await target.query(statement);
   }
   source.close();
@@ -225,13 +231,15 @@ export async function assertCanCommit(target: SqlSession, timeoutMs: number): Pr
 
 async function drain(database: PreparedDatabase): Promise<void> {
   const { source, target, name } = database;
-  assertUnchanged(database, await readFingerprint(source));
-  assertUnchanged(database, await readExtensionFingerprint(source));
+  assertUnchanged(database, await readFingerprint(source, database.excluded));
+  assertUnchanged(database, await readExtensionFingerprint(source, database.excluded));
   await waitUntilApplied(database, Infinity);
   await finishLateCopy(database);
   // A view that was refreshed earlier may have been computed from the differing rows.
   await refreshViews(database, database.differing.length > 0);
-  const sequences = await source.query<{ name: string }>(SEQUENCES_SQL);
+  const sequences = await source.query<{ name: string }>(SEQUENCES_SQL, [
+    database.excluded ?? NO_EXCLUSIONS,
+  ]);
   for (let from = 0; from < sequences.length; from += SEQUENCES_PER_QUERY) {
     const reads = sequences
       .slice(from, from + SEQUENCES_PER_QUERY)

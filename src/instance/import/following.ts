@@ -5,6 +5,7 @@ import {
   reopenSource,
   terminateCutoverSession,
 } from '../../adapters/postgres/import/fence';
+import { revertReplicaIdentities } from '../../adapters/postgres/import/replica-identity';
 import {
   assertPrimary,
   detachSubscription,
@@ -131,6 +132,7 @@ export async function removeSubscriptions(context: TargetContext): Promise<void>
     if ((await readSubscription(admin, name)) === undefined) continue;
     const target = await sessions.openTarget(machine, database);
     await detachSubscription(target, name);
+    await revertReplicaIdentities(target, name);
     await target.query(`drop schema if exists ${name} cascade; drop subscription ${name}`);
     target.close();
   }

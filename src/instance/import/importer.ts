@@ -36,6 +36,7 @@ import {
   type ImportProgress,
   type TargetContext,
 } from './following';
+import { forceCutover } from './forced-cutover';
 import { readImportManifest } from './manifest';
 import { SchemaMonitor } from './schema-monitor';
 import {
@@ -169,6 +170,7 @@ export class Importer implements InstanceComponent {
     const target = {
       majorVersion: machine.majorVersion,
       allowsSuperusers: settings.roles?.some(({ name }) => name === 'postgres') === true,
+      allowsMd5Passwords: settings.allowsMd5Passwords === true,
       parameters: userParameters(settings),
     };
     const key = JSON.stringify([spec, target]);
@@ -298,7 +300,11 @@ export class Importer implements InstanceComponent {
   async #open(local: TargetContext): Promise<void> {
     await removeSubscriptions(local);
     this.#isCutOver = true;
-    this.#publish({ kind: 'finish' }, { state: 'working', message: 'cleaning up the source' });
+    this.#publishFinish({ state: 'working', message: 'cleaning up the source' });
+  }
+
+  #publishFinish(progress: ImportProgress): void {
+    if (this.#order?.kind === 'finish') this.#publish(this.#order, progress);
   }
 
   async #openControlSession(local: TargetContext): Promise<SqlSession> {
@@ -330,8 +336,7 @@ export class Importer implements InstanceComponent {
       this.#finalCheck = isClosed ? 'closed' : 'reopened';
     }
     const isClosed = this.#finalCheck === 'closed';
-    this.#publish(
-      { kind: 'finish' },
+    this.#publishFinish(
       isClosed
         ? { state: 'working', message: 'removing the subscriptions' }
         : { state: 'failed', message: REOPENED, isSourceOpen: true },
@@ -345,14 +350,17 @@ export class Importer implements InstanceComponent {
     const address = await readSourceAddress(environment);
     const isReleased = await releaseSubscriptions(environment, machine);
     const context = { ...local, address, getRecentError: this.#getRecentError };
-    if (order.kind === 'cutover') await this.#cutOver(order, context, signal);
-    else if (order.kind === 'follow') {
+    if (order.kind === 'cutover') {
+      await (order.isForced === true
+        ? this.#force(order, context, signal)
+        : this.#cutOver(order, context, signal));
+    } else if (order.kind === 'follow') {
       const progress = await this.#checkFollowing(context, order.reopensAfter);
       const isWaiting = !isReleased && progress.state === 'working';
       this.#publish(order, isWaiting ? { ...progress, message: WAITING_FOR_STANDBYS } : progress);
     } else {
       if (order.kind === 'cancel') await cancelFollowing(context);
-      else await dropSlots(await openControlSession(context), context);
+      else if (order.isForced !== true) await dropSlots(await openControlSession(context), context);
       // A new primary does not repeat a completed cleanup, so it would keep the subscriptions.
       await waitForStandbys(await sessions.openTarget(machine, 'template1'));
       await removeSourceCredentials(environment);
@@ -424,6 +432,19 @@ export class Importer implements InstanceComponent {
     await dropSlots(control, context);
     // Only the sessions that were opened before the fence can still reach the publications.
     for (const { source, name } of databases) await dropPublication(source, name);
+  }
+
+  async #force(order: CutoverOrder, context: SourceContext, signal: AbortSignal): Promise<void> {
+    this.#publish(order, {
+      state: 'working',
+      message: 'advancing the sequences without the source',
+    });
+    const result = await forceCutover(context);
+    this.#options.log.warn('Opening the import without its source', { missing: result.missing });
+    while (this.#order?.kind !== 'finish') {
+      this.#publish(order, { state: 'drained', message: 'opening the cluster', ...result });
+      await waitUntil(() => this.#order?.kind === 'finish', CLOSED_CHECK_INTERVAL_MS, signal);
+    }
   }
 
   /** The comparison can take hours. Without an operator, neither side would then accept clients. */

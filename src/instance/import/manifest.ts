@@ -6,12 +6,15 @@ import { join } from 'node:path';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type Fingerprint } from '../../adapters/postgres/import/checksums';
 import { type FollowedDatabase } from '../../adapters/postgres/import/fence';
+import { type Exclusions } from '../../core/import/source';
 
 export const IMPORT_MANIFEST_FILE = 'pgswarm-import.json';
 
 export interface CopiedDatabase extends FollowedDatabase {
   /** The definitions and the extensions' rows, as of the copied snapshot. */
   readonly fingerprint: Fingerprint;
+  /** Absent before version 0.4.0. */
+  readonly excluded?: Exclusions;
 }
 
 export interface FollowedSource {
@@ -19,6 +22,7 @@ export interface FollowedSource {
   readonly databases: readonly CopiedDatabase[];
   /** The databases that the source had. Absent if the spec selected the databases. */
   readonly knownDatabases?: readonly string[];
+  readonly keepsMd5Passwords?: boolean;
 }
 
 export interface ImportManifest {

@@ -26,9 +26,9 @@ async function describeChanges({
   address,
   followed,
 }: SourceContext): Promise<string | null> {
-  for (const { database, fingerprint } of followed.databases) {
+  for (const { database, fingerprint, excluded } of followed.databases) {
     const source = await sessions.openSource(address, database);
-    const changes = listChanges(fingerprint, await readFingerprint(source));
+    const changes = listChanges(fingerprint, await readFingerprint(source, excluded));
     source.close();
     if (changes.length === 0) continue;
     return `database ${database} has changes that logical replication does not carry (${changes.join('; ')}). ${DIFFERENCE_HINT}`;

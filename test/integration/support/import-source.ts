@@ -77,6 +77,7 @@ wal_level = logical\nmax_prepared_transactions = 2\nwork_mem = 7MB\nfsync = off\
   }
 
   async stop(): Promise<void> {
+    if (this.#postgres.killed) return;
     this.#postgres.kill('SIGQUIT');
     await once(this.#postgres, 'exit');
   }

@@ -32,6 +32,7 @@ export class ImportingServer {
   readonly name: string;
   readonly instance: InstanceProcess;
   readonly leader: FakeLeader;
+  settings = SETTINGS;
   #attempts = 0;
 
   static async start(root: string, binDirectory: string): Promise<ImportingServer> {
@@ -55,7 +56,11 @@ export class ImportingServer {
     writeFileSync(join(this.instance.home, 'secrets/import'), `${uri}\n`);
     this.#attempts += 1;
     const spec = { secret: `source-${this.#attempts}`, follow: false, jobs: 2, ...changes };
-    this.leader.assign(this.name, { kind: 'initialise', volumeId: 'v1', import: spec });
+    this.leader.assign(
+      this.name,
+      { kind: 'initialise', volumeId: 'v1', import: spec },
+      { settings: this.settings },
+    );
   }
 
   /** Returns the error message, or `copied`. */
@@ -75,7 +80,7 @@ export class ImportingServer {
     states: readonly ImportReport['state'][],
     sync: typeof PRIMARY.sync = null,
   ): Promise<ImportReport> {
-    const settings = order.kind === 'finish' ? SETTINGS : closeForImport(SETTINGS);
+    const settings = order.kind === 'finish' ? this.settings : closeForImport(this.settings);
     const mode = sync === null ? {} : ({ isImportSynchronous: true } as const);
     this.leader.assign(this.name, { ...PRIMARY, sync }, { settings, import: order, ...mode });
     const { report } = await this.leader.until(

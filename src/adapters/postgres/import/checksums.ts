@@ -1,10 +1,13 @@
 /** Compares the rows and definitions of an import's source and target. */
+import { createHash } from 'node:crypto';
 import { OperatingError } from '../../../core/errors';
+import { NO_EXCLUSIONS } from '../../../core/import/exclusions';
 import { type SourceTable } from '../../../core/import/source';
 import { type SqlSession } from './session';
 import { buildChecksumSql, EXTENSION_TABLES_SQL, FINGERPRINT_SQL } from './sql';
 
-export type ComparedTable = Pick<SourceTable, 'name' | 'columns'>;
+export type ComparedTable = Pick<SourceTable, 'name' | 'columns'> &
+  Partial<Pick<SourceTable, 'hasIndexFunctions'>>;
 
 export interface TableChecksum {
   readonly rows: number;
@@ -21,15 +24,6 @@ export type Fingerprint = Readonly<Record<string, string>>;
 export async function matchFloatFormat(session: SqlSession, sourceVersion: number): Promise<void> {
   await session.query(`set extra_float_digits = ${sourceVersion >= 120_000 ? 1 : 0}`);
 }
-
-/**
- * The planner inlines the SQL functions in a table's index expressions. Some of them, such as
- * earthdistance's, use unqualified names. Other roles can create objects in these schemas, so a query
- * that runs with this path must qualify every function, aggregate, operator, type and collation.
- */
-const WIDEN_SEARCH_PATH_SQL = `
-select set_config('search_path', concat_ws(',', 'pg_catalog', 'public', string_agg(quote_ident(nspname), ',' order by nspname)), false)
-  from pg_namespace where oid in (select extnamespace from pg_extension)`;
 
 const ROW_HASHES = {
   md5: buildChecksumSql,
@@ -56,15 +50,39 @@ export async function chooseRowHash(source: SqlSession, target: SqlSession): Pro
 
 export async function computeTableChecksum(
   session: SqlSession,
-  { name, columns }: ComparedTable,
+  table: ComparedTable,
   hash: RowHash,
 ): Promise<TableChecksum> {
-  await session.query(WIDEN_SEARCH_PATH_SQL);
-  const checksum = await session.one<TableChecksum>(
+  const { name, columns, hasIndexFunctions } = table;
+  if (hasIndexFunctions === true) return await hashCopiedRows(session, table);
+  return await session.one<TableChecksum>(
     `select pg_catalog.count(*) as rows, ${ROW_HASHES[hash](`row(${columns})::pg_catalog.text`)} as checksum from only ${name}`,
   );
-  await session.query('set search_path = pg_catalog');
-  return checksum;
+}
+
+/** Reads a table without the planner, which calls the functions in its indexes as the current role. */
+export const buildCopyOutSql = (name: string, columns: string, encoding: string): string =>
+  `copy ${name} ${columns === '' ? '' : `(${columns})`} to stdout (encoding '${encoding}')`;
+
+const LINE_FEED = 10;
+
+async function hashCopiedRows(
+  session: SqlSession,
+  { name, columns }: ComparedTable,
+): Promise<TableChecksum> {
+  let [rows, sum, row] = [0, 0n, createHash('sha1')];
+  const chunks: AsyncIterable<Buffer> = session.copyOut(
+    buildCopyOutSql(name, columns, 'SQL_ASCII'),
+  );
+  for await (const chunk of chunks) {
+    let start = 0;
+    for (let end = chunk.indexOf(LINE_FEED); end >= 0; end = chunk.indexOf(LINE_FEED, start)) {
+      sum += row.update(chunk.subarray(start, end)).digest().readBigUInt64BE();
+      [rows, start, row] = [rows + 1, end + 1, createHash('sha1')];
+    }
+    row.update(chunk.subarray(start));
+  }
+  return { rows, checksum: String(sum) };
 }
 
 export const haveSameRows = (source: TableChecksum, target: TableChecksum): boolean =>
@@ -85,13 +103,18 @@ export function assertSameRows(
   throw new OperatingError('refused', 'ImportDiffers', message);
 }
 
-export const readFingerprint = async (session: SqlSession): Promise<Fingerprint> =>
-  await session.one(FINGERPRINT_SQL);
+export const readFingerprint = async (
+  session: SqlSession,
+  excluded = NO_EXCLUSIONS,
+): Promise<Fingerprint> => await session.one(FINGERPRINT_SQL, [excluded]);
 
 /** Computes checksums of the extensions' own tables, whose changes are not replicated. */
-export async function readExtensionFingerprint(session: SqlSession): Promise<Fingerprint> {
+export async function readExtensionFingerprint(
+  session: SqlSession,
+  excluded = NO_EXCLUSIONS,
+): Promise<Fingerprint> {
   const entries: (readonly [string, string])[] = [];
-  for (const table of await session.query<ComparedTable>(EXTENSION_TABLES_SQL)) {
+  for (const table of await session.query<ComparedTable>(EXTENSION_TABLES_SQL, [excluded])) {
     // Fingerprints are stored, so they always use the same hash.
     const { checksum } = await computeTableChecksum(session, table, 'md5');
     entries.push([`the rows of ${table.name}`, checksum]);

@@ -1,6 +1,7 @@
 /** Replaces the rows of a table in the copy with those on the source. */
 import { pipeline } from 'node:stream/promises';
 import { quoteSqlLiteral } from '../../../core/postgres/declared';
+import { buildCopyOutSql } from './checksums';
 import { type SqlSession } from './session';
 
 interface TargetTable {
@@ -37,7 +38,7 @@ export async function copyTable(
     ),
   ]);
   await pipeline(
-    source.copyOut(`copy (select ${names} from only ${name}) to stdout ${options}`),
+    source.copyOut(buildCopyOutSql(name, names, table.encoding)),
     target.copyIn(`copy pg_temp.late from stdin ${options}`),
   );
   await Promise.all([source.query('commit'), target.query(buildInsertSql(name, table))]);

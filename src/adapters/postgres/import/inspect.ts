@@ -2,6 +2,8 @@
 import { OperatingError } from '../../../core/errors';
 import { findVersionObstacle } from '../../../core/import/obstacles';
 import {
+  type ExcludedObjects,
+  type Exclusions,
   type InspectedDatabase,
   type InspectedSource,
   type SourceContents,
@@ -18,6 +20,7 @@ import {
   buildRolesSql,
   CONTENTS_SQL,
   DATABASES_SQL,
+  EXCLUDED_OBJECTS_SQL,
   MEMBERSHIPS_SQL,
   PARAMETERS_SQL,
   SERVER_SQL,
@@ -30,6 +33,7 @@ export interface InspectionRequest {
   readonly targetVersion: number;
   /** Undefined to select all databases. */
   readonly databases: readonly string[] | undefined;
+  readonly exclusions: Exclusions;
   /** Returns a database's slot name. A slot from an earlier attempt counts as free. */
   readonly slotOf: (database: string) => string;
 }
@@ -44,7 +48,7 @@ export function refuseImport(obstacles: readonly string[]): never {
 
 export async function inspectSource(
   sessions: SessionFactory,
-  { address, targetVersion, databases: wanted, slotOf }: InspectionRequest,
+  { address, targetVersion, databases: wanted, exclusions, slotOf }: InspectionRequest,
 ): Promise<InspectedSource> {
   // An unconfigured session is needed to see the server's own settings.
   const plain = await sessions.connectToSource(address, address.database);
@@ -72,7 +76,7 @@ export async function inspectSource(
   const databases: InspectedDatabase[] = [];
   for (const database of selected) {
     const inside = await sessions.openSource(address, database.name);
-    const inspected = await inspectDatabase(inside, database);
+    const inspected = await inspectDatabase(inside, database, exclusions);
     inside.close();
     const isUnused = wanted === undefined && database.name === 'postgres' && inspected.isEmpty;
     if (!isUnused) databases.push(inspected);
@@ -111,11 +115,16 @@ export const readRoles = async (
   { canReadPasswords }: SourceServer,
 ): Promise<readonly SourceRole[]> => await session.query(buildRolesSql(canReadPasswords));
 
-export const inspectDatabase = async (
+export async function inspectDatabase(
   session: SqlSession,
   database: SourceDatabase,
-): Promise<InspectedDatabase> => ({
-  ...database,
-  ...(await session.one<SourceContents>(CONTENTS_SQL)),
-  tables: await session.query<SourceTable>(TABLES_SQL),
-});
+  exclusions: Exclusions,
+): Promise<InspectedDatabase> {
+  const excluded = await session.one<ExcludedObjects>(EXCLUDED_OBJECTS_SQL, [exclusions]);
+  return {
+    ...database,
+    ...(await session.one<SourceContents>(CONTENTS_SQL, [excluded])),
+    tables: await session.query<SourceTable>(TABLES_SQL, [excluded]),
+    excluded,
+  };
+}

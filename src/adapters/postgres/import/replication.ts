@@ -7,6 +7,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { OperatingError } from '../../../core/errors';
 import { type ComparedTable } from './checksums';
+import { revertReplicaIdentities } from './replica-identity';
 import { type SqlSession } from './session';
 import { IMPORT_OBJECT_PREFIX } from './sql';
 
@@ -20,6 +21,13 @@ export function replicationObjectName(cluster: string, database: string): string
   return `${IMPORT_OBJECT_PREFIX}${cluster.replaceAll('-', '_')}_${digest}`;
 }
 
+export async function createMarker(source: SqlSession, name: string): Promise<void> {
+  await source.query(`
+    create schema ${name};
+    create table ${name}.marker (id int primary key, token text not null);
+    insert into ${name}.marker values (1, '')`);
+}
+
 /** Lists the tables explicitly, so that a new table without a primary key can still be updated. */
 export async function createPublication(
   source: SqlSession,
@@ -27,15 +35,14 @@ export async function createPublication(
   tables: readonly ComparedTable[],
 ): Promise<void> {
   const list = [`${name}.marker`, ...tables.map((table) => `only ${table.name}`)].join(', ');
-  await source.query(`
-    create schema ${name};
-    create table ${name}.marker (id int primary key, token text not null);
-    insert into ${name}.marker values (1, '');
-    create publication ${name} for table ${list}`);
+  await source.query(`create publication ${name} for table ${list}`);
 }
 
+/** Also removes the marker, and reverts the changed replica identities. */
 export async function dropPublication(session: SqlSession, name: string): Promise<void> {
-  await session.query(`drop publication if exists ${name}; drop schema if exists ${name} cascade`);
+  await session.query(`drop publication if exists ${name}`);
+  await revertReplicaIdentities(session, name);
+  await session.query(`drop schema if exists ${name} cascade`);
 }
 
 /** Creates the slot, and returns a snapshot that is valid until the session's next command. */

@@ -43,6 +43,8 @@ const SETTINGS = {
   quote_all_identifiers: 'off',
   row_security: 'off',
   jit: 'off',
+  // The planner would call the functions in a table's constraints.
+  constraint_exclusion: 'off',
   default_transaction_isolation: 'read committed',
   default_transaction_read_only: 'off',
   synchronous_commit: 'local',

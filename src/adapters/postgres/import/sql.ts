@@ -1,12 +1,18 @@
 /**
  * Queries on an import's source, which must work on PostgreSQL 10 and later and without superuser
- * privileges. Columns that only some versions have are read through `to_jsonb`.
+ * privileges. Columns that only some versions have are read through `to_jsonb`. The queries on a
+ * database's contents take its `Exclusions` as their parameter.
  */
 
 /** Every object that an import creates on the source has a name with this prefix. */
 export const IMPORT_OBJECT_PREFIX = 'pgswarm_import_';
 
-const USER_SCHEMAS = `(select oid from pg_namespace where nspname !~ '^pg_' and nspname <> 'information_schema')`;
+const excluded = (kind: 'schemas' | 'extensions'): string =>
+  `(select json_array_elements_text($1::json -> '${kind}'))`;
+const USER_SCHEMAS = `(select oid from pg_namespace where nspname !~ '^pg_' and nspname <> 'information_schema'
+  and nspname::text not in ${excluded('schemas')})`;
+const IS_IMPORTED_EXTENSION = `extname::text not in ${excluded('extensions')}`;
+const EXTENSION_RELATIONS = `(select unnest(extconfig) from pg_extension where ${IS_IMPORTED_EXTENSION})`;
 const USER_RELATIONS = `(select oid from pg_class where relnamespace in ${USER_SCHEMAS})`;
 
 export const SERVER_SQL = `
@@ -71,6 +77,19 @@ select datname::text as name, pg_get_userbyid(datdba)::text as owner,
 const isNotInExtension = (catalog: string, oid: string): string =>
   `not exists (select from pg_depend where classid = '${catalog}'::regclass and objid = ${oid} and deptype = 'e')`;
 
+export const EXCLUDED_OBJECTS_SQL = `
+with schemas as (select oid, nspname from pg_namespace where nspname::text in ${excluded('schemas')}),
+     extensions as (select oid, extname, extconfig from pg_extension
+                     where not ${IS_IMPORTED_EXTENSION} or extnamespace in (select oid from schemas))
+select (select coalesce(json_agg(nspname), '[]') from schemas) as schemas,
+       (select coalesce(json_agg(extname), '[]') from extensions) as extensions,
+       (select coalesce(json_agg(oid::regclass), '[]') from pg_class
+         where oid in (select unnest(extconfig) from extensions)) as tables,
+       (select coalesce(json_agg(evtname), '[]') from pg_event_trigger join pg_proc p on p.oid = evtfoid
+         where pronamespace in (select oid from schemas) or p.oid in (
+           select objid from pg_depend where classid = 'pg_proc'::regclass and deptype = 'e'
+              and refobjid in (select oid from extensions))) as "eventTriggers"`;
+
 export const CONTENTS_SQL = `
 select pg_database_size(current_database()) as bytes,
        not exists (select from pg_class c where relnamespace in ${USER_SCHEMAS} and relkind <> 'i'
@@ -78,9 +97,10 @@ select pg_database_size(current_database()) as bytes,
                       and ${isNotInExtension('pg_class', 'c.oid')})
          and not exists (select from pg_proc p where pronamespace in ${USER_SCHEMAS}
                             and ${isNotInExtension('pg_proc', 'p.oid')})
-         and not exists (select from pg_extension where extconfig is not null)
+         and not exists ${EXTENSION_RELATIONS}
          and not exists (select from pg_largeobject_metadata) as "isEmpty",
-       (select coalesce(json_agg(extname order by extname), '[]') from pg_extension) as extensions,
+       (select coalesce(json_agg(extname order by extname), '[]') from pg_extension
+         where ${IS_IMPORTED_EXTENSION}) as extensions,
        (select count(*) from pg_largeobject_metadata) as "largeObjects",
        exists (select from pg_publication where puballtables) as "publishesAllTables",
        (select coalesce(json_agg(subname), '[]') from pg_subscription
@@ -116,22 +136,67 @@ const LACKS_EQUALITY = `exists (
       where opcdefault and amname in ('btree', 'hash') and (opcintype = t.oid or opcintype in (
         select casttarget from pg_cast where castsource = t.oid and castmethod = 'b' and castcontext = 'i'))))`;
 
+const HAS_REPLICA_IDENTITY = `(relreplident = 'f' or exists (select ${IDENTITY_INDEX}))`;
+
+const hasGeneratedColumn = (condition: string): string =>
+  `exists (select from pg_attribute a where attrelid = c.oid and attnum > 0 and not attisdropped
+              and to_jsonb(a) ->> 'attgenerated' <> '' and ${condition})`;
+
+/** Prefers the smallest index that meets the requirements of `REPLICA IDENTITY USING INDEX`. */
+const POSSIBLE_IDENTITY = `coalesce(
+  (select format('using index %I', x.relname) from pg_index i join pg_class x on x.oid = indexrelid
+    where indrelid = c.oid and indisunique and indisvalid and indimmediate and indexprs is null and indpred is null
+      and not exists (select from pg_attribute where attrelid = c.oid and attnum = any (indkey) and not attnotnull)
+      and not ${hasGeneratedColumn('attnum = any (indkey)')}
+    order by indnatts, x.relname limit 1),
+  case when not ${LACKS_EQUALITY} and not ${hasGeneratedColumn('true')} then 'full' end)`;
+
+/** Dependencies on built-in objects are not recorded. */
+const dependentsOf = (catalog: string, referenced: string): string =>
+  `(select objid from pg_depend d where classid = '${catalog}'::regclass and ${referenced})`;
+const CODE = "refclassid in ('pg_proc'::regclass, 'pg_operator'::regclass, 'pg_type'::regclass)";
+const USER_CODE = `refclassid in ('pg_proc'::regclass, 'pg_operator'::regclass) and not exists (
+  select from pg_depend e where e.classid = d.refclassid and e.objid = d.refobjid and e.deptype = 'e')`;
+
+const HAS_INDEX_FUNCTIONS = `c.oid in (
+  select indrelid from pg_index where indexrelid in ${dependentsOf('pg_class', CODE)}
+  union select stxrelid from pg_statistic_ext where oid in ${dependentsOf('pg_statistic_ext', CODE)})`;
+
+/** Before PostgreSQL 15, a generated column's dependencies are recorded for its table. */
+const CALLS_USER_FUNCTIONS = `(c.oid in (
+    ${dependentsOf('pg_class', USER_CODE)}
+    union select indrelid from pg_index where indexrelid in ${dependentsOf('pg_class', USER_CODE)}
+    union select conrelid from pg_constraint where oid in ${dependentsOf('pg_constraint', USER_CODE)}
+    union select adrelid from pg_attrdef f join pg_attribute a on (attrelid, attnum) = (adrelid, adnum)
+           where f.oid in ${dependentsOf('pg_attrdef', USER_CODE)} and not (${IS_NOT_GENERATED}))
+  or c.reltype in (
+    with recursive checked (type) as (
+      select contypid from pg_constraint where contypid <> 0 and oid in ${dependentsOf('pg_constraint', USER_CODE)}
+      union
+      select around.type from checked, lateral (
+        select oid from pg_type where checked.type in (typbasetype, typelem)
+        union all select reltype from pg_class r join pg_attribute on attrelid = r.oid
+                   where atttypid = checked.type and reltype <> 0
+      ) around (type))
+    select type from checked))`;
+
 /** Lists the tables whose rows are copied, largest first. Partitions are listed individually. */
 export const TABLES_SQL = `
 select format('%I.%I', nspname, relname) as name, ${listColumns(IS_NOT_GENERATED)} as columns,
-       relpages::int8 * current_setting('block_size')::int as bytes,
+       case when ${HAS_REPLICA_IDENTITY} then relpages::int8 * current_setting('block_size')::int
+            else coalesce(pg_table_size(c.oid), 0) end as bytes,
        relrowsecurity and relforcerowsecurity as "forcesRowSecurity",
        has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')
          and not row_security_active(c.oid) as "isReadable",
        pg_has_role(relowner, 'usage') as "isOwned", relpersistence = 'u' as "isUnlogged",
        coalesce((to_jsonb(c) ->> 'relhasoids')::bool, false) as "hasOids",
-       relreplident = 'f' or exists (select ${IDENTITY_INDEX}) as "hasReplicaIdentity",
+       ${HAS_REPLICA_IDENTITY} as "hasReplicaIdentity",
+       case when not ${HAS_REPLICA_IDENTITY} then ${POSSIBLE_IDENTITY} end as "possibleIdentity",
+       ${HAS_INDEX_FUNCTIONS} as "hasIndexFunctions", ${CALLS_USER_FUNCTIONS} as "callsUserFunctions",
        case when relreplident = 'f'
              and not exists (select from pg_index where indrelid = c.oid and indisprimary and indimmediate)
             then ${LACKS_EQUALITY} else false end as "hasIncomparableIdentity",
-       exists (select from pg_attribute a where attrelid = c.oid and attnum > 0 and not attisdropped
-                  and to_jsonb(a) ->> 'attgenerated' <> ''
-                  and (relreplident = 'f' or exists (select ${IDENTITY_INDEX} and attnum = any (indkey))))
+       ${hasGeneratedColumn(`(relreplident = 'f' or exists (select ${IDENTITY_INDEX} and attnum = any (indkey)))`)}
          as "hasGeneratedIdentity",
        exists (select from pg_trigger where tgrelid = c.oid and tgenabled in ('A', 'R'))
          as "hasReplicaTrigger"
@@ -143,12 +208,12 @@ select format('%I.%I', nspname, relname) as name, ${listColumns(IS_NOT_GENERATED
 /** Lists the tables in which extensions keep user data. pg_cron's log changes all the time. */
 export const EXTENSION_TABLES_SQL = `
 select c.oid::regclass::text as name, ${listColumns('true')} as columns from pg_class c
- where relkind = 'r' and c.oid in (select unnest(extconfig) from pg_extension)
+ where relkind = 'r' and c.oid in ${EXTENSION_RELATIONS}
    and c.oid::regclass::text <> 'cron.job_run_details' order by 1`;
 
 export const SEQUENCES_SQL = `
 select c.oid::regclass::text as name from pg_class c where relkind = 'S' and relnamespace in ${USER_SCHEMAS}
-   and (${isNotInExtension('pg_class', 'c.oid')} or c.oid in (select unnest(extconfig) from pg_extension))`;
+   and (${isNotInExtension('pg_class', 'c.oid')} or c.oid in ${EXTENSION_RELATIONS})`;
 
 export const PUBLISHED_TABLES_SQL = `
 select format('%I.%I', schemaname, tablename) as name from pg_publication_tables where pubname = $1`;
@@ -192,7 +257,7 @@ const DEFINITIONS: Readonly<Record<string, string>> = {
   'triggers or policies': `${onUserRelation('pg_trigger', 'not tgisinternal and tgrelid')} union all ${onUserRelation('pg_policy', 'polrelid')} union all ${all('pg_event_trigger')}`,
   functions: inUserSchema('pg_proc', 'pronamespace'),
   types: `${inUserSchema('pg_type', 'typnamespace')} union all ${all('pg_enum', 'pg_cast')}`,
-  extensions: all('pg_extension'),
+  extensions: `${all('pg_extension')} where ${IS_IMPORTED_EXTENSION}`,
   'other objects': [
     inUserSchema('pg_operator', 'oprnamespace'),
     inUserSchema('pg_opclass', 'opcnamespace'),
