@@ -62,7 +62,7 @@ export class Pair {
     return this.#servers[name];
   }
 
-  async start(): Promise<void> {
+  async start(variables: InstanceProcess['variables'] = {}): Promise<void> {
     const leaderPort = await this.leader.listen();
     const instance = (server: string): InstanceProcess =>
       new InstanceProcess({
@@ -70,6 +70,7 @@ export class Pair {
         binDirectory: this.#binDirectory,
       });
     this.#servers = { pg1: instance('pg1'), pg2: instance('pg2') };
+    for (const server of Object.values(this.#servers)) server.variables = variables;
     await Promise.all([this.#servers.pg1.start(), this.#servers.pg2.start()]);
     this.leader.assign('pg1', { kind: 'initialise', volumeId: 'v1' });
     const { report } = await this.leader.until('pg1', isFilled, PATIENCE_MS);
