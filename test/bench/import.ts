@@ -81,7 +81,13 @@ async function measureCutover(deployment: Deployment, uri: Uri): Promise<number>
 async function compareRows(deployment: Deployment, uri: Uri): Promise<void> {
   await deployment.until(CLUSTER, 'the cleanup', (status) => status.import?.phase === 'done');
   // The backup and the update that follow a cutover would interrupt the comparison.
-  await deployment.mustPgswarm('apply', '-f', join(ROOT, 'examples/import.yaml'), '--wait=3600');
+  await deployment.until(
+    CLUSTER,
+    'the update',
+    ({ conditions }) =>
+      conditions.some(({ type, status }) => type === 'UpToDate' && status === 'True'),
+    TIMEOUT_MS,
+  );
   await queryOnce(uri(SHOP.sourcePort, 'template1'), 'alter database shop allow_connections true');
   await queryOnce(
     uri(SHOP.sourcePort, 'template1'),

@@ -32,6 +32,20 @@ const DEFAULT_TIMEOUT_MS = 120_000;
 /** The second wording comes from operators before 0.3.0, which the upgrade tests run. */
 const NO_LEADER = /currently no operator leader|No operator leads/;
 
+/**
+ * Stops a server's startup process as a debugger does, because pgswarm would resume it after SIGSTOP.
+ * Prints the PID of the tracer, whose exit releases it. 0x4206 is PTRACE_SEIZE, and 0x4207 PTRACE_INTERRUPT.
+ */
+const HOLD_STARTUP_PROCESS = String.raw`
+  my ($pid) = grep { open(my $f, "/proc/$_/cmdline"); <$f> =~ /^postgres: $ARGV[0]: startup/ }
+    map { /(\d+)/ } glob '/proc/[0-9]*';
+  pipe(my $held, my $report);
+  if (my $tracer = fork) { close $report; <$held> or die 'could not trace'; print $tracer; exit }
+  syscall(${process.arch === 'arm64' ? 117 : 101}, $_, $pid + 0, 0, 0) == 0 or die $! for 0x4206, 0x4207;
+  print $report "held\n";
+  close $_ for $report, STDIN, STDOUT, STDERR;
+  sleep`;
+
 export class Deployment {
   /** The labs that already run the current build. All test files share one process. */
   static readonly #opened = new Set<string>();
@@ -343,14 +357,17 @@ export class Deployment {
    */
   async holdReplay(cluster: string, server: string): Promise<() => Promise<void>> {
     await this.#fillSegment(cluster, server);
-    const signal = async (name: string): Promise<void> => {
-      const script = `for each in /proc/[0-9]*; do
-        if grep -qa 'postgres:.*[s]tartup' $each/cmdline; then kill -${name} \${each#/proc/}; fi
-      done`;
-      await this.inside(`pgswarm-${cluster}-${server}`, ['sh', '-c', script]);
+    const [container] = await this.containers(`pgswarm-${cluster}-${server}`);
+    if (container === undefined) throw new Error(`${server} has no running container`);
+    const onNode = async (...argv: readonly string[]): Promise<string> => {
+      const { code, stdout, stderr } = await this.lab.exec(container.node, argv);
+      if (code !== 0) throw new Error(`could not hold or release ${server}: ${stderr}`);
+      return stdout;
     };
-    await signal('STOP');
-    return async () => await signal('CONT');
+    const tracer = await onNode('perl', '-e', HOLD_STARTUP_PROCESS, server);
+    return async () => {
+      await onNode('sh', '-c', `kill ${tracer.trim()}`);
+    };
   }
 
   /**

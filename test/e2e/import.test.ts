@@ -108,7 +108,9 @@ describe('an import on a real Swarm', function () {
 
   it("takes a backup, and leaves the source's network and secret", async () => {
     await deployment.until(CLUSTER, 'the backup', ({ backups }) => backups.length > 0);
-    await deployment.mustPgswarm('apply', '-f', FILE, '--wait=300');
+    await deployment.until(CLUSTER, 'the update', ({ conditions }) =>
+      conditions.some(({ type, status }) => type === 'UpToDate' && status === 'True'),
+    );
     const network = await deployment.docker(['network', 'inspect', '--format={{.Id}}', NETWORK]);
     for (const server of ['pg1', 'pg2']) {
       const inspect = ['service', 'inspect', '--format={{json .Spec}}', `pgswarm-shop-${server}`];
