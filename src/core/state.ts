@@ -455,6 +455,8 @@ export interface LastRoleChange {
   readonly kind: 'initialised' | 'adopted' | 'switchover' | 'failover' | 'restore';
   readonly from: string | null;
   readonly to: string;
+  /** The cause of a failover, as in `RoleChange`. Absent before version 0.4.0. */
+  readonly reason?: string;
   /**
    * The write downtime, or null if it could not be measured from start to finish by the same
    * operator leader.

@@ -249,6 +249,19 @@ describe('the activity of a server', function () {
     await untilClear();
   });
 
+  it('names a lock table that a session has filled', async () => {
+    const holder = await connect();
+    const fill = 'select count(pg_advisory_lock(n)) from generate_series(1, 100000) n';
+    expect(await holder.query(fill).catch(String)).to.include('out of shared memory');
+    await pair.leader.until(
+      'pg1',
+      ({ problem }) => problem?.message.includes('the lock table is full') === true,
+      PATIENCE_MS,
+    );
+    await holder.end();
+    await pair.leader.until('pg1', isPrimary, PATIENCE_MS);
+  });
+
   it('restarts a hung WAL sender without restarting the primary', async () => {
     const { primary, standby, leader } = pair;
     await leader.until('pg2', isStreaming, PATIENCE_MS);

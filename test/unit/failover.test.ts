@@ -4,6 +4,7 @@
  * decide.
  */
 import { expect } from 'chai';
+import { explainQueryFailure } from '../../src/adapters/postgres/failures';
 import { CATALOG_LOCKED } from '../../src/core/activity/logins';
 import { buildAssignment } from '../../src/core/assignment';
 import { type VolumeSpace } from '../../src/core/disk-space';
@@ -542,6 +543,13 @@ const CASES: readonly Case[] = [
   {
     name: 'the primary cannot be queried, because a catalog is locked',
     situation: withReport(unanswering, 'pg1', { findings: [CATALOG_LOCKED] }),
+    rule: 'primary-silent',
+  },
+  {
+    name: 'the primary cannot be queried, because sessions have filled the lock table',
+    situation: withReport(unanswering, 'pg1', {
+      problem: explainQueryFailure('out of shared memory'),
+    }),
     rule: 'primary-silent',
   },
   {

@@ -26,7 +26,14 @@ const WELL = buildClusterStatus(buildClusterView(SITUATION, SITUATION.state!), d
 const AT = '2026-01-01T00:00:00.000Z';
 const FAILED_OVER = {
   ...WELL,
-  lastChange: { ...WELL.lastChange!, kind: 'failover', from: 'pg1', to: 'pg2', at: AT },
+  lastChange: {
+    ...WELL.lastChange!,
+    kind: 'failover',
+    from: 'pg1',
+    to: 'pg2',
+    at: AT,
+    reason: 'its lease expired',
+  },
   losses: [{ term: 1, server: 'pg1', at: AT, estimatedBytes: null, measured: null }],
 } as const;
 
@@ -133,6 +140,7 @@ describe('the notifier', () => {
     const group = ['failover from pg1 to pg2', 'a failover may have lost data'];
     expect(received()).to.deep.equal([group, group]);
     expect(requests[1]).to.deep.equal(requests[0]);
+    expect(requests[0]?.notifications[0]?.message).to.include('replaced: its lease expired.');
   });
 
   it('announces closed logins once, and keeps calling the heartbeat', async () => {

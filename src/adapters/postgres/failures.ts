@@ -1,4 +1,5 @@
 /** Maps PostgreSQL error messages to a reason code and a hint for the user. */
+import { isLockTableFull } from '../../core/activity/logins';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type ServerProblem } from '../../core/protocol';
 
@@ -139,7 +140,10 @@ export function explainQueryFailure(cause: string): ServerProblem {
   const advice = LOCKED_OUT.test(cause)
     ? ' (pgswarm requires the postgres role; as another superuser, run ALTER ROLE postgres LOGIN or ALTER ROLE … RENAME TO postgres)'
     : '';
-  const message = `PostgreSQL is running, but pgswarm could not query it: ${cause}${advice}`;
+  const locks = isLockTableFull(cause)
+    ? ' (the lock table is full; end the sessions that hold many locks, or raise max_locks_per_transaction)'
+    : '';
+  const message = `PostgreSQL is running, but pgswarm could not query it: ${cause}${advice}${locks}`;
   return { reason: 'NotAnswering', message };
 }
 

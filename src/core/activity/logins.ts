@@ -61,3 +61,6 @@ export const CATALOG_LOCKED: ActivityFinding = {
   message:
     "Logins are waiting for a lock on a shared catalog, such as pg_authid. To find the session that holds it, list the processes in the primary's container.",
 };
+
+/** Sessions that have filled the lock table would do the same on a new primary. */
+export const isLockTableFull = (error: string): boolean => error.includes('out of shared memory');

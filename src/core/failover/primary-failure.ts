@@ -2,7 +2,7 @@
  * Detects primary failure. A primary is not considered failed merely because it is slow, restarting
  * or not reporting.
  */
-import { CATALOG_LOCKED } from '../activity/logins';
+import { CATALOG_LOCKED, isLockTableFull } from '../activity/logins';
 import { evaluateFailoverCandidates } from './candidates';
 import { maxUnreachablePeers } from './contract';
 import { isFencingQuorumReachable, getCurrentFencingQuorum } from './fencing-quorum';
@@ -255,13 +255,16 @@ function detectUnusablePrimary(
   // guarantees that no commits will be lost.
   const isFull = problem?.reason === 'DataVolumeFull' && state.sync.guaranteed !== null;
   if (downMs(view) < (isFull ? 0 : UNUSABLE_MAX_MS)) return null;
-  const isLocked = report.findings?.some(({ reason }) => reason === CATALOG_LOCKED.reason) === true;
-  if (problem?.reason === 'NotAnswering' && (isLocked || isEveryCandidateJustAnswering(view))) {
-    return null;
-  }
+  if (isKeptOutByClients(view, report)) return null;
   const detail = problem?.message ?? `PostgreSQL is ${postgres.state}`;
   // Older operator versions parse the prefix of this message, so its wording must not change.
   return { reason: `it cannot run: ${detail}`, cause: 'unusable' };
+}
+
+function isKeptOutByClients(view: ClusterView, { problem, findings = [] }: Report): boolean {
+  if (problem?.reason !== 'NotAnswering') return false;
+  const isLocked = findings.some(({ reason }) => reason === CATALOG_LOCKED.reason);
+  return isLocked || isLockTableFull(problem.message) || isEveryCandidateJustAnswering(view);
 }
 
 /** A replicated cause, such as a lock on a catalog, may end on a standby a moment earlier. */

@@ -167,12 +167,12 @@ function describe(
 
 function listFailovers({ cluster, lastChange }: ClusterStatus): readonly Notification[] {
   if (lastChange?.kind !== 'failover') return [];
-  const { from, to, at } = lastChange;
+  const { from, to, at, reason = 'the cause is unknown' } = lastChange;
   return [
     {
       ...{ id: `${cluster}/failover/${at}`, kind: 'failover', cluster, at },
       summary: `failover from ${from ?? 'the primary'} to ${to}`,
-      message: `for the cause, run: pgswarm events ${cluster}`,
+      message: `${from ?? 'the primary'} was replaced: ${reason}. For details, run: pgswarm events ${cluster}`,
       runbook: runbookOf('PrimaryAsDeclared'),
     },
   ];

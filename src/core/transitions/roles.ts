@@ -293,7 +293,7 @@ export function finishRoleChange(
   const terms = endedTerms(state);
   const loss =
     kind === 'failover'
-      ? { terms, ...summarizeDataLossForTerms(state.losses, terms) }
+      ? { terms, reason: change.reason, ...summarizeDataLossForTerms(state.losses, terms) }
       : { lostBytes: 0, ...(kind === 'restore' ? { loss: 'unknown' as const } : {}) };
   return {
     ...(kind === 'failover' ? markImportAfterFailover(state) : state),
