@@ -25,9 +25,17 @@ type Tree = Record<string, unknown>;
 
 const SCHEMA = join(__dirname, '../../crds/postgrescluster.schema.json');
 const FOLDER = recordFolder(RELEASES.at(-1)!.version);
-const DOCUMENTS = readdirSync(FOLDER)
+const RELEASED_DOCUMENTS = readdirSync(FOLDER)
   .filter((name) => name.endsWith('.yaml'))
   .map((name) => load(readFileSync(join(FOLDER, name), 'utf8')));
+/** Has the lists that were added after the last release. */
+const NEW_LISTS = load(
+  readFileSync(join(FOLDER, 'import.yaml'), 'utf8').replace(
+    /^( +)databases: \[shop\]$/m,
+    '$&\n$1excludeSchemas: [audit]\n$1excludeExtensions: [citext]',
+  ),
+);
+const DOCUMENTS = [...RELEASED_DOCUMENTS, NEW_LISTS];
 
 /** Tried after the schema's own examples. */
 const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {
