@@ -122,11 +122,8 @@ describe('an import on a real Swarm', function () {
 
   it('serves the application under its old host name, user and password', async () => {
     await deployment.docker(['service', 'rm', OLD_SERVICE]);
-    // The update after the cutover has switched over to pg1.
-    for (const server of ['pg2', 'pg1']) {
-      await deployment.mustPgswarm('promote', CLUSTER, server);
-      await deployment.ready(CLUSTER, server);
-    }
+    // The update after the cutover has switched over to the declared primary.
+    await deployment.ready(CLUSTER, 'pg1');
     const output = await eventually(
       async () =>
         await deployment.docker([
