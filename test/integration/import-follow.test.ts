@@ -247,6 +247,13 @@ describe('a followed import', function () {
     expect(await server.sql("select dish = U&'cr\\00E8me' from menu", `'${name}'`)).to.equal('t');
   });
 
+  it('sees no change in a source that rounds floating-point numbers', async () => {
+    await source.sql('alter database shop set extra_float_digits = -3');
+    await source.sql("create function many() returns setof int language sql as 'select 1'", 'shop');
+    await copyAndFollow('admin');
+    expect(await cutOver()).to.include({ state: 'drained' });
+  });
+
   it('reports a migration on the source without waiting for the cutover', async () => {
     expect(await server.copy(source.uri('shop'), { follow: true })).to.equal('copied');
     await source.sql('create table later (n int)', 'shop');

@@ -19,6 +19,7 @@ import { ImportSource, SOURCE_PASSWORD } from './support/import-source';
 import { ImportingServer } from './support/importing-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { PGBOUNCER, SourcePooler } from './support/source-pooler';
+import { UNQUALIFIED_QUERY, UNQUALIFIED_RESULT, UNQUALIFIED_SCHEMA } from './support/unqualified-names';
 
 const ODD = `o'dd "db"=x`;
 const ROLES = `
@@ -192,10 +193,24 @@ describe('an import', function () {
       return [before.rows, after.rows, before.checksum === after.checksum];
     });
     expect(rows).to.deep.equal([1, 1, false]);
+    await source.sql("create function public.earth() returns int language sql as 'select 1'", 'places');
     expect(await server.copy(source.uri('shop'), { databases: ['places'] })).to.match(
       /retried after 20.*could not copy database places: .*earth\(\).*ALTER FUNCTION/s,
     );
     await source.sql('drop database places');
+  });
+
+  it('gives a search path to the functions that need one, and to no other', async () => {
+    await source.sql('create database searched owner managed');
+    await source.sql(UNQUALIFIED_SCHEMA, 'searched');
+    try {
+      expect(await server.copy(source.uri('shop'), { databases: ['searched'] })).to.equal('copied');
+      const { notes } = await server.order({ kind: 'follow' }, ['complete']);
+      expect(notes.join('\n')).to.include('public.plain(text) (extensions, public)').and.not.include('fsync');
+      expect(await server.sql(UNQUALIFIED_QUERY, 'searched')).to.equal(UNQUALIFIED_RESULT);
+    } finally {
+      await source.sql('drop database searched');
+    }
   });
 
   it("does not call the owner's functions, operators or aggregates in place of built-in ones", async () => {

@@ -5,6 +5,7 @@ import fc from '../support/properties';
 import { zip } from '../support/zip';
 import { FileLoader } from './support/file-loader';
 import { findBinDirectory, runAs } from './support/instance-process';
+import { UNQUALIFIED_QUERY, UNQUALIFIED_RESULT, UNQUALIFIED_SCHEMA } from './support/unqualified-names';
 
 const ORDER = "select string_agg(name, ' ' order by name) from fruit";
 const ROWS = "select count(*), md5(string_agg(n::text || note, '' order by n)) from item";
@@ -80,6 +81,18 @@ describe('a loaded database', function () {
       const roles = 'select roles from pg_policies';
       expect(await sql(roles, database)).to.equal(await loader.source.sql(roles, database));
       expect(notes()).to.include(`Role Signed in, ${format} was created without a login`);
+    });
+  }
+
+  for (const format of ['plain', 'custom', 'directory']) {
+    it(`gets a search path for the functions that need one: ${format}`, async () => {
+      const database = `searched_${format}`;
+      await loader.source.sql(`create database ${database}`);
+      await loader.source.sql(UNQUALIFIED_SCHEMA, database);
+      loader.dump(`pg_dump --format=${format} -f ${database} ${database}`);
+      expect(await loader.load(database, { database, keepsOwners: false })).to.equal(database);
+      expect(await sql(UNQUALIFIED_QUERY, database)).to.equal(UNQUALIFIED_RESULT);
+      expect(notes()).to.include('public.plain(text) (extensions, public), public.total() (public)');
     });
   }
 

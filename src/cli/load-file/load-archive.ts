@@ -56,7 +56,6 @@ export async function loadArchive(
     : await createDatabase(contents, staging, options);
   if (hasEntry(contents, /^EXTENSION - pg_cron\b/)) await staging.createCronExtension(staged);
   if (!options.keepsOwners) await staging.createPolicyRoles(contents.policyRoles);
-  await staging.beginRestore(staged);
   if (input.format !== 'custom') {
     await requireTemporarySpace(runner, 'size' in input ? input.size : 0);
   }
@@ -66,7 +65,7 @@ export async function loadArchive(
     yield list.bytes;
     yield* contents.bytes;
   }
-  await runClient(runner, { script, database: staged }, listAndArchive());
+  await staging.restore(staged, async () => await runClient(runner, { script, database: staged }, listAndArchive()));
   await staging.copyProperties(staged, database);
   if (!isDataOnly) await applyStatements(contents, staged, staging, options);
   return staged;

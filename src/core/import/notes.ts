@@ -1,5 +1,6 @@
 /** Describes what an import copies, and what it changes or leaves out. */
 import { MANAGED_PARAMETER_NAMES } from '../postgres/settings';
+import { checkParameters } from '../spec/parameters';
 import { formatMegabytes } from '../spec/quantities';
 import { listExclusions } from './exclusions';
 import { canFollow, listIdentityChanges, listSome } from './obstacles';
@@ -151,6 +152,7 @@ function describeParameters(source: InspectedSource, target: ImportTarget): read
   const entries = source.parameters
     .map(({ name, value }) => ({ name: name.toLowerCase(), value }))
     .filter(({ name }) => !HOST_PARAMETER.test(name) && !MANAGED_PARAMETER_NAMES.includes(name))
+    .filter(({ name, value }) => checkParameters('', { [name]: value }, 1).length === 0)
     .filter(({ name }) => !Object.hasOwn(target.parameters, name))
     .map(({ name, value }) => `${name}: ${JSON.stringify(value)}`);
   return entries.length === 0

@@ -8,6 +8,13 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import {
+  BEGIN_FUNCTION_PATHS_SQL,
+  END_FUNCTION_PATHS_SQL,
+  LIST_FUNCTION_PATHS_SQL,
+  SET_FUNCTION_PATHS_SQL,
+  type FunctionPath,
+} from '../../adapters/postgres/function-paths';
+import {
   LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
@@ -56,6 +63,7 @@ export interface RestoreDatabaseOptions
   readonly omitsEntry?: (entry: string) => boolean;
   /** If set, privileges on objects that do not exist are skipped. They belong to extensions. */
   readonly onSkippedGrant?: (reason: string) => void;
+  readonly onFunctionPaths?: (paths: readonly FunctionPath[]) => void;
 }
 
 /** The timeout is long because a single statement may change the privileges of every table. */
@@ -87,7 +95,9 @@ async function restorePreData(directory: string, options: RestoreDatabaseOptions
   await restoreEntries(directory, lines.filter(isDatabaseTocEntry), creation, options);
   const contents = lines.filter((line) => !isDatabaseTocEntry(line));
   const objects = contents.filter((line) => !hasType('ACL')(line));
+  await queryOnce(BEGIN_FUNCTION_PATHS_SQL, options);
   await restoreGuarded(directory, objects, part, options);
+  await queryOnce(SET_FUNCTION_PATHS_SQL, options);
   await restoreGrants(directory, contents.filter(hasType('ACL')), part, options);
 }
 
@@ -102,6 +112,9 @@ async function restorePostData(directory: string, options: RestoreDatabaseOption
   await restoreGuarded(directory, lines.filter(isCheck), part, options);
   const others = lines.filter((line) => !isEventTriggerTocEntry(line) && !isCheck(line));
   await restoreEntries(directory, others, part, options);
+  const paths = await queryOnce<FunctionPath>(LIST_FUNCTION_PATHS_SQL, options);
+  options.onFunctionPaths?.(paths);
+  await queryOnce(END_FUNCTION_PATHS_SQL, options);
   const triggers = lines.filter(isEventTriggerTocEntry);
   const omitsOwners = options.reassignsEventTriggers;
   await restoreEntries(directory, triggers, { ...part, omitsOwners }, { ...options, jobs: 1 });
@@ -182,13 +195,13 @@ async function restoreEntries(
   }
 }
 
-async function queryOnce(
+async function queryOnce<Row extends object>(
   text: string,
   { address, database }: RestoreDatabaseOptions,
-): Promise<readonly object[]> {
+): Promise<readonly Row[]> {
   const connection = new LocalConnection({ ...address, database });
   try {
-    return await connection.query(text, { timeoutMs: TIMEOUT_MS });
+    return await connection.query<Row>(text, { timeoutMs: TIMEOUT_MS });
   } finally {
     connection.close();
   }

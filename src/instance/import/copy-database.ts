@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ignoreAbortError } from '../../adapters/abort';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { runPostgresClient } from '../../adapters/postgres/clients';
+import { type FunctionPath } from '../../adapters/postgres/function-paths';
 import {
   assertSameRows,
   chooseRowHash,
@@ -50,6 +51,7 @@ export interface CopyContext extends NewDataDirectoryOptions {
   readonly target: StagingAddress;
   readonly spec: ImportSpec;
   readonly onSkippedGrant: (reason: string) => void;
+  readonly onFunctionPaths: (paths: readonly FunctionPath[]) => void;
 }
 
 interface Snapshot {
@@ -302,10 +304,10 @@ async function dump(
 }
 
 const restoreOptions = (
-  { target: address, binDirectory, signal, spec: { jobs }, onSkippedGrant }: CopyContext,
+  { target: address, binDirectory, signal, spec: { jobs }, onSkippedGrant, onFunctionPaths }: CopyContext,
   { name, excluded }: InspectedDatabase,
 ): RestoreDatabaseOptions => ({
-  ...{ address, binDirectory, signal, jobs, database: name, onSkippedGrant },
+  ...{ address, binDirectory, signal, jobs, database: name, onSkippedGrant, onFunctionPaths },
   ...{ shouldCreate: false, withRows: true, omitsTablespaces: true, reassignsEventTriggers: true },
   omitsEntry: (entry) => isExcludedEntry(entry, excluded),
 });

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { DatabaseError } from 'pg';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { type Log } from '../../adapters/log';
+import { describeFunctionPaths, type FunctionPath } from '../../adapters/postgres/function-paths';
 import { inspectSource, refuseImport } from '../../adapters/postgres/import/inspect';
 import {
   dropPublication,
@@ -72,11 +73,15 @@ export async function copySource(options: CopySourceOptions): Promise<void> {
       const notes = buildImportNotes(source, target, spec);
       options.onChecked(notes);
       const grants = new Set<string>();
+      const paths = new Map<string, FunctionPath>();
       const context = {
         ...options,
         server: source.server,
         target: address,
         onSkippedGrant: (reason: string) => grants.add(reason),
+        onFunctionPaths: (found: readonly FunctionPath[]) => {
+          for (const each of found) paths.set(each.name, each);
+        },
       };
       for (const database of source.databases) {
         await rehearseSchema(context, database);
@@ -88,7 +93,7 @@ export async function copySource(options: CopySourceOptions): Promise<void> {
       const databases = await copyDatabases(options, source, context);
       const skipped = await inTarget(async (admin) => await applyProperties(source, admin));
       await writeImportManifest(directory, {
-        notes: [...notes, ...skipped, ...describeSkippedGrants([...grants])],
+        notes: [...notes, ...skipped, ...describeSkippedGrants([...grants]), ...describeFunctionPaths([...paths.values()])],
         ...(spec.follow ? { followed: describeFollowed(source, databases, options) } : {}),
       });
     });

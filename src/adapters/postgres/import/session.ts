@@ -63,6 +63,10 @@ const APPLY_SETTINGS_SQL = `
 select pg_catalog.set_config(key, value, false) from pg_catalog.json_each_text($1)
  where pg_catalog.current_setting(key, true) is not null`;
 
+/** The default, which a database or role may have changed. */
+const FLOAT_FORMAT_SQL =
+  "select set_config(name, boot_val, false) from pg_settings where name = 'extra_float_digits'";
+
 /** Opens sessions that are all closed when `signal` is aborted. */
 export class SessionFactory {
   readonly #signal: AbortSignal;
@@ -220,6 +224,7 @@ const readBackendPid = async (session: SqlSession): Promise<number> =>
 
 async function configure(session: SqlSession): Promise<SqlSession> {
   await session.query(APPLY_SETTINGS_SQL, [JSON.stringify(SETTINGS)]);
+  await session.query(FLOAT_FORMAT_SQL);
   return session;
 }
 

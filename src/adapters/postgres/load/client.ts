@@ -58,11 +58,14 @@ export const runSql = async (
     Buffer.from(`set search_path = pg_catalog; set client_min_messages = warning;\n${sql};\n`),
   ]);
 
+export const buildJsonQuery = (sql: string): string =>
+  `select coalesce(json_agg(q), '[]') from (${sql}) q`;
+
 export const queryRows = async <Row>(
   runner: ClientRunner,
   database: string,
   sql: string,
 ): Promise<readonly Row[]> =>
   JSON.parse(
-    await runSql(runner, database, `select coalesce(json_agg(q), '[]') from (${sql}) q`),
+    await runSql(runner, database, buildJsonQuery(sql)),
   ) as Row[];

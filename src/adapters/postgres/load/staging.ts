@@ -2,6 +2,13 @@
  * The temporary databases into which a dump is loaded. They take the place of the existing ones only
  * after the whole dump has been loaded.
  */
+import {
+  BEGIN_FUNCTION_PATHS_SQL,
+  describeFunctionPaths,
+  END_FUNCTION_PATHS_SQL,
+  LIST_FUNCTION_PATHS_SQL,
+  type FunctionPath,
+} from '../function-paths';
 import { DATABASES_SQL, SETTINGS_SQL } from '../import/sql';
 import { describeLogicalReplicationLoadBlocker } from '../../../core/backup/load';
 import {
@@ -38,7 +45,7 @@ import {
   buildRestoreModeSql,
   END_TIMESCALEDB_RESTORE_SQL,
 } from '../../../core/postgres/timescaledb';
-import { createLoadError, queryRows, runSql, type ClientRunner } from './client';
+import { buildJsonQuery, createLoadError, queryRows, runSql, type ClientRunner } from './client';
 
 export interface StagingOptions {
   readonly runner: ClientRunner;
@@ -204,9 +211,22 @@ export class Staging {
     );
   }
 
-  /** Disables TimescaleDB's hooks and jobs until the commit, in case the file has that extension. */
-  async beginRestore(name: string): Promise<void> {
-    if (name !== ADMIN_DATABASE) await this.#run(buildRestoreModeSql(name, true));
+  /** Runs a program that loads into a database. TimescaleDB's hooks and jobs stay off until the commit. */
+  async restore(name: string, load: () => Promise<unknown>): Promise<void> {
+    const { runner, note } = this.#options;
+    if (name === ADMIN_DATABASE) {
+      await load();
+      return;
+    }
+    await this.#run(buildRestoreModeSql(name, true));
+    await runSql(runner, name, BEGIN_FUNCTION_PATHS_SQL);
+    await load();
+    const paths = await runSql(
+      runner,
+      name,
+      `${buildJsonQuery(LIST_FUNCTION_PATHS_SQL)}; ${END_FUNCTION_PATHS_SQL}`,
+    );
+    for (const text of describeFunctionPaths(JSON.parse(paths) as FunctionPath[])) note(text);
   }
 
   /** pg_cron can be created only in the database that runs its jobs, or in that of its own tests. */
