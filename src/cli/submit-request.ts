@@ -37,7 +37,8 @@ export interface SubmitRequestResult {
  * Maximum number of write attempts. Conflicts with the operator leader's writes are expected, but
  * rarely occur this many times in a row.
  */
-const MAX_ATTEMPTS = 5;
+/** Every conflict means that another writer has succeeded, so this many can run at once. */
+const MAX_ATTEMPTS = 30;
 
 /**
  * Submits a request. The `grant` callback can reject the request by throwing. After a write

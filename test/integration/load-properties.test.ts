@@ -5,7 +5,11 @@ import fc from '../support/properties';
 import { zip } from '../support/zip';
 import { FileLoader } from './support/file-loader';
 import { findBinDirectory, runAs } from './support/instance-process';
-import { UNQUALIFIED_QUERY, UNQUALIFIED_RESULT, UNQUALIFIED_SCHEMA } from './support/unqualified-names';
+import {
+  UNQUALIFIED_QUERY,
+  UNQUALIFIED_RESULT,
+  UNQUALIFIED_SCHEMA,
+} from './support/unqualified-names';
 
 const ORDER = "select string_agg(name, ' ' order by name) from fruit";
 const ROWS = "select count(*), md5(string_agg(n::text || note, '' order by n)) from item";
@@ -92,9 +96,23 @@ describe('a loaded database', function () {
       loader.dump(`pg_dump --format=${format} -f ${database} ${database}`);
       expect(await loader.load(database, { database, keepsOwners: false })).to.equal(database);
       expect(await sql(UNQUALIFIED_QUERY, database)).to.equal(UNQUALIFIED_RESULT);
-      expect(notes()).to.include('public.plain(text) (extensions, public), public.total() (public)');
+      expect(notes()).to.include(
+        'public.plain(text) (extensions, public), public.total() (public)',
+      );
     });
   }
+
+  it('keeps the bytes of SQL from a database without an encoding', async () => {
+    await loader.source.sql("create database bytes template template0 encoding 'SQL_ASCII'");
+    await loader.source.sql("create table file as select E'caf\\xe9' as name", 'bytes');
+    expect(await loader.load(loader.dump('pg_dump bytes'), { database: 'bytes' })).to.equal(
+      'bytes',
+    );
+    expect(
+      await sql("select encode(convert_to(name, 'SQL_ASCII'), 'hex') from file", 'bytes'),
+    ).to.equal('636166e9');
+    expect(notes()).to.include('database bytes has locale C and encoding SQL_ASCII');
+  });
 
   it('keeps a locale that the cluster file declares, and names the one that SQL gets', async () => {
     await loader.target.sql('create database fixed');

@@ -21,6 +21,7 @@ import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation
 import { buildClusterStatus } from '../../src/core/status';
 import { type RoleChange } from '../../src/core/state';
 import { diffServiceSpec } from '../../src/core/swarm/diff';
+import { findServiceDrifts } from '../../src/core/swarm/drift';
 import { mergeUserSettings } from '../../src/core/swarm/user-settings';
 import { finishRoleChange } from '../../src/core/transitions/roles';
 import { createClosureTracker } from '../../src/instance/endpoint-report';
@@ -33,6 +34,7 @@ import {
   withReport,
   withSpec,
   withState,
+  withSwarm,
 } from '../support/world';
 
 const bootstrap = { import: { secret: 'old', follow: true, jobs: 2 } };
@@ -218,6 +220,29 @@ describe("an import's rules", () => {
     expect([networks(attached()), networks(attached(after))]).to.deep.equal([
       ['own'],
       ['apps', 'own'],
+    ]);
+  });
+
+  it('do not switch over to detach a primary that may have unlogged tables', () => {
+    const { services } = buildClusterView(following, following.state!).desired!;
+    const attached = withSwarm(withTask(following, { phase: 'done' }), {
+      services: following.observation.swarm!.services.map((each) => ({
+        ...each,
+        spec: services.find(({ spec }) => spec.Name === each.name)?.spec ?? each.spec,
+      })),
+    });
+    const drifted = (situation: ClusterSnapshot): string =>
+      findServiceDrifts(buildClusterView(situation, situation.state!))
+        .map(({ server }) => server.name)
+        .join();
+    const withUnlogged = (count: number): ClusterSnapshot =>
+      withReport(attached, 'pg1', {
+        contents: { collations: [], slots: [], unlogged: { count, names: [] } },
+      });
+    expect([attached, withUnlogged(1), withUnlogged(0)].map(drifted)).to.deep.equal([
+      'pg2',
+      'pg2',
+      'pg2,pg1',
     ]);
   });
 

@@ -48,18 +48,22 @@ select array_agg(distinct namespace) as schemas from (
  group by name, kind having every(namespace <> 'pg_catalog'::regnamespace)`;
 
 const MISSING_PATHS = `
-select f.oid::regprocedure as name, path.schemas from (${FUNCTIONS}) f, lateral (
+select f.oid::regprocedure as name, wanted.path from (${FUNCTIONS}) f, lateral (
   select array_agg(schemas[1]) as schemas from (${SCHEMAS_OF_NAMES}) names
-  having every(cardinality(schemas) = 1)) path
+  having every(cardinality(schemas) = 1)) used, lateral (
+  select string_agg(quote_ident(nspname), ', ' order by nspname) || '${MARK}' as path from pg_namespace
+   where oid = any (used.schemas) or nspname = 'public') wanted
  where (provolatile = 'i' or f.oid in (${CALLED}))
-   and not exists (select from unnest(proconfig) setting where setting like 'search_path=%')`;
+   and not exists (select from unnest(proconfig) setting where setting like 'search_path=%'
+                      and (setting not like '%${MARK}' or setting = 'search_path=' || wanted.path))`;
 
 /** The restored database's own event triggers must not see these steps. */
 const unnoticed = (sql: string): string =>
   `set session_replication_role = replica; ${sql}; reset session_replication_role`;
 
 /**
- * Sets the paths whenever a restore turns to tables, indexes or materialized views. The indexes do not
+ * Sets the paths whenever a restore turns to tables, indexes or materialized views, or adds a constraint.
+ * The indexes do not
  * exist yet, so every immutable function is a candidate. Other scripts keep their own search path.
  */
 export const BEGIN_FUNCTION_PATHS_SQL = unnoticed(`
@@ -68,7 +72,8 @@ grant usage on schema ${SCHEMA} to public;
 create function ${SCHEMA}.set_paths(step text) returns void language plpgsql security definer
   set search_path = pg_catalog, pg_temp set jit = off as $$
 declare
-  examined constant text := step || (select max(oid) from pg_proc);
+  examined constant text := concat_ws(' ', step, (select max(oid) from pg_proc),
+    (select count(*) from pg_depend where refclassid = 'pg_proc'::regclass and classid = 'pg_constraint'::regclass));
   missing record;
 begin
   if examined = current_setting('pgswarm.examined_functions', true) then return; end if;
@@ -76,9 +81,7 @@ begin
   if not exists (${MISSING_PATHS}) then return; end if;
   perform pg_advisory_xact_lock(${LOCK});
   for missing in ${MISSING_PATHS} loop
-    execute format('alter function %s set search_path = %s${MARK}', missing.name,
-      (select string_agg(quote_ident(nspname), ', ' order by nspname) from pg_namespace
-        where oid = any (missing.schemas) or nspname = 'public'));
+    execute format('alter function %s set search_path = %s', missing.name, missing.path);
   end loop;
 end $$;
 create function ${SCHEMA}.on_step() returns event_trigger language plpgsql as $$ begin
@@ -87,7 +90,9 @@ create function ${SCHEMA}.on_step() returns event_trigger language plpgsql as $$
   end if;
 end $$;
 create event trigger ${SCHEMA} on ddl_command_start
-  when tag in ('CREATE TABLE', 'CREATE INDEX', 'REFRESH MATERIALIZED VIEW') execute function ${SCHEMA}.on_step()`);
+  when tag in ('CREATE TABLE', 'CREATE INDEX', 'REFRESH MATERIALIZED VIEW') execute function ${SCHEMA}.on_step();
+create event trigger ${SCHEMA}_end on ddl_command_end
+  when tag in ('CREATE TABLE') execute function ${SCHEMA}.on_step()`);
 
 /** COPY fires no event trigger, so the constraints need this before the rows are loaded. */
 export const SET_FUNCTION_PATHS_SQL = unnoticed(`select ${SCHEMA}.set_paths('COPY')`);

@@ -5,6 +5,7 @@ import { loadWithStaging } from '../../adapters/postgres/load/staged-load';
 import { type Staging } from '../../adapters/postgres/load/staging';
 import { listStatements } from '../../core/dump-file/sql-scanner';
 import { isDataOnly } from '../../core/dump-file/statements';
+import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { type DumpInput } from './input';
 import { loadArchive } from './load-archive';
 import { peek, type Bytes } from './streams';
@@ -38,10 +39,13 @@ async function loadScript(
 ): Promise<ReadonlyMap<string, string>> {
   const { database, note } = options;
   const { head, bytes } = await peek(stream, SCRIPT_HEAD_BYTES);
-  const hasOnlyData = isDataOnly(listStatements(head.toString('latin1')));
+  const statements = listStatements(head.toString('latin1'));
+  const hasOnlyData = isDataOnly(statements);
+  // Such a database can hold any bytes, so there is no encoding to convert from.
+  const isUnencoded = statements.includes("SET client_encoding = 'SQL_ASCII';");
   const initial = hasOnlyData
     ? await copyForData(staging, options)
-    : await staging.create(database);
+    : await createInitialDatabase(isUnencoded, staging, options);
   const { databases, sorted, notes } = await new ScriptLoader({ ...options, staging, initial }).run(
     bytes,
   );
@@ -55,6 +59,21 @@ async function loadScript(
     }
   }
   return targets;
+}
+
+async function createInitialDatabase(
+  isUnencoded: boolean,
+  staging: Staging,
+  { database, owner, fixedLocales = [] }: LoadFileOptions,
+): Promise<string> {
+  const existing = staging.findExisting(database);
+  const isFixed = existing?.encoding === 'SQL_ASCII' || fixedLocales.includes(database);
+  return isUnencoded && !isFixed
+    ? await staging.createWithOptions({
+        encoding: "'SQL_ASCII'",
+        owner: quoteSqlIdentifier(existing?.owner ?? owner),
+      })
+    : await staging.create(database);
 }
 
 async function chooseTargets(

@@ -43,6 +43,13 @@ export function buildImportNotes(
       : ['Writes to the source after the start of the copy are not imported.']),
     ...describeExclusions(source, spec),
     ...describeRoles(source, target),
+    ...note(
+      databases
+        .flatMap(({ tables }) => tables.filter((each) => each.isUnlogged))
+        .map(({ name }) => name),
+      (list) =>
+        `Unlogged tables are copied, but every crash, switchover or failover empties them: ${list}.`,
+    ),
     ...(server.usesMusl && locale === undefined
       ? ['The source uses musl (Alpine), so its libc locales become C to keep the sort order.']
       : []),

@@ -1,7 +1,13 @@
 /** Detects Swarm services that have drifted from the spec or are being updated. */
+import { IMPORT_SECRET_FILE } from '../names';
 import { type DesiredService } from '../steps';
 import { RESTORE_SOURCE_MOUNT_PATH } from './desired';
-import { diffServiceSpec, describeUnexpectedMount, type NetworkIds } from './diff';
+import {
+  diffServiceSpec,
+  describeUnexpectedMount,
+  describeUnexpectedSecret,
+  type NetworkIds,
+} from './diff';
 import { type ObservedNetwork, type ObservedService } from '../observation';
 import { type ServerView, type ClusterView } from '../situation';
 import { mustReleasePort } from '../membership/port-release';
@@ -19,6 +25,16 @@ export interface ServiceDrift {
  * removes the mount.
  */
 const LEFTOVER_SOURCE_MOUNT = describeUnexpectedMount(RESTORE_SOURCE_MOUNT_PATH);
+
+/**
+ * Detaching the primary from an import's source takes a switchover, which would empty the unlogged
+ * tables that were just imported. Such a primary is detached at its next update, or as a standby.
+ */
+const isPostponedDetachment = (path: string, server: ServerView, view: ClusterView): boolean =>
+  path === describeUnexpectedSecret(IMPORT_SECRET_FILE) &&
+  server === view.primary &&
+  view.servers.length > 1 &&
+  server.report?.contents?.unlogged.count !== 0;
 
 /** The services that differ from their desired spec, with standbys before the primary. */
 export function findServiceDrifts(view: ClusterView): readonly ServiceDrift[] {
@@ -39,7 +55,9 @@ function driftOf(server: ServerView, view: ClusterView): ServiceDrift | null {
   if (desired === undefined || server.service === null) return null;
   if (server.isRemoved && !mustUpdateRemovedServer(server, view)) return null;
   const paths = differencesOf(desired, server.service, view.swarm?.networks ?? []);
-  const isSame = paths.every((path) => path === LEFTOVER_SOURCE_MOUNT);
+  const isSame = paths.every(
+    (path) => path === LEFTOVER_SOURCE_MOUNT || isPostponedDetachment(path, server, view),
+  );
   return isSame ? null : { server, observed: server.service, desired, paths };
 }
 

@@ -9,7 +9,8 @@ create function plain(text) returns text immutable language sql as 'select lower
 create function nested(text) returns text immutable language plpgsql as 'begin return public.plain($1); end';
 create function unused(text) returns text immutable language sql as 'select unaccent($1)';
 create function total() returns bigint language sql as 'select 0::bigint';
-create table people (name text, key text generated always as (plain(name)) stored);
+create function is_valid(text) returns bool language plpgsql as 'begin return nested($1) is not null; end';
+create table people (name text check (is_valid(name)), key text generated always as (plain(name)) stored);
 insert into people values ('José');
 create index on people (plain(name));
 create index on people (nested(name));
@@ -25,4 +26,4 @@ select (select key from public.people), (select total from public.counted),
          where pronamespace = 'public'::regnamespace)`;
 
 export const UNQUALIFIED_RESULT =
-  'jose|1|0|plain search_path=extensions, public; total search_path=public';
+  'jose|1|0|is_valid search_path=public; plain search_path=extensions, public; total search_path=public';
