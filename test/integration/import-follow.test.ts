@@ -367,7 +367,7 @@ describe('a followed import', function () {
 
   it('can be opened without its source only once that is lost, and then reuses no key', async () => {
     await source.sql(
-      `set role shop; create table keyless (n int);
+      `set role shop; create table keyless (n int); select lo_create(7);
        create table falling (id int generated always as identity (increment -1) primary key)`,
       'shop',
     );
@@ -389,7 +389,7 @@ describe('a followed import', function () {
       .to.match(
         /Database shop lacks any transactions that the source committed after its WAL position 0\//,
       )
-      .and.include('as old as the first copy: public.keyless.')
+      .and.include('as old as the first copy: the large objects, public.keyless.')
       .and.include('advance them yourself: public.unused.');
     await server.order({ kind: 'finish', isForced: true }, ['complete']);
     await eventually(async () =>

@@ -19,7 +19,11 @@ import { ImportSource, SOURCE_PASSWORD } from './support/import-source';
 import { ImportingServer } from './support/importing-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { PGBOUNCER, SourcePooler } from './support/source-pooler';
-import { UNQUALIFIED_QUERY, UNQUALIFIED_RESULT, UNQUALIFIED_SCHEMA } from './support/unqualified-names';
+import {
+  UNQUALIFIED_QUERY,
+  UNQUALIFIED_RESULT,
+  UNQUALIFIED_SCHEMA,
+} from './support/unqualified-names';
 
 const ODD = `o'dd "db"=x`;
 const ROLES = `
@@ -193,7 +197,10 @@ describe('an import', function () {
       return [before.rows, after.rows, before.checksum === after.checksum];
     });
     expect(rows).to.deep.equal([1, 1, false]);
-    await source.sql("create function public.earth() returns int language sql as 'select 1'", 'places');
+    await source.sql(
+      "create function public.earth() returns int language sql as 'select 1'",
+      'places',
+    );
     expect(await server.copy(source.uri('shop'), { databases: ['places'] })).to.match(
       /retried after 20.*could not copy database places: .*earth\(\).*ALTER FUNCTION/s,
     );
@@ -206,7 +213,10 @@ describe('an import', function () {
     try {
       expect(await server.copy(source.uri('shop'), { databases: ['searched'] })).to.equal('copied');
       const { notes } = await server.order({ kind: 'follow' }, ['complete']);
-      expect(notes.join('\n')).to.include('public.plain(text) (extensions, public)').and.not.include('fsync');
+      expect(notes.join('\n'))
+        .to.include('public.plain(text) (extensions, public)')
+        .and.include('shop cannot read public.people.')
+        .and.not.include('fsync');
       expect(await server.sql(UNQUALIFIED_QUERY, 'searched')).to.equal(UNQUALIFIED_RESULT);
     } finally {
       await source.sql('drop database searched');

@@ -1,6 +1,11 @@
 /** `pgswarm cutover`: switches from the source of a followed import to the cluster, or cancels. */
 import { findCurrentImportReport, isOpeningAfterImport } from '../../core/import/status';
-import { isClosedForImport, setImportPhase, type ImportTask } from '../../core/import/task';
+import {
+  isClosedForImport,
+  setImportPhase,
+  type CutoverResult,
+  type ImportTask,
+} from '../../core/import/task';
 import { isReplicatingAsConfigured } from '../../core/servers/following';
 import { type ClusterState } from '../../core/state';
 import { loadCluster, type LoadedCluster } from '../cluster';
@@ -121,9 +126,7 @@ async function cutOver(ports: CliPorts, cluster: string, options: CutoverOptions
   const last = view.state.import?.lastCutover;
   const result = last?.id === cutover.id ? last : undefined;
   if (result?.problem === null) {
-    ports.output.print(`Cluster ${cluster} now accepts clients, and the source does not.`);
-    for (const text of result.missing ?? []) ports.output.note(`warning: ${text}`);
-    ports.output.print(`A backup starts now. To follow it, run: pgswarm status ${cluster}`);
+    printSuccess(ports, cluster, result);
     return;
   }
   ports.output.note(
@@ -188,4 +191,11 @@ async function cancel(ports: CliPorts, cluster: string, options: CutoverOptions)
   }
   ports.output.print("The import's slots and publications were removed from the source.");
   ports.output.print(`To remove the copy, run: pgswarm delete ${cluster} --volumes`);
+}
+
+function printSuccess({ output }: CliPorts, cluster: string, { missing }: CutoverResult): void {
+  const source = missing === undefined ? ', and the source does not' : '';
+  output.print(`Cluster ${cluster} now accepts clients${source}.`);
+  for (const text of missing ?? []) output.note(`warning: ${text}`);
+  output.print(`A backup starts now. To follow it, run: pgswarm status ${cluster}`);
 }

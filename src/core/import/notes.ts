@@ -166,3 +166,14 @@ function describeParameters(source: InspectedSource, target: ImportTarget): read
     ? []
     : [`Consider adding the source's settings to postgres.parameters: { ${entries.join(', ')} }`];
 }
+
+/** `tables` are those that the source's user could read only as a superuser. */
+export const describeUnreadableTables = (
+  user: string,
+  tables: readonly string[],
+): readonly string[] =>
+  note(
+    tables,
+    (list) =>
+      `Without SUPERUSER, ${user} cannot read ${list}. Grant the privileges in pgswarm psql --superuser.`,
+  );

@@ -9,9 +9,9 @@ import {
 
 const MAX_LISTED = 5;
 
-export const listSome = (names: readonly string[]): string =>
-  names.slice(0, MAX_LISTED).join(', ') +
-  (names.length > MAX_LISTED ? ` and ${names.length - MAX_LISTED} more` : '');
+export const listSome = (names: readonly string[], limit = MAX_LISTED): string =>
+  names.slice(0, limit).join(', ') +
+  (names.length > limit ? ` and ${names.length - limit} more` : '');
 
 const when = (isSo: boolean, text: string): readonly string[] => (isSo ? [text] : []);
 

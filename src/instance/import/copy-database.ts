@@ -3,18 +3,13 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ignoreAbortError } from '../../adapters/abort';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
-import { runPostgresClient } from '../../adapters/postgres/clients';
-import { type FunctionPath } from '../../adapters/postgres/function-paths';
+import { describeFunctionPaths } from '../../adapters/postgres/function-paths';
 import {
-  assertSameRows,
   chooseRowHash,
-  computeTableChecksum,
   matchFloatFormat,
   readExtensionFingerprint,
   readFingerprint,
-  type ComparedTable,
   type Fingerprint,
-  type RowHash,
   type TableChecksum,
 } from '../../adapters/postgres/import/checksums';
 import { inspectDatabase, refuseImport } from '../../adapters/postgres/import/inspect';
@@ -26,7 +21,6 @@ import {
   dropPublication,
 } from '../../adapters/postgres/import/replication';
 import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
-import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
 import { runProgram } from '../../adapters/postgres/programs';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { formatMegabytes } from '../../core/spec/quantities';
@@ -37,21 +31,15 @@ import {
   listIdentityChanges,
   type FollowedVersions,
 } from '../../core/import/obstacles';
-import { type InspectedDatabase, type SourceServer } from '../../core/import/source';
-import { renderConninfo } from '../../core/import/source-address';
-import { type ImportSpec } from '../../core/import/task';
+import { type InspectedDatabase } from '../../core/import/source';
 import { quoteSqlLiteral } from '../../core/postgres/declared';
 import { restoreDatabase, type RestoreDatabaseOptions } from '../backup/restore-database';
 import { type SourceAccess } from './source-access';
-import { type StagingAddress } from './staging-server';
+import { computeChecksums, verifyCopy, type VerificationContext } from './verify-copy';
 
-export interface CopyContext extends NewDataDirectoryOptions {
+export interface CopyContext extends VerificationContext {
   readonly access: SourceAccess;
-  readonly server: SourceServer;
-  readonly target: StagingAddress;
-  readonly spec: ImportSpec;
   readonly onSkippedGrant: (reason: string) => void;
-  readonly onFunctionPaths: (paths: readonly FunctionPath[]) => void;
 }
 
 interface Snapshot {
@@ -169,24 +157,7 @@ async function copy(
   const [expected] = await Promise.all([readSource(), restore(context, target, copied, directory)]);
   await removeLargeTree(directory);
 
-  onProgress(`verifying and analyzing database ${database.name}`);
-  const openTarget = async (): Promise<SqlSession> =>
-    await sessions.openTarget(context.target, database.name);
-  const [actual] = await Promise.all([
-    computeChecksums(context, copied.tables, hash, openTarget),
-    freezeAndAnalyze(context, database.name),
-  ]);
-  for (const { name } of copied.tables) {
-    assertSameRows(`${name} in ${database.name}`, expected.get(name), actual.get(name));
-  }
-  const objects = await target.one<TableChecksum>(
-    "select count(*) as rows, '' as checksum from pg_largeobject_metadata",
-  );
-  assertSameRows(
-    `the large objects in ${database.name}`,
-    { rows: copied.largeObjects, checksum: '' },
-    objects,
-  );
+  await verifyCopy(context, sessions, copied, { hash, expected });
   if (replicationName !== null) {
     await subscribe(target, replicationName, access.conninfo(database.name));
   }
@@ -304,10 +275,11 @@ async function dump(
 }
 
 const restoreOptions = (
-  { target: address, binDirectory, signal, spec: { jobs }, onSkippedGrant, onFunctionPaths }: CopyContext,
+  { target: address, binDirectory, signal, spec: { jobs }, onSkippedGrant, onNotes }: CopyContext,
   { name, excluded }: InspectedDatabase,
 ): RestoreDatabaseOptions => ({
-  ...{ address, binDirectory, signal, jobs, database: name, onSkippedGrant, onFunctionPaths },
+  ...{ address, binDirectory, signal, jobs, database: name, onSkippedGrant },
+  onFunctionPaths: (paths) => onNotes(describeFunctionPaths(paths)),
   ...{ shouldCreate: false, withRows: true, omitsTablespaces: true, reassignsEventTriggers: true },
   omitsEntry: (entry) => isExcludedEntry(entry, excluded),
 });
@@ -337,47 +309,6 @@ async function restore(
     restoreDatabase(directory, restoreOptions(context, database)).finally(() => restored.abort()),
     showProgress(),
   ]);
-}
-
-async function computeChecksums(
-  { spec: { jobs }, server }: CopyContext,
-  tables: readonly ComparedTable[],
-  hash: RowHash,
-  open: () => Promise<SqlSession>,
-): Promise<ReadonlyMap<string, TableChecksum>> {
-  const checksums = new Map<string, TableChecksum>();
-  const remaining = tables.values();
-  const work = async (): Promise<void> => {
-    const session = await open();
-    await matchFloatFormat(session, server.versionNumber);
-    for (const table of remaining) {
-      checksums.set(table.name, await computeTableChecksum(session, table, hash));
-    }
-    session.close();
-  };
-  await Promise.all(Array.from({ length: jobs }, work));
-  return checksums;
-}
-
-/**
- * Freezing is cheap on the staging server. Left to autovacuum, it would send an image of every page
- * through the WAL to all standbys and archives.
- */
-async function freezeAndAnalyze(
-  { target, binDirectory, signal, spec: { jobs } }: CopyContext,
-  dbname: string,
-): Promise<void> {
-  const { socketDirectory: host, port } = target;
-  const conninfo = renderConninfo({ host, port: String(port), user: 'postgres', dbname });
-  await runPostgresClient(
-    'vacuumdb',
-    // Parallel index vacuuming would need more shared memory than a container may have.
-    ['--freeze', '--analyze', '--parallel=0', `--jobs=${jobs}`, `--dbname=${conninfo}`],
-    {
-      binDirectory,
-      signal,
-    },
-  );
 }
 
 /**

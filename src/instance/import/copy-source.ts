@@ -7,7 +7,6 @@ import { join } from 'node:path';
 import { DatabaseError } from 'pg';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { type Log } from '../../adapters/log';
-import { describeFunctionPaths, type FunctionPath } from '../../adapters/postgres/function-paths';
 import { inspectSource, refuseImport } from '../../adapters/postgres/import/inspect';
 import {
   dropPublication,
@@ -73,14 +72,14 @@ export async function copySource(options: CopySourceOptions): Promise<void> {
       const notes = buildImportNotes(source, target, spec);
       options.onChecked(notes);
       const grants = new Set<string>();
-      const paths = new Map<string, FunctionPath>();
+      const found = new Set<string>();
       const context = {
         ...options,
         server: source.server,
         target: address,
         onSkippedGrant: (reason: string) => grants.add(reason),
-        onFunctionPaths: (found: readonly FunctionPath[]) => {
-          for (const each of found) paths.set(each.name, each);
+        onNotes: (texts: readonly string[]) => {
+          for (const text of texts) found.add(text);
         },
       };
       for (const database of source.databases) {
@@ -93,7 +92,7 @@ export async function copySource(options: CopySourceOptions): Promise<void> {
       const databases = await copyDatabases(options, source, context);
       const skipped = await inTarget(async (admin) => await applyProperties(source, admin));
       await writeImportManifest(directory, {
-        notes: [...notes, ...skipped, ...describeSkippedGrants([...grants]), ...describeFunctionPaths([...paths.values()])],
+        notes: [...notes, ...skipped, ...describeSkippedGrants([...grants]), ...found],
         ...(spec.follow ? { followed: describeFollowed(source, databases, options) } : {}),
       });
     });

@@ -11,6 +11,8 @@ import { type SourceContext } from './cutover';
 import { openControlSession } from './following';
 
 const WORKER_POLL_MS = 20;
+/** The user must check each of these objects, but the lists are stored in the state record. */
+const MAX_LISTED = 50;
 
 const WORKER_SQL = 'select from pg_stat_subscription where subname = $1 and pid is not null';
 
@@ -19,11 +21,12 @@ select nullif(remote_lsn, '0/0')::text as lsn from pg_subscription s
   left join pg_replication_origin_status on external_id = 'pg_' || s.oid where subname = $1`;
 
 const UNFOLLOWED_TABLES_SQL = `
-select c.oid::regclass::text as name from pg_class c
+select 'the large objects' as name, 0 as position where exists (select from pg_largeobject_metadata)
+union all select c.oid::regclass::text, 1 from pg_class c
  where relkind = 'r' and c.oid >= 16384 and relnamespace::regnamespace::text <> $1
    and c.oid not in (select srrelid from pg_subscription_rel)
    and c.oid not in (select objid from pg_depend where classid = 'pg_class'::regclass and deptype = 'e')
-union all select 'the large objects' where exists (select from pg_largeobject_metadata) order by 1`;
+ order by position, name`;
 
 /** Lists each sequence with the numeric columns that own it or use it in their default. */
 const SEQUENCE_COLUMNS_SQL = `
@@ -126,12 +129,12 @@ function describeMissing(
     ...(tables.length === 0
       ? []
       : [
-          `In ${database}, these were not followed and may be as old as the first copy: ${listSome(tables)}.`,
+          `In ${database}, these were not followed and may be as old as the first copy: ${listSome(tables, MAX_LISTED)}.`,
         ]),
     ...(sequences.length === 0
       ? []
       : [
-          `In ${database}, these sequences belong to no column, so advance them yourself: ${listSome(sequences)}.`,
+          `In ${database}, these sequences belong to no column, so advance them yourself: ${listSome(sequences, MAX_LISTED)}.`,
         ]),
   ];
 }

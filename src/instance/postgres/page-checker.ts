@@ -30,6 +30,8 @@ const BETWEEN_PASSES_MS = 7 * 24 * 3_600_000;
 const BYTES_PER_MS = (8 * 1024 ** 2) / 1000;
 const PAGES_PER_READ = 32;
 /** A run ends after this time, and stores its position. */
+const PAUSE_MS = 1000;
+const IDLE_POLL_MS = workerInterval(4000);
 const RUN_MS = 60_000;
 const RECHECK_INTERVAL_MS = workerInterval(30_000);
 const MAX_DAMAGED_PAGES = 20;
@@ -55,7 +57,6 @@ export interface PageCheckerOptions {
 
 export class PageChecker implements Worker {
   readonly name = 'page-check';
-  readonly intervalMs = 1000;
   readonly #options: PageCheckerOptions;
   readonly #schedule: RoleSchedule;
   readonly #buffer = Buffer.alloc(PAGES_PER_READ * PAGE_BYTES);
@@ -64,6 +65,10 @@ export class PageChecker implements Worker {
   constructor(options: PageCheckerOptions) {
     this.#options = options;
     this.#schedule = new RoleSchedule(options.postgres, 0);
+  }
+
+  get intervalMs(): number {
+    return this.#schedule.isDue() ? PAUSE_MS : IDLE_POLL_MS;
   }
 
   findings(): readonly ActivityFinding[] {
