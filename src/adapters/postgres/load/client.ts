@@ -66,6 +66,4 @@ export const queryRows = async <Row>(
   database: string,
   sql: string,
 ): Promise<readonly Row[]> =>
-  JSON.parse(
-    await runSql(runner, database, buildJsonQuery(sql)),
-  ) as Row[];
+  JSON.parse(await runSql(runner, database, buildJsonQuery(sql))) as Row[];
