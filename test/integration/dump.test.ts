@@ -357,7 +357,6 @@ describe('dumps', function () {
   });
 
   it('fail verification if they cannot be restored', async () => {
-    // pg_restore uses an empty search_path, so the CHECK function cannot find the inner function.
     server.sql('create database trap');
     server.sql(
       `create function inner_one(int) returns int immutable language sql as 'select $1';
@@ -365,6 +364,12 @@ describe('dumps', function () {
          as 'begin return inner_one(x); end';
        create table t (id int check (outer_one(id) > 0));
        insert into t select generate_series(1, 10)`,
+      'trap',
+    );
+    expect(await problemOf((await dump()).id)).to.equal(null);
+    // The restore can give the CHECK function a search path only if the name is in one schema.
+    server.sql(
+      "create schema other; create function other.inner_one(int) returns int language sql as 'select 0'",
       'trap',
     );
     const { id } = await dump();
