@@ -123,10 +123,11 @@ export class Lab {
     if (image !== 'none') await this.load();
   }
 
-  /** Stops the private daemon unless it hosts a lab. */
+  /** Stops the private daemon unless it hosts a lab or runs a test. */
   static async stopDaemonIfUnused(): Promise<void> {
     const daemon = await findDaemon();
-    if (daemon !== null && (await listLabs(daemon)).length === 0) await stopPrivateDaemon();
+    if (daemon === null || (await listLabs(daemon)).length > 0) return;
+    if ((await docker(daemon, ['ps', '--quiet'])).trim() === '') await stopPrivateDaemon();
   }
 
   /** Removes the lab, and stops the private daemon if no other lab remains. */

@@ -1,4 +1,4 @@
-/** Samples PostgreSQL's statistics over a new connection, for the conditions and the metrics. */
+/** Samples PostgreSQL's statistics for the conditions and the metrics. */
 import { type Log } from '../../adapters/log';
 import { measureDatabase, sampleActivity } from '../../adapters/postgres/activity';
 import {
@@ -35,6 +35,8 @@ import { errorMessage, OperatingError } from '../../core/errors';
 const POLL_MS = 1000;
 const INITIAL_DELAY_MS = workerInterval(2000);
 const SAMPLE_INTERVAL_MS = workerInterval(10_000);
+/** A new backend needs several times the CPU time for a sample, but shows that logins still work. */
+const SAMPLES_PER_CONNECTION = 4;
 const SIZE_INTERVAL_MS = 5 * 60_000;
 /** A run starts no further measurement of a database's size after this time. */
 const SIZE_BUDGET_MS = 200;
@@ -64,9 +66,12 @@ export class ActivityMonitor implements Worker, InstanceComponent {
   #crashes = new Map<string, Occurrence>();
   readonly #schedule: RoleSchedule;
   readonly #stopped: StoppedProcesses;
+  readonly #connection: LocalConnection;
+  #samples = 0;
 
   constructor(options: ActivityMonitorOptions) {
     this.#options = options;
+    this.#connection = new LocalConnection(options.machine);
     this.#stopped = new StoppedProcesses(options.log);
     this.#schedule = new RoleSchedule(options.postgres, INITIAL_DELAY_MS);
   }
@@ -107,7 +112,8 @@ export class ActivityMonitor implements Worker, InstanceComponent {
     const [settings, isPrimary] = [getAssignedSettings(state), this.#schedule.role === 'primary'];
     const [writers, { database }] = [listWriters(settings), settings];
     this.#schedule.dueIn(SAMPLE_INTERVAL_MS);
-    const connection = new LocalConnection(machine);
+    const connection = this.#connection;
+    let isKept = false;
     try {
       const logins = listLoginNames(settings);
       const request = { majorVersion: machine.majorVersion, logins, writers, database };
@@ -121,9 +127,18 @@ export class ActivityMonitor implements Worker, InstanceComponent {
       onSample({ sample, sizes: this.#sizes });
       await this.#summarize(connection, sample);
       await this.#measureSizes(connection, sample.databases);
+      this.#samples += 1;
+      isKept = this.#samples % SAMPLES_PER_CONNECTION !== 0 && this.#hasSpareConnections();
     } finally {
-      connection.close();
+      if (!isKept) connection.close();
     }
+  }
+
+  #hasSpareConnections(): boolean {
+    const { report } = this.#options.postgres;
+    const connections =
+      report.state === 'primary' || report.state === 'standby' ? report.connections : undefined;
+    return connections !== undefined && connections.used < connections.allowed / 2;
   }
 
   /** Does not depend on a sample, which may fail for the same reason. */
