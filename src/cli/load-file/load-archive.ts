@@ -65,10 +65,7 @@ export async function loadArchive(
     yield list.bytes;
     yield* contents.bytes;
   }
-  await staging.restore(
-    staged,
-    async () => await runClient(runner, { script, database: staged }, listAndArchive()),
-  );
+  await staging.restore(staged, script, listAndArchive());
   await staging.copyProperties(staged, database);
   if (!isDataOnly) await applyStatements(contents, staged, staging, options);
   return staged;

@@ -33,10 +33,12 @@ const CONNECTION_SETTINGS: readonly SessionSetting[] = [
   { name: 'default_transaction_isolation', value: 'read committed' },
 ];
 
+export const EVENT_TRIGGERS_SETTING_SINCE = 17;
+
 /** Like `CONNECTION_SETTINGS`, but only a superuser may set these. */
 const SUPERUSER_ONLY: readonly SessionSetting[] = [
   { name: 'session_preload_libraries', value: '' },
-  { name: 'event_triggers', value: 'off', since: 17 },
+  { name: 'event_triggers', value: 'off', since: EVENT_TRIGGERS_SETTING_SINCE },
 ];
 
 const READ_WRITE: SessionSetting = { name: 'default_transaction_read_only', value: 'off' };

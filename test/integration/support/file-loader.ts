@@ -11,12 +11,15 @@ import { openDumpPath, openDumpStream, withInputContext } from '../../../src/cli
 import { loadFile } from '../../../src/cli/load-file/load-file';
 import { type LoadFileOptions } from '../../../src/cli/load-file/target';
 import { ImportSource } from './import-source';
+import { buildSessionOptions } from '../../../src/core/postgres/session';
+import { detectPostgresMajorVersion } from '../../../src/adapters/postgres/new-data-directory';
 
 export class FileLoader {
   readonly root: string;
   readonly source: ImportSource;
   readonly target: ImportSource;
   readonly #binDirectory: string;
+  #version: Promise<number> | undefined;
   /** What the last load has printed. */
   notes: string[] = [];
 
@@ -52,7 +55,13 @@ export class FileLoader {
     });
 
   readonly runner: ClientRunner = async ({ script, database, input }) => {
-    const login = { PGUSER: 'loader', PGPASSWORD: 'loader', PGDATABASE: database };
+    const version = await (this.#version ??= detectPostgresMajorVersion(this.#binDirectory));
+    const login = {
+      PGUSER: 'loader',
+      PGPASSWORD: 'loader',
+      PGDATABASE: database,
+      PGOPTIONS: buildSessionOptions('program', version),
+    };
     const child = spawn('sh', ['-c', script], {
       env: { ...this.#environment(this.target), ...login },
     });

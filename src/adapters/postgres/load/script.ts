@@ -114,10 +114,7 @@ export class ScriptLoader {
       next.database = null;
       if (this.#needsCron) await this.#options.staging.createCronExtension(database);
       this.#needsCron = false;
-      await this.#options.staging.restore(
-        database,
-        async () => await runClient(this.#options.runner, { script, database }, untilConnect()),
-      );
+      await this.#options.staging.restore(database, script, untilConnect());
     }
     if (!this.#hasReachedEnd) throw createLoadError('psql exited before the end of the input');
     return { databases: this.#databases, sorted: this.#sorted, notes: [...this.#notes] };

@@ -45,7 +45,15 @@ import {
   buildRestoreModeSql,
   END_TIMESCALEDB_RESTORE_SQL,
 } from '../../../core/postgres/timescaledb';
-import { buildJsonQuery, createLoadError, queryRows, runSql, type ClientRunner } from './client';
+import {
+  buildJsonQuery,
+  createLoadError,
+  queryRows,
+  runSql,
+  type ClientRunner,
+  runClient,
+} from './client';
+import { EVENT_TRIGGERS_SETTING_SINCE } from '../../../core/postgres/session';
 
 export interface StagingOptions {
   readonly runner: ClientRunner;
@@ -212,15 +220,23 @@ export class Staging {
   }
 
   /** Runs a program that loads into a database. TimescaleDB's hooks and jobs stay off until the commit. */
-  async restore(name: string, load: () => Promise<unknown>): Promise<void> {
+  async restore(name: string, script: string, input: AsyncIterable<Buffer>): Promise<void> {
     const { runner, note } = this.#options;
     if (name === ADMIN_DATABASE) {
-      await load();
+      await runClient(runner, { script, database: name }, input);
       return;
     }
     await this.#run(buildRestoreModeSql(name, true));
-    await runSql(runner, name, BEGIN_FUNCTION_PATHS_SQL);
-    await load();
+    const triggers = await runSql(
+      runner,
+      name,
+      `select count(*) from pg_event_trigger; ${BEGIN_FUNCTION_PATHS_SQL}`,
+    );
+    // The paths are set by event triggers, which pgswarm's sessions disable. Those of an existing
+    // database, into which only rows are loaded, stay disabled.
+    const enables = Number(triggers) === 0 && this.majorVersion >= EVENT_TRIGGERS_SETTING_SINCE;
+    const prelude = enables ? 'export PGOPTIONS="$PGOPTIONS -c event_triggers=on"; ' : '';
+    await runClient(runner, { script: prelude + script, database: name }, input);
     const paths = await runSql(
       runner,
       name,
@@ -351,7 +367,7 @@ export class Staging {
       await this.#run(buildSwapSql(swaps, this.#facts.startedAt));
       if (kept.length === 0) return;
       this.#options.note(
-        `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run pgswarm load with --undo.`,
+        `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run pgswarm load with --undo and --database.`,
       );
     } catch (error) {
       if (kept.length === 0) throw error;
