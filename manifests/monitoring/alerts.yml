@@ -294,13 +294,13 @@ groups:
         keep_firing_for: 1m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.cluster }}: indexes were built with a different collation library version'
+          summary: '{{ $labels.cluster }}: indexes or stored values come from a different collation library or major version'
           runbook_url: docs/runbooks/Collations.md
 
       - alert: PgswarmNotUpToDate
         expr: |
           min by (cluster) (pgswarm_cluster_condition{type="UpToDate"}) == 0
-          unless on (cluster) pgswarm_cluster_condition_info{type="UpToDate", reason="ServerUnavailable"}
+          unless on (cluster) pgswarm_cluster_condition_info{type="UpToDate", reason=~"ServerUnavailable|MajorUpgradeWaiting|MajorUpgradeUnconfirmed"}
         for: 30m
         keep_firing_for: 1m
         labels: { severity: warning }

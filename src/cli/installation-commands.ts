@@ -99,6 +99,12 @@ const createMajorUpgradeCommand = (ports: CliPorts, setExitCode: ExitCodeHandler
     .addOption(new Option('--rehearse', 'only repeat the rehearsal').conflicts(['accept', 'undo']))
     .addOption(new Option('--accept', "delete the old version's data").conflicts('undo'))
     .option('--undo', 'return to the old version, and discard all writes since the upgrade')
+    .addOption(
+      new Option(
+        '--recomputed',
+        'confirm that the tsvector columns have been recomputed',
+      ).conflicts(['rehearse', 'accept', 'undo']),
+    )
     .option('--primary-is-dead', 'with --undo: confirm that an unreachable primary is down')
     .option('--yes', 'do not ask for confirmation')
     .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)

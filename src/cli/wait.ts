@@ -179,11 +179,12 @@ export async function waitUntilReady(
       seconds,
       goalDescription: `${cluster} to become ready`,
       isReached: (known) => isStable(isReady(withoutCutoverWait(known.status), generation)),
-      refused: ({ status }) =>
-        afterGracePeriod(
-          findBlockingCondition(status),
-          getServerState(status, status.declaredPrimary),
-        ),
+      refused: ({ status }) => {
+        const blocking = findBlockingCondition(status);
+        // After an edit, the refusal may still be that of the previous file.
+        if (blocking?.reason === 'RestoreRefused' && generation === 1) return blocking;
+        return afterGracePeriod(blocking, getServerState(status, status.declaredPrimary));
+      },
     });
     for (const line of [...formatImport(status), ...formatMajorUpgrade(status)]) {
       ports.output.print(line);
@@ -302,6 +303,7 @@ export const findPrimaryMismatch = ({ conditions }: ClusterStatus): Condition | 
 const BLOCKING_REASONS: ReadonlySet<string> = new Set([
   'Fenced',
   'HbaRefused',
+  'ImageUnsuitable',
   'ImportCancelled',
   'ImportFailed',
   'ImportUnverified',
@@ -312,6 +314,7 @@ const BLOCKING_REASONS: ReadonlySet<string> = new Set([
   'Paused',
   'PortShared',
   'RecloneRequired',
+  'RestoreRefused',
   'SettingsRolledBack',
   'SpecRefused',
   'StatementRefused',

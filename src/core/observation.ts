@@ -125,6 +125,8 @@ export interface ObservedSwarm {
 export interface ObservedImageCheck extends Pick<ObservedService, 'id' | 'name'> {
   readonly nodeId: string;
   readonly image: string;
+  /** The files that the check looks for. */
+  readonly files?: readonly string[];
   readonly isRunning: boolean;
   /** The error of the last attempt that failed, or null if none has. */
   readonly error: string | null;

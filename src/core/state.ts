@@ -16,6 +16,7 @@ import { type MajorUpgradeTask, type RetiredSystem } from './major-upgrade/task'
 import { type CancelledRequest } from './operations/kinds';
 import { type ConfirmedLsns } from './replication/confirmed';
 import { type DelayedStandbySpec, type SyncReplicationSpec } from './spec/spec';
+import { type SystemChange } from './major-upgrade/history';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator restart and cannot
@@ -180,6 +181,10 @@ export interface ClusterState {
   readonly majorUpgrade?: MajorUpgradeTask;
   /** The database systems that major upgrades have replaced, oldest first. */
   readonly retiredSystems?: readonly RetiredSystem[];
+  /** The major upgrades and undos, oldest first. */
+  readonly systemChanges?: readonly SystemChange[];
+  /** The system whose tsvector columns a user has recomputed after its major upgrade. */
+  readonly recomputedSystem?: string;
   /** The requested or running in-place restore. */
   readonly restore: RestoreTask | null;
   readonly lastRestore: RestoreResult | null;

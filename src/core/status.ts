@@ -59,11 +59,16 @@ import {
   type ImportStatus,
 } from './import/status';
 import { isClosedForImport } from './import/task';
-import { buildMajorUpgradeStatus, type MajorUpgradeStatus } from './major-upgrade/status';
+import {
+  buildMajorUpgradeStatus,
+  type MajorUpgradeStatus,
+  isUpgradePending,
+} from './major-upgrade/status';
 import { buildOperationStatuses, type OperationStatus } from './operations/status';
 import { readPlacement } from './membership/placement';
 import { isLeaseEnforced } from './failover/contract';
 import { describePlannedWork } from './servers/planned-work';
+import { type EarlierBackupStatus } from './major-upgrade/earlier-backups';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
@@ -134,6 +139,8 @@ export interface ClusterStatus {
   readonly import?: ImportStatus;
   /** The declared major upgrade; absent if there is none, or once it has been accepted. */
   readonly majorUpgrade?: MajorUpgradeStatus;
+  /** The backups from before a major upgrade or its undo. They cannot be restored in place. */
+  readonly earlierBackups?: readonly EarlierBackupStatus[];
   /** The status of the off-site copy, if one is configured. */
   readonly offSite?: OffSiteStatus;
   /**
@@ -351,7 +358,9 @@ function phaseOf(view: ClusterView, conditions: readonly Condition[]): ClusterPh
   if (change !== null) return change.kind === 'failover' ? 'Failover' : 'Switchover';
   if (view.primary?.asPrimary == null || findDiskFault(view.primary) !== null) return 'Unavailable';
   if (paused !== null) return 'Paused';
-  const unmet = conditions.filter(({ status }) => status !== 'True');
+  const unmet = conditions.filter(
+    ({ status, reason }) => status !== 'True' && !isUpgradePending(reason),
+  );
   if (unmet.length === 0) return 'Ready';
   const isImporting = isClosedForImport(view.state) && unmet.every(isExpectedDuringImport);
   return isImporting ? 'Creating' : 'Degraded';

@@ -14,6 +14,7 @@ import { type WalConsistencyMonitor } from './postgres/wal-consistency-monitor';
 import { type WalSummarizerController } from './postgres/wal-summarizer';
 import { type Importer } from './import/importer';
 import { type InstalledPrograms } from './major-upgrade/installed-programs';
+import { type PeerClient } from '../adapters/control/peer-client';
 
 export interface ActionContext {
   readonly environment: InstanceEnvironment;
@@ -29,6 +30,7 @@ export interface ActionContext {
   readonly walConsistency: Pick<WalConsistencyMonitor, 'begin'>;
   readonly endpoints: Pick<EndpointCoordinator, 'waitForNarrowedAccess'>;
   readonly importer: Pick<Importer, 'copy'>;
+  readonly peers: Pick<PeerClient, 'openUpgradeBundle'>;
   readonly state: LocalState;
   readonly log: Log;
 }

@@ -67,6 +67,7 @@ import { InstalledPrograms } from './major-upgrade/installed-programs';
 import { ensureArchiveOpen } from './postgres/starting';
 import { LoadCleaner } from './backup/load-cleaner';
 import { Probes } from './probes';
+import { openBundle } from './major-upgrade/bundle';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
@@ -96,11 +97,11 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   const superusers = new SuperuserAccess({ address: machine, secrets: keys, log });
   const endpoints = new EndpointCoordinator(keys.controls.map(deriveEndpointKey), log);
   const base = {
-    ...{ environment, keys, machine, programs, certificate },
+    ...{ environment, keys, machine, programs, certificate, peers },
     ...{ metrics, ownAddress, endpoints, superusers, supervisor, log },
     probes: new Probes(),
   };
-  const dependencies = { ...base, ...(await openArchives(base, peers)) };
+  const dependencies = { ...base, ...(await openArchives(base)) };
   const instance = new Instance({
     identity: { cluster, server, bootId: randomUUID() },
     taskId: environment.taskId,
@@ -150,6 +151,7 @@ interface BaseDependencies {
   readonly endpoints: EndpointCoordinator;
   readonly superusers: SuperuserAccess;
   readonly probes: Probes;
+  readonly peers: PeerClient;
   readonly supervisor: WorkerSupervisor;
   readonly log: Log;
 }
@@ -164,10 +166,15 @@ interface Archives {
 type Dependencies = BaseDependencies & Archives;
 
 /** Creates the components that use the archive volume. */
-async function openArchives(
-  { environment, machine, programs, metrics, supervisor, log }: BaseDependencies,
-  peers: PeerClient,
-): Promise<Archives> {
+async function openArchives({
+  environment,
+  machine,
+  programs,
+  metrics,
+  peers,
+  supervisor,
+  log,
+}: BaseDependencies): Promise<Archives> {
   const { archiveVolume, dataVolume, binDirectory, runDirectory } = environment;
   const archive: Archive = new Archive({
     volume: archiveVolume,
@@ -193,7 +200,7 @@ async function openArchives(
   });
   const { cluster, secretsDirectory, remoteVolume } = environment;
   const remote = new OffSiteUploader({
-    ...{ cluster, archive, backups, supervisor, log },
+    ...{ cluster, archive, archiveVolume, backups, supervisor, log },
     spoolDirectory: spoolDirectoryPath(dataVolume),
     listIntervalMs: environment.remoteListMs,
     connect: async (spec) =>
@@ -225,6 +232,7 @@ function servePeers(
     onPromise: (request) => instance.promise(request),
     onSuperuser: (request) => superusers.open(request),
     onActivity: () => probes.inspectActivity(),
+    openUpgradeBundle: (id) => openBundle(environment.dataVolume, id),
     archive,
     backups,
     endpoints,
@@ -397,7 +405,7 @@ function assemble(
     ...(environment.sharedFolder === null
       ? []
       : [createIdleArchiveWorker({ ...dependencies, state })]),
-    new DatabaseInspector({ state, postgres, address: machine }),
+    new DatabaseInspector({ state, postgres, address: machine, directory, binDirectory }),
     new ParameterLimitsMonitor({ state, machine, directory, binDirectory }),
     new DeclaredObjectsReconciler({ machine, secrets, secretsDirectory, state, postgres, log }),
     new LogicalReplicationReconciler({
@@ -465,6 +473,7 @@ function assemble(
           endpoints,
           importer,
           programs,
+          peers: dependencies.peers,
           state,
           log,
         },

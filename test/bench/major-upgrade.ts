@@ -1,19 +1,22 @@
 /**
  * Measures the write downtime of a major upgrade, and that of a scripted `pg_upgrade --link` on a
- * copy of the same database. The cluster is a local pair without an endpoint.
+ * copy of the same database. The cluster has the three synchronous servers of `pgswarm init`, as local
+ * processes without an endpoint.
  */
 import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { UpgradeLife } from '../life/major-upgrade/upgrade-life';
-import { Place } from '../life/place/place';
+import { Place, CLUSTER } from '../life/place/place';
 import { summarise } from './statistics';
+import { stateRecordName } from '../../src/core/names';
+import { type ClusterState } from '../../src/core/state';
 
 const repository = resolve(__dirname, '../..');
 const { values } = parseArgs({
   options: {
-    megabytes: { type: 'string', default: '5000' },
+    megabytes: { type: 'string', default: '1000' },
     tables: { type: 'string', default: '1000' },
     runs: { type: 'string', default: '3' },
   },
@@ -83,25 +86,37 @@ async function main(): Promise<void> {
   process.env['PGSWARM_LIFE_ROOT'] = join(repository, '.build/bench');
   mkdirSync(process.env['PGSWARM_LIFE_ROOT'], { recursive: true });
   const place = await Place.open(resolve(repository, 'dist/main.js'));
-  const life = new UpgradeLife(place, { primary: 'pg1', servers: ['pg1', 'pg2'], parameters: {} });
-  const times = { pgswarm: [] as number[], script: [] as number[] };
+  const life = new UpgradeLife(place, {
+    primary: 'pg1',
+    servers: ['pg1', 'pg2', 'pg3'],
+    parameters: {},
+    more: { replication: { synchronous: { number: 1, durability: 'required' } } },
+  });
+  const times = { pgswarm: [] as number[], script: [] as number[], predicted: [] as number[] };
   try {
     await life.create();
     await load(life);
     await life.declare('--wait=3600');
     for (let run = 0; run < Number(values.runs); run += 1) {
       if (run > 0) {
-        await life.majorUpgrade('--undo');
+        life.say(await life.majorUpgrade('--undo'));
         life.forgetVersion18();
         await life.expectData(17);
         await life.majorUpgrade('--rehearse', '--wait=3600');
       }
+      const { rehearsal } = (await place.store.read<ClusterState>(stateRecordName(CLUSTER)))!.value
+        .majorUpgrade!;
+      times.predicted.push(rehearsal?.problem === null ? rehearsal.downtimeMs : NaN);
       times.script.push(Number(await place.swarm.container('pg1').run('bash', '-c', SCRIPT)));
       times.pgswarm.push(await measureUpgrade(life));
       life.say(JSON.stringify(times));
     }
     console.log(`Write downtime in ms, for ${values.megabytes} MB in ${values.tables} tables:`);
-    console.table({ pgswarm: summarise(times.pgswarm), script: summarise(times.script) });
+    console.table({
+      pgswarm: summarise(times.pgswarm),
+      script: summarise(times.script),
+      predicted: summarise(times.predicted),
+    });
   } finally {
     await place.close(join(repository, '.build/life/major-upgrade/bench'));
   }

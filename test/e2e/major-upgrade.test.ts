@@ -109,4 +109,16 @@ describe('a major upgrade on a real Swarm', function () {
     expect(await apply(17).catch(String)).to.include('the major version cannot be lowered');
     await deployment.mustPgswarm('drill', CLUSTER);
   });
+
+  it('stops no server for an image that has only the old version', async () => {
+    const file = deployment.file(
+      'p.yaml',
+      `${PAIR.replace('version: 17', 'version: 18')}  endpoint: { pooling: transaction }\n`,
+    );
+    const refusal = await deployment.mustPgswarm('apply', '-f', file, '--wait=300').catch(String);
+    expect(refusal.replaceAll(/\s+/g, ' '))
+      .to.include('lacks PostgreSQL 18')
+      .and.not.include('Timed out');
+    await untilRunning(18);
+  });
 });

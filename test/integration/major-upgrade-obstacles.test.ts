@@ -7,7 +7,6 @@ import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 
 const OBSTACLES = [
-  ['tablespace fast', "create tablespace fast location ''", 'drop tablespace fast'],
   [
     'subscription feed',
     "create subscription feed connection '' publication feed with (connect = false, slot_name = none)",
@@ -36,7 +35,7 @@ describe('the check before a major upgrade', () => {
     const binDirectory = findBinDirectory();
     if (binDirectory === null || runAs() === null) this.skip();
     server = await BareServer.create(binDirectory);
-    const settings = '\nwal_level = logical\nallow_in_place_tablespaces = on\n';
+    const settings = '\nwal_level = logical\n';
     appendFileSync(join(server.directory, 'postgresql.conf'), settings);
     await server.start();
     server.sql('create database app');

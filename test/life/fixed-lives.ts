@@ -62,6 +62,15 @@ export const FIXED_LIVES: readonly FixedLife[] = [
     'lost-primary',
     'a major upgrade can be undone if the primary is lost before a standby is cloned',
   ),
+  majorUpgrade(
+    'linked-standbys',
+    'linked standbys and tablespaces are intact after a failover and an undo',
+  ),
+  majorUpgrade(
+    'unreplayed-standby',
+    'a standby that has not replayed the last WAL is cloned instead of linked',
+  ),
+  majorUpgrade('aftermath', 'searches, old dumps and off-site restores work after a major upgrade'),
   majorUpgrade('standby-snapshot', 'a synchronous standby from a snapshot is not promoted'),
   majorUpgrade('holder-snapshot', 'a major upgrade is not undone with data from a snapshot'),
   majorUpgrade('restore-delayed', 'a delayed standby does not replay what a restore discarded'),

@@ -151,6 +151,7 @@ export class Uploader {
     this.#copies = new OffSiteUploader({
       cluster: 'orders',
       archive: this.#local,
+      archiveVolume: '/nonexistent',
       backups: {
         listed: [],
         wasIntactAfter: (_, atMs) => Promise.resolve(this.repairedAtMs > atMs),

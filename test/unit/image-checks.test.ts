@@ -4,6 +4,10 @@ import { planReconciliation } from '../../src/core/forecast';
 import { type ObservedImageCheck } from '../../src/core/observation';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { running, withReport, withSpec, withSwarm } from '../support/world';
+import { buildFileCheck, describeMissingFile } from '../../src/core/swarm/image-requirements';
+import { spawnSync } from 'node:child_process';
+
+const SERVER = '/usr/lib/postgresql/17/bin/postgres';
 
 describe('a new image', () => {
   const steady = running({
@@ -16,7 +20,7 @@ describe('a new image', () => {
     changes: Partial<ObservedImageCheck> = {},
   ): ObservedImageCheck => ({
     ...{ id: `id${index}`, name: `check${index}`, nodeId: nodes[index]!.id },
-    ...{ image: 'pgswarm:new', isRunning: true, error: null, ...changes },
+    ...{ image: 'pgswarm:new', isRunning: true, error: null, files: [SERVER], ...changes },
   });
   const stepsOf = (
     situation: ClusterSnapshot,
@@ -39,6 +43,37 @@ describe('a new image', () => {
       /n1 could not start the image pgswarm:new: No such image.*pgswarm image load pgswarm:new/,
     );
     expect(stepsOf(changed, [checkOn(0), checkOn(1)])).to.deep.equal(['update-service pg2']);
+  });
+
+  it("stops nothing if it lacks the data's version or the library of an extension", () => {
+    const contents = {
+      collations: [],
+      slots: [],
+      unlogged: { count: 0, names: [] },
+      libraries: ['vector'],
+    };
+    const extended = withReport(changed, 'pg1', { contents });
+    expect(stepsOf(extended, [checkOn(0)])).to.deep.equal(['remove-service check0']);
+    const files = [SERVER, '/usr/lib/postgresql/17/lib/vector.so'];
+    for (const [status, missing] of [
+      [10, 'PostgreSQL 17,'],
+      [11, 'the library vector.so'],
+    ] as const) {
+      const error = `task: non-zero exit (${status})`;
+      const imageChecks = [checkOn(0, { files, isRunning: false, error }), checkOn(1, { files })];
+      const { steps, because } = decide(withSwarm(extended, { imageChecks }));
+      expect(steps).to.deep.equal([]);
+      expect(because).to.include(`pgswarm:new on n1 lacks ${missing}`);
+    }
+  });
+
+  it('is checked by a command whose exit status names the missing file', () => {
+    const files = [__filename, '/no such "image"/17/lib/vector.so'];
+    const { Command: command, Args: args } = buildFileCheck(files);
+    const { status } = spawnSync(command[0]!, [...command.slice(1), ...args]);
+    expect(describeMissingFile({ files, error: `task: non-zero exit (${status})` })).to.include(
+      'vector.so',
+    );
   });
 
   it('is given to a server that is not running, because that may repair it', () => {

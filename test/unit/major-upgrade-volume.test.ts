@@ -8,7 +8,13 @@ import { openDataVolume } from '../../src/instance/volume/volume';
 
 const OWNER = { cluster: 'orders', server: 'pg1' };
 const JOURNAL = { before: '17', after: '18', hasRun: false, isIndependent: false };
-const [DATA, STAGING, UPGRADED, BEFORE] = ['', '.new', '.upgraded', '.before-upgrade'];
+const [DATA, STAGING, UPGRADED, BEFORE, UNDO] = [
+  '',
+  '.new',
+  '.upgraded',
+  '.before-upgrade',
+  '.undo',
+];
 
 describe('a data volume during a major upgrade', () => {
   let volume: string;
@@ -47,6 +53,9 @@ describe('a data volume during a major upgrade', () => {
     ['swapping', '17', { [BEFORE]: '17', [UPGRADED]: '18' }],
     ['swapping', '17', { [BEFORE]: '17', [DATA]: '18' }],
     ['swapping', '18', { [BEFORE]: '17', [DATA]: '18' }],
+    ['unlinking', '18', { [BEFORE]: 'linked', [DATA]: '18', [UNDO]: '17' }],
+    ['unlinking', '18', { [DATA]: '18', [UNDO]: '17' }],
+    ['unlinking', '18', { [BEFORE]: '17', [DATA]: '18' }],
     ['reverting', '17', { [DATA]: '17', [UPGRADED]: '18' }],
     ['reverting', '18', { [BEFORE]: '17', [DATA]: '18', [STAGING]: '18' }],
     ['reverting', '18', { [BEFORE]: '17', [STAGING]: '18' }],
@@ -61,7 +70,7 @@ describe('a data volume during a major upgrade', () => {
   }
 
   it('finishes deleting the old data', async () => {
-    arrange('18', { phase: 'releasing' }, { [BEFORE]: '17', [DATA]: '18' });
+    arrange('18', { phase: 'releasing' }, { [UNDO]: '17', [BEFORE]: '17', [DATA]: '18' });
     await expectOpens('18', [DATA]);
   });
 
@@ -71,6 +80,15 @@ describe('a data volume during a major upgrade', () => {
     expect(await revertToKeptData(volume).catch(String)).to.include('no longer usable');
     await expectOpens('18', [DATA, BEFORE]);
     arrange('18', { phase: 'swapped' }, {});
+    await revertToKeptData(volume);
+    await expectOpens('17', [DATA]);
+  });
+
+  it('reverts to an undo copy only if it was completed', async () => {
+    const started = { phase: 'swapped', hasRun: true } as const;
+    arrange('18', started, { [BEFORE]: 'linked', [DATA]: '18', [UNDO]: '17' });
+    expect(await revertToKeptData(volume).catch(String)).to.include('no longer usable');
+    arrange('18', { ...started, undoWalBytes: 0 }, {});
     await revertToKeptData(volume);
     await expectOpens('17', [DATA]);
   });

@@ -94,22 +94,25 @@ function converted(endLsn = '0/3000000', changes: Partial<Spec> = {}): ClusterSn
   });
 }
 
-function upgraded(): ClusterSnapshot {
-  const starting = afterRecord(converted());
+/** pg1 runs the new version, and has no standby yet. */
+function started(changes: Partial<Spec> = {}): ClusterSnapshot {
+  const starting = afterRecord(converted(undefined, changes));
   const { postgres, obeys } = reportOf(running(), 'pg1');
   const kept = { systemIdentifier: OLD, canRevert: false, hasRun: true };
-  return afterRecord(
-    withReport(starting, 'pg1', {
-      postgres: { ...postgres, systemIdentifier: NEW, standbys: [] } as Report['postgres'],
-      obeys: { ...obeys!, term: starting.state!.term },
-      majorUpgrade: { ...BOTH, version: 18, kept },
-    }),
-  );
+  return withReport(starting, 'pg1', {
+    postgres: { ...postgres, systemIdentifier: NEW, standbys: [] } as Report['postgres'],
+    obeys: { ...obeys!, term: starting.state!.term },
+    majorUpgrade: { ...BOTH, version: 18, kept },
+  });
 }
+
+const upgraded = (): ClusterSnapshot => afterRecord(started());
 
 function undoing(primaryIsDead = false): ClusterSnapshot {
   const situation = upgraded();
-  return withState(situation, requestUpgradeUndo(situation.state!, { by: 'ann', primaryIsDead }));
+  return afterRecord(
+    withState(situation, requestUpgradeUndo(situation.state!, { by: 'ann', primaryIsDead })),
+  );
 }
 
 describe('a declared major upgrade', () => {
@@ -230,6 +233,62 @@ describe('the conversion of the primary', () => {
     const restart = { bootId: 'another' };
     expect(decide(withReport(converting(), 'pg1', restart)).rule).to.equal('major-upgrade-abort');
     expect(decide(withReport(converted(), 'pg1', restart)).rule).to.equal('major-upgrade-commit');
+  });
+});
+
+describe('an upgrade that links the standbys', () => {
+  const contents = { collations: [], slots: [], unlogged: { count: 0, names: [] } };
+  const LINKING = { ...BOTH, canLink: true } as const;
+  const HOURS = 5 * 36e5;
+  const begin = (situation: ClusterSnapshot): ClusterSnapshot =>
+    afterRecord(withReports(situation, { majorUpgrade: LINKING, contents }));
+  const copying = begin(change(rehearsed(), { confirmedBy: 'ann' }));
+  const { id } = copying.state!.majorUpgrade!.attempt!;
+  const copied = (problem: string | null = null): Partial<Report> => ({
+    majorUpgrade: { ...LINKING, hasUndoCopy: true, undoCopy: { id, problem, progress: null } },
+    dataVolume: { ...SPACE, freeBytes: 1e9 },
+  });
+
+  it('waits for every undo copy, however long that takes', () => {
+    const half = later(withReport(copying, 'pg1', copied()), HOURS);
+    expect(decide(half)).to.deep.include({ rule: 'major-upgrade-waits', steps: [] });
+    expect(assignmentOf(half, 'pg1').task).to.not.have.property('upgrade');
+    const all = afterRecord(withReports(half, copied()));
+    expect(assignmentOf(all, 'pg1').task).to.nested.include({ 'upgrade.step': 'prepare' });
+  });
+
+  it('is abandoned if a copy fails, and then deletes the copies', () => {
+    const failed = afterRecord(withReport(copying, 'pg2', copied('no space')));
+    expect(failed.state!.majorUpgrade!.failure).to.equal(
+      'pg2 could not copy its data for an undo: no space',
+    );
+    expect(assignmentOf(failed, 'pg2').upgradeFollowUp).to.deep.equal({ discardsUndoCopy: true });
+  });
+
+  it('does not stop the primary after the update window has closed', () => {
+    expect(
+      afterRecord(later(begin(rehearsed(WINDOW)), HOURS)).state!.majorUpgrade!.failure,
+    ).to.include('window closed');
+  });
+
+  it('clones a standby that could not link its files', () => {
+    const attempt = { ...upgraded().state!.majorUpgrade!.attempt!, linked: ['pg1', 'pg2'] };
+    const situation = withReport(change(upgraded(), { attempt }), 'pg2', copied());
+    expect(assignmentOf(situation, 'pg2').task).to.nested.include({ 'upgrade.step': 'link' });
+    const majorUpgrade = { ...copied().majorUpgrade!, attempt: { id, problem: 'behind' } };
+    expect(
+      assignmentOf(withReport(situation, 'pg2', { majorUpgrade }), 'pg2').task,
+    ).to.nested.include({ 'upgrade.step': 'replace' });
+  });
+
+  it('counts the wait for a synchronous standby as downtime', () => {
+    const waiting = later(started(REQUIRED), 9000);
+    expect(decide(waiting).rule).to.not.equal('major-upgrade-started');
+    const postgres = { ...reportOf(running(), 'pg1').postgres, systemIdentifier: NEW };
+    expect(afterRecord(withReport(waiting, 'pg1', { postgres })).state!.majorUpgrade).to.include({
+      phase: 'upgraded',
+      downtimeMs: 9000,
+    });
   });
 });
 
@@ -368,9 +427,13 @@ describe('an upgrade that has not been accepted', () => {
 
   it('keeps the old data until it is accepted', () => {
     const situation = upgraded();
-    expect(assignmentOf(situation, 'pg1').upgradeFollowUp).to.deep.equal({ finish: NEW });
+    expect(assignmentOf(situation, 'pg1').upgradeFollowUp)
+      .to.include({ finish: NEW })
+      .and.not.have.property('release');
     const accepted = { ...situation, state: acceptMajorUpgrade(situation.state!, situation.now) };
-    expect(assignmentOf(accepted, 'pg1').upgradeFollowUp).to.deep.equal({ release: OLD });
+    expect(assignmentOf(accepted, 'pg1').upgradeFollowUp)
+      .to.include({ release: OLD })
+      .and.not.have.property('finish');
   });
 });
 
@@ -409,7 +472,9 @@ describe('undoing an upgrade', () => {
   it('can be repeated without retiring the old data', () => {
     const reverting = afterRecord(withReport(undoing(true), 'pg1', null));
     const request = { by: 'ann', primaryIsDead: false };
-    const repeated = withState(reverting, requestUpgradeUndo(reverting.state!, request));
+    const repeated = afterRecord(
+      withState(reverting, requestUpgradeUndo(reverting.state!, request)),
+    );
     const confirmed = withReport(repeated, 'pg2', {
       postgres: stoppedReport('shut down in recovery'),
       obeys: {

@@ -24,6 +24,7 @@ import {
   BACKUP_LIST_API_PATH,
   HTTP_MISDIRECTED_REQUEST,
   LEASE_EXTENSION_API_PATH,
+  UPGRADE_BUNDLE_API_PATH,
 } from './peer-server';
 import { SignedHttpClient, type SignedResponse } from './signed-client';
 import { type SigningKeys } from './signing';
@@ -78,6 +79,7 @@ const NOT_FOUND = 404;
  * a slow link.
  */
 const FILE_TIMEOUT_MS = 60_000;
+const UPGRADE_BUNDLE_TIMEOUT_MS = 10 * 60_000;
 /** Effectively unlimited. The caller aborts a download that makes no progress. */
 const BACKUP_FILE_TIMEOUT_MS = 24 * 24 * 3_600_000;
 /**
@@ -267,6 +269,22 @@ export class PeerClient {
       'NotAnswered',
       `${peer} returned an error: ${answer.body}`,
     );
+  }
+
+  async openUpgradeBundle(peer: string, id: string, signal: AbortSignal): Promise<Readable> {
+    const body = JSON.stringify({ to: peer, id });
+    const query = {
+      path: UPGRADE_BUNDLE_API_PATH,
+      body,
+      timeoutMs: UPGRADE_BUNDLE_TIMEOUT_MS,
+      signal,
+    };
+    const [host] = await this.#resolveAddresses(peer);
+    if (host === undefined) throw unknownPeerError(peer);
+    const answer = await this.#exchange.requestFile({ host, port: this.#port }, query);
+    if (answer.content !== null) return answer.content;
+    const kind = answer.status === NOT_FOUND ? 'refused' : 'transient';
+    throw new OperatingError(kind, 'NotAnswered', `${peer} returned an error: ${answer.body}`);
   }
 
   async #requestOne(

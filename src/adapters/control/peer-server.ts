@@ -40,6 +40,7 @@ export const ARCHIVED_FILE_API_PATH = '/v1/archive/file';
 export const BACKUP_LIST_API_PATH = '/v1/backups';
 export const BACKUP_FILE_LIST_API_PATH = '/v1/backups/files';
 export const BACKUP_FILE_API_PATH = '/v1/backups/file';
+export const UPGRADE_BUNDLE_API_PATH = '/v1/upgrade-bundle';
 export const SUPERUSER_API_PATH = '/v1/superuser';
 export const ACTIVITY_API_PATH = '/v1/activity';
 /**
@@ -72,6 +73,8 @@ export interface PeerServerPorts {
   }) => Promise<void>;
   /** Reads the current sessions for `pgswarm top`. */
   readonly onActivity?: () => Promise<ServerActivity>;
+  /** Opens the bundle of a major upgrade's attempt, or returns null if there is none. */
+  readonly openUpgradeBundle?: (id: string) => Promise<FileResponse['content'] | null>;
   /** Handles routing requests from endpoints. If omitted, those requests are rejected. */
   readonly endpoints?: EndpointRoutingPort;
   readonly log: Log;
@@ -206,7 +209,15 @@ async function handleEndpointRequest(
 }
 
 async function handlePeerRequest(
-  { server, onPromise, onSuperuser, onActivity, archive, backups }: PeerServerPorts,
+  {
+    server,
+    onPromise,
+    onSuperuser,
+    onActivity,
+    openUpgradeBundle,
+    archive,
+    backups,
+  }: PeerServerPorts,
   { path, body }: AuthenticatedRequest,
 ): Promise<JsonResponse | FileResponse> {
   const payload = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
@@ -241,6 +252,8 @@ async function handlePeerRequest(
         requireStringField(payload, 'path'),
         payload['offset'],
       );
+    case UPGRADE_BUNDLE_API_PATH:
+      return await serveUpgradeBundle(openUpgradeBundle, requireStringField(payload, 'id'));
     case ACTIVITY_API_PATH:
       return jsonResponse((await onActivity?.()) ?? null);
     case SUPERUSER_API_PATH:
@@ -278,6 +291,16 @@ async function serveArchivedFile(
   }
   const { stored, bytes, stream } = found;
   return { ...jsonResponse({ stored }), content: { bytes, stream } };
+}
+
+async function serveUpgradeBundle(
+  open: PeerServerPorts['openUpgradeBundle'],
+  id: string,
+): Promise<JsonResponse | FileResponse> {
+  const content = (await open?.(id)) ?? null;
+  return content === null
+    ? errorResponse(404, 'FileUnknown', 'This server does not have the bundle of that upgrade.')
+    : { ...jsonResponse({ id }), content };
 }
 
 async function serveBackupFile(

@@ -30,7 +30,7 @@ select slot_name as name, active,
  order by slot_name`;
 
 /**
- * Finds unlogged tables, and collations whose version has changed. Only collations used by an index
+ * Finds libraries, unlogged tables, and collations whose version has changed. Only collations used by an index
  * are checked, because a version change does not matter for the others and checking all of them is
  * slow. The version of the default collation (OID 100) is stored in pg_database.
  */
@@ -53,8 +53,14 @@ with used as materialized (
     from used where collid in (select oid from differing)
 ), tables as (
   select oid::regclass::text as name from pg_class where relkind = 'r' and relpersistence = 'u'
+), libraries as materialized (
+  select distinct substring(probin from '^(?:\\$libdir/)?([^/]+?)(?:\\.so)?$') as name
+    from pg_proc where oid >= 16384 and probin is not null
 )
 select
+  to_json(array(
+    select libraries.name from libraries, pg_config where pg_config.name = 'PKGLIBDIR'
+       and (pg_stat_file(setting || '/' || libraries.name || '.so', true)).size is not null)) as libraries,
   (select coalesce(json_agg(json_build_object(
      'collation', name, 'recorded', recorded, 'actual', actual) order by oid), '[]')
      from differing) as changed,
@@ -65,28 +71,44 @@ select
 
 interface Row {
   readonly changed: CollationMismatch['changed'];
+  readonly libraries: readonly string[];
   readonly index_count: number;
   readonly index_names: readonly string[];
   readonly table_count: number;
   readonly table_names: readonly string[];
 }
 
-export async function inspectDatabases(
+/** Runs a query in every database that allows connections. */
+export async function queryEachDatabase<T extends object>(
   address: LocalPostgresAddress,
+  text: string,
+  values: readonly unknown[],
   onDatabase?: () => void,
-): Promise<DatabaseWarningsReport> {
-  const rows: { readonly database: string; readonly row: Row }[] = [];
-  for (const database of await query<{ name: string }>(address, OPEN_DATABASES, [])) {
-    const [row] = await query<Row>({ ...address, database: database.name }, DATABASE_CONTENTS, [
-      MAX_LISTED_NAMES,
-    ]).catch((error: unknown) => {
+): Promise<readonly { readonly database: string; readonly row: T }[]> {
+  const found: { readonly database: string; readonly row: T }[] = [];
+  for (const { name: database } of await query<{ name: string }>(address, OPEN_DATABASES, [])) {
+    const rows = await query<T>({ ...address, database }, text, values).catch((error: unknown) => {
       // Skip a database that was dropped concurrently.
       if ((error as { code?: string }).code !== UNKNOWN_DATABASE) throw error;
       return [];
     });
-    if (row !== undefined) rows.push({ database: database.name, row });
+    for (const row of rows) found.push({ database, row });
     onDatabase?.();
   }
+  return found;
+}
+
+export async function inspectDatabases(
+  address: LocalPostgresAddress,
+  onDatabase?: () => void,
+): Promise<DatabaseWarningsReport> {
+  const rows = await queryEachDatabase<Row>(
+    address,
+    DATABASE_CONTENTS,
+    [MAX_LISTED_NAMES],
+    onDatabase,
+  );
+  const libraries = [...new Set(rows.flatMap(({ row }) => row.libraries))].toSorted();
   return {
     collations: rows.flatMap(({ database, row }) =>
       row.changed.length === 0
@@ -99,6 +121,7 @@ export async function inspectDatabases(
             },
           ],
     ),
+    ...(libraries.length === 0 ? {} : { libraries }),
     unlogged: collectUnloggedTables(rows),
     slots: await query<LogicalSlot>(address, LOGICAL_SLOTS, []),
   };

@@ -8,7 +8,7 @@
  * symlinks, plus a file recording the original locations. PostgreSQL runs with either layout. Files
  * are moved by renaming, and a move interrupted by a crash can be completed in either direction.
  */
-import { lstat, readdir, readlink, rename, rm, rmdir, symlink } from 'node:fs/promises';
+import { lstat, readdir, readlink, rename, rm, rmdir, symlink, readFile } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
 import { removeLargeTree } from '../files/remove-tree';
 import { fallbackIfNotFound } from '../files/missing';
@@ -59,8 +59,14 @@ export async function listLinkedTablespaces(dataDirectory: string): Promise<read
 export const isPathInVolume = (volume: string, location: string): boolean =>
   location.startsWith(volume + sep);
 
-/** Moves the tablespaces into the data directory. Call this before renaming `pgdata`. */
-export async function moveTablespacesIntoDataDirectory(dataDirectory: string): Promise<void> {
+/**
+ * Moves the tablespaces into the data directory. Call this before renaming `pgdata`. After pg_upgrade,
+ * two data directories share each location, and `version` selects the files of one.
+ */
+export async function moveTablespacesIntoDataDirectory(
+  dataDirectory: string,
+  version?: number,
+): Promise<void> {
   const volume = dirname(dataDirectory);
   const linked = (await listLinkedTablespaces(dataDirectory)).filter(({ location }) =>
     isPathInVolume(volume, location),
@@ -72,8 +78,30 @@ export async function moveTablespacesIntoDataDirectory(dataDirectory: string): P
   ];
   if (places.length === 0) return;
   await writeTablespaceLocations(dataDirectory, places);
-  for (const { oid, location } of places) await moveIn(dataDirectory, oid, location);
+  for (const { oid, location } of places) await moveIn(dataDirectory, oid, location, version);
   await syncDirectory(join(dataDirectory, LINKS));
+}
+
+const versionOf = (name: string): number => Number(name.split('_')[1]);
+
+/** Removes what an interrupted pg_upgrade has left in the tablespace locations. */
+export async function removeLaterTablespaceVersions(dataDirectory: string): Promise<void> {
+  for (const { location } of await listLinkedTablespaces(dataDirectory)) {
+    const own = Number(await readFile(join(dataDirectory, 'PG_VERSION'), 'utf8'));
+    for (const name of (await readdir(location)).filter(isTablespaceVersionDirectory)) {
+      if (versionOf(name) > own) await removeLargeTree(join(location, name));
+    }
+  }
+}
+
+/** Moves the tablespaces of a temporary copy next to it, because pg_upgrade needs them outside. */
+export async function moveTablespacesBesideCopy(dataDirectory: string): Promise<void> {
+  for (const oid of await readdir(join(dataDirectory, LINKS))) {
+    await moveOut(dataDirectory, {
+      oid,
+      location: join(dirname(dataDirectory), 'tablespaces', oid),
+    });
+  }
 }
 
 /**
@@ -213,14 +241,19 @@ const entryPaths = (
   return { own, files: `${own}.files`, link: `${own}.link` };
 };
 
-async function moveIn(dataDirectory: string, oid: string, from: string): Promise<void> {
+async function moveIn(
+  dataDirectory: string,
+  oid: string,
+  from: string,
+  version?: number,
+): Promise<void> {
   const { own, files, link } = entryPaths(dataDirectory, oid);
   const kind = await entryKind(own);
   const isHalfOut = (await entryKind(link)) !== null;
   const isHalfIn = (await entryKind(files)) !== null;
   if (!isHalfOut && !isHalfIn && kind !== 'link') return;
   await createDirectoryDurably(files);
-  await moveFiles(from, files);
+  await moveFiles(from, files, version);
   if (kind === 'directory') {
     await moveFiles(own, files);
     await rmdir(own);
@@ -252,9 +285,10 @@ async function moveOut(dataDirectory: string, { oid, location }: Tablespace): Pr
  * Moves a tablespace's files. If the target directory already exists, it is an unused leftover. As
  * a precaution, it is renamed rather than deleted.
  */
-async function moveFiles(from: string, to: string): Promise<void> {
+async function moveFiles(from: string, to: string, version?: number): Promise<void> {
   const names = (await readdir(from).catch(fallbackIfNotFound([]))).filter(
-    isTablespaceVersionDirectory,
+    (name) =>
+      isTablespaceVersionDirectory(name) && (version === undefined || versionOf(name) === version),
   );
   for (const name of names) {
     const target = join(to, name);

@@ -152,7 +152,11 @@ function parseImageCheck(
   if (nodeId === undefined) return null;
   const service = parseService(response);
   const tasks = listServiceTasks(all, service.id, service.name);
+  const { TaskTemplate: template } = service.spec as {
+    TaskTemplate?: { ContainerSpec?: { Args?: string[] } };
+  };
   return {
+    files: template?.ContainerSpec?.Args ?? [],
     ...{ id: service.id, name: service.name, nodeId, image: readServiceImage(service) ?? '' },
     isRunning: tasks.at(-1)?.state === 'running',
     error: tasks.findLast(({ error }) => error !== null)?.error ?? null,

@@ -137,6 +137,7 @@ export async function runBackups(
 export function formatBackups(status: ClusterStatus, now: Date, isComplete = true): string {
   const { cluster, backups: known, backupUnderWay, schedules } = status;
   const below = [
+    ...formatEarlierBackups(status, now),
     ...(schedules.length === 0 ? [] : ['', formatSchedules(schedules)]),
     ...(backupUnderWay === null ? [] : ['', wrapText(backupUnderWay, 0)]),
   ];
@@ -169,6 +170,21 @@ export function formatBackups(status: ClusterStatus, now: Date, isComplete = tru
   return [formatTable(head, rows), ...(notes.length === 0 ? [] : ['', ...notes]), ...below].join(
     '\n',
   );
+}
+
+function formatEarlierBackups({ earlierBackups }: ClusterStatus, now: Date): readonly string[] {
+  if (earlierBackups === undefined) return [];
+  const rows = earlierBackups.map(
+    ({ id, method, postgresVersion, bytes, stoppedAt, on, expires }) => [
+      ...[id, method, postgresVersion, formatByteCount(bytes)],
+      ...[`${formatAge(stoppedAt, now)} ago`, on.join(', '), expires],
+    ],
+  );
+  return [
+    '',
+    'From before a major upgrade or undo (restore into a new cluster, or load a dump):',
+    formatTable(['BACKUP', 'METHOD', 'VERSION', 'SIZE', 'TAKEN', 'ON', 'EXPIRES'], rows),
+  ];
 }
 
 function backupRemarks({ id, because, partly }: BackupStatus): readonly string[] {

@@ -84,11 +84,11 @@ export async function run(
 }
 
 function requireDump(
-  { cluster, backups, primary }: ClusterStatus,
+  { cluster, backups, earlierBackups = [], primary }: ClusterStatus,
   id: string,
   unlisted: string | null,
-): BackupStatus {
-  const found = backups.find((each) => each.id === id);
+): Pick<BackupStatus, 'id' | 'omittedUnlogged'> {
+  const found = [...backups, ...earlierBackups].find((each) => each.id === id);
   if (found === undefined) {
     const missing = unlisted === null ? 'does not exist' : `was not found, but ${unlisted}`;
     const text = isBackupId(id)
@@ -102,12 +102,17 @@ function requireDump(
   }
   if (primary === null || found.on.includes(primary)) return found;
   const hint =
-    found.problem === null && found.isUnverified !== true
-      ? `Verified dumps are copied to the primary automatically. Try again later, or check for copy failures with: pgswarm status ${cluster}`
-      : `The dump will not be copied to the primary because it ${found.problem === null ? 'has not been verified' : `failed verification ${found.problem}`}. Take a new dump with: pgswarm backup ${cluster} --method dump. To load the existing dump anyway, first promote a server that has a copy.`;
+    'problem' in found
+      ? describeMissingCopy(cluster, found)
+      : 'First promote a server that has a copy.';
   const location = `${id} is stored on ${found.on.join(', ')} but not on the primary ${primary}`;
   throw createCommandError('BackupElsewhere', `Could not load the dump: ${location}. ${hint}`);
 }
+
+const describeMissingCopy = (cluster: string, { problem, isUnverified }: BackupStatus): string =>
+  problem === null && isUnverified !== true
+    ? `Verified dumps are copied to the primary automatically. Try again later, or check for copy failures with: pgswarm status ${cluster}`
+    : `The dump will not be copied to the primary because it ${problem === null ? 'has not been verified' : `failed verification ${problem}`}. Take a new dump with: pgswarm backup ${cluster} --method dump. To load the existing dump anyway, first promote a server that has a copy.`;
 
 /**
  * Throws if the spec declares a subscription for the database, even if the database does not exist

@@ -5,12 +5,14 @@ import {
   describeOffSiteProblem,
   findAcceptanceBlocker,
   findUpgradeBlocker,
+  findOutdated,
 } from '../../core/major-upgrade/readiness';
 import {
   describePendingUpgrade,
   describeUpgrade,
   describeUpgradeImpact,
   formatSeconds,
+  describeUndoDowntime,
 } from '../../core/major-upgrade/status';
 import { type MajorUpgradePhase, type MajorUpgradeTask } from '../../core/major-upgrade/task';
 import { type ClusterView } from '../../core/situation';
@@ -32,6 +34,7 @@ export interface MajorUpgradeOptions {
   readonly rehearse?: boolean;
   readonly accept?: boolean;
   readonly undo?: boolean;
+  readonly recomputed?: boolean;
   readonly primaryIsDead?: boolean;
   readonly yes?: boolean;
   readonly wait: number;
@@ -57,6 +60,7 @@ export async function run(
     if (options.accept === true) await accept(invocation, view);
     else if (options.undo === true) await undo(invocation, view);
     else if (options.rehearse === true) await rehearse(invocation, view);
+    else if (options.recomputed === true) await confirmRecomputed(invocation, view);
     else await upgrade(invocation, view);
   } catch (error) {
     throw addOperationInProgressHint(error, cluster);
@@ -165,20 +169,23 @@ async function upgrade(invocation: Invocation, initial: ClusterView): Promise<vo
     const text = `Could not upgrade ${cluster}, because ${result?.failure ?? 'the spec was changed'}. The cluster continues with PostgreSQL ${from}.`;
     throw createCommandError('MajorUpgradeFailed', text);
   }
-  ports.output.print(
-    `Cluster ${cluster} runs PostgreSQL ${to}. The primary was stopped for ${formatSeconds(result.downtimeMs ?? 0)}.`,
-  );
+  ports.output.print(`Cluster ${cluster} runs PostgreSQL ${to}. ${describeDowntime(result)}`);
   ports.output.print(`Progress: pgswarm status ${cluster}`);
   ports.output.print(`Accept:   pgswarm major-upgrade ${cluster} --accept`);
   ports.output.print(`Undo:     pgswarm major-upgrade ${cluster} --undo`);
 }
+
+const describeDowntime = (task: MajorUpgradeTask | undefined): string =>
+  task?.downtimeMs === undefined
+    ? 'Commits may still be waiting for a synchronous standby.'
+    : `Writes were stopped for ${formatSeconds(task.downtimeMs)}.`;
 
 async function accept(invocation: Invocation, initial: ClusterView): Promise<void> {
   const { ports, cluster } = invocation;
   const { from, to, attempt } = requireTask(initial.state, 'upgraded');
   const view = await waitFor(
     invocation,
-    'the statistics and the first backup',
+    'the statistics, the indexes and the first backup',
     ({ phase, warnings }, current) =>
       phase !== 'upgraded' ||
       findAcceptanceBlocker(current) === null ||
@@ -206,6 +213,25 @@ async function accept(invocation: Invocation, initial: ClusterView): Promise<voi
     return acceptMajorUpgrade(state, ports.now().toISOString());
   });
   ports.output.print(`Upgrade accepted: ${cluster} stays on PostgreSQL ${to}.`);
+  ports.output.note(
+    `A recovery file from before the upgrade names version ${from}. Export a new one: pgswarm recovery-file export FILE`,
+  );
+}
+
+async function confirmRecomputed(invocation: Invocation, view: ClusterView): Promise<void> {
+  const { ports, cluster } = invocation;
+  const { systemIdentifier: recomputedSystem } = view.state;
+  if (recomputedSystem === null || findOutdated(view, 'columns') === null) {
+    throw createCommandError(
+      'NoMajorUpgrade',
+      `The primary of ${cluster} reports no tsvector columns from before a major upgrade.`,
+    );
+  }
+  await submit(invocation, 'confirmed that the tsvector columns have been recomputed', (state) => ({
+    ...state,
+    recomputedSystem,
+  }));
+  ports.output.print(`The tsvector columns of ${cluster} now count as current.`);
 }
 
 async function undo(invocation: Invocation, view: ClusterView): Promise<void> {
@@ -215,7 +241,8 @@ async function undo(invocation: Invocation, view: ClusterView): Promise<void> {
   const refusal = `Cannot undo the upgrade: ${describeMissingUndoTarget(task)}.`;
   const target = chooseUndoTarget(view);
   if (target === null) throw createCommandError('OldDataUnusable', refusal);
-  const unlogged = target.name === task.attempt?.server ? '' : ' Unlogged tables will be empty.';
+  const isOriginal = target.name === task.attempt?.server && task.attempt.method === 'copy';
+  const unlogged = isOriginal ? '' : ' Unlogged tables will be empty.';
   if (view.generation !== task.generation) {
     ports.output.note(
       `warning: the cluster file has changed since the upgrade. First remove any parameter that PostgreSQL ${task.from} lacks.`,
@@ -223,7 +250,7 @@ async function undo(invocation: Invocation, view: ClusterView): Promise<void> {
   }
   await confirm(
     invocation,
-    `All writes to ${cluster} since ${task.attempt?.stoppedAt ?? 'the upgrade'} will be discarded. ${target.name} will become the primary, with PostgreSQL ${task.from}.${unlogged}`,
+    `All writes to ${cluster} since ${task.attempt?.stoppedAt ?? 'the upgrade'} will be discarded. ${target.name} will become the primary, with PostgreSQL ${task.from}.${unlogged} ${describeUndoDowntime(task, view)}`,
   );
   await submit(invocation, 'requested that the major upgrade be undone', (state) => {
     requireTask(state, ...phases);
@@ -235,6 +262,8 @@ async function undo(invocation: Invocation, view: ClusterView): Promise<void> {
     ['pending', 'upgraded'].includes(phase),
   );
   if (state.postgresVersion !== task.from) throw createCommandError('OldDataUnusable', refusal);
-  ports.output.print(`Upgrade undone: ${cluster} runs PostgreSQL ${task.from}.`);
+  ports.output.print(
+    `Upgrade undone: ${cluster} runs PostgreSQL ${task.from}. ${describeDowntime(state.majorUpgrade)}`,
+  );
   ports.output.print(`To stay on this version, set spec.postgres.version to ${task.from} again.`);
 }

@@ -112,7 +112,12 @@ function findRestoreFailure(
 ): BlockingProblem | null {
   const { cluster, restore, lastRestore } = state;
   if (lastRestore?.outcome === 'refused' && lastRestore.id === id) {
-    return { reason: 'TargetUnreachable', message: lastRestore.words };
+    const hint = servers.some(
+      ({ report }) => report?.majorUpgrade?.earlierBackups?.[0] !== undefined,
+    )
+      ? `. For a target from before a major upgrade, restore into a new cluster. See: pgswarm backups ${cluster}`
+      : '';
+    return { reason: 'TargetUnreachable', message: lastRestore.words + hint };
   }
   if (restore === null || ![restore.wanted, restore.current].some((each) => each?.id === id)) {
     const because = findCancellation(state, 'restore', id ?? '');

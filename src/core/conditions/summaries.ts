@@ -27,6 +27,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
       PrimaryUnknown: 'state of the primary is unknown',
       Promoting: 'new primary is being promoted',
       RestoreEnding: 'restore is finishing',
+      RestoreRefused: 'backup cannot be restored as declared',
       RestoreTargetMissed: 'restore did not reach the recovery target',
       RestoreUndecided: 'restore is waiting to be accepted or undone',
       Restoring: 'restore is in progress',
@@ -166,7 +167,14 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
       DiskMissing: 'archive disk is not mounted',
     },
   },
-  Collations: { subject: 'collation versions', fallback: 'collation versions do not match' },
+  Collations: {
+    subject: 'collation versions',
+    fallback: 'collation versions do not match',
+    reasons: {
+      IndexesOutdated: 'indexes are being rebuilt after a major upgrade',
+      ColumnsOutdated: 'tsvector columns must be recomputed',
+    },
+  },
   UpToDate: {
     subject: 'the server configuration',
     fallback: 'configuration is not fully applied',

@@ -5,7 +5,10 @@ import { type ClusterView, type ServerView } from '../situation';
 import { hasRetiredArchiveExpired } from './expiry';
 import { type MajorUpgradeOrder, type UpgradeFollowUp } from './protocol';
 import { chooseDataRepair, hasSupersededData, hasUncommittedConversion } from './superseded-data';
-import { isRetiredSystem } from './task';
+import { isRetiredSystem, isMajorUpgradeActive } from './task';
+import { findLinkOrder, isMakingUndoCopies } from './linking';
+import { listSystemChanges } from './history';
+import { POSTGRES_VERSIONS } from '../building/build-config';
 
 /** `upstream` returns the primary's connection details. */
 export function withMajorUpgrade(
@@ -15,7 +18,8 @@ export function withMajorUpgrade(
   upstream: () => Upstream,
 ): Assignment {
   const { state, situation } = view;
-  const hasKeptData = server.lastReport?.majorUpgrade?.kept !== undefined;
+  const { kept, hasUndoCopy } = server.lastReport?.majorUpgrade ?? {};
+  const hasKeptData = (kept ?? hasUndoCopy) !== undefined;
   const isConcerned = (state.majorUpgrade ?? state.retiredSystems) !== undefined || hasKeptData;
   if (!isConcerned || situation.record.deletion !== null) return assignment;
   if (state.majorUpgrade?.phase === 'undoing') {
@@ -27,7 +31,10 @@ export function withMajorUpgrade(
       rollCall,
     };
   }
-  const followUp = buildFollowUp(assignment, view, server);
+  const followUp = {
+    ...buildUndoCopyOrder(view, server),
+    ...buildFollowUp(assignment, view, server),
+  };
   return {
     ...assignment,
     task: withMeasurement(
@@ -56,7 +63,9 @@ function withMeasurement(
   const isOld =
     volume?.kind === 'tagged' &&
     volume.tag.systemIdentifier === state.majorUpgrade?.original?.systemIdentifier;
-  return task.kind === 'stop' && isOld ? { ...task, measuresWal: true } : task;
+  return task.kind === 'stop' && isOld && task.upgrade?.step !== 'link'
+    ? { ...task, measuresWal: true }
+    : task;
 }
 
 function findAttemptTask(
@@ -64,7 +73,7 @@ function findAttemptTask(
   { state: { majorUpgrade }, spec }: ClusterView,
   { name }: ServerView,
 ): AssignedTask | null {
-  if (majorUpgrade?.attempt?.server !== name) return null;
+  if (majorUpgrade?.attempt?.server !== name || isMakingUndoCopies(majorUpgrade)) return null;
   const { phase, to, attempt } = majorUpgrade;
   const target = { id: attempt.id, to, method: attempt.method };
   if (phase === 'preparing' && task.kind === 'primary') {
@@ -78,16 +87,36 @@ function findAttemptTask(
   };
 }
 
-/** Superseded data is replaced only while the primary is running on the current data. */
-function findRepairTask(
-  { state, primary }: ClusterView,
+function buildUndoCopyOrder(
+  { state }: ClusterView,
   { name, lastReport }: ServerView,
+): UpgradeFollowUp {
+  if (!isMajorUpgradeActive(state)) {
+    const { kept, hasUndoCopy } = lastReport?.majorUpgrade ?? {};
+    return hasUndoCopy === true && kept === undefined ? { discardsUndoCopy: true } : {};
+  }
+  const { phase, attempt } = state.majorUpgrade ?? {};
+  if (attempt?.linked?.includes(name) !== true) return {};
+  const isStopNear = phase === 'converting' && name !== attempt.server;
+  return phase === 'preparing' || isStopNear ? { undoCopy: { id: attempt.id, isStopNear } } : {};
+}
+
+/**
+ * Superseded data is replaced only while the primary is running on the current data. Linking does not
+ * wait for that, because the undo copy keeps the old data.
+ */
+function findRepairTask(
+  view: ClusterView,
+  server: ServerView,
   upstream: () => Upstream,
 ): AssignedTask | null {
+  const [{ state, primary }, { name, lastReport }] = [view, server];
   const repair = chooseDataRepair(lastReport, state);
   if (repair === null || lastReport === null || state.systemIdentifier === null) return null;
   const because = 'the server has data from a different major version';
   if (state.fenced.includes(name)) return stop(because);
+  const link = repair === 'replace' ? findLinkOrder(view, server) : null;
+  if (link !== null) return stop(because, link);
   const isUrgent = name === state.primary || hasUncommittedConversion(lastReport, state);
   if (!isUrgent && primary?.asPrimary == null) return stop(because);
   return repair === 'revert'
@@ -108,8 +137,19 @@ function buildFollowUp(
   return {
     ...(isUnfinished && name === state.primary ? { finish: systemIdentifier } : {}),
     ...(kept !== undefined && isRetiredSystem(state, kept) ? { release: kept } : {}),
+    ...describeHistory(view),
     ...listExpiredArchives(view, copiesOffSite === true && isOffSiteCopyComplete(report)),
   };
+}
+
+function describeHistory({ state }: ClusterView): UpgradeFollowUp {
+  const changes = listSystemChanges(state);
+  if (changes.length === 0) return {};
+  // A system identifier begins with the time of its creation, so an undo leads to a lower one.
+  const isUpgraded = changes.some(
+    ({ from, to }) => to === state.systemIdentifier && BigInt(from) < BigInt(to),
+  );
+  return { changes, ...(isUpgraded ? { unrecordedFrom: Math.min(...POSTGRES_VERSIONS) } : {}) };
 }
 
 const isOffSiteCopyComplete = ({ remote }: NonNullable<ServerView['report']>): boolean =>

@@ -3,24 +3,25 @@ import { listUsableBackups } from '../conditions/recovery';
 import { failoverPriority } from '../failover/priority';
 import { listOperations } from '../operations/active';
 import { describeOperation, findWait } from '../operations/conflicts';
-import { buildCollationRepairSql, type CollationMismatch } from '../postgres/contents';
+import {
+  buildCollationRepairSql,
+  type CollationMismatch,
+  formatNameList,
+  type OutdatedObjects,
+  type TruncatedNameList,
+} from '../postgres/contents';
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { hasDelayedReplay } from '../replication/delayed';
 import { pendingRestartParameters } from '../restarts/pending';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { getServerVolumeTag, type ClusterView, type ServerView } from '../situation';
 import { hasServiceDrifted } from '../swarm/drift';
-import {
-  isMajorUpgradeActive,
-  type MajorUpgradeTask,
-  type OriginalData,
-  type UpgradeMethod,
-} from './task';
+import { isMajorUpgradeActive, type MajorUpgradeTask, type OriginalData } from './task';
 import { buildOffSiteStatus, findOffSiteProblem } from '../remote/status';
 import { formatMegabytes } from '../spec/quantities';
-import { MIN_PROTOCOL_FOR_MEASURED_STOP } from '../protocol';
+import { MIN_PROTOCOL_FOR_MEASURED_STOP, type Report } from '../protocol';
 import { type WalPosition } from '../replication/timelines';
 import { getDataPosition, isWalEndReportPending } from '../servers/data-position';
+import { findLinkingDelay, listCurrentStandbys } from './linking';
 
 export interface UpgradeBlocker {
   readonly because: string;
@@ -32,12 +33,6 @@ export interface UpgradeBlocker {
 export const COPY_GROWTH = 1.1;
 
 type Versions = Pick<MajorUpgradeTask, 'from' | 'to'>;
-
-const listCurrentStandbys = ({ servers, primary }: ClusterView): readonly ServerView[] =>
-  servers.filter((server) => server !== primary && !hasDelayedReplay(server.spec));
-
-export const chooseUpgradeMethod = (view: ClusterView): UpgradeMethod =>
-  listCurrentStandbys(view).length > 0 ? 'link' : 'copy';
 
 export const hasPhysicalBackup = (view: ClusterView): boolean =>
   listUsableBackups(view).some(({ method }) => method !== 'dump');
@@ -55,23 +50,25 @@ export function findUpgradeBlocker(
   const permanent =
     findMissingVersion(view, task) ?? findUnsupportedFeature(view) ?? findSpaceShortage(view, task);
   if (permanent !== null) return { because: permanent, isPermanent: true };
-  // The old version's uploads end with the upgrade, so a backlog would never reach the store.
+  // Until the first backup of the new version is uploaded, a lost site needs the old version's copy.
   const offSite = task.rehearsal === undefined ? null : describeOffSiteProblem(view);
-  return offSite === null ? null : { because: offSite, isPermanent: false };
+  const because = findLinkingDelay(view) ?? offSite;
+  return because === null ? null : { because, isPermanent: false };
 }
 
 /** Unlike the `OffSiteCopy` condition, this includes an error that has only just occurred. */
 export const describeOffSiteProblem = (view: ClusterView): string | null =>
   findOffSiteProblem(view)?.because ?? buildOffSiteStatus(view).offSite?.problem ?? null;
 
-/** Every server needs space for a second copy: a standby for its clone, and the primary for an undo. */
+/** Every server needs space for a second copy, which is an undo copy or a clone. */
 function findSpaceShortage(
   { servers }: ClusterView,
-  { rehearsal }: MajorUpgradeTask,
+  { rehearsal, attempt }: MajorUpgradeTask,
 ): string | null {
   if (rehearsal?.problem !== null) return null;
   const neededBytes = Math.ceil(rehearsal.dataBytes * COPY_GROWTH);
   for (const { name, report } of servers) {
+    if (attempt?.linked?.includes(name) === true) continue;
     const freeBytes = report?.dataVolume?.freeBytes;
     if (freeBytes === undefined) return `the free disk space on ${name} is unknown`;
     if (freeBytes >= neededBytes) continue;
@@ -108,7 +105,17 @@ function describeServerProblem(server: ServerView, view: ClusterView): string | 
     server === view.primary ? asPrimary !== null : isReplicatingAsConfigured(server, view);
   if (!isWorking || report.isLeaving) return 'is not running in its role';
   if (needsUpdate(server, view)) return 'needs a restart';
-  if (report.majorUpgrade?.kept !== undefined) return 'still has data from an earlier upgrade';
+  return describeReportedProblem(report, view);
+}
+
+function describeReportedProblem(report: Report, { state }: ClusterView): string | null {
+  const { kept, hasUndoCopy, canLink } = report.majorUpgrade ?? {};
+  if (kept !== undefined || (hasUndoCopy === true && !isMajorUpgradeActive(state))) {
+    return 'still has data from an earlier upgrade';
+  }
+  if (canLink === true && report.server === state.primary && report.contents === undefined) {
+    return 'has not inspected its databases yet';
+  }
   const failure = report.problem ?? report.archive?.failure;
   return failure == null ? null : `has a problem: ${failure.message}`;
 }
@@ -157,7 +164,10 @@ export const listCompleteStandbys = (view: ClusterView, endLsn: Lsn): readonly s
     .map(({ name }) => name);
 
 /** A holder's volume may since have been restored from a snapshot, so its name proves nothing. */
-function hasAllOldData(server: ServerView, { systemIdentifier, end }: OriginalData): boolean {
+export function hasAllOldData(
+  server: ServerView,
+  { systemIdentifier, end }: OriginalData,
+): boolean {
   const reachesEnd = (own: WalPosition | null): boolean =>
     end === undefined ||
     (own !== null && (own.timeline - end.timeline || compareLsn(own.lsn, end.lsn)) >= 0);
@@ -178,7 +188,7 @@ export function chooseUndoTarget(view: ClusterView): ServerView | null {
   const { majorUpgrade: task, fenced } = view.state;
   if (task?.original === undefined) return null;
   const { original } = task;
-  // The former primary comes first, because only it has the contents of unlogged tables.
+  // The former primary comes first, which avoids a switchover and can keep the unlogged tables.
   const rank = ({ name }: ServerView): number =>
     name === task.attempt?.server ? Infinity : failoverPriority(name, view);
   const [best] = view.servers
@@ -207,13 +217,27 @@ export function isUndoTargetPending({ state, servers }: ClusterView): boolean {
 export const describeMissingUndoTarget = ({ from, original }: MajorUpgradeTask): string =>
   `no responding server has both the complete old data and PostgreSQL ${from} (the data was kept on ${original?.holders.join(', ') ?? 'no server'})`;
 
+export function findOutdated(
+  { primary }: ClusterView,
+  kind: keyof OutdatedObjects,
+): TruncatedNameList | null {
+  const list = primary?.report?.contents?.outdated?.[kind];
+  return list === undefined || list.count === 0 ? null : list;
+}
+
+function describePendingIndexes(view: ClusterView): string | null {
+  if (view.primary?.report?.contents === undefined) return 'the indexes are being checked';
+  const indexes = findOutdated(view, 'indexes');
+  return indexes === null ? null : `indexes are being rebuilt (${formatNameList(indexes)})`;
+}
+
 /** Returns why the old data must not be deleted yet, or null if the upgrade may be accepted. */
 export function findAcceptanceBlocker(view: ClusterView): string | null {
   const { majorUpgrade: task, cluster } = view.state;
   if (task?.phase !== 'upgraded') return 'no upgrade is waiting to be accepted';
   if (view.primary?.asPrimary == null) return 'the primary is not accepting writes';
   if (task.warnings === undefined) return 'the extensions and statistics are being updated';
-  if (hasPhysicalBackup(view)) return null;
+  if (hasPhysicalBackup(view)) return describePendingIndexes(view);
   return view.state.backup === null
     ? `no backup of PostgreSQL ${task.to} exists. To take one, run: pgswarm backup ${cluster}`
     : `the first backup of PostgreSQL ${task.to} is in progress`;

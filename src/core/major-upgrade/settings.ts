@@ -4,9 +4,14 @@ import { renderParameterLines } from '../postgres/settings';
 
 type Parameters = Readonly<Record<string, string>>;
 
-/** The user's parameters that can be necessary to read or restore a schema. */
+/**
+ * The user's parameters that can be necessary to read or restore a schema, and the limits that a
+ * linked standby finds in the control file and must match.
+ */
 const SCHEMA_PARAMETERS: readonly string[] = [
   'shared_preload_libraries',
+  'max_connections',
+  'max_wal_senders',
   'max_locks_per_transaction',
   'max_prepared_transactions',
   'max_worker_processes',

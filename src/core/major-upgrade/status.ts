@@ -3,13 +3,15 @@ import { type ClusterView } from '../situation';
 import { formatDuration } from '../spec/quantities';
 import {
   chooseUndoTarget,
-  chooseUpgradeMethod,
   findAcceptanceBlocker,
   findUpgradeBlocker,
   hasPhysicalBackup,
+  hasAllOldData,
 } from './readiness';
 import { type MajorUpgradePhase, type MajorUpgradeTask } from './task';
 import { hasPersistentDiskFault } from '../servers/disk-health';
+import { chooseLinkedServers, chooseUpgradeMethod } from './linking';
+import { listEarlierBackups, type EarlierBackupStatus } from './earlier-backups';
 
 export interface MajorUpgradeStatus {
   readonly from: number;
@@ -25,6 +27,10 @@ export interface PendingUpgrade {
   readonly message: string;
 }
 
+/** Whether a condition's reason only says that a declared upgrade has not happened yet. */
+export const isUpgradePending = (reason: string): boolean =>
+  reason === 'MajorUpgradeWaiting' || reason === 'MajorUpgradeUnconfirmed';
+
 export const formatSeconds = (ms: number): string =>
   formatDuration(Math.max(1, Math.ceil(ms / 1000)) * 1000);
 
@@ -32,12 +38,18 @@ const commandOf = ({ spec }: ClusterView): string => `pgswarm major-upgrade ${sp
 
 export function buildMajorUpgradeStatus(view: ClusterView): {
   readonly majorUpgrade?: MajorUpgradeStatus;
+  readonly earlierBackups?: readonly EarlierBackupStatus[];
 } {
+  const earlierBackups = listEarlierBackups(view);
+  const backups = earlierBackups.length === 0 ? {} : { earlierBackups };
   const task = view.state.majorUpgrade;
-  if (task === undefined) return {};
+  if (task === undefined) return backups;
   const { from, to, phase, rehearsal } = task;
   const warnings = task.warnings ?? (rehearsal?.problem === null ? rehearsal.warnings : []);
-  return { majorUpgrade: { from, to, phase, message: describeUpgrade(task, view), warnings } };
+  return {
+    ...backups,
+    majorUpgrade: { from, to, phase, message: describeUpgrade(task, view), warnings },
+  };
 }
 
 export function describePendingUpgrade(task: MajorUpgradeTask, view: ClusterView): PendingUpgrade {
@@ -94,7 +106,7 @@ export function describeUpgrade(task: MajorUpgradeTask, view: ClusterView): stri
     converting: () => `${primary} is being upgraded to PostgreSQL ${to}; clients are waiting`,
     aborting: () => `${primary} is restarting PostgreSQL ${from} because ${task.failure ?? ''}`,
     starting: () =>
-      `${primary} is starting PostgreSQL ${to}${detail}. To return to version ${from}, run: ${commandOf(view)} --undo`,
+      `${describeAwaitedStandby(view) ?? `${primary} is starting PostgreSQL ${to}${detail}`}. To return to version ${from}, run: ${commandOf(view)} --undo`,
     upgraded: () => describeUndecided(task, view),
     undoing: () =>
       view.primary?.report == null || hasPersistentDiskFault(view.primary)
@@ -103,9 +115,20 @@ export function describeUpgrade(task: MajorUpgradeTask, view: ClusterView): stri
     reverting: () =>
       view.primary?.report == null || view.state.fenced.includes(primary)
         ? `${primary} has the old data, but is down or fenced. Recover it and keep its data volume, which may be the only copy. If that server is permanently lost, run: ${commandOf(view)} --undo --primary-is-dead`
-        : `${primary} is starting PostgreSQL ${from} with the old data${detail}`,
+        : (describeAwaitedStandby(view) ??
+          `${primary} is starting PostgreSQL ${from} with the old data${detail}`),
   };
   return texts[task.phase]();
+}
+
+function describeAwaitedStandby({ primary, servers, state }: ClusterView): string | null {
+  const standby = servers.find(({ name }) => state.sync.wanted?.names.includes(name));
+  if (primary?.asPrimary == null || standby === undefined) return null;
+  const { busy, problem, majorUpgrade } = standby.report ?? {};
+  const details = [majorUpgrade?.attempt?.problem, problem?.message ?? busy].filter(
+    (each) => each != null,
+  );
+  return `commits are waiting for ${standby.name}${details.length === 0 ? '' : `: ${details.join('; ')}`}`;
 }
 
 function describeUndecided({ from, to }: MajorUpgradeTask, view: ClusterView): string {
@@ -121,7 +144,7 @@ function describeUndecided({ from, to }: MajorUpgradeTask, view: ClusterView): s
   return `the upgrade to PostgreSQL ${to} has not been accepted. ${accept}. ${undo}`;
 }
 
-/** Describes the write downtime of an upgrade, and the time without a standby that follows it. */
+/** Describes the write downtime of an upgrade, and any time without a standby that follows it. */
 export function describeUpgradeImpact(view: ClusterView): {
   readonly downtime: string;
   readonly warnings: readonly string[];
@@ -132,7 +155,36 @@ export function describeUpgradeImpact(view: ClusterView): {
     rehearsal?.problem === null
       ? `about ${formatSeconds(rehearsal.downtimeMs)} for the major upgrade, as measured in its rehearsal`
       : `the duration of pg_upgrade${isCopied ? ', which copies all data' : ''}; a rehearsal measures it first`;
+  if (chooseLinkedServers(view).length > 0) {
+    return {
+      downtime,
+      warnings: ['Each server first copies its data for an undo, while clients are served.'],
+    };
+  }
   return { downtime, warnings: view.servers.length > 1 ? describeStandbyGap(view) : [] };
+}
+
+/** Estimates for an undo: stopping and starting the servers, and the rate of WAL replay. */
+const UNDO_RESTART_MS = 4000;
+const REPLAY_BYTES_PER_MS = 50_000;
+
+export function describeUndoDowntime(
+  { original }: MajorUpgradeTask,
+  { servers, spec }: ClusterView,
+): string {
+  const holders = servers.filter((each) => original !== undefined && hasAllOldData(each, original));
+  const { durability, number = 0 } = spec.replication.synchronous ?? {};
+  const isWaiting = durability === 'required';
+  if (isWaiting && holders.length <= number) {
+    return 'Because durability is required, commits will wait until a standby has been cloned.';
+  }
+  const walBytes = Math.max(
+    0,
+    ...holders.map(({ report }) => report?.majorUpgrade?.kept?.undoWalBytes ?? 0),
+  );
+  // A standby begins its replay when the primary is running.
+  const replayMs = ((isWaiting ? 2 : 1) * walBytes) / REPLAY_BYTES_PER_MS;
+  return `Expected write downtime: about ${formatSeconds(UNDO_RESTART_MS + replayMs)}.`;
 }
 
 function describeStandbyGap({ servers, spec }: ClusterView): readonly string[] {

@@ -16,12 +16,13 @@ import { type WalPosition } from '../replication/timelines';
 export type MajorUpgradePhase =
   /** Waiting for the image, the rehearsal or a user's confirmation. */
   | 'pending'
-  /** The primary runs initdb and `pg_upgrade --check` while it serves clients. */
+  /** The servers make undo copies, and the primary then runs `pg_upgrade --check`. Clients are served. */
   | 'preparing'
   /** The primary stops PostgreSQL and runs pg_upgrade. */
   | 'converting'
   /** The primary returns to the old version after a failed conversion. */
   | 'aborting'
+  /** The primary starts the new version, and the standbys link their files. */
   | 'starting'
   /** The new version serves clients. The old data is kept until a user accepts the upgrade. */
   | 'upgraded'
@@ -32,7 +33,7 @@ export type MajorUpgradePhase =
 
 /**
  * The file transfer mode of pg_upgrade. Linking invalidates the primary's old data directory, so it
- * is used only if a standby keeps the old data.
+ * is used only if a standby or an undo copy keeps the old data.
  */
 export type UpgradeMethod = 'link' | 'copy';
 
@@ -58,6 +59,12 @@ export interface UpgradeAttempt {
   readonly bootId: string;
   readonly method: UpgradeMethod;
   readonly startedAt: string;
+  /** Set if the update window, and not a user, began the attempt. */
+  readonly isScheduled?: true;
+  /** The servers that make an undo copy and then link their files. The other standbys are cloned. */
+  readonly linked?: readonly string[];
+  /** When all undo copies were complete. */
+  readonly copiedAt?: string;
   /** When the primary was told to stop. */
   readonly stoppedAt?: string;
 }
@@ -76,6 +83,8 @@ export interface UndoRequest {
   readonly id: string;
   readonly by: string;
   readonly primaryIsDead: boolean;
+  /** When the operator first saw the request, and told the servers to stop. */
+  readonly stoppedAt?: string;
 }
 
 export interface MajorUpgradeTask {
@@ -91,7 +100,10 @@ export interface MajorUpgradeTask {
   readonly failure?: string;
   readonly attempt?: UpgradeAttempt;
   readonly original?: OriginalData;
-  /** The time from the order to stop until the new version accepted connections. */
+  /**
+   * The time from the order to stop until commits were acknowledged again, after the upgrade or its
+   * undo. Absent if a synchronous standby was down.
+   */
   readonly downtimeMs?: number;
   /** The failures in updating extensions and statistics. Absent until that work has ended. */
   readonly warnings?: readonly string[];

@@ -9,6 +9,7 @@ import { formatSize } from '../spec/quantities';
 import { type DataLoss } from '../state';
 import { type ClusterStatus, type Condition } from '../status';
 import { SERVER_JOINING_REASON } from '../servers/planned-work';
+import { isUpgradePending } from '../major-upgrade/status';
 
 export interface Notification {
   /** The same for every delivery of this notification. */
@@ -141,7 +142,7 @@ function listTopics(status: ClusterStatus): readonly Topic[] {
 function judge({ status, reason }: Condition, { phase }: ClusterStatus): Topic['verdict'] {
   if (phase === 'Creating' || phase === 'Deleting') return 'unknown';
   if (INCONCLUSIVE_REASONS.includes(reason)) return 'unknown';
-  return status === 'True' ? 'well' : 'failing';
+  return status === 'True' || isUpgradePending(reason) ? 'well' : 'failing';
 }
 
 function describe(

@@ -13,6 +13,16 @@ export interface DatabaseWarningsReport {
   readonly unlogged: TruncatedNameList;
   /** User-created logical replication slots that exist on only one server. */
   readonly slots: readonly LogicalSlot[];
+  /** The libraries in the server's image that extensions and other functions use, without `.so`. */
+  readonly libraries?: readonly string[];
+  /** Present if the data has been through a major upgrade. */
+  readonly outdated?: OutdatedObjects;
+}
+
+/** What a major upgrade has outdated. Names have the form `database: schema.object`. */
+export interface OutdatedObjects {
+  readonly indexes: TruncatedNameList;
+  readonly columns: TruncatedNameList;
 }
 
 export interface LogicalSlot {

@@ -11,12 +11,28 @@ import { type ClusterState } from '../state';
 
 export const identityRecordName = (cluster: string): string => `pgswarm.${cluster}.identity`;
 
-export interface ClusterIdentity {
+/** What the state record knows about major upgrades. `majorUpgrade` is one that awaits a decision. */
+export type UpgradeMemory = Pick<
+  ClusterState,
+  'retiredSystems' | 'systemChanges' | 'recomputedSystem' | 'majorUpgrade'
+>;
+
+export const selectUpgradeMemory = ({
+  retiredSystems,
+  systemChanges,
+  recomputedSystem,
+  majorUpgrade,
+}: UpgradeMemory): UpgradeMemory => ({
+  ...(retiredSystems === undefined ? {} : { retiredSystems }),
+  ...(systemChanges === undefined ? {} : { systemChanges }),
+  ...(recomputedSystem === undefined ? {} : { recomputedSystem }),
+  ...(majorUpgrade?.phase === 'upgraded' ? { majorUpgrade } : {}),
+});
+
+export interface ClusterIdentity extends UpgradeMemory {
   readonly uid: string;
   readonly systemIdentifier: string | null;
   readonly logins?: LoginRotations;
-  /** The systems whose archives remain from before a major upgrade or its undo. */
-  readonly retiredSystems?: ClusterState['retiredSystems'];
   /**
    * Present if the identity was imported from a recovery file. In that case, the cluster is never
    * initialized with an empty database.
@@ -31,13 +47,13 @@ export interface ClusterIdentity {
 }
 
 export function clusterIdentity(state: ClusterState): ClusterIdentity {
-  const { uid, systemIdentifier, logins, retiredSystems, predecessor } = state;
+  const { uid, systemIdentifier, logins, predecessor } = state;
   if (systemIdentifier === null && predecessor !== undefined) return predecessor;
   return {
     uid,
     systemIdentifier,
     ...(logins === undefined ? {} : { logins }),
-    ...(retiredSystems === undefined ? {} : { retiredSystems }),
+    ...selectUpgradeMemory(state),
   };
 }
 

@@ -6,8 +6,9 @@ import { type LoginRotation, type LoginRotations } from '../postgres/logins';
 import { type ClusterView } from '../situation';
 import { type Spec } from '../spec/spec';
 import { type ClusterState } from '../state';
-import { isRestoringFromOwnBackup } from './identity';
+import { isRestoringFromOwnBackup, selectUpgradeMemory, type ClusterIdentity } from './identity';
 import { type InstanceSettings } from '../protocol';
+import { acceptMajorUpgrade } from '../transitions/major-upgrade';
 
 const restoresOwnData = (spec: Spec, { predecessor }: ClusterState): boolean =>
   isRestoringFromOwnBackup(spec) || predecessor?.recovery !== undefined;
@@ -21,14 +22,17 @@ export function withInheritedPasswords(first: ClusterState, spec: Spec): Cluster
   const { predecessor, ...state } = first;
   const isExisting = state.lastChange?.kind === 'adopted' || state.import !== undefined;
   if (!isExisting && !restoresOwnData(spec, first)) return state;
-  const { logins, retiredSystems } =
+  const known: Partial<ClusterIdentity> =
     predecessor?.systemIdentifier === state.systemIdentifier ? predecessor : {};
-  return {
+  const next: ClusterState = {
     ...state,
     inheritedPasswords: 'pending',
-    ...(logins === undefined ? {} : { logins }),
-    ...(retiredSystems === undefined ? {} : { retiredSystems }),
+    ...(known.logins === undefined ? {} : { logins: known.logins }),
+    ...selectUpgradeMemory(known),
   };
+  // Only the cluster's own volumes have the data for an undo.
+  const mayUndo = isExisting || next.majorUpgrade?.original === undefined;
+  return mayUndo ? next : acceptMajorUpgrade(next, state.lastChange?.at ?? '');
 }
 
 /**

@@ -32,6 +32,13 @@ import {
   type RemoteDatabaseArchive,
   type RemoteWalFile,
 } from './stored-database';
+import {
+  chooseSystemByHistory,
+  describeSystemWithoutBackup,
+  parseSystemChanges,
+  type ArchivedSystem,
+} from '../major-upgrade/history';
+import { SYSTEM_CHANGE_PREFIX } from './items';
 
 export interface DownloadPlanFailure {
   readonly code: string;
@@ -54,13 +61,14 @@ export interface DownloadPlan {
 const MAX_LISTED_BACKUPS = 3;
 
 /**
- * Chooses the database system to restore. If the cluster was deleted and recreated, the store holds
+ * Chooses the database system to restore. If the cluster was upgraded or recreated, the store holds
  * several database systems under one cluster name, each with its own system identifier.
  */
 export function chooseDatabaseSystemToRestore<Database extends RemoteDatabaseArchive>(
-  backup: string | null,
+  request: RestoreRequest,
   databases: readonly Database[],
 ): Database | DownloadPlanFailure {
+  const { backup } = request;
   const [chosen, ...others] = databases.filter((each) =>
     listAvailableBackups(each).some(({ id }) => id === (backup ?? id)),
   );
@@ -70,6 +78,13 @@ export function chooseDatabaseSystemToRestore<Database extends RemoteDatabaseArc
     const hint = contents || 'check the bucket or volume, `prefix`, and the cluster name';
     const code = databases.some(hasUnreadableBackup) ? 'SourceUnreadable' : 'SourceEmpty';
     return { code, because: `could not find ${what} for the source cluster: ${hint}` };
+  }
+  const current = chooseSystemByHistory(request, databases.map(summarizeSystem));
+  if (current !== null) {
+    const found = [chosen, ...others].find(({ systemIdentifier }) => systemIdentifier === current);
+    return (
+      found ?? { code: 'SourceAmbiguous', because: describeSystemWithoutBackup(current, contents) }
+    );
   }
   // Reject the choice if another database system has a newer backup. Otherwise, a key file that
   // decrypts only old backups would silently restore an earlier, deleted cluster with the same
@@ -82,9 +97,19 @@ export function chooseDatabaseSystemToRestore<Database extends RemoteDatabaseArc
     code: 'SourceAmbiguous',
     because:
       `the store holds backups of ${databases.length} databases: ${contents}. Specify a backup in ` +
-      'spec.bootstrap.restore.backup. Each major upgrade, even an undone one, adds a database, as does recreating the cluster',
+      'spec.bootstrap.restore.backup. Recreating the cluster adds a database, as does a major upgrade',
   };
 }
+
+const summarizeSystem = ({ systemIdentifier, items }: RemoteDatabaseArchive): ArchivedSystem => ({
+  systemIdentifier,
+  newestBackup: listStoredBackupIds(items).at(-1),
+  changes: parseSystemChanges(
+    [...items.keys()].flatMap((item) =>
+      item.startsWith(SYSTEM_CHANGE_PREFIX) ? item.slice(SYSTEM_CHANGE_PREFIX.length) : [],
+    ),
+  ),
+});
 
 const hasUnreadableBackup = ({ unreadable }: RemoteDatabaseArchive): boolean => unreadable.size > 0;
 
@@ -93,7 +118,9 @@ function describeDatabase(database: RemoteDatabaseArchive): string {
     .slice(-MAX_LISTED_BACKUPS)
     .map(({ id, stoppedAtMs }) => `${id} (${new Date(stoppedAtMs).toISOString()})`);
   const backups = newest.join(', ') || 'no usable backup';
-  return `database ${database.systemIdentifier} has ${backups}${describeUnreadable(database)}`;
+  const version = database.backups.at(-1)?.postgresVersion;
+  const suffix = newest.length === 0 ? '' : ` of PostgreSQL ${version ?? ''}`;
+  return `database ${database.systemIdentifier} has ${backups}${suffix}${describeUnreadable(database)}`;
 }
 
 function describeUnreadable({ unreadable }: RemoteDatabaseArchive): string {

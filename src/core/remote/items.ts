@@ -5,6 +5,7 @@ import {
   formatStoredWalFileName,
   type StoredWalFile,
 } from '../archive/stored-files';
+import { SYSTEM_CHANGES_DIRECTORY } from '../major-upgrade/history';
 
 export const WAL_PREFIX = 'wal/';
 export const OPEN_SEGMENT_PREFIX = 'open/';
@@ -12,13 +13,16 @@ export const BACKUPS_PREFIX = 'backups/';
 export const BACKUP_METADATA_PREFIX = 'about/';
 export const OWNER_MARKER_PREFIX = 'owner/';
 export const REPLACEMENT_MARKER_PREFIX = 'replaced/';
+export const SYSTEM_CHANGE_PREFIX = `${SYSTEM_CHANGES_DIRECTORY}/`;
 
 /**
  * Whether the name refers to a marker object. A marker's name holds all of its information, so it
  * needs no decryption key and cannot be damaged.
  */
 export const isMarkerObject = (item: string): boolean =>
-  item.startsWith(OWNER_MARKER_PREFIX) || item.startsWith(REPLACEMENT_MARKER_PREFIX);
+  item.startsWith(OWNER_MARKER_PREFIX) ||
+  item.startsWith(REPLACEMENT_MARKER_PREFIX) ||
+  item.startsWith(SYSTEM_CHANGE_PREFIX);
 
 export const formatRemoteWalName = (stored: StoredWalFile): string =>
   `${WAL_PREFIX}${walSubdirectory(stored.file)}/${formatStoredWalFileName(stored)}`;

@@ -64,7 +64,7 @@ export function buildStoreListing(
   isVerified: boolean,
 ): StoreListing {
   const databases = stored.map(databaseListing);
-  const chosen = chooseDatabaseSystemToRestore(null, stored);
+  const chosen = chooseDatabaseSystemToRestore(RESTORE_TO_LATEST_REQUEST, stored);
   const problem =
     'because' in chosen ? chosen.because : (databases[stored.indexOf(chosen)]?.problem ?? null);
   return { cluster, isVerified, problem, databases };

@@ -167,6 +167,27 @@ function findImportFailure({ name, report }: ServerView, { spec }: ClusterView):
     : `${name} runs an earlier version of pgswarm that cannot import a server; use a newer image`;
 }
 
+/** The reasons for which retrying a restore cannot help until a user changes something. */
+const RESTORE_REFUSALS: readonly string[] = [
+  ...[
+    'SourceAmbiguous',
+    'SourceEmpty',
+    'SourceUnreadable',
+    'NoBackup',
+    'BackupDamaged',
+    'WalMissing',
+  ],
+  ...['TargetUnreachable', 'TargetNotReached', 'VersionDiffers', 'VersionMismatch'],
+];
+
+function findRestoreRefusal(view: ClusterView): string | null {
+  const report = view.servers.find(({ name }) => name === view.state.initialising)?.report;
+  if (!isNew(view) || view.spec.bootstrap?.restore === undefined || report?.busy !== null)
+    return null;
+  const { problem } = report;
+  return problem !== null && RESTORE_REFUSALS.includes(problem.reason) ? problem.message : null;
+}
+
 function describeInitializing({ name, report }: ServerView, { spec }: ClusterView): string {
   const problem = spec.bootstrap?.import === undefined ? report?.problem?.message : undefined;
   return (
@@ -288,6 +309,14 @@ export const bootstrapRules: readonly Rule[] = [
     },
     because: (failure) => failure,
     condition: notReady('ImportFailed'),
+  }),
+  rule<string>({
+    id: 'bootstrap-restore-refused',
+    section: 'bootstrap',
+    about: 'The first primary cannot be restored as the spec declares, and keeps retrying.',
+    when: findRestoreRefusal,
+    because: (refusal) => refusal,
+    condition: notReady('RestoreRefused'),
   }),
   rule<ServerView>({
     id: 'await-initialise',

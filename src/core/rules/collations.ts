@@ -7,9 +7,11 @@ import {
   formatNameList,
   buildCollationRepairSql,
   type CollationMismatch,
+  type TruncatedNameList,
 } from '../postgres/contents';
 import { type ServerView, type ClusterView } from '../situation';
 import { rule, type Rule } from './rule';
+import { findOutdated } from '../major-upgrade/readiness';
 
 interface ServerCollations {
   readonly server: ServerView;
@@ -65,5 +67,26 @@ export const collationRules: readonly Rule[] = [
     },
     because: (found, view) => found.map((each) => describeMismatch(each, view)).join(' '),
     condition: { type: 'Collations', reason: 'CollationVersionsDiffer' },
+  }),
+  rule<TruncatedNameList>({
+    id: 'indexes-outdated',
+    section: 'servers',
+    about: 'The primary is rebuilding indexes that an earlier major version computed differently.',
+    when: (view) => findOutdated(view, 'indexes'),
+    because: (indexes) =>
+      `indexes from before the major upgrade can miss rows until pgswarm has rebuilt them (${formatNameList(indexes)})`,
+    condition: { type: 'Collations', reason: 'IndexesOutdated' },
+  }),
+  rule<TruncatedNameList>({
+    id: 'columns-outdated',
+    section: 'servers',
+    about: 'Columns hold text search values that an earlier major version computed differently.',
+    when: (view) =>
+      view.state.recomputedSystem === view.state.systemIdentifier
+        ? null
+        : findOutdated(view, 'columns'),
+    because: (columns, { spec }) =>
+      `searches in tsvector columns from before the major upgrade can miss rows (${formatNameList(columns)}). Recompute their values, and then run: pgswarm major-upgrade ${spec.cluster} --recomputed`,
+    condition: { type: 'Collations', reason: 'ColumnsOutdated' },
   }),
 ];

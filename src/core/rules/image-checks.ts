@@ -10,6 +10,7 @@ import {
 } from '../swarm/image-checks';
 import { rule, type Rule } from './rule';
 import { listDiskChecks } from '../storage/archive-disk';
+import { describeMissingFile } from '../swarm/image-requirements';
 
 const nonEmpty = <T>(list: readonly T[]): readonly T[] | null => (list.length === 0 ? null : list);
 
@@ -48,6 +49,21 @@ export const imageCheckRules: readonly Rule[] = [
         service: buildImageCheckService(spec.cluster, each),
       })),
   }),
+  rule<NeededImage & { readonly missing: string }>({
+    id: 'image-unsuitable',
+    section: 'images',
+    about:
+      "The new image cannot run the cluster's data, so all servers and endpoints keep the old one.",
+    when: (view) =>
+      listNeededImages(view).flatMap((needed) => {
+        const check = findImageCheck(view, needed);
+        const missing = check?.isRunning === false ? describeMissingFile(check) : null;
+        return missing === null ? [] : { ...needed, missing };
+      })[0] ?? null,
+    because: ({ image, hostname, missing }, { spec }) =>
+      `no server is restarted, because the image ${image} on ${hostname} lacks ${missing}. Set spec.image to an image that has it${spec.image === null ? `, or install the operators with one and run: pgswarm upgrade ${spec.cluster}` : ''}`,
+    condition: { type: 'UpToDate', reason: 'ImageUnsuitable' },
+  }),
   rule<PendingCheck>({
     id: 'image-check-waits',
     section: 'images',
@@ -55,7 +71,9 @@ export const imageCheckRules: readonly Rule[] = [
     when: (view) => {
       const pending = listNeededImages(view).flatMap((needed) => {
         const check = findImageCheck(view, needed);
-        return check === undefined || check.isRunning ? [] : [{ ...needed, error: check.error }];
+        return check === undefined || check.isRunning || describeMissingFile(check) !== null
+          ? []
+          : [{ ...needed, error: check.error }];
       });
       return pending.find(({ error }) => error !== null) ?? pending[0] ?? null;
     },

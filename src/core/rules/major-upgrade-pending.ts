@@ -1,9 +1,5 @@
 /** Rules that declare, rehearse and begin a major upgrade while the cluster serves clients. */
-import {
-  chooseUpgradeMethod,
-  findUpgradeBlocker,
-  hasPhysicalBackup,
-} from '../major-upgrade/readiness';
+import { findUpgradeBlocker, hasPhysicalBackup } from '../major-upgrade/readiness';
 import { describePendingUpgrade, type PendingUpgrade } from '../major-upgrade/status';
 import { isMajorUpgradeActive, type MajorUpgradeTask } from '../major-upgrade/task';
 import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
@@ -20,6 +16,7 @@ import {
   withdrawMajorUpgrade,
 } from '../transitions/major-upgrade';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { chooseLinkedServers, chooseUpgradeMethod } from '../major-upgrade/linking';
 
 const declaredVersion = ({ situation }: ClusterView): number =>
   situation.record.spec.postgres.version;
@@ -186,18 +183,19 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
       return reason === null ? null : { reason, server: report.server, bootId: report.bootId };
     },
     because: ({ reason }) => `the major upgrade can begin: ${reason}`,
-    steps: ({ reason, ...primary }, view) =>
-      buildStateUpdateSteps(
+    steps: ({ reason, ...primary }, view) => {
+      const linked = chooseLinkedServers(view);
+      return buildStateUpdateSteps(
         beginUpgradeAttempt(view.state, {
           ...primary,
           method: chooseUpgradeMethod(view),
           startedAt: view.situation.now,
+          ...(linked.length === 0 ? {} : { linked }),
+          ...(view.state.majorUpgrade?.confirmedBy === undefined ? { isScheduled: true } : {}),
         }),
-        {
-          summary: `run pg_upgrade --check on ${primary.server}`,
-          message: `the major upgrade began: ${reason}`,
-        },
-      ),
+        { summary: 'prepare the major upgrade', message: `the major upgrade began: ${reason}` },
+      );
+    },
   }),
   rule<PendingUpgrade>({
     id: 'major-upgrade-pending',

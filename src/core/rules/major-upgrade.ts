@@ -15,6 +15,7 @@ import {
   type MajorUpgradePhase,
   type MajorUpgradeTask,
   type UpgradeAttempt,
+  type UndoRequest,
 } from '../major-upgrade/task';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
 import {
@@ -37,14 +38,22 @@ import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { hasPersistentDiskFault } from '../servers/disk-health';
 import { findDataVolumeProblem } from '../servers/volume';
 import { type Lsn } from '../postgres/lsn';
+import {
+  describeIncompleteUndoCopy,
+  findUndoCopyFailure,
+  isMakingUndoCopies,
+  isReplayPending,
+} from '../major-upgrade/linking';
+import { canAcknowledgeCommits } from '../replication/sync';
+import { isInUpdateWindow } from '../swarm/image';
 
 type StartedTask = MajorUpgradeTask & { readonly attempt: UpgradeAttempt };
 
 /** After this long without a report from the primary, the upgrade gives way to a failover. */
 const MAX_SILENCE_MS = 15_000;
-/** How long the standbys have to confirm that they received the shutdown checkpoint. */
+/** How long the standbys have to replay the shutdown checkpoint. */
 const STANDBY_TIMEOUT_MS = 30_000;
-/** How long after its start an attempt waits for a transient blocker, such as a missed report. */
+/** How long an attempt waits for a transient blocker, such as a missed report. */
 const MAX_BLOCKED_MS = 3 * 60_000;
 
 function findInPhase({ state }: ClusterView, ...phases: MajorUpgradePhase[]): StartedTask | null {
@@ -53,14 +62,14 @@ function findInPhase({ state }: ClusterView, ...phases: MajorUpgradePhase[]): St
   return { ...task, attempt: task.attempt };
 }
 
-const isPrimarySilent = ({ primary, nowMs, situation }: ClusterView): boolean =>
-  nowMs - (primary?.lastSeenMs ?? situation.observation.leadingSinceMs) > MAX_SILENCE_MS;
+const silenceMs = ({ lastSeenMs }: ServerView, { nowMs, situation }: ClusterView): number =>
+  nowMs - (lastSeenMs ?? situation.observation.leadingSinceMs);
 
 /** Returns why the primary cannot continue, so that the failover rules must be allowed to act. */
 function findPrimaryFault(view: ClusterView): string | null {
   const { primary, state } = view;
   if (primary === null) return null;
-  if (isPrimarySilent(view)) return `${primary.name} stopped responding`;
+  if (silenceMs(primary, view) > MAX_SILENCE_MS) return `${primary.name} stopped responding`;
   if (state.fenced.includes(primary.name)) return `${primary.name} was fenced`;
   if (hasPersistentDiskFault(primary)) return `the data disk of ${primary.name} failed`;
   return findDataVolumeProblem(primary, view);
@@ -68,6 +77,36 @@ function findPrimaryFault(view: ClusterView): string | null {
 
 const isPrimaryWritable = ({ primary, state }: ClusterView): boolean =>
   primary?.asPrimary != null && primary.report?.obeys?.term === state.term;
+
+/** Matches once commits are acknowledged again, or would have to wait for a standby that is down. */
+function findResumed(view: ClusterView, phase: MajorUpgradePhase): StartedTask | null {
+  const task = findInPhase(view, phase);
+  const { state, servers, situation } = view;
+  if (task === null || !isPrimaryWritable(view)) return null;
+  if (canAcknowledgeCommits(state, situation.observation.reports)) return task;
+  const present = servers.filter(
+    (each) =>
+      each !== view.primary &&
+      !state.fenced.includes(each.name) &&
+      silenceMs(each, view) <= STANDBY_TIMEOUT_MS,
+  );
+  return present.length < (state.sync.wanted?.number ?? 0) ? task : null;
+}
+
+function measureDowntime(
+  stoppedAt: string | undefined,
+  { state, situation }: ClusterView,
+): { readonly result: Pick<MajorUpgradeTask, 'downtimeMs'>; readonly text: string } {
+  if (!canAcknowledgeCommits(state, situation.observation.reports)) {
+    return { result: {}, text: 'accepts connections, but commits are waiting for a standby' };
+  }
+  if (stoppedAt === undefined) return { result: {}, text: 'acknowledges commits' };
+  const downtimeMs = Date.parse(situation.now) - Date.parse(stoppedAt);
+  return {
+    result: { downtimeMs },
+    text: `acknowledges commits after ${formatSeconds(downtimeMs)}`,
+  };
+}
 
 const msSinceStop = ({ attempt }: StartedTask, { situation: { now } }: ClusterView): number =>
   Date.parse(now) - Date.parse(attempt.stoppedAt ?? now);
@@ -90,10 +129,10 @@ interface Conversion {
 /** Returns the new system and the servers that have the old one, once pg_upgrade has succeeded. */
 function findConversion({ attempt }: StartedTask, view: ClusterView): Conversion | null {
   const { primary } = view;
-  const conversion = primary?.report?.majorUpgrade?.kept?.conversion;
+  const { conversion, undoWalBytes } = primary?.report?.majorUpgrade?.kept ?? {};
   const systemIdentifier = primary === null ? null : getServerVolumeTag(primary)?.systemIdentifier;
   if (conversion?.id !== attempt.id || systemIdentifier == null) return null;
-  const own = attempt.method === 'copy' ? [attempt.server] : [];
+  const own = attempt.method === 'copy' || undoWalBytes !== undefined ? [attempt.server] : [];
   const { endLsn } = conversion;
   return { systemIdentifier, endLsn, holders: [...own, ...listCompleteStandbys(view, endLsn)] };
 }
@@ -113,18 +152,45 @@ function findAttemptFailure(task: StartedTask, view: ClusterView): string | null
 }
 
 function findReportedFailure(task: StartedTask, view: ClusterView): string | null {
-  const { id, server, bootId, startedAt } = task.attempt;
+  const { id, server, bootId } = task.attempt;
   const report = view.primary?.report ?? null;
   if (report !== null && report.bootId !== bootId) return `${server} was restarted`;
   const attempt = report?.majorUpgrade?.attempt;
   if (attempt?.id === id && attempt.problem !== null) return attempt.problem;
-  const blocker = task.phase === 'preparing' ? findUpgradeBlocker(view, task) : null;
+  if (task.phase !== 'preparing') return null;
+  return (
+    findUndoCopyFailure(view) ?? findClosedWindow(task, view) ?? findLastingBlocker(task, view)
+  );
+}
+
+function findClosedWindow(
+  { attempt }: StartedTask,
+  { spec, situation }: ClusterView,
+): string | null {
+  const { window } = spec.update;
+  const isOpen = window !== undefined && isInUpdateWindow(window, situation.now);
+  return attempt.isScheduled === true && !isOpen
+    ? 'the update window closed during the preparation'
+    : null;
+}
+
+function findLastingBlocker(task: StartedTask, view: ClusterView): string | null {
+  const blocker = findUpgradeBlocker(view, task);
   if (blocker === null) return null;
   // A rolling update waits for the upgrade, so the upgrade must not wait for it in turn.
   if (view.servers.some((each) => needsUpdate(each, view))) return blocker.because;
-  const mayWait = Date.parse(view.situation.now) - Date.parse(startedAt) < MAX_BLOCKED_MS;
+  const { startedAt, copiedAt = startedAt } = task.attempt;
+  const mayWait =
+    Date.parse(view.situation.now) - Date.parse(copiedAt) < MAX_BLOCKED_MS ||
+    (isMakingUndoCopies(task) && view.servers.every((each) => mayBeCopying(each, view)));
   return mayWait && !blocker.isPermanent ? null : blocker.because;
 }
+
+/** A copy can take hours, so only a server that is down ends the wait for it. */
+const mayBeCopying = (server: ServerView, view: ClusterView): boolean =>
+  server.report === null
+    ? silenceMs(server, view) < MAX_BLOCKED_MS
+    : server.report.postgres.state !== 'stopped';
 
 /** Whether the new version can no longer acknowledge commits. */
 function hasNewVersionStopped({ undo }: StartedTask, view: ClusterView): boolean {
@@ -178,6 +244,26 @@ export const majorUpgradeRules: readonly Rule[] = [
       }),
   }),
   rule<StartedTask>({
+    id: 'major-upgrade-copied',
+    section: 'upgrade',
+    about: 'Runs `pg_upgrade --check` once every server has copied its data for an undo.',
+    when: (view) => {
+      const task = findInPhase(view, 'preparing');
+      return task !== null && isMakingUndoCopies(task) && describeIncompleteUndoCopy(view) === null
+        ? task
+        : null;
+    },
+    because: () => 'the undo copies are complete',
+    steps: ({ attempt }, { state, situation }) =>
+      buildStateUpdateSteps(
+        updateMajorUpgrade(state, { attempt: { ...attempt, copiedAt: situation.now } }),
+        {
+          summary: `run pg_upgrade --check on ${attempt.server}`,
+          message: 'the servers have copied their data for an undo of the major upgrade',
+        },
+      ),
+  }),
+  rule<StartedTask>({
     id: 'major-upgrade-stop',
     section: 'upgrade',
     about: 'Pauses the clients and stops the primary once `pg_upgrade --check` has passed.',
@@ -208,6 +294,8 @@ export const majorUpgradeRules: readonly Rule[] = [
       const task = findInPhase(view, 'converting');
       const conversion = task === null ? null : findConversion(task, view);
       if (task === null || conversion === null) return null;
+      if (isReplayPending(view, conversion.endLsn) && msSinceStop(task, view) <= STANDBY_TIMEOUT_MS)
+        return null;
       return conversion.holders.length > 0 ? { ...task, ...conversion } : null;
     },
     because: ({ attempt }) => `pg_upgrade succeeded on ${attempt.server}`,
@@ -222,6 +310,7 @@ export const majorUpgradeRules: readonly Rule[] = [
             end: { timeline: view.state.timeline ?? 1, lsn: endLsn },
             hasDumps: hasDumpBackup(view),
           },
+          view.situation.now,
         ),
         {
           summary: `start PostgreSQL ${to} on ${attempt.server}`,
@@ -232,16 +321,16 @@ export const majorUpgradeRules: readonly Rule[] = [
   rule<StartedTask>({
     id: 'major-upgrade-started',
     section: 'upgrade',
-    about: 'Records the downtime and requests a backup once the new version is running.',
-    when: (view) => (isPrimaryWritable(view) ? findInPhase(view, 'starting') : null),
+    about: 'Records the downtime and requests a backup once the new version acknowledges commits.',
+    when: (view) => findResumed(view, 'starting'),
     because: ({ to }) => `PostgreSQL ${to} is running`,
     steps: (task, view) => {
       const { state, situation } = view;
-      const downtimeMs = msSinceStop(task, view);
-      const next = updateMajorUpgrade(state, { phase: 'upgraded', downtimeMs });
+      const { result, text } = measureDowntime(task.attempt.stoppedAt, view);
+      const next = updateMajorUpgrade(state, { phase: 'upgraded', ...result });
       return buildStateUpdateSteps(requestUpgradeBackup(next, null, situation.now), {
-        summary: 'clone the standbys, update extensions and statistics, and take a backup',
-        message: `PostgreSQL ${task.to} accepts connections after ${formatSeconds(downtimeMs)}`,
+        summary: 'update extensions and statistics, and take a backup',
+        message: `PostgreSQL ${task.to} ${text}`,
       });
     },
   }),
@@ -261,6 +350,24 @@ export const majorUpgradeRules: readonly Rule[] = [
         summary: 'record that the extensions and statistics are up to date',
         message: ['the extensions and statistics were updated', ...warnings].join('; '),
       }),
+  }),
+  rule<UndoRequest>({
+    id: 'major-upgrade-undo-begin',
+    section: 'upgrade',
+    about: 'Records when the write downtime of an undo began.',
+    when: (view) => {
+      const undo = findInPhase(view, 'undoing')?.undo;
+      return undo === undefined || undo.stoppedAt !== undefined ? null : undo;
+    },
+    because: ({ by }) => `${by} requested that the major upgrade be undone`,
+    steps: (undo, { state, situation }) =>
+      buildStateUpdateSteps(
+        updateMajorUpgrade(state, { undo: { ...undo, stoppedAt: situation.now } }),
+        {
+          summary: 'stop all servers',
+          message: 'stopping all servers to undo the major upgrade',
+        },
+      ),
   }),
   rule<StartedTask & { target: ServerView }>({
     id: 'major-upgrade-undo',
@@ -306,13 +413,18 @@ export const majorUpgradeRules: readonly Rule[] = [
     id: 'major-upgrade-undone',
     section: 'upgrade',
     about: 'Completes an undo and requests a backup once the old version accepts writes.',
-    when: (view) => (isPrimaryWritable(view) ? findInPhase(view, 'reverting') : null),
+    when: (view) => findResumed(view, 'reverting'),
     because: ({ from }) => `PostgreSQL ${from} is running`,
-    steps: ({ undo, from }, { state, situation }) => {
-      const next = endUpgradeAttempt(state, `${undo?.by ?? 'a user'} undid it`);
+    steps: ({ undo, from }, view) => {
+      const { state, situation } = view;
+      const { result, text } = measureDowntime(undo?.stoppedAt, view);
+      const next = updateMajorUpgrade(
+        endUpgradeAttempt(state, `${undo?.by ?? 'a user'} undid it`),
+        result,
+      );
       return buildStateUpdateSteps(requestUpgradeBackup(next, null, situation.now), {
         summary: 'rejoin the standbys and take a backup',
-        message: `the major upgrade was undone: PostgreSQL ${from} accepts connections`,
+        message: `the major upgrade was undone: PostgreSQL ${from} ${text}`,
       });
     },
   }),

@@ -1,5 +1,6 @@
 /**
- * Verifies that the nodes have a new image before any running container is stopped for it. A manager
+ * Verifies that the nodes have a new image, and that it can run the cluster's data, before any running
+ * container is stopped for it. A manager
  * cannot list another node's images, so an idle container is started there. While it runs, it also
  * keeps `docker image prune` from removing the image.
  */
@@ -9,6 +10,7 @@ import { type ClusterSnapshot, type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
 import { isPinnedToNode } from './endpoints';
 import { isSameImage, readServiceImage } from './image';
+import { buildFileCheck, listRequiredFiles } from './image-requirements';
 
 /** Marks the service of an image check or disk check. Its value is the node's ID. */
 export const IMAGE_CHECK_LABEL = 'dev.pgswarm.image-check';
@@ -19,6 +21,7 @@ export interface NeededImage {
   readonly nodeId: string;
   readonly hostname: string;
   readonly image: string;
+  readonly files: readonly string[];
   /** The running services that will be restarted with the image. */
   readonly services: readonly string[];
 }
@@ -27,7 +30,8 @@ const NODE_ID_PREFIX_LENGTH = 12;
 const SECOND_NS = 1_000_000_000;
 
 /** A service that is not running needs no check, because its update stops nothing. */
-export function listNeededImages({ swarm, desired, servers }: ClusterView): readonly NeededImage[] {
+export function listNeededImages(view: ClusterView): readonly NeededImage[] {
+  const { swarm, desired, servers } = view;
   if (swarm?.imageChecks === undefined || desired === null) return [];
   const isRunning = (name: string): boolean =>
     servers.some(({ service, report }) => service?.name === name && report !== null) ||
@@ -43,14 +47,21 @@ export function listNeededImages({ swarm, desired, servers }: ClusterView): read
     .flatMap(({ id: nodeId, hostname }) => {
       const here = changing.filter((service) => isPinnedToNode(service, nodeId));
       const services = here.map(({ name }) => name);
-      return here[0] === undefined ? [] : [{ nodeId, hostname, image: imageOf(here[0]), services }];
+      return here[0] === undefined
+        ? []
+        : [{ nodeId, hostname, image: imageOf(here[0]), services, files: listRequiredFiles(view) }];
     });
 }
 
 const imageOf = ({ spec }: DesiredService): string =>
   String(spec.TaskTemplate.ContainerSpec['Image']);
 
-export const isCheckFor = (check: ObservedImageCheck, { nodeId, image }: NeededImage): boolean =>
+export const isCheckFor = (
+  check: ObservedImageCheck,
+  { nodeId, image, files }: NeededImage,
+): boolean =>
+  files.every((file) => check.files?.includes(file)) &&
+  (check.isRunning || files.length === check.files?.length) &&
   check.nodeId === nodeId &&
   isSameImage(check.image, image) &&
   !check.name.endsWith(DISK_CHECK_SUFFIX);
@@ -77,14 +88,14 @@ export const hasImageCheckFailed = (view: ClusterView): boolean =>
 
 export function buildImageCheckService(cluster: string, needed: NeededImage): DesiredService {
   const name = `${serviceName(cluster, needed.nodeId.slice(0, NODE_ID_PREFIX_LENGTH))}_image`;
-  return buildCheckService(cluster, name, needed, { Healthcheck: { Test: ['NONE'] } });
+  return buildCheckService(cluster, name, needed, buildFileCheck(needed.files));
 }
 
 /** Builds a service that keeps an idle container on one node. */
 export function buildCheckService(
   cluster: string,
   name: string,
-  { nodeId, hostname, image }: Omit<NeededImage, 'services'>,
+  { nodeId, hostname, image }: Omit<NeededImage, 'services' | 'files'>,
   container: Readonly<Record<string, unknown>>,
 ): DesiredService {
   return {

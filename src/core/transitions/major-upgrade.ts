@@ -12,6 +12,7 @@ import { truncate } from '../truncate';
 import { recordBackupRequest } from './backups';
 import { type OperationKind } from '../operations/kinds';
 import { cancelOperations, cancelSuperseded } from './cancellation';
+import { addSystemChange } from '../major-upgrade/history';
 
 const MAX_RETIRED_SYSTEMS = 8;
 
@@ -76,7 +77,7 @@ export const beginUpgradeAttempt = (
   ...state,
   changes: state.changes + 1,
   majorUpgrade: {
-    ...omit(requireTask(state), 'confirmedBy', 'failure'),
+    ...omit(requireTask(state), 'confirmedBy', 'failure', 'downtimeMs'),
     phase: 'preparing',
     attempt: { ...attempt, id: `u${state.changes + 1}` },
   },
@@ -105,7 +106,11 @@ const BOUND_TO_SYSTEM: readonly OperationKind[] = [
 const switchSystem = (
   state: ClusterState,
   next: NewTermSettings &
-    Pick<ClusterState, 'primary' | 'systemIdentifier' | 'timeline'> & { postgresVersion: number },
+    Pick<ClusterState, 'primary' | 'timeline'> & {
+      systemIdentifier: string;
+      postgresVersion: number;
+    },
+  at: string,
 ): ClusterState => ({
   ...omit(
     cancelOperations(state, BOUND_TO_SYSTEM, 'the major version was changed'),
@@ -115,6 +120,7 @@ const switchSystem = (
     'offSiteFinding',
   ),
   ...next,
+  systemChanges: addSystemChange(state, next.systemIdentifier, at),
   term: state.term + 1,
   lastChange: state.lastChange === null ? null : omit(state.lastChange, 'endsAt'),
   lastDrill: null,
@@ -124,11 +130,12 @@ export function commitMajorUpgrade(
   state: ClusterState,
   next: NewTermSettings & { readonly systemIdentifier: string },
   original: OriginalData,
+  at: string,
 ): ClusterState {
   const { primary } = state;
   const postgresVersion = requireTask(state).to;
   return updateMajorUpgrade(
-    switchSystem(state, { ...next, primary, postgresVersion, timeline: 1 }),
+    switchSystem(state, { ...next, primary, postgresVersion, timeline: 1 }, at),
     { phase: 'starting', original },
   );
 }
@@ -156,6 +163,7 @@ export function adoptSystem(
   return {
     ...omit(state, 'majorUpgrade', 'restoredTimeline', 'offSiteFinding'),
     ...kept,
+    systemChanges: addSystemChange(state, kept.systemIdentifier, at),
     retiredSystems: [...known, ...added].slice(-MAX_RETIRED_SYSTEMS),
   };
 }
@@ -218,6 +226,7 @@ export function commitUpgradeUndo(
     switchSystem(
       { ...retired, override: redirectOverride(state, next.primary, discarded.at) },
       { ...next, systemIdentifier, postgresVersion: from, timeline: null },
+      discarded.at,
     ),
     { phase: 'reverting' },
   );

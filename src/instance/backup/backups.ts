@@ -35,6 +35,7 @@ import {
 import { scrubBackups } from './scrub';
 import { takeBackupWithFallback } from './full-fallback';
 import { verifyBackup } from './verify';
+import { listEarlierBackups } from '../major-upgrade/earlier-archives';
 
 export interface BackupManagerOptions {
   readonly cluster: string;
@@ -118,8 +119,18 @@ export class BackupManager {
     });
     this.#loads = new DumpLoader({
       ...options,
-      catalogue: async () => await this.catalogue(),
-      ensureIntact: (id, signal) => this.ensureIntact(id, signal),
+      catalogue: async (id) => (await this.#findEarlierCatalogue(id)) ?? (await this.catalogue()),
+      ensureIntact: async (id, signal) => {
+        const earlier = await this.#findEarlierCatalogue(id);
+        if (earlier === null) return await this.ensureIntact(id, signal);
+        const checker = new BackupIntegrityChecker(earlier, log, () => this.#refreshListing());
+        if (await checker.check(id, { signal, progress: () => undefined })) return true;
+        throw new OperatingError(
+          'refused',
+          'BackupDamaged',
+          `could not load the dump: ${id} does not match its checksums`,
+        );
+      },
     });
     this.#workers = this.#startWorkers();
   }
@@ -361,6 +372,16 @@ export class BackupManager {
         () => !this.#options.wal.isPaused,
       ),
     };
+  }
+
+  /** Returns the catalogue of a backup from before a major upgrade, or null for any other backup. */
+  async #findEarlierCatalogue(id: string): Promise<BackupCatalogue | null> {
+    const { volume } = this.#options;
+    const earlier = await listEarlierBackups(volume, (await this.catalogue()).systemIdentifier);
+    const systemIdentifier = earlier.find((each) => each.id === id)?.systemIdentifier;
+    return systemIdentifier === undefined
+      ? null
+      : BackupCatalogue.view({ volume, systemIdentifier });
   }
 
   async #checkCatalogue(): Promise<void> {

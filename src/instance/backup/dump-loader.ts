@@ -14,7 +14,8 @@ import { dropInterruptedLoads, loadDump } from './load-dump';
 export interface DumpLoaderOptions {
   readonly machine: ServerEnvironment;
   readonly binDirectory: string;
-  readonly catalogue: () => Promise<BackupCatalogue>;
+  /** Returns the catalogue that has this backup. */
+  readonly catalogue: (id: string) => Promise<BackupCatalogue>;
   readonly ensureIntact: (id: string, signal: AbortSignal) => Promise<boolean>;
   readonly log: Log;
 }
@@ -73,7 +74,7 @@ export class DumpLoader {
   async #requireIntact(id: string, signal: AbortSignal): Promise<void> {
     const { catalogue, ensureIntact } = this.#options;
     if (await ensureIntact(id, signal)) return;
-    const damage = describeCorruptBackup([await (await catalogue()).get(id)]);
+    const damage = describeCorruptBackup([await (await catalogue(id)).get(id)]);
     if (damage === null) return;
     const message = `could not load the dump: ${damage}. Start a server that has an intact copy and retry, or load a different dump`;
     throw new OperatingError('refused', 'BackupDamaged', message);
@@ -92,7 +93,7 @@ export class DumpLoader {
       setProgress('running', 'verifying checksums');
       await this.#requireIntact(backup, signal);
       await loadDump(order, {
-        catalogue: await catalogue(),
+        catalogue: await catalogue(backup),
         machine,
         binDirectory,
         signal,

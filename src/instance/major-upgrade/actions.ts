@@ -18,10 +18,9 @@ import { truncate } from '../../core/truncate';
 import { type ActionContext } from '../action-context';
 import { checkpointBeforeShutdown } from '../postgres/checkpoint';
 import { getAssignedSettings } from '../postgres/configuration';
-import { hasStandbySignal } from '../postgres/data-directory';
-import { cloneFromUpstream } from '../postgres/populate';
+import { cloneFromUpstream, populateDataDirectory } from '../postgres/populate';
 import { openArchive } from '../postgres/starting';
-import { measureDirectorySize, requireDataVolumeSpace } from '../rejoin/disk-space';
+import { requireDataVolumeSpace } from '../rejoin/disk-space';
 import { archiveRemainingWal } from '../restore/restore-copy';
 import {
   createStagingDirectory,
@@ -43,6 +42,16 @@ import { COPY_GROWTH } from '../../core/major-upgrade/readiness';
 import { type WalPosition } from '../../core/replication/timelines';
 import { readLocalWalState } from '../rejoin/compare';
 import { measureWalEnd } from '../rollback/measure-wal';
+import { bundlePath, packBundle } from './bundle';
+import { linkStandbyFiles, prepareStandbyLink, type LinkOrder } from './link-standby';
+import { completeUndoCopy, hasUndoCopyFor, measureRelations, removeUndoCopy } from './undo-copy';
+import {
+  moveTablespacesIntoDataDirectory,
+  rejectExternalTablespaces,
+  removeLaterTablespaceVersions,
+} from '../../adapters/postgres/tablespaces';
+import { rename } from 'node:fs/promises';
+import { recordCarriedRelations } from './carried-relations';
 
 type AttemptOrder = Extract<MajorUpgradeOrder, { step: 'prepare' | 'convert' }>;
 
@@ -65,20 +74,21 @@ export async function cancelUpgrade({ environment, state }: ActionContext): Prom
   state.set({ upgradeAttempt: null });
 }
 
-/** A failure is reported instead of retried, so that the operator resumes the old version. */
+/** A failure is reported instead of retried, so that the operator resumes the old version or clones the standby. */
 async function runAttemptStep(
   context: ActionContext,
-  order: AttemptOrder,
+  order: AttemptOrder | LinkOrder,
   signal: AbortSignal,
 ): Promise<void> {
   const { environment, state, log } = context;
   const { id, step } = order;
   try {
-    await (step === 'prepare' ? prepare : convert)(context, order, signal);
+    if (order.step === 'link') await link(context, order, signal);
+    else await (step === 'prepare' ? prepare : convert)(context, order, signal);
     state.set({ upgradeAttempt: step === 'prepare' ? { id, problem: null } : null });
   } catch (error) {
     log.warn('Could not upgrade PostgreSQL', { step, error: errorMessage(error) });
-    const isRetried = step === 'prepare' && signal.aborted;
+    const isRetried = step !== 'convert' && signal.aborted;
     state.set({
       upgradeAttempt: isRetried ? null : { id, problem: truncate(errorMessage(error)) },
     });
@@ -117,11 +127,13 @@ async function prepare(
   const options = buildUpgradeOptions(context, order, signal);
   const settings = getAssignedSettings(state);
   await rejectUnsupportedObjects(machine);
-  const copied = join(options.old.directory, 'base');
+  const { directory } = options.old;
+  await rejectExternalTablespaces(directory, 'could not upgrade PostgreSQL');
+  await removeLaterTablespaceVersions(directory);
   await requireDataVolumeSpace(dataVolume, {
     reason: 'NoRoomToUpgrade',
     errorPrefix: 'could not create the upgraded data directory',
-    bytes: order.method === 'copy' ? (await measureDirectorySize(copied)) * COPY_GROWTH : 0,
+    bytes: order.method === 'copy' ? (await measureRelations(directory)) * COPY_GROWTH : 0,
     hint: 'Free up disk space on the volume',
   });
   await createStagingDirectory(dataVolume);
@@ -145,22 +157,67 @@ async function convert(
   const options = buildUpgradeOptions(context, order, signal);
   state.set({ busy: `running pg_upgrade --${order.method}` });
   await archiveRemainingWal(context);
+  const end = { timeline: control.timeline, lsn: control.endLsn };
+  const hasUndoCopy = await hasUndoCopyFor(environment.dataVolume, order.id);
+  const undo = hasUndoCopy ? { end, undoWalBytes: await completeUndoCopy(context, end) } : {};
   await beginConversion(environment.dataVolume, control.systemIdentifier);
   await runPgUpgrade(options);
   const { directory, binDirectory } = options.next;
   const { systemIdentifier: after } = await readControlFields(directory, binDirectory);
+  await moveTablespacesIntoDataDirectory(directory, order.to);
+  await recordCarriedRelations(options.next, options.old.version, signal);
+  if (hasUndoCopy && state.values.assignment?.others.length !== 0) {
+    await packBundle(directory, bundlePath(environment.dataVolume), signal);
+  }
   signal.throwIfAborted();
   await changeDataDirectory(context, async () => {
     await installUpgradedData(environment.dataVolume, {
-      ...{ before: control.systemIdentifier, after, hasRun: false },
+      ...{ before: control.systemIdentifier, after, hasRun: false, ...undo },
       isIndependent: order.method === 'copy',
       conversion: { id: order.id, endLsn: control.endLsn },
     });
   });
 }
 
+async function link(context: ActionContext, order: LinkOrder, signal: AbortSignal): Promise<void> {
+  const { dataVolume } = context.environment;
+  const { volume } = context.state.values;
+  if (volume.kind !== 'tagged') return;
+  context.state.set({ busy: 'linking the data files into the upgraded data directory' });
+  const undoWalBytes = await prepareStandbyLink(context, order);
+  await archiveLastWal(context);
+  const commit = async (after: string): Promise<void> => {
+    if (after !== order.systemIdentifier)
+      throw new Error('the bundle belongs to a different upgrade');
+    const kept = { before: volume.tag.systemIdentifier, end: order.end, undoWalBytes };
+    await changeDataDirectory(context, async () => {
+      await installUpgradedData(dataVolume, { ...kept, after, hasRun: true, isIndependent: false });
+      // As pg_upgrade does, keep a user from starting the old version on the shared files.
+      const control = join(dataVolume, UPGRADE_FILE_NAMES.before, 'global/pg_control');
+      await rename(control, `${control}.old`);
+    });
+  };
+  await populateDataDirectory(
+    withAssignedVersion(context),
+    signal,
+    ({ directory }) => linkStandbyFiles(context, order, directory, signal),
+    commit,
+  );
+}
+
+/** The selected programs must keep matching the current data directory until it is replaced. */
+function withAssignedVersion(context: ActionContext): ActionContext {
+  const { environment, machine, programs, state } = context;
+  const majorVersion = getAssignedSettings(state).version ?? programs.version;
+  return {
+    ...context,
+    environment: { ...environment, binDirectory: programs.directoryOf(majorVersion) },
+    machine: { ...machine, majorVersion },
+  };
+}
+
 async function replace(context: ActionContext, from: Upstream, signal: AbortSignal): Promise<void> {
-  const { environment, machine, programs, secrets, state } = context;
+  const { environment, secrets, state } = context;
   const { cluster, server, dataVolume } = environment;
   const { volume, markers } = state.values;
   if (volume.kind !== 'tagged') return;
@@ -168,11 +225,11 @@ async function replace(context: ActionContext, from: Upstream, signal: AbortSign
     await completeInterruptedSteps(context);
     return;
   }
-  const majorVersion = getAssignedSettings(state).version ?? programs.version;
-  const binDirectory = programs.directoryOf(majorVersion);
-  await archiveDiscardedWal(context);
+  const cloning = withAssignedVersion(context);
+  await archiveLastWal(context);
   // The operator orders a replacement only if the kept data directory cannot be used instead.
   await releaseKeptData(dataVolume);
+  await removeUndoCopy(dataVolume);
   await requireDataVolumeSpace(dataVolume, {
     reason: 'NoRoomToReclone',
     errorPrefix: `could not clone ${server} from ${from.server} while keeping the existing data`,
@@ -186,12 +243,6 @@ async function replace(context: ActionContext, from: Upstream, signal: AbortSign
       const before = volume.tag.systemIdentifier;
       await installUpgradedData(dataVolume, { before, after, hasRun: true, isIndependent, end });
     });
-  // The selected programs must keep matching the current data directory until the commit.
-  const cloning = {
-    ...context,
-    environment: { ...environment, binDirectory },
-    machine: { ...machine, majorVersion },
-  };
   try {
     await cloneFromUpstream(cloning, { from, commit }, signal);
   } finally {
@@ -219,19 +270,18 @@ async function measureKeptData(context: ActionContext, signal: AbortSignal): Pro
 async function revert(context: ActionContext): Promise<void> {
   const { environment, state } = context;
   state.set({ busy: 'returning to the data from before the major upgrade' });
-  if (state.values.markers.keptData?.hasRun === true) await archiveDiscardedWal(context);
+  if (state.values.markers.keptData?.hasRun === true) await archiveLastWal(context);
   await changeDataDirectory(context, async () => await revertToKeptData(environment.dataVolume));
   await removeStagingDirectory(environment.dataVolume);
 }
 
-/** Keeps the writes that an undo discards restorable. A failure must not prevent the undo. */
-async function archiveDiscardedWal(context: ActionContext): Promise<void> {
-  if (await hasStandbySignal(dataDirectory(context.environment.dataVolume))) return;
+/** Keeps the last writes of the replaced data restorable. A failure must not prevent the replacement. */
+async function archiveLastWal(context: ActionContext): Promise<void> {
   try {
     await openArchive(context);
     await archiveRemainingWal(context);
   } catch (error) {
-    context.log.warn('Could not archive the last WAL of the discarded data', {
+    context.log.warn('Could not archive the last WAL of the replaced data', {
       error: errorMessage(error),
     });
   }

@@ -22,11 +22,6 @@ const KEEPS_STATISTICS_SINCE = 18;
 
 const OBSTACLES: readonly (readonly [query: string, describe: (name: string) => string])[] = [
   [
-    "select spcname as name from pg_tablespace where spcname !~ '^pg_'",
-    (name) =>
-      `tablespace ${name} cannot be upgraded in place. Move its objects to pg_default and drop it`,
-  ],
-  [
     'select subname as name from pg_subscription',
     (name) => `subscription ${name} would miss changes if the upgrade were undone. Drop it`,
   ],

@@ -3,42 +3,91 @@ import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { openOffSiteRepository } from '../../adapters/remote/off-site-repository';
-import { type MajorUpgradeReport, type UpgradeFollowUp } from '../../core/major-upgrade/protocol';
+import {
+  type MajorUpgradeReport,
+  type UpgradeFollowUp,
+  type EarlierBackup,
+} from '../../core/major-upgrade/protocol';
 import { type Report } from '../../core/protocol';
 import { type ActionDependencies } from '../action-context';
 import { type AssignmentUpdate, type InstanceComponent } from '../instance-component';
 import { getAssignedSettings } from '../postgres/configuration';
 import { deleteRetiredCopy } from '../remote/retired-copy';
-import { readVolumeMarkers } from '../volume/volume';
+import { readVolumeMarkers, dataDirectory } from '../volume/volume';
 import { type WorkerSupervisor } from '../workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { refreshStatistics, updateExtensions } from './databases';
-import { releaseKeptData } from './volume';
+import { releaseKeptData, readKeptData } from './volume';
+import { UndoCopier } from './undo-copier';
+import { rebuildOutdatedIndexes } from '../../adapters/postgres/outdated-objects';
+import { readCarriedRelations } from './carried-relations';
+import { listEarlierBackups, storeSystemChanges } from './earlier-archives';
 
 type Dependencies = ActionDependencies<
-  'environment' | 'log' | 'machine' | 'postgres' | 'programs' | 'state'
+  'archive' | 'environment' | 'log' | 'machine' | 'postgres' | 'programs' | 'state'
 >;
 
 const POLL_MS = 1000;
+const HISTORY_INTERVAL_MS = 60_000;
+const REBUILD_RETRY_MS = 10 * 60_000;
 /** The limit for one run. Analyzing or deleting a large database reports no progress. */
 const RUN_MAX_MS = 24 * 3_600_000;
 
 export class UpgradeFollowUpRunner implements InstanceComponent {
   readonly #dependencies: Dependencies;
+  readonly #undoCopier: UndoCopier;
   #order: UpgradeFollowUp = {};
-  #clusterUid: string | null = null;
+  #history: {
+    readonly key: string;
+    readonly atMs: number;
+    readonly backups: readonly EarlierBackup[];
+  } | null = null;
   #finished: MajorUpgradeReport['finished'];
   /** The retired systems whose archives this process has already handled. */
   readonly #handled = { local: new Set<string>(), offSite: new Set<string>() };
 
   constructor(dependencies: Dependencies, supervisor: Pick<WorkerSupervisor, 'start'>) {
     this.#dependencies = dependencies;
+    this.#undoCopier = new UndoCopier(dependencies);
+    supervisor.start(this.#undoCopier);
     const start = (worker: Omit<Worker, 'intervalMs'>): void =>
       void supervisor.start({ intervalMs: POLL_MS, stallAfterMs: RUN_MAX_MS, ...worker });
     start({
       name: 'upgrade-statistics',
       isEnabled: () => this.#unfinishedSystem !== null,
       run: async (work) => await this.#finish(work),
+    });
+    start({
+      name: 'upgrade-indexes',
+      maxBackoffMs: REBUILD_RETRY_MS,
+      isEnabled: () => this.#isRebuildDue,
+      run: async (work) => {
+        const carried = await readCarriedRelations(
+          dataDirectory(dependencies.environment.dataVolume),
+        );
+        if (carried !== null) await rebuildOutdatedIndexes(dependencies.machine, carried, work);
+      },
+    });
+    start({
+      name: 'upgrade-history',
+      isEnabled: () => this.#order.changes !== undefined && dependencies.archive.database !== null,
+      isDue: () =>
+        this.#history?.key !== this.#historyKey ||
+        performance.now() - this.#history.atMs > HISTORY_INTERVAL_MS,
+      run: async () => await this.#updateHistory(),
+    });
+    start({
+      // A user who needs disk space may delete the old data, which an undo must not count on.
+      name: 'upgrade-kept-data',
+      isEnabled: () => dependencies.state.values.markers.keptData?.canRevert === true,
+      run: async () => {
+        const { state, environment } = dependencies;
+        const { markers } = state.values;
+        const keptData = await readKeptData(environment.dataVolume);
+        const isIdle = state.values.markers === markers && state.values.busy === null;
+        if (keptData?.canRevert === false && isIdle)
+          state.set({ markers: { ...markers, keptData } });
+      },
     });
     start({
       name: 'upgrade-cleanup',
@@ -52,9 +101,9 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     });
   }
 
-  follow({ assignment, offSite }: AssignmentUpdate): void {
+  follow({ assignment }: AssignmentUpdate): void {
     this.#order = assignment.upgradeFollowUp ?? {};
-    this.#clusterUid = offSite?.clusterUid ?? null;
+    this.#undoCopier.follow(this.#order);
   }
 
   report(): Pick<Report, 'majorUpgrade'> {
@@ -64,7 +113,12 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
       majorUpgrade: {
         version: programs.version,
         installed: programs.versions,
+        canLink: true,
+        ...this.#undoCopier.report(),
         ...(markers.keptData === undefined ? {} : { kept: markers.keptData }),
+        ...(this.#history?.key === this.#historyKey
+          ? { earlierBackups: this.#history.backups }
+          : {}),
         ...(upgradeAttempt === null ? {} : { attempt: upgradeAttempt }),
         ...(this.#finished === undefined ? {} : { finished: this.#finished }),
       },
@@ -76,6 +130,13 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     const { finish } = this.#order;
     const isDue = report.state === 'primary' && report.systemIdentifier === finish;
     return isDue && this.#finished?.systemIdentifier !== finish ? finish : null;
+  }
+
+  get #isRebuildDue(): boolean {
+    const { postgres, state } = this.#dependencies;
+    const { assignment, contents } = state.values;
+    const isPrimary = postgres.report.state === 'primary' && assignment?.task.kind === 'primary';
+    return isPrimary && (contents?.outdated?.indexes.count ?? 0) > 0;
   }
 
   get #isReleaseDue(): boolean {
@@ -103,6 +164,31 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     this.#finished = { systemIdentifier, warnings: [...warnings, ...failures] };
   }
 
+  /** Changes whenever the list of earlier backups is outdated. */
+  get #historyKey(): string {
+    const { database } = this.#dependencies.archive;
+    return [
+      database?.systemIdentifier,
+      this.#order.changes?.at(-1)?.atMs,
+      this.#handled.local.size,
+    ].join();
+  }
+
+  async #updateHistory(): Promise<void> {
+    const { archive, environment } = this.#dependencies;
+    const key = this.#historyKey;
+    // This throws if the archive volume is unusable.
+    const stored = await archive.stored();
+    if (stored === null) return;
+    await storeSystemChanges(
+      environment.archiveVolume,
+      stored.systemIdentifier,
+      this.#order.changes ?? [],
+    );
+    const backups = await listEarlierBackups(environment.archiveVolume, stored.systemIdentifier);
+    this.#history = { key, backups, atMs: performance.now() };
+  }
+
   async #cleanUp(): Promise<void> {
     const { environment, state, log } = this.#dependencies;
     const { dataVolume, archiveVolume } = environment;
@@ -126,12 +212,14 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
   async #cleanUpOffSite(work: WorkerRunContext): Promise<void> {
     const { environment, state, log } = this.#dependencies;
     const { cluster, secretsDirectory, remoteVolume: volume } = environment;
-    const [spec, owner] = [getAssignedSettings(state).archive.remote, this.#clusterUid];
-    if (spec === undefined || owner === null) return;
+    const spec = getAssignedSettings(state).archive.remote;
+    const { database } = this.#dependencies.archive;
+    if (spec === undefined || database === null) return;
     const remote = await openOffSiteRepository({ spec, secretsDirectory, volume });
+    const current = `${cluster}/${database.systemIdentifier}`;
     for (const systemIdentifier of this.#expired('offSite')) {
       const base = `${cluster}/${systemIdentifier}`;
-      const because = await deleteRetiredCopy(remote, { base, owner }, work);
+      const because = await deleteRetiredCopy(remote, { base, current }, work);
       if (because !== null) {
         log.warn('Could not delete an expired off-site copy', { base, because });
       }

@@ -17,8 +17,21 @@ import { type ScratchDirectory } from '../restore/scratch';
 import { type ScratchServer } from '../restore/scratch-server';
 import { refreshStatistics, rejectUnsupportedObjects, updateExtensions } from './databases';
 import { type InstalledPrograms } from './installed-programs';
-import { measureDirectorySize } from '../rejoin/disk-space';
 import { TemporaryServer } from '../postgres/temporary-server';
+import {
+  moveTablespacesBesideCopy,
+  moveTablespacesIntoDataDirectory,
+  moveTablespacesToLocations,
+} from '../../adapters/postgres/tablespaces';
+import { bundlePath, linkFromBundle, packBundle } from './bundle';
+import { recordCarriedRelations } from './carried-relations';
+import { measureRelations } from './undo-copy';
+import { findOutdatedObjects } from '../../adapters/postgres/outdated-objects';
+import { describeRehearsedObjects } from '../../core/major-upgrade/release-steps';
+import { mkdir } from 'node:fs/promises';
+
+/** What a rehearsal leaves out: stopping the servers, and the messages between them and the operator. */
+const COORDINATION_MS = 1500;
 
 export interface RehearsalOptions extends UpgradeTarget {
   readonly scratch: ScratchDirectory;
@@ -58,22 +71,38 @@ async function rehearse(
   const options = { to, method, old, next, workDirectory: socketDirectory, signal };
   await rejectUnsupportedObjects(server.address);
   await server.keep();
+  await moveTablespacesBesideCopy(old.directory);
   await writeFileDurably(join(old.directory, MAIN_CONFIG_FILE), renderUpgradeSettings(parameters));
   await initUpgradeTarget(options, parameters);
   // The primary's files are already on disk, so writing the copy must not count as downtime.
   await runProgram('initdb', ['--sync-only', '-D', old.directory], { ...old, signal });
   const startedMs = performance.now();
   await runPgUpgrade(options);
+  const carried = await recordCarriedRelations(next, version, signal);
+  if (method === 'link') await rehearseStandby(options, scratch);
   return await withUpgradedServer(options, { parameters, port }, async () => {
-    const downtimeMs = Math.round(performance.now() - startedMs);
+    const downtimeMs = Math.round(performance.now() - startedMs) + COORDINATION_MS;
     const address = { ...server.address, majorVersion: to };
     const warnings = [
+      ...describeRehearsedObjects(await findOutdatedObjects(address, carried)),
       ...(await updateExtensions(address, settings, signal)),
       ...(await refreshStatistics(address, { binDirectory: next.binDirectory, signal })),
     ];
-    const dataBytes = await measureDirectorySize(join(next.directory, 'base'));
+    const dataBytes = await measureRelations(next.directory);
     return { problem: null, downtimeMs, dataBytes, warnings };
   });
+}
+
+async function rehearseStandby(
+  { old, next, to, signal }: PgUpgradeOptions,
+  { folder }: ScratchDirectory,
+): Promise<void> {
+  const standby = join(folder, 'standby');
+  await moveTablespacesIntoDataDirectory(next.directory, to);
+  await packBundle(next.directory, bundlePath(folder), signal);
+  await mkdir(standby, { mode: 0o700 });
+  await linkFromBundle(bundlePath(folder), { old: old.directory, next: standby }, signal);
+  await moveTablespacesToLocations(next.directory);
 }
 
 /** Runs `use` while the upgraded copy accepts connections on a private socket. */

@@ -15,6 +15,7 @@ import {
 import {
   moveTablespacesIntoDataDirectory,
   moveTablespacesToLocations,
+  removeLaterTablespaceVersions,
 } from '../../adapters/postgres/tablespaces';
 import { OperatingError } from '../../core/errors';
 import { stripFormatVersion, withFormatVersion } from '../../core/format-version';
@@ -24,14 +25,15 @@ import {
   UPGRADE_FILE_NAMES as NAMES,
   type UpgradeFileStep,
   type UpgradeJournal,
+  needsUndoCopy,
 } from '../../core/major-upgrade/journal';
 import { type KeptDataReport } from '../../core/major-upgrade/protocol';
 import { updateTagFile } from '../volume/tag-file';
 
 /** The marker files that describe `pgdata`, and do not apply to its replacement. */
 const DATA_MARKERS: readonly string[] = ['rewinding', 'stray', 'primary-term'];
-/** Guards against an endless loop. The longest valid sequence has five steps. */
-const MAX_STEPS = 10;
+/** Guards against an endless loop. The longest valid sequence has nine steps. */
+const MAX_STEPS = 20;
 
 export async function readUpgradeJournal(volume: string): Promise<UpgradeJournal | null> {
   const text = await readTextFileIfExists(join(volume, NAMES.journal));
@@ -93,7 +95,10 @@ export async function revertToKeptData(volume: string): Promise<void> {
     const message = `could not return to ${NAMES.before}: the directory is missing or no longer usable`;
     throw new OperatingError('refused', 'OldDataUnusable', message);
   }
-  await writeJournal(volume, { ...journal, phase: 'reverting' });
+  await writeJournal(volume, {
+    ...journal,
+    phase: needsUndoCopy(journal) ? 'unlinking' : 'reverting',
+  });
   await resumeUpgradeSteps(volume);
 }
 
@@ -122,6 +127,8 @@ async function executeStep(
   else if (step.kind === 'finish-swap' && journal !== null) {
     await adoptDataDirectory(volume, journal.after);
     await writeJournal(volume, { ...journal, phase: 'swapped' });
+  } else if (step.kind === 'begin-revert' && journal !== null) {
+    await writeJournal(volume, { ...journal, phase: 'reverting' });
   } else {
     if (step.kind === 'finish-revert' && journal !== null) await finishRevert(volume, journal);
     await removeFileDurably(join(volume, NAMES.journal));
@@ -137,7 +144,8 @@ async function finishRevert(volume: string, { before, after }: UpgradeJournal): 
     await rename(`${control}.old`, control);
   }
   await syncDirectory(global);
-  if (before !== after) await adoptDataDirectory(volume, before);
+  if (before === after) await removeLaterTablespaceVersions(join(volume, NAMES.data));
+  else await adoptDataDirectory(volume, before);
 }
 
 async function adoptDataDirectory(volume: string, systemIdentifier: string): Promise<void> {

@@ -22,6 +22,12 @@ function isDue(order: MajorUpgradeOrder, facts: LocalServerState): boolean {
       return postgres.state === 'primary' && upgradeAttempt?.id !== order.id;
     case 'convert':
       return isStopped && upgradeAttempt?.id === order.id && upgradeAttempt.problem === null;
+    case 'link':
+      return (
+        isStopped &&
+        volume.tag.systemIdentifier !== order.systemIdentifier &&
+        upgradeAttempt?.id !== order.id
+      );
     case 'replace':
       return isStopped && volume.tag.systemIdentifier !== order.from.systemIdentifier;
     case 'revert':

@@ -1,6 +1,6 @@
 /**
  * Inspects the databases periodically and after a role change. They are also inspected after each
- * start, because the image may have changed.
+ * start, because the image may have changed, and after a change of the spec, which may name a new one.
  */
 import { inspectDatabases } from '../../adapters/postgres/contents';
 import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
@@ -9,6 +9,10 @@ import { type LocalState } from '../local-state';
 import { workerInterval } from '../workers/interval';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { RoleSchedule } from './role-schedule';
+import { findOutdatedObjects } from '../../adapters/postgres/outdated-objects';
+import { readCarriedRelations, recordCarriedRelations } from '../major-upgrade/carried-relations';
+import { type CarriedRelations } from '../../core/major-upgrade/release-steps';
+import { type UpgradeCluster } from '../../adapters/postgres/pg-upgrade';
 
 const POLL_MS = 1000;
 const INITIAL_DELAY_MS = workerInterval(5000);
@@ -23,7 +27,7 @@ const PROBLEM_CHECK_INTERVAL_MS = workerInterval(10_000);
  */
 const PAUSE_FACTOR = 10;
 
-export interface DatabaseInspectorOptions {
+export interface DatabaseInspectorOptions extends UpgradeCluster {
   readonly state: LocalState;
   readonly postgres: { readonly report: PostgresReport };
   readonly address: LocalPostgresAddress;
@@ -35,6 +39,8 @@ export class DatabaseInspector implements Worker {
   readonly maxBackoffMs = CHECK_INTERVAL_MS;
   readonly #options: DatabaseInspectorOptions;
   readonly #schedule: RoleSchedule;
+  /** The spec generation at the last inspection. */
+  #generation: number | undefined;
 
   constructor(options: DatabaseInspectorOptions) {
     this.#options = options;
@@ -46,16 +52,31 @@ export class DatabaseInspector implements Worker {
   }
 
   isDue(): boolean {
-    return this.#schedule.isDue();
+    const generation = this.#options.state.values.assignment?.generation;
+    return this.#schedule.isDue() || generation !== (this.#generation ?? generation);
   }
 
-  async run({ progress }: WorkerRunContext): Promise<void> {
+  async run({ progress, signal }: WorkerRunContext): Promise<void> {
     const { state, address } = this.#options;
     const [role, beganAtMs] = [this.#schedule.role, performance.now()];
+    this.#generation = state.values.assignment?.generation;
+    const carried = await this.#findCarriedRelations(signal);
     const contents = await inspectDatabases(address, progress);
-    state.set({ contents });
+    const outdated =
+      carried === null ? null : await findOutdatedObjects(address, carried, progress);
+    state.set({ contents: outdated === null ? contents : { ...contents, outdated } });
     if (role !== this.#schedule.role) return;
-    const everyMs = contents.collations.length > 0 ? PROBLEM_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS;
+    const problems = contents.collations.length + (outdated?.indexes.count ?? 0);
+    const everyMs = problems > 0 ? PROBLEM_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS;
     this.#schedule.dueIn(Math.max(everyMs, PAUSE_FACTOR * (performance.now() - beganAtMs)));
+  }
+
+  /** Version 0.3.0 recorded nothing at an upgrade, so every relation counts as carried over. */
+  async #findCarriedRelations(signal: AbortSignal): Promise<CarriedRelations | null> {
+    const { state, directory } = this.#options;
+    const recorded = await readCarriedRelations(directory);
+    const from = state.values.assignment?.upgradeFollowUp?.unrecordedFrom;
+    if (recorded !== null || from === undefined) return recorded;
+    return await recordCarriedRelations(this.#options, from, signal);
   }
 }

@@ -24,7 +24,7 @@ import {
   listPartialBackupDownloads,
   type RestoreDownloadOptions,
 } from '../restore/download';
-import { createRestoreSourceError } from '../restore/source-archive';
+import { createRestoreSourceError, requireBackupVersion } from '../restore/source-archive';
 import { hasErrorCode, OffSiteStoreReader } from '../restore/store-reader';
 
 export interface ArchiveDownloadOptions {
@@ -33,6 +33,8 @@ export interface ArchiveDownloadOptions {
   readonly directory: string;
   /** If the store has backups of this database system, all others are ignored. */
   readonly preferredSystem?: string | undefined;
+  /** If set, backups of a different major version are refused before the download. */
+  readonly majorVersion?: number;
   readonly signal: AbortSignal;
   readonly onProgress: (message: string) => void;
   readonly log: Pick<Log, 'warn'>;
@@ -147,12 +149,13 @@ export function addCorruptionDetails(
 async function fetchFrom(
   readers: readonly OffSiteStoreReader[],
   order: BootstrapRestoreConfig,
-  { directory, signal, log }: ArchiveDownloadOptions,
+  { directory, signal, log, majorVersion }: ArchiveDownloadOptions,
   onProgress: RestoreDownloadOptions['onProgress'],
 ): Promise<Omit<DownloadedArchive, 'damaged'>> {
-  const reader = chooseDatabaseSystemToRestore(order.backup, readers);
+  const reader = chooseDatabaseSystemToRestore(order, readers);
   if ('because' in reader) throw createRestoreSourceError(order, reader.code, reader.because);
   const { systemIdentifier, unreadable } = reader;
+  if (majorVersion !== undefined) requireBackupVersion(order, reader.backups.at(-1), majorVersion);
   await pruneDirectory(directory, (name) => name === systemIdentifier);
   await reader.readWalMetadata();
   for (;;) {

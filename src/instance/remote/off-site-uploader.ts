@@ -14,9 +14,12 @@ import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { OffSiteLocation } from './location';
 import { UploadRateLimiter } from './rate-limiter';
 import { OffSiteSession, type OffSiteClusterContext, type OffSiteSessionOptions } from './session';
+import { UpgradeHistoryUploader } from './upgrade-history';
 
 export interface OffSiteUploaderOptions extends OffSiteSessionOptions {
   readonly cluster: string;
+  /** Holds the history of major upgrades, and the archives of earlier versions. */
+  readonly archiveVolume: string;
   readonly supervisor: Pick<WorkerSupervisor, 'start'>;
   readonly connect: (spec: RemoteArchiveSpec) => Promise<OffSiteRepository>;
   /** The minimum interval between uploads of the open segment. */
@@ -53,6 +56,7 @@ export class OffSiteUploader {
   #order: { spec: RemoteArchiveSpec; facts: OffSiteClusterContext } | null = null;
   #target = '';
   #session: OffSiteSession | null = null;
+  #history: UpgradeHistoryUploader | null = null;
   #openDueAtMs = 0;
   readonly #limiter = new UploadRateLimiter(() => this.#order?.spec.bytesPerSecondMax);
 
@@ -81,6 +85,7 @@ export class OffSiteUploader {
         if ((await this.#session?.uploadOpenSegment(work)) === true) this.#openDueAtMs = dueAtMs;
       },
     });
+    this.#start('upgrade-history', { run: async (work) => await this.#history?.run(work) });
     this.#start('dump-scrub', {
       maxBackoffMs: 60 * POLL_MS,
       isDue: () => this.#session?.scrubber.isDue === true,
@@ -182,6 +187,11 @@ export class OffSiteUploader {
       },
     });
     signal.throwIfAborted();
+    this.#history = new UpgradeHistoryUploader(
+      location,
+      this.#options.archiveVolume,
+      this.#options.log,
+    );
     this.#session = new OffSiteSession(this.#options, location, stored, order.facts);
     return this.#session;
   }

@@ -9,16 +9,29 @@ import { type WorkerRunContext } from '../workers/worker';
 import { errorMessage } from '../../core/errors';
 import { hasErrorCode } from './failures';
 
-/** Returns why the copy was not deleted, or null if it was. `owner` is this cluster's ID. */
+async function listOwners(
+  remote: OffSiteRepository,
+  base: string,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const owners: string[] = [];
+  for await (const parts of remote.parts(base, OWNER_MARKER_PREFIX, signal))
+    owners.push(...parts.map(({ item }) => item));
+  return owners;
+}
+
+/**
+ * Returns why the copy was not deleted, or null if it was. `current` is the cluster's present location,
+ * whose owners are this cluster and those that it has continued.
+ */
 export async function deleteRetiredCopy(
   remote: OffSiteRepository,
-  { base, owner }: { readonly base: string; readonly owner: string },
+  { base, current }: { readonly base: string; readonly current: string },
   { signal, progress }: WorkerRunContext,
 ): Promise<string | null> {
-  for await (const parts of remote.parts(base, OWNER_MARKER_PREFIX, signal)) {
-    if (parts.some(({ item }) => item !== OWNER_MARKER_PREFIX + owner)) {
-      return 'a different cluster has also uploaded to it';
-    }
+  const own = await listOwners(remote, current, signal);
+  if ((await listOwners(remote, base, signal)).some((owner) => !own.includes(owner))) {
+    return 'a different cluster has also uploaded to it';
   }
   try {
     // Delete the backups first, so that a partly deleted copy never appears restorable.

@@ -34,7 +34,7 @@ import { disableInheritedSubscriptions } from './inherited-subscriptions';
 import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
 import { correctTimelineHistory } from './timeline-history';
 import { planRestore, type RestorePlan } from './plan';
-import { createRestoreSourceError, SourceArchive } from './source-archive';
+import { createRestoreSourceError, SourceArchive, requireBackupVersion } from './source-archive';
 import { ScratchServer, type RecoveryRequest, type RecoveryProgress } from './scratch-server';
 import { withWalReader } from './wal-records';
 import { IMPORT_MANIFEST_FILE } from '../import/manifest';
@@ -101,6 +101,7 @@ export function createRestoreInitializer(
         ...options,
         remote,
         directory,
+        majorVersion: options.machine.majorVersion,
         log,
       });
       // Pin the timeline. Only some backups were downloaded, so `current` could resolve differently
@@ -225,11 +226,7 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
   await mkdir(scratch, { recursive: true, mode: 0o700 });
   const { chain, release } = await archive.catalogue.leaseChain(id);
   try {
-    const version = chain.at(-1)?.backup.postgresVersion ?? '';
-    if (parseInt(version, 10) !== machine.majorVersion) {
-      const because = `backup ${id} was taken with PostgreSQL ${version}, but this image contains PostgreSQL ${machine.majorVersion}. A physical backup can be restored only with the same major version. Use a matching image, or load a dump instead`;
-      throw createRestoreSourceError(order, 'VersionDiffers', because);
-    }
+    requireBackupVersion(order, chain.at(-1)?.backup, machine.majorVersion);
     const unpacking = { binDirectory, signal, scratch, onProgress, skipsSync: true };
     await unpackBackupChain(chain, directory, unpacking);
     onProgress(`verifying backup ${id} against its manifest`);

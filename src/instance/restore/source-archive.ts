@@ -48,6 +48,13 @@ import { WalRestorer, type WalRestorerOptions } from '../archive/restorer';
 import { getErrno } from '../archive/volume-errors';
 import { createRetryResponse, openWalSocket } from '../archive/wal-socket';
 import { BackupCatalogue, type BrokenBackup } from '../backup/catalogue';
+import {
+  chooseSystemByHistory,
+  describeSystemWithoutBackup,
+  type ArchivedSystem,
+} from '../../core/major-upgrade/history';
+import { readSystemChanges } from '../major-upgrade/earlier-archives';
+import { type Backup } from '../../core/backup/backup';
 
 export interface SourceArchiveOptions {
   /** Where the volume is mounted. */
@@ -76,8 +83,8 @@ export class SourceArchive {
   #partialSegments: readonly PartialSegment[] = [];
 
   /**
-   * Finds the archive to restore from. Throws unless exactly one system identifier on the volume
-   * has a suitable backup.
+   * Finds the archive to restore from. Throws if several systems on the volume have a suitable
+   * backup, unless the history of major upgrades decides between them.
    */
   static async find(
     order: BootstrapRestoreConfig,
@@ -96,6 +103,7 @@ export class SourceArchive {
     const found: string[] = [];
     const newest: string[] = [];
     const broken: BrokenBackup[] = [];
+    const systems: ArchivedSystem[] = [];
     for (const systemIdentifier of identifiers) {
       const listing = await catalogueOf(systemIdentifier, options).list();
       const base = selectBaseBackups(listing.backups);
@@ -103,10 +111,21 @@ export class SourceArchive {
       if (base.length > 0 && isNamed) found.push(systemIdentifier);
       newest.push(...base.slice(-1).map(({ id }) => id));
       broken.push(...listing.broken);
+      const changes = await readSystemChanges(options.directory, systemIdentifier);
+      systems.push({ systemIdentifier, changes, newestBackup: listing.backups.at(-1)?.id });
     }
     const [only, ...others] = found;
     if (only === undefined) {
       throw createRestoreSourceError(order, 'NoBackup', noBackup(order, broken));
+    }
+    const current = chooseSystemByHistory(order, systems);
+    if (current !== null) {
+      if (found.includes(current)) return new SourceArchive(current, options);
+      throw createRestoreSourceError(
+        order,
+        'SourceAmbiguous',
+        describeSystemWithoutBackup(current, newest.join(', ')),
+      );
     }
     if (others.length === 0) return new SourceArchive(only, options);
     const choice = `the archive contains backups from ${found.length} different clusters (system identifiers ${found.join(', ')}). Specify a backup in spec.bootstrap.restore.backup. Latest backup per cluster: ${newest.join(', ')}`;
@@ -302,4 +321,15 @@ export function createRestoreSourceError(
   const place =
     order.remoteOf === undefined ? `volume ${order.volume}` : describeRestoreSource(order);
   return new OperatingError('refused', code, `could not restore from ${place}: ${because}`);
+}
+
+export function requireBackupVersion(
+  order: BootstrapRestoreConfig,
+  backup: Backup | undefined,
+  majorVersion: number,
+): void {
+  const version = parseInt(backup?.postgresVersion ?? '', 10);
+  if (backup === undefined || version === majorVersion) return;
+  const because = `backup ${backup.id} was taken with PostgreSQL ${backup.postgresVersion}, but this cluster uses PostgreSQL ${majorVersion}. Set spec.postgres.version to ${version}, with a matching spec.image (pgswarm image build --postgres ${version})`;
+  throw createRestoreSourceError(order, 'VersionDiffers', because);
 }

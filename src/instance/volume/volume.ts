@@ -138,6 +138,8 @@ export interface VolumeMarkers {
   readonly restored: string | null;
   /** The data directory that is kept from before a major upgrade, if any. */
   readonly keptData?: KeptDataReport;
+  /** Set if the undo copy of a major upgrade exists, even if it is incomplete. */
+  readonly hasUndoCopy?: true;
 }
 
 export const EMPTY_VOLUME_MARKERS: VolumeMarkers = {
@@ -247,6 +249,7 @@ export async function readVolumeMarkers(volume: string): Promise<VolumeMarkers> 
   const keptData = await readKeptData(volume);
   return {
     ...(keptData === null ? {} : { keptData }),
+    ...(names.includes(UPGRADE_FILE_NAMES.undo) ? { hasUndoCopy: true } : {}),
     ...(losslessTerm === null ? {} : { losslessTerm }),
     ...(strayLsn === undefined ? {} : { strayLsn }),
     ...(reclonedFor === undefined ? {} : { reclonedFor }),

@@ -7,9 +7,10 @@ import { UpgradeLife } from './upgrade-life';
 import { OUTDATED_SCENARIOS } from './outdated';
 import { SCENARIOS } from './scenarios';
 import { STORED_SCENARIOS } from './stored';
+import { LINKED_SCENARIOS } from './linked';
 
 const repository = resolve(__dirname, '../../..');
-const ALL = { ...SCENARIOS, ...OUTDATED_SCENARIOS, ...STORED_SCENARIOS };
+const ALL = { ...SCENARIOS, ...LINKED_SCENARIOS, ...OUTDATED_SCENARIOS, ...STORED_SCENARIOS };
 
 async function runScenario(name: string): Promise<boolean> {
   const scenario = ALL[name];

@@ -64,6 +64,8 @@ async function holderSnapshot(life: UpgradeLife): Promise<void> {
   await life.declare();
   await life.majorUpgrade();
   await life.expectData(18);
+  life.say('losing the undo copy of the primary');
+  await life.place.swarm.container('pg1').run('rm', '-r', '/var/lib/pgswarm/data/pgdata.undo');
   const restart = await life.place.swarm.takeDown('pg2');
   await restore();
   restart();

@@ -21,7 +21,7 @@ export const PAIR: Wanted = {
 
 const newestBackup = ({ place }: UpgradeLife): string => place.status()!.backups.at(-1)!.id;
 
-async function expectRefusal(
+export async function expectRefusal(
   answer: Promise<{ readonly code: number; readonly text: string }>,
   message: string,
 ): Promise<void> {
@@ -30,14 +30,21 @@ async function expectRefusal(
   expect(code).to.not.equal(0);
 }
 
-async function expectOffSiteRestore(
+interface OffSiteRestore {
+  readonly version: number;
+  readonly backup?: string;
+  readonly target?: object;
+  readonly refusal?: string;
+}
+
+export async function expectOffSiteRestore(
   life: UpgradeLife,
-  { version, backup }: { readonly version: number; readonly backup: string },
+  { version, refusal, ...choice }: OffSiteRestore,
 ): Promise<void> {
-  life.say(`restoring the off-site backup ${backup} of PostgreSQL ${version}`);
+  life.say(`restoring PostgreSQL ${version} from off site: ${JSON.stringify(choice)}`);
   const objects = new Map(life.place.bucket.objects);
   const place = await Place.open(life.place.build, { cluster: 'restored', objects });
-  const restore = { from: CLUSTER, remote: true, backup, target: { latest: true } };
+  const restore = { from: CLUSTER, remote: true, target: { latest: true }, ...choice };
   const spec = {
     postgres: { version, parameters: PAIR.parameters },
     primary: 'pg1',
@@ -48,20 +55,21 @@ async function expectOffSiteRestore(
   const file = { ...(document(PAIR) as object), metadata: { name: 'restored' }, spec };
   try {
     const { code, text } = await place.apply(file, ...WAIT);
-    expect(code, text).to.equal(0);
-    await life.expectRows(place, 'pg1', version);
+    expect(code, text).to.equal(refusal === undefined ? 0 : 1);
+    if (refusal === undefined) await life.expectRows(place, 'pg1', version);
+    else expect(text.replaceAll(/\s+/g, ' ')).to.include(refusal).and.not.include('Timed out');
   } finally {
     await place.close(join(life.place.root, 'logs', `restored-${version}`));
   }
 }
 
-async function upgradeWhileWriting(life: UpgradeLife): Promise<void> {
+export async function upgradeWhileWriting(life: UpgradeLife): Promise<void> {
   life.startWriting();
   life.say(await life.majorUpgrade());
   await life.expectData(18);
 }
 
-async function undo(life: UpgradeLife, ...options: readonly string[]): Promise<void> {
+export async function undo(life: UpgradeLife, ...options: readonly string[]): Promise<void> {
   expect(await life.majorUpgrade('--undo', ...options)).to.match(/All writes .* will be discarded/);
   life.forgetVersion18();
 }
@@ -71,7 +79,7 @@ async function undoAndRepeat(life: UpgradeLife): Promise<void> {
   await life.apply({ primary: 'pg2' });
   await life.type('backup', CLUSTER);
   const planned = await life.plan({ version: 18, more: { image: 'pgswarm:both' } });
-  expect(planned).to.match(/no standby and no failover .* This takes about \d/);
+  expect(planned).to.include('first copies its data for an undo');
   life.startWriting();
   await life.declare();
   await life.expectData(17);
@@ -108,7 +116,7 @@ async function undoAndRepeat(life: UpgradeLife): Promise<void> {
   await untilRestorable(life, Date.now());
   await life.until('the uploads', ({ offSite }) => offSite?.waiting === 0);
   await life.type('drill', CLUSTER, '--remote');
-  await expectOffSiteRestore(life, { version: 18, backup: newestBackup(life) });
+  await expectOffSiteRestore(life, { version: 18 });
   await expectOffSiteRestore(life, { version: 17, backup: oldBackup });
 
   expect(life.archivedSystems('pg1')).to.have.length(3);
@@ -127,6 +135,7 @@ async function obstacles(life: UpgradeLife): Promise<void> {
     life.place.type('major-upgrade', CLUSTER, '--yes', ...options, ...WAIT);
   // A database that is read-only by default is not an obstacle.
   await life.sql('app', 'create database frozen');
+  await life.sql('app', 'create unlogged table cache as select 7 as value');
   await life.sql('app', 'alter database frozen set default_transaction_read_only = on');
   await life.sql('app', 'create table handlers (handler regproc)');
   const declared = { ...life.wanted, version: 18, more: { image: 'pgswarm:both' } };
@@ -153,6 +162,7 @@ async function obstacles(life: UpgradeLife): Promise<void> {
   await upgradeWhileWriting(life);
   await undo(life);
   await life.expectData(17);
+  expect(await life.sql('app', 'table cache')).to.deep.equal([{ value: 7 }]);
   await life.apply({ version: 17 });
   expect(life.place.status()!.majorUpgrade).to.equal(undefined);
   expect(life.hasFile('pg1', 'upgrade.json')).to.equal(false);
@@ -167,7 +177,7 @@ async function untilTrue(goal: string, isTrue: () => boolean): Promise<void> {
   }
 }
 
-const untilFile = (life: UpgradeLife, server: string, path: string): Promise<void> =>
+export const untilFile = (life: UpgradeLife, server: string, path: string): Promise<void> =>
   untilTrue(`${path} on ${server}`, () => life.hasFile(server, path));
 
 /** Begins an upgrade, and kills a server as soon as `path` exists on it. */
@@ -184,17 +194,28 @@ async function killAt(life: UpgradeLife, server: string, path: string): Promise<
 
 async function crashes(life: UpgradeLife): Promise<void> {
   await life.declare();
-  for (const path of ['pgdata.new/PG_VERSION', 'pgdata/global/pg_control.old']) {
+  for (const path of [
+    'pgdata.undo/base',
+    'pgdata.new/PG_VERSION',
+    'pgdata/global/pg_control.old',
+  ]) {
     expect(await killAt(life, life.primary, path)).to.not.equal(0);
     await life.until('writes', claimsWritable);
     await life.apply({});
     await life.expectData(17);
+    await untilTrue('the undo copies to be deleted', () =>
+      life.wanted.servers.every((each) => !life.hasFile(each, 'pgdata.undo')),
+    );
   }
   // From here on, the upgrade is complete on disk, so it resumes.
-  expect(await killAt(life, life.primary, 'pgdata.before-upgrade')).to.equal(0);
   const [standby = ''] = life.standbys;
-  await untilFile(life, standby, 'pgdata.new/base');
-  (await life.place.swarm.takeDown(standby))();
+  const upgrading = killAt(life, life.primary, 'pgdata.before-upgrade');
+  for (const path of ['pgdata.undo/base', 'pgdata.new/base', 'pgdata.before-upgrade']) {
+    await untilFile(life, standby, path);
+    life.say(`killing ${standby} at ${path}`);
+    (await life.place.swarm.takeDown(standby))();
+  }
+  expect(await upgrading).to.equal(0);
   await life.expectData(18);
 
   life.say('losing the primary for good');
@@ -211,6 +232,11 @@ async function lostPrimary(life: UpgradeLife): Promise<void> {
   await life.declare();
   life.startWriting();
   const command = life.majorUpgrade();
+  // A standby without an undo copy must be cloned.
+  await untilFile(life, 'pg1', 'upgrade.json');
+  for (const server of life.standbys) {
+    await life.place.swarm.container(server).run('rm', '-r', '/var/lib/pgswarm/data/pgdata.undo');
+  }
   await untilFile(life, 'pg2', 'pgdata.new');
   const restart = await life.place.swarm.takeDown('pg1');
   await Promise.all([life.stopWriting(), command]);
@@ -229,7 +255,7 @@ async function lostPrimary(life: UpgradeLife): Promise<void> {
 async function delayedStandby(life: UpgradeLife): Promise<void> {
   await life.declare();
   await upgradeWhileWriting(life);
-  expect(life.hasFile('pg1', 'pgdata.before-upgrade/global/pg_control')).to.equal(true);
+  expect(life.hasFile('pg1', 'pgdata.undo/global/pg_control')).to.equal(true);
   expect(
     await life.place.sessions.query('pg2', 'app', 'show recovery_min_apply_delay'),
   ).to.deep.equal([{ recovery_min_apply_delay: '5s' }]);

@@ -1,0 +1,36 @@
+/** The backups of the systems that upgrades and undos have replaced, as they appear in the status. */
+import { type ClusterView } from '../situation';
+import { type EarlierBackup } from './protocol';
+
+export interface EarlierBackupStatus extends EarlierBackup {
+  readonly on: readonly string[];
+  /** Describes when the backup will be deleted. */
+  readonly expires: string;
+}
+
+export function listEarlierBackups(view: ClusterView): readonly EarlierBackupStatus[] {
+  const found = new Map<string, EarlierBackupStatus>();
+  for (const { name, report } of view.servers) {
+    for (const backup of report?.majorUpgrade?.earlierBackups ?? []) {
+      if (backup.systemIdentifier === view.state.systemIdentifier) continue;
+      const on = [...(found.get(backup.id)?.on ?? []), name];
+      found.set(backup.id, { ...backup, on, expires: describeExpiry(backup, view) });
+    }
+  }
+  return [...found.values()].toSorted((a, b) => a.id.localeCompare(b.id));
+}
+
+/** See `hasRetiredArchiveExpired`. */
+function describeExpiry({ systemIdentifier }: EarlierBackup, { state, spec }: ClusterView): string {
+  const { keep, maxAgeMs } = spec.backup.retention;
+  const retired = state.retiredSystems?.find((each) => each.systemIdentifier === systemIdentifier);
+  if (keep === null && maxAgeMs === null) return 'never';
+  if (state.majorUpgrade?.original !== undefined) return 'not before --accept';
+  if (retired === undefined) return 'never';
+  const date =
+    maxAgeMs === null
+      ? []
+      : [new Date(Date.parse(retired.at) + maxAgeMs).toISOString().slice(0, 10)];
+  const count = keep === null ? [] : [`${keep} new ${keep === 1 ? 'backup' : 'backups'}`];
+  return `after ${[...date, ...count].join(' and ')}`;
+}

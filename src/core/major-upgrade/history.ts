@@ -1,0 +1,98 @@
+/**
+ * A major upgrade and its undo each continue the cluster on a different database system, with its own
+ * archive. The changes are stored with the archives, so that a restore can choose the right system.
+ */
+import { type RestoreRequest } from '../archive/choose-backup';
+import { type ClusterState } from '../state';
+
+export interface SystemChange {
+  /** System identifiers. */
+  readonly from: string;
+  readonly to: string;
+  /** Unix milliseconds, or 0 for a change by version 0.3.0, which did not record the time. */
+  readonly atMs: number;
+}
+
+/** The directory, locally and off site, in which each change is the name of an empty entry. */
+export const SYSTEM_CHANGES_DIRECTORY = 'upgrades';
+
+export const formatSystemChange = ({ atMs, from, to }: SystemChange): string =>
+  `${atMs}-${from}-${to}`;
+
+export const parseSystemChanges = (names: readonly string[]): readonly SystemChange[] =>
+  names.flatMap((name) => {
+    const [, at, from, to] = /^(\d+)-(\d+)-(\d+)$/.exec(name) ?? [];
+    return from === undefined || to === undefined ? [] : { from, to, atMs: Number(at) };
+  });
+
+export function listSystemChanges(state: ClusterState): readonly SystemChange[] {
+  const { systemChanges, systemIdentifier: to, retiredSystems = [], majorUpgrade } = state;
+  if (systemChanges !== undefined || to === null) return systemChanges ?? [];
+  return [
+    ...retiredSystems,
+    ...(majorUpgrade?.original === undefined ? [] : [majorUpgrade.original]),
+  ]
+    .map(({ systemIdentifier: from }) => ({ from, to, atMs: 0 }))
+    .filter(({ from }) => from !== to);
+}
+
+const MAX_SYSTEM_CHANGES = 16;
+
+/** Returns the changes with one to the system `to` added. Their order survives a clock that went back. */
+export function addSystemChange(
+  state: ClusterState,
+  to: string,
+  at: string,
+): readonly SystemChange[] {
+  const [known, from] = [listSystemChanges(state), state.systemIdentifier];
+  if (from === null || from === to) return known;
+  const atMs = Math.max(Date.parse(at), (known.at(-1)?.atMs ?? 0) + 1);
+  return [...known, { from, to, atMs }].slice(-MAX_SYSTEM_CHANGES);
+}
+
+export interface ArchivedSystem {
+  readonly systemIdentifier: string;
+  readonly changes: readonly SystemChange[];
+  /** The ID of the newest backup, even an unusable one. IDs sort by time. */
+  readonly newestBackup: string | undefined;
+}
+
+/**
+ * Returns the system that was current at a restore's target time, or the last one for any other
+ * target. Returns null if the history does not decide, or if the request names a backup.
+ */
+export function chooseSystemByHistory(
+  { backup, target: { point } }: RestoreRequest,
+  systems: readonly ArchivedSystem[],
+): string | null {
+  const changes = systems.flatMap((each) => each.changes).toSorted((a, b) => a.atMs - b.atMs);
+  const [first, last] = [changes[0], changes.at(-1)];
+  if (backup !== null || first === undefined || last === undefined) return null;
+  if (!isOnlyHistory(changes, last, systems)) return null;
+  if (point.kind !== 'time') return last.to;
+  const before = changes.findLast(({ atMs }) => atMs <= Date.parse(point.time));
+  if (before === undefined) return first.from;
+  return before.atMs === 0 ? null : before.to;
+}
+
+/** False if a different cluster has used the same name, or has continued a replaced system. */
+function isOnlyHistory(
+  changes: readonly SystemChange[],
+  last: SystemChange,
+  systems: readonly ArchivedSystem[],
+): boolean {
+  const related = new Set([last.to]);
+  for (const { from, to } of changes.toReversed()) if (related.has(to)) related.add(from);
+  const current = systems.find(({ systemIdentifier }) => systemIdentifier === last.to);
+  const changedAt = new Date(last.atMs).toISOString().replaceAll(/[-:]|\.\d+/g, '');
+  return systems.every(
+    ({ systemIdentifier, newestBackup }) =>
+      newestBackup === undefined ||
+      (related.has(systemIdentifier) &&
+        (newestBackup <= changedAt || newestBackup <= (current?.newestBackup ?? ''))),
+  );
+}
+
+/** Explains that the chosen system cannot be restored, although others can. */
+export const describeSystemWithoutBackup = (systemIdentifier: string, others: string): string =>
+  `the recovery target belongs to database ${systemIdentifier}, which has no usable backup. A major upgrade or its undo replaced the database, and each has its own backups: ${others}. To restore one of those, specify it in spec.bootstrap.restore.backup`;

@@ -1,0 +1,93 @@
+/** Decides which servers link their files in an upgrade, and when they are ready to. */
+import { compareLsn, lagBytes, type Lsn } from '../postgres/lsn';
+import { hasDelayedReplay } from '../replication/delayed';
+import { type ClusterView, type ServerView } from '../situation';
+import { type MajorUpgradeOrder, type MajorUpgradeReport } from './protocol';
+import { type MajorUpgradeTask, type UpgradeMethod } from './task';
+
+/** A standby replays this much WAL in less time than pg_upgrade takes. */
+const MAX_REPLAY_LAG_BYTES = 64 * 1024 ** 2;
+
+export const listCurrentStandbys = ({ servers, primary }: ClusterView): readonly ServerView[] =>
+  servers.filter((server) => server !== primary && !hasDelayedReplay(server.spec));
+
+/** An undo copy lacks the rows of unlogged tables, which a lone server keeps in every other case. */
+export function chooseLinkedServers(view: ClusterView): readonly string[] {
+  const { primary } = view;
+  const standbys = listCurrentStandbys(view);
+  if (primary === null) return [];
+  if (standbys.length === 0 && (primary.lastReport?.contents?.unlogged.count ?? 0) > 0) return [];
+  const servers = [primary, ...standbys];
+  const canLink = servers.every(({ lastReport }) => lastReport?.majorUpgrade?.canLink === true);
+  return canLink ? servers.map(({ name }) => name) : [];
+}
+
+export const chooseUpgradeMethod = (view: ClusterView): UpgradeMethod =>
+  listCurrentStandbys(view).length + chooseLinkedServers(view).length > 0 ? 'link' : 'copy';
+
+export const listLinkedServers = ({ servers, state }: ClusterView): readonly ServerView[] =>
+  servers.filter(({ name }) => state.majorUpgrade?.attempt?.linked?.includes(name));
+
+export const isMakingUndoCopies = ({ phase, attempt }: MajorUpgradeTask): boolean =>
+  phase === 'preparing' && attempt?.linked !== undefined && attempt.copiedAt === undefined;
+
+function findUndoCopy(
+  { report }: ServerView,
+  { state }: ClusterView,
+): MajorUpgradeReport['undoCopy'] {
+  const copy = report?.majorUpgrade?.undoCopy;
+  return copy?.id === state.majorUpgrade?.attempt?.id ? copy : undefined;
+}
+
+export function findUndoCopyFailure(view: ClusterView): string | null {
+  for (const server of listLinkedServers(view)) {
+    const problem = findUndoCopy(server, view)?.problem ?? null;
+    if (problem !== null) return `${server.name} could not copy its data for an undo: ${problem}`;
+  }
+  return null;
+}
+
+/** Returns null if every undo copy is complete. */
+export function describeIncompleteUndoCopy(view: ClusterView): string | null {
+  for (const server of listLinkedServers(view)) {
+    const { progress = 'not started' } = findUndoCopy(server, view) ?? {};
+    if (progress !== null) return `${server.name} is copying its data for an undo (${progress})`;
+  }
+  return findUndoCopyFailure(view);
+}
+
+/** Returns why a server could not link its files if the primary stopped now. */
+export function findLinkingDelay(view: ClusterView): string | null {
+  const lsn = view.primary?.asPrimary?.lsn ?? '0/0';
+  const behind = listLinkedServers(view).find(
+    ({ asStandby }) =>
+      asStandby !== null && lagBytes(lsn, asStandby.replayedLsn ?? '0/0') > MAX_REPLAY_LAG_BYTES,
+  );
+  return behind === undefined
+    ? describeIncompleteUndoCopy(view)
+    : `${behind.name} is behind with its WAL replay`;
+}
+
+/** Whether a running standby has yet to replay the primary's shutdown checkpoint. */
+export const isReplayPending = (view: ClusterView, endLsn: Lsn): boolean =>
+  listLinkedServers(view).some(
+    ({ asStandby }) => asStandby !== null && compareLsn(asStandby.replayedLsn ?? '0/0', endLsn) < 0,
+  );
+
+/** Returns null if the standby must be cloned. The standby itself checks how far it has replayed. */
+export function findLinkOrder(
+  { state }: ClusterView,
+  { name, lastReport }: ServerView,
+): MajorUpgradeOrder | null {
+  const { majorUpgrade: task, systemIdentifier } = state;
+  if (task?.attempt === undefined || task.original?.end === undefined || systemIdentifier === null)
+    return null;
+  const { id, server, linked = [] } = task.attempt;
+  const { attempt, hasUndoCopy } = lastReport?.majorUpgrade ?? {};
+  const isUpgraded =
+    systemIdentifier !== task.original.systemIdentifier && state.primary === server;
+  const mayLink = linked.includes(name) && hasUndoCopy === true && attempt?.id !== id;
+  return isUpgraded && mayLink
+    ? { step: 'link', id, server, systemIdentifier, end: task.original.end }
+    : null;
+}

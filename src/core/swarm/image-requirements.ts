@@ -1,0 +1,60 @@
+/** The files that an image needs to run a cluster's data, and the command that looks for them. */
+import { type ObservedImageCheck } from '../observation';
+import { userParameters } from '../postgres/settings';
+import { type ClusterView } from '../situation';
+
+const PROGRAMS = '/usr/lib/postgresql';
+/** Swarm reports only the exit status of a task, so the status identifies the missing file. */
+const FIRST_STATUS = 10;
+const LAST_STATUS = 124;
+const SCRIPT = `status=${FIRST_STATUS}; for file; do [ -e "$file" ] || exit $status; status=$((status + 1)); done; exec sleep infinity`;
+const HEALTH_INTERVAL_NS = 500_000_000;
+
+export function listRequiredFiles({ spec, servers }: ClusterView): readonly string[] {
+  const preloaded = (userParameters(spec.postgres)['shared_preload_libraries'] ?? '')
+    .split(',')
+    .flatMap((entry) => /^\s*"?(?:\$libdir\/)?([\w.-]+?)(?:\.so)?"?\s*$/.exec(entry)?.[1] ?? []);
+  // TimescaleDB names its library after its version, and is updated without the old library.
+  const versioned = (spec.databases ?? [])
+    .flatMap(({ extensions }) => extensions)
+    .filter((each) => each.startsWith('timescaledb='));
+  const toDeclared = (name: string): readonly string[] =>
+    /^timescaledb-\d/.test(name) && versioned.length > 0
+      ? versioned.map((each) => each.replace('=', '-'))
+      : [name];
+  // A standby that is down or delayed may still report an extension that has been dropped.
+  const used = servers
+    .filter(({ report, spec: { late } }) => report !== null && late === undefined)
+    .flatMap(({ report }) => report?.contents?.libraries ?? [])
+    .flatMap(toDeclared);
+  const libraries = [...new Set([...preloaded, ...used])]
+    .toSorted()
+    .map((name) => `lib/${name}.so`);
+  return ['bin/postgres', ...libraries]
+    .slice(0, LAST_STATUS - FIRST_STATUS + 1)
+    .map((path) => `${PROGRAMS}/${spec.postgres.version}/${path}`);
+}
+
+/** The health check keeps Swarm from reporting the task as running before all files were found. */
+export const buildFileCheck = (files: readonly string[]) => ({
+  Command: ['sh', '-c', SCRIPT, 'sh'],
+  Args: files,
+  Healthcheck: {
+    Test: ['CMD-SHELL', 'grep -qsx sleep /proc/[0-9]*/comm'],
+    Interval: HEALTH_INTERVAL_NS,
+    Retries: 100,
+  },
+});
+
+/** Returns null unless the check ended because a file was missing. */
+export function describeMissingFile({
+  error,
+  files = [],
+}: Pick<ObservedImageCheck, 'error' | 'files'>): string | null {
+  const file = files[Number(/non-zero exit \((\d+)\)/.exec(error ?? '')?.[1]) - FIRST_STATUS];
+  if (file === undefined) return null;
+  const [version, kind, name] = file.split('/').slice(-3);
+  return kind === 'bin'
+    ? `PostgreSQL ${version}, the version of the cluster's data`
+    : `the library ${name} for PostgreSQL ${version}, which an extension or shared_preload_libraries needs`;
+}

@@ -1,0 +1,73 @@
+/** Stores the history of upgrades in the local archive, and reads the archives of earlier systems. */
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
+import { createDirectoryDurably, writeFileDurably } from '../../adapters/postgres/durable-files';
+import {
+  formatSystemChange,
+  parseSystemChanges,
+  SYSTEM_CHANGES_DIRECTORY,
+  type SystemChange,
+} from '../../core/major-upgrade/history';
+import { type EarlierBackup } from '../../core/major-upgrade/protocol';
+import { BackupCatalogue } from '../backup/catalogue';
+
+/** Limits the size of a report. */
+const MAX_BACKUPS = 30;
+
+export async function storeSystemChanges(
+  volume: string,
+  systemIdentifier: string,
+  changes: readonly SystemChange[],
+): Promise<void> {
+  const directory = join(volume, systemIdentifier, SYSTEM_CHANGES_DIRECTORY);
+  await createDirectoryDurably(directory);
+  for (const change of changes)
+    await writeFileDurably(join(directory, formatSystemChange(change)), '');
+}
+
+export const readSystemChanges = async (
+  volume: string,
+  systemIdentifier: string,
+): Promise<readonly SystemChange[]> =>
+  parseSystemChanges(
+    await readdir(join(volume, systemIdentifier, SYSTEM_CHANGES_DIRECTORY)).catch(
+      fallbackIfNotFound([]),
+    ),
+  );
+
+/** Lists the systems that the current one has replaced and that still have an archive. */
+export async function listEarlierSystems(
+  volume: string,
+  current: string,
+): Promise<readonly string[]> {
+  const changes = await readSystemChanges(volume, current);
+  return (await readdir(volume)).filter(
+    (name) => name !== current && changes.some(({ from }) => from === name),
+  );
+}
+
+/** Lists the newest backups of those systems, except any that failed verification. */
+export async function listEarlierBackups(
+  volume: string,
+  current: string,
+): Promise<readonly EarlierBackup[]> {
+  const found: EarlierBackup[] = [];
+  for (const systemIdentifier of await listEarlierSystems(volume, current)) {
+    const { backups } = await BackupCatalogue.view({ volume, systemIdentifier }).list();
+    for (const {
+      id,
+      method,
+      bytes,
+      stoppedAt,
+      postgresVersion,
+      omittedUnlogged,
+      verification,
+    } of backups) {
+      if (verification?.problem != null) continue;
+      const backup = { id, method, bytes, stoppedAt, postgresVersion, systemIdentifier };
+      found.push(omittedUnlogged === undefined ? backup : { ...backup, omittedUnlogged });
+    }
+  }
+  return found.toSorted((a, b) => a.id.localeCompare(b.id)).slice(-MAX_BACKUPS);
+}

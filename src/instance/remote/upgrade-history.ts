@@ -1,0 +1,96 @@
+/** Uploads the history of major upgrades, and the last WAL of each system that one has replaced. */
+import { createReadStream } from 'node:fs';
+import { type Log } from '../../adapters/log';
+import {
+  filterSegmentsFrom,
+  iterateSegments,
+  subtractSegmentInventory,
+} from '../../core/archive/inventory';
+import { formatStoredWalFileName } from '../../core/archive/stored-files';
+import { formatSegmentName, segmentNumberAtLsn } from '../../core/archive/wal-files';
+import { formatSystemChange } from '../../core/major-upgrade/history';
+import {
+  formatRemoteWalName,
+  OWNER_MARKER_PREFIX,
+  SYSTEM_CHANGE_PREFIX,
+} from '../../core/remote/items';
+import { ArchiveStore } from '../archive/archive-store';
+import { listEarlierSystems, readSystemChanges } from '../major-upgrade/earlier-archives';
+import { type WorkerRunContext } from '../workers/worker';
+import { MultipartUploader } from './item-writer';
+import { type OffSiteLocation } from './location';
+import { selectBaseBackups } from '../../core/archive/backups';
+
+const systemOf = ({ base }: OffSiteLocation): string => base.slice(base.lastIndexOf('/') + 1);
+
+export class UpgradeHistoryUploader {
+  readonly #location: OffSiteLocation;
+  readonly #volume: string;
+  readonly #log: Log;
+  readonly #completed = new Set<string>();
+
+  constructor(location: OffSiteLocation, archiveVolume: string, log: Log) {
+    this.#location = location;
+    this.#volume = archiveVolume;
+    this.#log = log;
+  }
+
+  async run(work: WorkerRunContext): Promise<void> {
+    const location = this.#location;
+    const changes = await readSystemChanges(this.#volume, systemOf(location));
+    if (changes.length === 0) return;
+    for (const name of changes.map(formatSystemChange)) {
+      const item = SYSTEM_CHANGE_PREFIX + name;
+      if (location.index.runs(item).length > 0) continue;
+      // Earlier releases regard an empty object of an unknown kind as damaged.
+      await location.put(
+        { item, run: location.remote.newRun(), index: 0, isLast: true },
+        Buffer.from(name),
+        work,
+      );
+    }
+    const due = (await listEarlierSystems(this.#volume, systemOf(location))).filter(
+      (id) => !this.#completed.has(id),
+    );
+    if (due.length === 0) return;
+    for (const other of await location.findOtherSystems(work)) {
+      if (due.includes(systemOf(other))) await this.#uploadLastWal(other, work);
+    }
+    for (const id of due) this.#completed.add(id);
+  }
+
+  async #uploadLastWal(other: OffSiteLocation, work: WorkerRunContext): Promise<void> {
+    await other.list(work);
+    const own = this.#location.index.listIds(OWNER_MARKER_PREFIX);
+    const isOwned = other.index.listIds(OWNER_MARKER_PREFIX).some((owner) => own.includes(owner));
+    const newest = selectBaseBackups(other.backups).at(-1);
+    if (!isOwned || newest === undefined) return;
+    const { segmentBytes } = other;
+    const store = new ArchiveStore({
+      ...{ volume: this.#volume, systemIdentifier: systemOf(other), segmentBytes },
+      ...{ compression: 'none', isReadOnly: true, mayDiffer: () => true },
+      onCorrupt: (stored, because) => {
+        const file = formatStoredWalFileName(stored);
+        this.#log.error('Found a corrupt file in the archive of a different major version', {
+          file,
+          because,
+        });
+      },
+    });
+    await store.open();
+    const needed = filterSegmentsFrom(
+      store.inventory,
+      segmentNumberAtLsn(newest.startLsn, segmentBytes),
+    );
+    const writer = new MultipartUploader(other);
+    for (const each of iterateSegments(subtractSegmentInventory(needed, other.index.inventory))) {
+      const file = store.locate({
+        kind: 'segment',
+        timeline: each.timeline,
+        segment: formatSegmentName(each, segmentBytes),
+      });
+      if (file === null || !(await store.verify(file.stored))) continue;
+      await writer.write(formatRemoteWalName(file.stored), createReadStream(file.path), work);
+    }
+  }
+}
