@@ -10,6 +10,7 @@ import {
   UNQUALIFIED_RESULT,
   UNQUALIFIED_SCHEMA,
 } from './support/unqualified-names';
+import { selectPreviousDatabases } from '../../src/core/dump-file/previous';
 
 const ORDER = "select string_agg(name, ' ' order by name) from fruit";
 const ROWS = "select count(*), md5(string_agg(n::text || note, '' order by n)) from item";
@@ -184,7 +185,7 @@ describe('a loaded database', function () {
       expect(
         await sql(`select datconnlimit from pg_database where datname = '${previous.name}'`),
       ).to.equal('0');
-      await undoLoad(previous, loader.options);
+      await undoLoad([previous], loader.options);
     };
     await sql('insert into wrong values (2)');
     await undo();
@@ -193,6 +194,36 @@ describe('a loaded database', function () {
     expect(await sql(properties)).to.equal('7|{"search_path=public, extensions"}');
     await undo();
     expect(await sql('select sum(n) from wrong')).to.equal('3');
+  });
+
+  it('is undone together with the other databases of its file', async () => {
+    const names = ['east', 'west'];
+    const script = (value: number): Buffer =>
+      Buffer.from(
+        names
+          .map(
+            (name) =>
+              `create database ${name};\n\\connect ${name}\ncreate table t as select ${value};\n`,
+          )
+          .join(''),
+      );
+    for (const value of [1, 2]) await loader.load(script(value));
+    for (const expected of ['1', '2']) {
+      const last = selectPreviousDatabases(await listPreviousDatabases(loader.runner), {
+        isUndo: true,
+      });
+      expect(last.map(({ formerName }) => formerName)).to.deep.equal(names);
+      await undoLoad(last, loader.options);
+      for (const name of names) expect(await sql('table t', name)).to.equal(expected);
+    }
+  });
+
+  it('belongs to the owner of its tables if it is new', async () => {
+    const script = Buffer.from('create table public.t ();\nalter table public.t owner to staff;\n');
+    expect(await loader.load(script, { database: 'owned' })).to.equal('owned');
+    expect(await sql("select has_schema_privilege('staff', 'public', 'create')", 'owned')).to.equal(
+      't',
+    );
   });
 
   it('is read from an archive with a long table of contents', async () => {

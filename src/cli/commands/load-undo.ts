@@ -2,7 +2,7 @@
 import { runSql, type ClientRunner } from '../../adapters/postgres/load/client';
 import { listPreviousDatabases, undoLoad } from '../../adapters/postgres/load/staged-load';
 import { ADMIN_DATABASE } from '../../adapters/postgres/load/staging';
-import { type PreviousDatabase } from '../../core/dump-file/previous';
+import { type PreviousDatabase, selectPreviousDatabases } from '../../core/dump-file/previous';
 import { buildDropDatabaseSql } from '../../core/dump-file/sql';
 import { readActiveSpec } from '../cluster';
 import { requireConfirmation } from '../confirm';
@@ -12,7 +12,7 @@ import { FileLoadRegistration } from '../load-file/registration';
 import { type CliPorts } from '../ports';
 import { type LoadDumpOptions } from './load';
 
-/** `name` selects one previous database. By default, `--undo` takes the newest. */
+/** `name` selects one previous database. */
 export async function run(
   ports: CliPorts,
   cluster: string,
@@ -21,23 +21,24 @@ export async function run(
 ): Promise<ExitCode> {
   const spec = await readActiveSpec(ports.connect().store, cluster);
   const runner = createOperatorClient(ports, spec);
-  const kept = await selectPrevious(runner, name, options.database ?? spec.postgres.database);
-  const [newest] = kept;
+  const kept = await selectPrevious(runner, name, options);
+  const [first] = kept;
+  const databases = [...new Set(kept.map(({ formerName }) => formerName))].join(', ');
   const names = kept.map((each) => each.name);
   const isUndo = options.undo === true;
   if (options.yes !== true) {
     const warning = isUndo
-      ? `Database ${newest.formerName} will return to its contents of ${new Date(newest.replacedAtMs).toISOString()}. Its sessions will be terminated, and its current contents will be kept for at most a day.`
-      : `The previous contents of database ${newest.formerName} will be lost: ${names.join(', ')}.`;
-    await requireConfirmation(ports, { warning, expectedInput: newest.formerName });
+      ? `The contents of ${databases} will return to those of ${new Date(first.replacedAtMs).toISOString()}. Sessions will be terminated, and the current contents will be kept for at most a day.`
+      : `The previous contents of ${databases} will be lost: ${names.join(', ')}.`;
+    await requireConfirmation(ports, { warning, expectedInput: first.formerName });
   }
   const registration = new FileLoadRegistration(ports, cluster);
-  const action = isUndo ? `undo the load of ${newest.formerName}` : `discard ${names.join(', ')}`;
+  const action = isUndo ? `undo the load of ${databases}` : `discard ${names.join(', ')}`;
   let result = 'failed';
   try {
     await registration.begin(options.wait, `${ports.user} requested to ${action}`);
     if (isUndo) {
-      await undoLoad(newest, {
+      await undoLoad(kept, {
         ...{ runner, id: registration.id, owner: spec.postgres.owner, note: ports.output.note },
         beforeSwap: async () => await registration.renew(),
       });
@@ -48,24 +49,23 @@ export async function run(
   }
   ports.output.print(
     isUndo
-      ? `Database ${newest.formerName} has its previous contents again.`
+      ? kept
+          .map(({ formerName }) => `Database ${formerName} has its previous contents again.`)
+          .join('\n')
       : `Dropped ${names.join(', ')}.`,
   );
   return EXIT_SUCCESS;
 }
 
-/** Returns the newest first. */
 async function selectPrevious(
   runner: ClientRunner,
   name: string | undefined,
-  database: string,
+  { database, undo }: LoadDumpOptions,
 ): Promise<readonly [PreviousDatabase, ...PreviousDatabase[]]> {
   const all = await listPreviousDatabases(runner);
-  const [newest, ...older] = all
-    .filter((each) => (name === undefined ? each.formerName === database : each.name === name))
-    .toReversed();
-  if (newest !== undefined) return [newest, ...older];
+  const [first, ...rest] = selectPreviousDatabases(all, { name, database, isUndo: undo === true });
+  if (first !== undefined) return [first, ...rest];
   const others = all.map((each) => `${each.name} (${each.formerName})`).join(', ') || 'none';
-  const text = `No previous contents of ${name ?? database} are kept. Previous databases: ${others}.`;
+  const text = `No previous contents of ${name ?? database ?? 'any database'} are kept. Previous databases: ${others}.`;
   throw createCommandError('DatabaseUnknown', text);
 }

@@ -9,7 +9,13 @@ import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { type DumpInput } from './input';
 import { loadArchive } from './load-archive';
 import { peek, type Bytes } from './streams';
-import { copyForData, noteSortOrder, noteUnreadableTables, type LoadFileOptions } from './target';
+import {
+  copyForData,
+  noteSortOrder,
+  noteUnreadableTables,
+  type LoadFileOptions,
+  adoptTableOwner,
+} from './target';
 
 /** The first statement with contents is expected within this many bytes. */
 const SCRIPT_HEAD_BYTES = 128 * 1024;
@@ -51,7 +57,10 @@ async function loadScript(
   );
   for (const text of notes) note(text);
   const targets = await chooseTargets(databases, initial, staging, options);
-  if (targets.has(initial)) await staging.copyProperties(initial, database);
+  if (targets.has(initial)) {
+    if (staging.findExisting(database) === undefined) await adoptTableOwner(initial, options);
+    else await staging.copyProperties(initial, database);
+  }
   const recorded = [...sorted].map((name) => databases.get(name));
   for (const [staged, name] of targets) {
     if (!hasOnlyData && !recorded.includes(staged)) {

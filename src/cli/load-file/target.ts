@@ -1,6 +1,6 @@
 /** The steps that prepare and describe a file's temporary database, whatever the format. */
 import { DATABASES_SQL } from '../../adapters/postgres/import/sql';
-import { createLoadError, queryRows } from '../../adapters/postgres/load/client';
+import { createLoadError, queryRows, runSql } from '../../adapters/postgres/load/client';
 import {
   ADMIN_DATABASE,
   type Staging,
@@ -8,6 +8,7 @@ import {
 } from '../../adapters/postgres/load/staging';
 import { UNREADABLE_TABLES_SQL } from '../../core/dump-file/sql';
 import { type SourceDatabase } from '../../core/import/source';
+import { quoteSqlIdentifier } from '../../core/postgres/declared';
 
 export interface LoadFileOptions extends StagingOptions {
   /** Receives the contents for which the file names no database. */
@@ -74,5 +75,26 @@ export async function noteUnreadableTables(
   const others = tables.length === 1 ? '' : ` and ${tables.length - 1} more`;
   note(
     `Role ${first.owner} cannot read table ${first.name}${others}, because postgres is the owner. To change that, load the file with --no-owner.`,
+  );
+}
+
+const TABLE_OWNERS_SQL = `
+select distinct rolname as name from pg_class c join pg_roles r on r.oid = relowner
+ where relkind in ('r', 'p') and c.oid >= 16384 and not rolsuper`;
+
+/** SQL without CREATE DATABASE names no owner, but only the owner can create tables in `public`. */
+export async function adoptTableOwner(
+  staged: string,
+  { runner, note, owner, database }: LoadFileOptions,
+): Promise<void> {
+  const [only, ...others] = await queryRows<{ name: string }>(runner, staged, TABLE_OWNERS_SQL);
+  if (only === undefined || others.length > 0 || only.name === owner) return;
+  await runSql(
+    runner,
+    staged,
+    `alter database ${staged} owner to ${quoteSqlIdentifier(only.name)}`,
+  );
+  note(
+    `The file names no owner for database ${database}, so it belongs to ${only.name}, who owns its tables.`,
   );
 }

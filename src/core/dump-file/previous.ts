@@ -65,13 +65,52 @@ export function choosePreviousToDrop(
   return isLow ? { name, because: 'the data volume is low on space' } : null;
 }
 
-export const describePreviousDatabase = ({
+/**
+ * Without a name or database, this selects what the last load or undo replaced. A database is undone
+ * to its newest previous contents, and all of them are discarded.
+ */
+export function selectPreviousDatabases(
+  all: readonly PreviousDatabase[],
+  {
+    name,
+    database,
+    isUndo,
+  }: {
+    readonly name?: string | undefined;
+    readonly database?: string | undefined;
+    readonly isUndo: boolean;
+  },
+): readonly PreviousDatabase[] {
+  if (name !== undefined) return all.filter((each) => each.name === name);
+  const candidates = all.filter(({ formerName }) => formerName === (database ?? formerName));
+  const newest = candidates.filter(
+    ({ replacedAtMs }) => replacedAtMs === candidates.at(-1)?.replacedAtMs,
+  );
+  return isUndo
+    ? newest
+    : all.filter(({ formerName }) => newest.some((each) => each.formerName === formerName));
+}
+
+const MAX_REPORTED = 5;
+
+/** Describes those that expire first, and counts the others. */
+export function describePreviousDatabases(
+  kept: readonly PreviousDatabase[],
+): readonly ActivityFinding[] {
+  const shown = kept.slice(0, MAX_REPORTED).map(describePreviousDatabase);
+  const message = `Loads have replaced ${kept.length} databases that are still kept. Their names start with ${PREVIOUS_DATABASE_PREFIX}.`;
+  return kept.length > MAX_REPORTED
+    ? [...shown, { reason: 'PreviousDatabaseKept', message }]
+    : shown;
+}
+
+const describePreviousDatabase = ({
   name,
   formerName,
   replacedAtMs,
 }: PreviousDatabase): ActivityFinding => ({
   reason: 'PreviousDatabaseKept',
-  message: `The contents that a load replaced in database ${formerName} are kept as ${name} until ${new Date(replacedAtMs + KEPT_MS).toISOString()}. Use pgswarm load with --undo or --discard-previous.`,
+  message: `The contents that a load replaced in database ${formerName} are kept as ${name} until ${new Date(replacedAtMs + KEPT_MS).toISOString()}. Pass that name to pgswarm load with --undo or --discard-previous.`,
 });
 
 /** Selects the temporary databases of file loads that are not among the `running` ones. */

@@ -27,6 +27,14 @@ const HOST_PARAMETER =
 const note = (names: readonly string[], describe: (list: string) => string): readonly string[] =>
   names.length === 0 ? [] : [describe(listSome(names))];
 
+/** The names include the database if there are several. */
+const listTables = (databases: InspectedSource['databases']) =>
+  databases.flatMap(({ name, tables }) =>
+    databases.length === 1
+      ? tables
+      : tables.map((each) => ({ ...each, name: `${each.name} (${name})` })),
+  );
+
 export function buildImportNotes(
   source: InspectedSource,
   target: ImportTarget,
@@ -44,8 +52,8 @@ export function buildImportNotes(
     ...describeExclusions(source, spec),
     ...describeRoles(source, target),
     ...note(
-      databases
-        .flatMap(({ tables }) => tables.filter((each) => each.isUnlogged))
+      listTables(databases)
+        .filter((each) => each.isUnlogged)
         .map(({ name }) => name),
       (list) =>
         `Unlogged tables are copied, but every crash, switchover or failover empties them: ${list}.`,
@@ -86,9 +94,7 @@ function describeLateCopies(
   { changeReplicaIdentity }: ImportSpec,
 ): readonly string[] {
   const versions = { source: server.versionNumber, target: majorVersion };
-  const unfollowed = databases
-    .flatMap((each) => each.tables)
-    .filter((table) => !canFollow(table, versions));
+  const unfollowed = listTables(databases).filter((table) => !canFollow(table, versions));
   const changeable = unfollowed.filter((each) => listIdentityChanges([each], versions).length > 0);
   const tables = unfollowed.filter(
     (table) => changeReplicaIdentity !== true || !changeable.includes(table),

@@ -31,6 +31,7 @@ import {
 } from './promotion';
 import { findSwitchoverBlocker, measureReplayLag } from '../failover/switchover-blocker';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { formatNameList } from '../postgres/contents';
 
 /** With at most this much replication lag, the target catches up within milliseconds. */
 export const MAX_LAG_BEFORE_SHUTDOWN_BYTES = 1024 * 1024;
@@ -177,7 +178,7 @@ export const switchoverRules: readonly Rule[] = [
     steps: ({ change }, view) =>
       buildStateUpdateSteps(beginOldPrimaryShutdown(view.state, change, view.situation.now), {
         summary: `stop PostgreSQL on ${change.from} (write downtime starts here)`,
-        message: `stopping ${change.from} so that ${change.to} can take over${formatMissingSlotsWarning(view, change.to)}`,
+        message: `stopping ${change.from} so that ${change.to} can take over${formatMissingSlotsWarning(view, change.to)}${formatUnloggedWarning(view)}`,
       }),
   }),
   rule<ActiveRoleChange>({
@@ -261,4 +262,10 @@ function isClose({ from, to }: ActiveRoleChange, { spec }: ClusterView): boolean
   if (bytes <= MAX_LAG_BEFORE_SHUTDOWN_BYTES) return true;
   const isPrompt = delayMs !== null && delayMs <= MAX_REPLAY_DELAY_BEFORE_SHUTDOWN_MS;
   return isPrompt && bytes <= spec.switchover.lagBytesMax;
+}
+
+function formatUnloggedWarning(view: ClusterView): string {
+  const unlogged = view.primary?.report?.contents?.unlogged;
+  if (unlogged === undefined || unlogged.count === 0 || usesSharedStorage(view)) return '';
+  return `; this empties the unlogged tables (${formatNameList(unlogged)})`;
 }

@@ -7,7 +7,7 @@ import {
 import { type VolumeSpace } from '../../core/disk-space';
 import {
   choosePreviousToDrop,
-  describePreviousDatabase,
+  describePreviousDatabases,
   listAbandonedDatabases,
   PREVIOUS_DATABASES_SQL,
   type PreviousDatabase,
@@ -23,7 +23,6 @@ const INTERVAL_MS = workerInterval(20_000);
 const QUERY = { timeoutMs: 10_000 };
 /** Dropping a database waits for a checkpoint. */
 const DROP = { timeoutMs: 30 * 60_000 };
-const MAX_REPORTED = 5;
 /** A load that still has a session is running, even if its entry has expired. */
 const UNUSED_SQL = `
 select datname::text as name from pg_database d where starts_with(datname, '${STAGING_DATABASE_PREFIX}')
@@ -76,7 +75,7 @@ export class LoadCleaner implements Worker {
       const chosen = choosePreviousToDrop(all, space(), Date.now());
       if (chosen !== null) await drop(chosen.name, chosen.because);
       const kept = all.filter(({ name }) => name !== chosen?.name);
-      this.#findings = kept.slice(-MAX_REPORTED).map(describePreviousDatabase);
+      this.#findings = describePreviousDatabases(kept);
       const unused = (await connection.query<{ name: string }>(UNUSED_SQL, QUERY)).map(
         ({ name }) => name,
       );

@@ -241,7 +241,7 @@ function assertStillPublished(
 
 async function dump(
   { access, binDirectory, signal, spec: { jobs }, machine, onProgress }: CopyContext,
-  { name, tables, excluded }: InspectedDatabase,
+  { name, tables, excluded, encoding }: InspectedDatabase,
   selection: string,
   directory: string,
 ): Promise<void> {
@@ -257,6 +257,8 @@ async function dump(
       ...['--format=directory', `--file=${directory}`, `--jobs=${jobs}`, selection],
       ...buildExclusionArguments(excluded),
       `--compress=${machine.majorVersion >= 16 ? 'lz4' : '1'}`,
+      // The default is the source's `client_encoding`, which may not represent every value.
+      `--encoding=${encoding}`,
       `--lock-wait-timeout=${LOCK_WAIT_TIMEOUT_MS}`,
       ...['--no-subscriptions', '--no-sync', '--no-password', '--verbose'],
       `--dbname=${access.conninfo(name)}`,

@@ -41,13 +41,13 @@ export const listPreviousDatabases = async (
   await queryRows<PreviousDatabase>(runner, ADMIN_DATABASE, PREVIOUS_DATABASES_SQL);
 
 export async function undoLoad(
-  previous: PreviousDatabase,
+  previous: readonly PreviousDatabase[],
   options: Omit<StagingOptions, 'replace'>,
 ): Promise<void> {
   const replacing = { ...options, replace: true };
   const staging = await Staging.begin(replacing);
   await staging.reinstate(previous);
-  await restartJobs(previous.formerName, replacing);
+  for (const { formerName } of previous) await restartJobs(formerName, replacing);
   await staging.cleanUp();
 }
 

@@ -100,6 +100,8 @@ export class Staging {
   readonly #names: string[] = [];
   readonly #createdRoles: string[] = [];
   #hasSwapBegun = false;
+  /** The databases that one load replaces share this time, so that they can be undone together. */
+  #replacedAtMs: number | undefined;
 
   static async begin(options: StagingOptions): Promise<Staging> {
     return new Staging(options, await readFacts(options.runner));
@@ -308,21 +310,27 @@ export class Staging {
       await runSql(this.#options.runner, staging, statements.join(';\n'));
     }
     const swaps: DatabaseSwap[] = [];
-    for (const [staging, name] of targets) swaps.push(await this.#planSwap(staging, name));
+    for (const [staging, name] of targets)
+      swaps.push(await this.#planSwap(staging, name, swaps.length));
     await this.#swap(swaps);
     this.#createdRoles.length = 0;
   }
 
-  /** Puts a previous database back. The current one is kept in turn. */
-  async reinstate(previous: PreviousDatabase): Promise<void> {
-    const swap = await this.#planSwap(previous.name, previous.formerName);
-    await this.#swap([
-      { ...swap, statements: [...swap.statements, ...buildReinstatementStatements(previous)] },
-    ]);
+  /** Puts previous databases back in one transaction. The current ones are kept in turn. */
+  async reinstate(databases: readonly PreviousDatabase[]): Promise<void> {
+    const swaps: DatabaseSwap[] = [];
+    for (const previous of databases) {
+      const swap = await this.#planSwap(previous.name, previous.formerName, swaps.length);
+      swaps.push({
+        ...swap,
+        statements: [...swap.statements, ...buildReinstatementStatements(previous)],
+      });
+    }
+    await this.#swap(swaps);
   }
 
   /** A database that has contents is kept, so that the load can be undone. */
-  async #planSwap(staging: string, name: string): Promise<DatabaseSwap> {
+  async #planSwap(staging: string, name: string, index: number): Promise<DatabaseSwap> {
     const { runner, note } = this.#options;
     if (!(await this.checkTarget(name))) return { staging, name, replaced: null, statements: [] };
     const [current] = await queryRows<{ connectionLimit: number; isOpen: boolean; nowMs: number }>(
@@ -339,7 +347,8 @@ export class Staging {
     }
     const before = isOpen ? await this.#summarize(name) : 'closed to connections';
     note(`Replacing database ${name} (${before}) with ${await this.#summarize(staging)}.`);
-    const replaced = `${PREVIOUS_DATABASE_PREFIX}${nowMs}_${this.#names.length}`;
+    this.#replacedAtMs ??= nowMs;
+    const replaced = `${PREVIOUS_DATABASE_PREFIX}${this.#replacedAtMs}_${index}`;
     const statements = buildRetirementStatements({
       name: replaced,
       formerName: name,
@@ -367,7 +376,7 @@ export class Staging {
       await this.#run(buildSwapSql(swaps, this.#facts.startedAt));
       if (kept.length === 0) return;
       this.#options.note(
-        `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run pgswarm load with --undo and --database.`,
+        `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run pgswarm load with --undo.`,
       );
     } catch (error) {
       if (kept.length === 0) throw error;
