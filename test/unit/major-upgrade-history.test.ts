@@ -23,7 +23,7 @@ describe('the history of major upgrades', () => {
     { from: '1', to: '2', atMs: Date.parse(day(12)) },
     { from: '2', to: '1', atMs: Date.parse(day(14)) },
     { from: '1', to: '3', atMs: Date.parse(day(16)) },
-  ];
+  ].map((change) => ({ ...change, timeline: 2 }));
   const system = (systemIdentifier: string, known: number, backup?: number): ArchivedSystem => ({
     systemIdentifier,
     changes: parseSystemChanges(changes.slice(0, known).map(formatSystemChange)),
@@ -49,6 +49,16 @@ describe('the history of major upgrades', () => {
     expect(chooseSystemByHistory({ ...LATEST, backup: backupOn(13) }, all)).to.equal(null);
     expect(chooseSystemByHistory(LATEST, [...all, system('9', 0, 10)])).to.equal(null);
     expect(chooseSystemByHistory(LATEST, [system('1', 2, 20), system('3', 3, 17)])).to.equal(null);
+  });
+
+  it('does not decide if a replaced system has a later timeline', () => {
+    const chosen = [2, 3].map((newestTimeline) =>
+      chooseSystemByHistory(LATEST, [
+        { ...system('1', 2, 15), newestTimeline },
+        system('3', 3, 17),
+      ]),
+    );
+    expect(chosen).to.deep.equal(['3', null]);
   });
 
   it('is derived without times from a record of 0.3.0', () => {

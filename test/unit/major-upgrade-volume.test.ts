@@ -84,11 +84,13 @@ describe('a data volume during a major upgrade', () => {
     await expectOpens('17', [DATA]);
   });
 
-  it('reverts to an undo copy only if it was completed', async () => {
+  it('reverts to an undo copy only if it was completed, and still has all its files', async () => {
     const started = { phase: 'swapped', hasRun: true } as const;
     arrange('18', started, { [BEFORE]: 'linked', [DATA]: '18', [UNDO]: '17' });
     expect(await revertToKeptData(volume).catch(String)).to.include('no longer usable');
-    arrange('18', { ...started, undoWalBytes: 0 }, {});
+    arrange('18', { ...started, undoWalBytes: 0, undoSize: '2 files, 5 bytes' }, {});
+    expect(await revertToKeptData(volume).catch(String)).to.include('no longer usable');
+    write('pgdata.undo/pg_wal/segment', 'wal');
     await revertToKeptData(volume);
     await expectOpens('17', [DATA]);
   });

@@ -265,6 +265,21 @@ describe('an upgrade that links the standbys', () => {
     expect(assignmentOf(failed, 'pg2').upgradeFollowUp).to.deep.equal({ discardsUndoCopy: true });
   });
 
+  it('is abandoned before a copy fills its volume', () => {
+    const full = withReport(copying, 'pg1', { dataVolume: { ...SPACE, freeBytes: 2e8 } });
+    expect(afterRecord(full).state!.majorUpgrade!.failure).to.include('nearly full');
+  });
+
+  it('stops waiting for a standby that needs repair, without recording a downtime', () => {
+    const failing = withReport(started(REQUIRED), 'pg2', {
+      problem: { reason: 'NoRoomToReclone', message: 'no space' },
+    });
+    expect(decide(failing).rule).to.not.equal('major-upgrade-started');
+    expect(afterRecord(later(failing, 31_000)).state!.majorUpgrade)
+      .to.include({ phase: 'upgraded' })
+      .and.not.have.property('downtimeMs');
+  });
+
   it('does not stop the primary after the update window has closed', () => {
     expect(
       afterRecord(later(begin(rehearsed(WINDOW)), HOURS)).state!.majorUpgrade!.failure,

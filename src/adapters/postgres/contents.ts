@@ -78,14 +78,19 @@ interface Row {
   readonly table_names: readonly string[];
 }
 
+interface DatabaseRow<T> {
+  readonly database: string;
+  readonly row: T;
+}
+
 /** Runs a query in every database that allows connections. */
 export async function queryEachDatabase<T extends object>(
   address: LocalPostgresAddress,
   text: string,
   values: readonly unknown[],
   onDatabase?: () => void,
-): Promise<readonly { readonly database: string; readonly row: T }[]> {
-  const found: { readonly database: string; readonly row: T }[] = [];
+): Promise<readonly DatabaseRow<T>[]> {
+  const found: DatabaseRow<T>[] = [];
   for (const { name: database } of await query<{ name: string }>(address, OPEN_DATABASES, [])) {
     const rows = await query<T>({ ...address, database }, text, values).catch((error: unknown) => {
       // Skip a database that was dropped concurrently.
@@ -127,9 +132,7 @@ export async function inspectDatabases(
   };
 }
 
-function collectUnloggedTables(
-  rows: readonly { readonly database: string; readonly row: Row }[],
-): TruncatedNameList {
+function collectUnloggedTables(rows: readonly DatabaseRow<Row>[]): TruncatedNameList {
   const names = rows.flatMap(({ database, row }) =>
     row.table_names.map((name) => `${database}: ${name}`),
   );

@@ -11,18 +11,22 @@ export interface SystemChange {
   readonly to: string;
   /** Unix milliseconds, or 0 for a change by version 0.3.0, which did not record the time. */
   readonly atMs: number;
+  /** The timeline on which `from` ended, or 0 if it is unknown. */
+  readonly timeline: number;
 }
 
 /** The directory, locally and off site, in which each change is the name of an empty entry. */
 export const SYSTEM_CHANGES_DIRECTORY = 'upgrades';
 
-export const formatSystemChange = ({ atMs, from, to }: SystemChange): string =>
-  `${atMs}-${from}-${to}`;
+export const formatSystemChange = ({ atMs, from, to, timeline }: SystemChange): string =>
+  `${atMs}-${from}-${timeline}-${to}`;
 
 export const parseSystemChanges = (names: readonly string[]): readonly SystemChange[] =>
   names.flatMap((name) => {
-    const [, at, from, to] = /^(\d+)-(\d+)-(\d+)$/.exec(name) ?? [];
-    return from === undefined || to === undefined ? [] : { from, to, atMs: Number(at) };
+    const [, at, from, timeline, to] = /^(\d+)-(\d+)-(\d+)-(\d+)$/.exec(name) ?? [];
+    return from === undefined || to === undefined
+      ? []
+      : { from, to, atMs: Number(at), timeline: Number(timeline) };
   });
 
 export function listSystemChanges(state: ClusterState): readonly SystemChange[] {
@@ -32,7 +36,7 @@ export function listSystemChanges(state: ClusterState): readonly SystemChange[] 
     ...retiredSystems,
     ...(majorUpgrade?.original === undefined ? [] : [majorUpgrade.original]),
   ]
-    .map(({ systemIdentifier: from }) => ({ from, to, atMs: 0 }))
+    .map(({ systemIdentifier: from }) => ({ from, to, atMs: 0, timeline: 0 }))
     .filter(({ from }) => from !== to);
 }
 
@@ -47,7 +51,7 @@ export function addSystemChange(
   const [known, from] = [listSystemChanges(state), state.systemIdentifier];
   if (from === null || from === to) return known;
   const atMs = Math.max(Date.parse(at), (known.at(-1)?.atMs ?? 0) + 1);
-  return [...known, { from, to, atMs }].slice(-MAX_SYSTEM_CHANGES);
+  return [...known, { from, to, atMs, timeline: state.timeline ?? 0 }].slice(-MAX_SYSTEM_CHANGES);
 }
 
 export interface ArchivedSystem {
@@ -55,6 +59,8 @@ export interface ArchivedSystem {
   readonly changes: readonly SystemChange[];
   /** The ID of the newest backup, even an unusable one. IDs sort by time. */
   readonly newestBackup: string | undefined;
+  /** Known for an off-site copy, which a restored cluster can continue. */
+  readonly newestTimeline?: number;
 }
 
 /**
@@ -81,6 +87,11 @@ function isOnlyHistory(
   last: SystemChange,
   systems: readonly ArchivedSystem[],
 ): boolean {
+  const isContinued = ({ systemIdentifier, newestTimeline = 0 }: ArchivedSystem): boolean => {
+    const ended = changes.findLast(({ from }) => from === systemIdentifier)?.timeline ?? 0;
+    return systemIdentifier !== last.to && ended > 0 && newestTimeline > ended;
+  };
+  if (systems.some(isContinued)) return false;
   const related = new Set([last.to]);
   for (const { from, to } of changes.toReversed()) if (related.has(to)) related.add(from);
   const current = systems.find(({ systemIdentifier }) => systemIdentifier === last.to);

@@ -6,7 +6,8 @@
  *     pgdata.upgraded         a complete directory that is about to replace pgdata
  *     pgdata                  the active data directory
  *     pgdata.before-upgrade   the previous data directory, kept for undo
- *     pgdata.undo             a base backup with all later WAL, for an undo after files were linked
+ *     pgdata.undo             a base backup with all later WAL, for an undo after files were linked;
+ *                             without a journal, data that is waiting to be deleted
  *     upgrade-bundle          on the primary: what a standby needs to link its own files
  *
  * The next step depends only on the journal's phase and on which directories exist, so the steps
@@ -42,6 +43,8 @@ export interface UpgradeJournal extends Pick<
   readonly after: string;
   /** Whether the previous data directory remains usable after the new one has been started. */
   readonly isIndependent: boolean;
+  /** The number and total size of the files in the completed undo copy. */
+  readonly undoSize?: string;
 }
 
 type Directory = Exclude<keyof typeof UPGRADE_FILE_NAMES, 'journal'>;

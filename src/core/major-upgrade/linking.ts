@@ -8,6 +8,10 @@ import { type MajorUpgradeTask, type UpgradeMethod } from './task';
 /** A standby replays this much WAL in less time than pg_upgrade takes. */
 const MAX_REPLAY_LAG_BYTES = 64 * 1024 ** 2;
 
+const MIN_FREE_BYTES = 256 * 1024 ** 2;
+/** A share of the data's size. */
+const FREE_SHARE = 0.03;
+
 export const listCurrentStandbys = ({ servers, primary }: ClusterView): readonly ServerView[] =>
   servers.filter((server) => server !== primary && !hasDelayedReplay(server.spec));
 
@@ -39,9 +43,19 @@ function findUndoCopy(
   return copy?.id === state.majorUpgrade?.attempt?.id ? copy : undefined;
 }
 
+/** The WAL of an undo copy keeps growing, and must not take the space that PostgreSQL needs. */
 export function findUndoCopyFailure(view: ClusterView): string | null {
+  const rehearsal = view.state.majorUpgrade?.rehearsal;
+  const reserve = Math.max(
+    MIN_FREE_BYTES,
+    rehearsal?.problem === null ? rehearsal.dataBytes * FREE_SHARE : 0,
+  );
   for (const server of listLinkedServers(view)) {
-    const problem = findUndoCopy(server, view)?.problem ?? null;
+    const problem =
+      findUndoCopy(server, view)?.problem ??
+      ((server.report?.dataVolume?.freeBytes ?? Infinity) < reserve
+        ? 'its data volume is nearly full'
+        : null);
     if (problem !== null) return `${server.name} could not copy its data for an undo: ${problem}`;
   }
   return null;
@@ -61,7 +75,7 @@ export function findLinkingDelay(view: ClusterView): string | null {
   const lsn = view.primary?.asPrimary?.lsn ?? '0/0';
   const behind = listLinkedServers(view).find(
     ({ asStandby }) =>
-      asStandby !== null && lagBytes(lsn, asStandby.replayedLsn ?? '0/0') > MAX_REPLAY_LAG_BYTES,
+      asStandby !== null && lagBytes(lsn, asStandby.replayedLsn) > MAX_REPLAY_LAG_BYTES,
   );
   return behind === undefined
     ? describeIncompleteUndoCopy(view)
@@ -71,7 +85,7 @@ export function findLinkingDelay(view: ClusterView): string | null {
 /** Whether a running standby has yet to replay the primary's shutdown checkpoint. */
 export const isReplayPending = (view: ClusterView, endLsn: Lsn): boolean =>
   listLinkedServers(view).some(
-    ({ asStandby }) => asStandby !== null && compareLsn(asStandby.replayedLsn ?? '0/0', endLsn) < 0,
+    ({ asStandby }) => asStandby !== null && compareLsn(asStandby.replayedLsn, endLsn) < 0,
   );
 
 /** Returns null if the standby must be cloned. The standby itself checks how far it has replayed. */

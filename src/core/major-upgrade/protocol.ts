@@ -26,7 +26,7 @@ export type MajorUpgradeOrder =
 export interface UpgradeFollowUp {
   /** Make an undo copy for the attempt with this ID, and keep its WAL current. */
   readonly undoCopy?: { readonly id: string; readonly isStopNear: boolean };
-  /** Delete the undo copy of an attempt that was abandoned. */
+  /** Delete what an abandoned or undone upgrade has left in `pgdata.undo`. */
   readonly discardsUndoCopy?: true;
   /** Store these changes with the archive. */
   readonly changes?: readonly SystemChange[];

@@ -226,7 +226,13 @@ export function findOutdated(
 }
 
 function describePendingIndexes(view: ClusterView): string | null {
-  if (view.primary?.report?.contents === undefined) return 'the indexes are being checked';
+  const { workers = [], contents } = view.primary?.report ?? {};
+  // A rebuild may need the space that the acceptance frees. The conditions keep reporting a failure.
+  const involved = workers.filter(
+    ({ name }) => name === 'upgrade-indexes' || name === 'database-contents',
+  );
+  if (involved.some(({ failure }) => failure != null)) return null;
+  if (contents === undefined) return 'the indexes are being checked';
   const indexes = findOutdated(view, 'indexes');
   return indexes === null ? null : `indexes are being rebuilt (${formatNameList(indexes)})`;
 }

@@ -103,6 +103,12 @@ export function chooseDatabaseSystemToRestore<Database extends RemoteDatabaseArc
 
 const summarizeSystem = ({ systemIdentifier, items }: RemoteDatabaseArchive): ArchivedSystem => ({
   systemIdentifier,
+  newestTimeline: Math.max(
+    0,
+    ...[...iterateRemoteWalFiles(items, ({ file }) => file.kind === 'history')].map(
+      ({ file }) => file.timeline,
+    ),
+  ),
   newestBackup: listStoredBackupIds(items).at(-1),
   changes: parseSystemChanges(
     [...items.keys()].flatMap((item) =>

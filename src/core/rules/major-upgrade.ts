@@ -17,7 +17,7 @@ import {
   type UpgradeAttempt,
   type UndoRequest,
 } from '../major-upgrade/task';
-import { syncStateForNewPrimary } from '../replication/sync-candidates';
+import { syncStateForNewPrimary, eligibleSyncStandbys } from '../replication/sync-candidates';
 import {
   getServerVolumeTag,
   hasReportGracePeriodElapsed,
@@ -43,6 +43,7 @@ import {
   findUndoCopyFailure,
   isMakingUndoCopies,
   isReplayPending,
+  listLinkedServers,
 } from '../major-upgrade/linking';
 import { canAcknowledgeCommits } from '../replication/sync';
 import { isInUpdateWindow } from '../swarm/image';
@@ -78,18 +79,21 @@ function findPrimaryFault(view: ClusterView): string | null {
 const isPrimaryWritable = ({ primary, state }: ClusterView): boolean =>
   primary?.asPrimary != null && primary.report?.obeys?.term === state.term;
 
-/** Matches once commits are acknowledged again, or would have to wait for a standby that is down. */
+/** Matches once commits are acknowledged again, or must wait for a standby that needs repair. */
 function findResumed(view: ClusterView, phase: MajorUpgradePhase): StartedTask | null {
   const task = findInPhase(view, phase);
-  const { state, servers, situation } = view;
+  const { state, situation } = view;
   if (task === null || !isPrimaryWritable(view)) return null;
   if (canAcknowledgeCommits(state, situation.observation.reports)) return task;
-  const present = servers.filter(
-    (each) =>
-      each !== view.primary &&
-      !state.fenced.includes(each.name) &&
-      silenceMs(each, view) <= STANDBY_TIMEOUT_MS,
-  );
+  const isLate =
+    Date.parse(situation.now) - (state.systemChanges?.at(-1)?.atMs ?? 0) > STANDBY_TIMEOUT_MS;
+  const isFailing = (each: ServerView): boolean =>
+    (each.report?.problem ?? findDataVolumeProblem(each, view)) !== null;
+  const present = eligibleSyncStandbys(view, state.primary)
+    .filter(
+      (each) => !state.fenced.includes(each.name) && silenceMs(each, view) <= STANDBY_TIMEOUT_MS,
+    )
+    .filter((each) => !isLate || !isFailing(each));
   return present.length < (state.sync.wanted?.number ?? 0) ? task : null;
 }
 
@@ -182,7 +186,7 @@ function findLastingBlocker(task: StartedTask, view: ClusterView): string | null
   const { startedAt, copiedAt = startedAt } = task.attempt;
   const mayWait =
     Date.parse(view.situation.now) - Date.parse(copiedAt) < MAX_BLOCKED_MS ||
-    (isMakingUndoCopies(task) && view.servers.every((each) => mayBeCopying(each, view)));
+    (isMakingUndoCopies(task) && listLinkedServers(view).every((each) => mayBeCopying(each, view)));
   return mayWait && !blocker.isPermanent ? null : blocker.because;
 }
 
@@ -190,7 +194,8 @@ function findLastingBlocker(task: StartedTask, view: ClusterView): string | null
 const mayBeCopying = (server: ServerView, view: ClusterView): boolean =>
   server.report === null
     ? silenceMs(server, view) < MAX_BLOCKED_MS
-    : server.report.postgres.state !== 'stopped';
+    : (server.asPrimary ?? server.asStandby) !== null ||
+      (server.report.problem === null && !view.state.fenced.includes(server.name));
 
 /** Whether the new version can no longer acknowledge commits. */
 function hasNewVersionStopped({ undo }: StartedTask, view: ClusterView): boolean {

@@ -2,31 +2,37 @@
 import { type ObservedImageCheck } from '../observation';
 import { userParameters } from '../postgres/settings';
 import { type ClusterView } from '../situation';
+import { type Spec } from '../spec/spec';
 
 const PROGRAMS = '/usr/lib/postgresql';
 /** Swarm reports only the exit status of a task, so the status identifies the missing file. */
 const FIRST_STATUS = 10;
 const LAST_STATUS = 124;
-const SCRIPT = `status=${FIRST_STATUS}; for file; do [ -e "$file" ] || exit $status; status=$((status + 1)); done; exec sleep infinity`;
+const SCRIPT = `IFS=; status=${FIRST_STATUS}; for file; do ls -L $file || exit $status; status=$((status + 1)); done; exec sleep infinity`;
 const HEALTH_INTERVAL_NS = 500_000_000;
 
+/**
+ * An extension that names its library after its minor version can be updated only on the new image, so
+ * any version will do. With TimescaleDB, the whole database needs the installed or the declared version.
+ */
+function toPatterns(library: string, { databases = [] }: Spec): readonly string[] {
+  if (!/^timescaledb-\d/.test(library)) return [library.replace(/-\d+\.[\d.]+$/, '-*')];
+  const declared = databases
+    .flatMap(({ extensions }) => extensions)
+    .filter((each) => each.startsWith('timescaledb='));
+  return declared.length === 0 ? [library] : declared.map((each) => each.replace('=', '-'));
+}
+
+/** The paths are shell patterns. Servers before 0.4.0 do not report the libraries of their extensions. */
 export function listRequiredFiles({ spec, servers }: ClusterView): readonly string[] {
   const preloaded = (userParameters(spec.postgres)['shared_preload_libraries'] ?? '')
     .split(',')
     .flatMap((entry) => /^\s*"?(?:\$libdir\/)?([\w.-]+?)(?:\.so)?"?\s*$/.exec(entry)?.[1] ?? []);
-  // TimescaleDB names its library after its version, and is updated without the old library.
-  const versioned = (spec.databases ?? [])
-    .flatMap(({ extensions }) => extensions)
-    .filter((each) => each.startsWith('timescaledb='));
-  const toDeclared = (name: string): readonly string[] =>
-    /^timescaledb-\d/.test(name) && versioned.length > 0
-      ? versioned.map((each) => each.replace('=', '-'))
-      : [name];
   // A standby that is down or delayed may still report an extension that has been dropped.
   const used = servers
     .filter(({ report, spec: { late } }) => report !== null && late === undefined)
     .flatMap(({ report }) => report?.contents?.libraries ?? [])
-    .flatMap(toDeclared);
+    .flatMap((name) => toPatterns(name, spec));
   const libraries = [...new Set([...preloaded, ...used])]
     .toSorted()
     .map((name) => `lib/${name}.so`);

@@ -37,6 +37,7 @@ import {
   releaseKeptData,
   resumeUpgradeSteps,
   revertToKeptData,
+  setDiscardedDataAside,
 } from './volume';
 import { COPY_GROWTH } from '../../core/major-upgrade/readiness';
 import { type WalPosition } from '../../core/replication/timelines';
@@ -271,7 +272,10 @@ async function revert(context: ActionContext): Promise<void> {
   const { environment, state } = context;
   state.set({ busy: 'returning to the data from before the major upgrade' });
   if (state.values.markers.keptData?.hasRun === true) await archiveLastWal(context);
-  await changeDataDirectory(context, async () => await revertToKeptData(environment.dataVolume));
+  await changeDataDirectory(context, async () => {
+    await revertToKeptData(environment.dataVolume);
+    await setDiscardedDataAside(environment.dataVolume);
+  });
   await removeStagingDirectory(environment.dataVolume);
 }
 

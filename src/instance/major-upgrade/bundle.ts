@@ -16,11 +16,12 @@ import {
   type UpgradedEntry,
 } from '../../core/major-upgrade/relation-files';
 import { readUpgradeJournal } from './volume';
+import { syncFile } from '../../adapters/postgres/durable-files';
 
 /** Lists the linked relations. It exists in a data directory only during packing and unpacking. */
 const RELATIONS_FILE = 'pgswarm-relations.json';
 const PACKING_LIST_FILE = 'pgswarm-packing-list';
-/** zstd's checksum reveals a bundle that a crash or the network has damaged. */
+/** zstd's checksum reveals a bundle that the disk or the network has damaged. */
 const COMPRESSION = '--use-compress-program=zstd -1 --check';
 
 export const bundlePath = (volume: string): string => join(volume, UPGRADE_FILE_NAMES.bundle);
@@ -57,6 +58,7 @@ export async function packBundle(
   await writeFile(bundle, '', { mode: 0o600 });
   const contents = ['-C', upgraded, '--no-recursion', '--null', '--files-from', list];
   await runProgram('tar', ['-cf', bundle, COMPRESSION, ...contents], { binDirectory: '', signal });
+  await syncFile(bundle);
   for (const name of [RELATIONS_FILE, PACKING_LIST_FILE]) await rm(join(upgraded, name));
 }
 

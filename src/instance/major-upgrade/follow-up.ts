@@ -17,11 +17,12 @@ import { readVolumeMarkers, dataDirectory } from '../volume/volume';
 import { type WorkerSupervisor } from '../workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { refreshStatistics, updateExtensions } from './databases';
-import { releaseKeptData, readKeptData } from './volume';
+import { releaseKeptData } from './volume';
 import { UndoCopier } from './undo-copier';
 import { rebuildOutdatedIndexes } from '../../adapters/postgres/outdated-objects';
 import { readCarriedRelations } from './carried-relations';
 import { listEarlierBackups, storeSystemChanges } from './earlier-archives';
+import { KeptDataMonitor } from './kept-data-monitor';
 
 type Dependencies = ActionDependencies<
   'archive' | 'environment' | 'log' | 'machine' | 'postgres' | 'programs' | 'state'
@@ -36,6 +37,7 @@ const RUN_MAX_MS = 24 * 3_600_000;
 export class UpgradeFollowUpRunner implements InstanceComponent {
   readonly #dependencies: Dependencies;
   readonly #undoCopier: UndoCopier;
+  readonly #keptData: KeptDataMonitor;
   #order: UpgradeFollowUp = {};
   #history: {
     readonly key: string;
@@ -49,7 +51,8 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
   constructor(dependencies: Dependencies, supervisor: Pick<WorkerSupervisor, 'start'>) {
     this.#dependencies = dependencies;
     this.#undoCopier = new UndoCopier(dependencies);
-    supervisor.start(this.#undoCopier);
+    this.#keptData = new KeptDataMonitor(dependencies);
+    for (const worker of [this.#undoCopier, this.#keptData]) supervisor.start(worker);
     const start = (worker: Omit<Worker, 'intervalMs'>): void =>
       void supervisor.start({ intervalMs: POLL_MS, stallAfterMs: RUN_MAX_MS, ...worker });
     start({
@@ -77,19 +80,6 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
       run: async () => await this.#updateHistory(),
     });
     start({
-      // A user who needs disk space may delete the old data, which an undo must not count on.
-      name: 'upgrade-kept-data',
-      isEnabled: () => dependencies.state.values.markers.keptData?.canRevert === true,
-      run: async () => {
-        const { state, environment } = dependencies;
-        const { markers } = state.values;
-        const keptData = await readKeptData(environment.dataVolume);
-        const isIdle = state.values.markers === markers && state.values.busy === null;
-        if (keptData?.canRevert === false && isIdle)
-          state.set({ markers: { ...markers, keptData } });
-      },
-    });
-    start({
       name: 'upgrade-cleanup',
       isEnabled: () => this.#isReleaseDue || this.#expired('local').length > 0,
       run: async () => await this.#cleanUp(),
@@ -108,14 +98,14 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
 
   report(): Pick<Report, 'majorUpgrade'> {
     const { programs, state } = this.#dependencies;
-    const { markers, upgradeAttempt } = state.values;
+    const { upgradeAttempt } = state.values;
     return {
       majorUpgrade: {
         version: programs.version,
         installed: programs.versions,
         canLink: true,
         ...this.#undoCopier.report(),
-        ...(markers.keptData === undefined ? {} : { kept: markers.keptData }),
+        ...this.#keptData.report(),
         ...(this.#history?.key === this.#historyKey
           ? { earlierBackups: this.#history.backups }
           : {}),

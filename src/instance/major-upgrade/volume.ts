@@ -29,6 +29,7 @@ import {
 } from '../../core/major-upgrade/journal';
 import { type KeptDataReport } from '../../core/major-upgrade/protocol';
 import { updateTagFile } from '../volume/tag-file';
+import { runProgram } from '../../adapters/postgres/programs';
 
 /** The marker files that describe `pgdata`, and do not apply to its replacement. */
 const DATA_MARKERS: readonly string[] = ['rewinding', 'stray', 'primary-term'];
@@ -44,6 +45,24 @@ export async function readUpgradeJournal(volume: string): Promise<UpgradeJournal
 export async function readKeptData(volume: string): Promise<KeptDataReport | null> {
   const journal = await readUpgradeJournal(volume);
   return journal === null ? null : describeKeptData(journal, await readdir(volume));
+}
+
+async function measureUndoCopy(volume: string): Promise<string> {
+  const files = ['-type', 'f', '!', '-name', 'xlogtemp.*', '-printf', '%s '];
+  const text = await runProgram(
+    'find',
+    [join(volume, NAMES.undo), '-ignore_readdir_race', ...files],
+    { binDirectory: '' },
+  );
+  const sizes = text.trim().split(' ').map(Number);
+  return `${sizes.length} files, ${sizes.reduce((sum, size) => sum + size, 0)} bytes`;
+}
+
+/** Unlike `readKeptData`, this also notices that files of the undo copy were deleted or truncated. */
+export async function canRevertToKeptData(volume: string): Promise<boolean> {
+  const journal = await readUpgradeJournal(volume);
+  if (journal === null || !describeKeptData(journal, await readdir(volume)).canRevert) return false;
+  return !needsUndoCopy(journal) || journal.undoSize === (await measureUndoCopy(volume));
 }
 
 /** Completes any interrupted steps. */
@@ -76,7 +95,9 @@ export async function installUpgradedData(
   await syncDirectory(join(volume, NAMES.staging));
   await removeLargeTree(join(volume, NAMES.upgraded));
   await executeStep(volume, { kind: 'rename', from: 'staging', to: 'upgraded' }, null);
-  await writeJournal(volume, { ...journal, phase: 'swapping' });
+  const size =
+    journal.undoWalBytes === undefined ? {} : { undoSize: await measureUndoCopy(volume) };
+  await writeJournal(volume, { ...journal, ...size, phase: 'swapping' });
   await resumeUpgradeSteps(volume);
 }
 
@@ -91,8 +112,8 @@ export async function revertToKeptData(volume: string): Promise<void> {
   await resumeUpgradeSteps(volume);
   const journal = await readUpgradeJournal(volume);
   if (journal === null) return;
-  if (!describeKeptData(journal, await readdir(volume)).canRevert) {
-    const message = `could not return to ${NAMES.before}: the directory is missing or no longer usable`;
+  if (!(await canRevertToKeptData(volume))) {
+    const message = `could not return to the data from before the major upgrade: it is missing or no longer usable`;
     throw new OperatingError('refused', 'OldDataUnusable', message);
   }
   await writeJournal(volume, {
@@ -100,6 +121,13 @@ export async function revertToKeptData(volume: string): Promise<void> {
     phase: needsUndoCopy(journal) ? 'unlinking' : 'reverting',
   });
   await resumeUpgradeSteps(volume);
+}
+
+/** Keeps the discarded directory until the old version runs, so that clients do not wait for its deletion. */
+export async function setDiscardedDataAside(volume: string): Promise<void> {
+  const names = await readdir(volume);
+  if (!names.includes(NAMES.staging) || names.includes(NAMES.undo)) return;
+  await executeStep(volume, { kind: 'rename', from: 'staging', to: 'undo' }, null);
 }
 
 export async function releaseKeptData(volume: string): Promise<void> {

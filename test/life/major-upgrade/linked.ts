@@ -163,7 +163,7 @@ async function aftermath(life: UpgradeLife): Promise<void> {
   await life.until('the backup', ({ backupUnderWay }) => backupUnderWay === null);
   await life.type('delete', CLUSTER, '--yes');
   await place.untilDeleted();
-  await life.apply({});
+  await life.apply({ primary: 'pg1' });
   await life.majorUpgrade('--accept');
   await patiently(() => expect(life.hasFile('pg1', 'pgdata.undo')).to.equal(false));
 

@@ -65,11 +65,16 @@ async function holderSnapshot(life: UpgradeLife): Promise<void> {
   await life.majorUpgrade();
   await life.expectData(18);
   life.say('losing the undo copy of the primary');
-  await life.place.swarm.container('pg1').run('rm', '-r', '/var/lib/pgswarm/data/pgdata.undo');
+  await life.place.swarm
+    .container('pg1')
+    .run('rm', '-r', '/var/lib/pgswarm/data/pgdata.undo/pg_wal');
   const restart = await life.place.swarm.takeDown('pg2');
   await restore();
   restart();
   await life.expectData(18);
+  await life.until('the loss to be reported', ({ majorUpgrade }) =>
+    majorUpgrade!.message.includes('cannot be undone'),
+  );
   const { code, text } = await life.place.type(
     'major-upgrade',
     CLUSTER,

@@ -1,0 +1,40 @@
+/** Notices that the old data is incomplete, for example because a user needed its disk space. */
+import { type MajorUpgradeReport } from '../../core/major-upgrade/protocol';
+import { type ActionDependencies } from '../action-context';
+import { type Worker } from '../workers/worker';
+import { canRevertToKeptData } from './volume';
+
+const MIN_INTERVAL_MS = 1000;
+/** The pause after a check, as a multiple of its duration. */
+const PAUSE_FACTOR = 50;
+
+export class KeptDataMonitor implements Worker {
+  readonly name = 'upgrade-kept-data';
+  intervalMs = MIN_INTERVAL_MS;
+  readonly #dependencies: ActionDependencies<'environment' | 'state'>;
+  #isIncomplete = false;
+
+  constructor(dependencies: ActionDependencies<'environment' | 'state'>) {
+    this.#dependencies = dependencies;
+  }
+
+  report(): Pick<MajorUpgradeReport, 'kept'> {
+    const { keptData: kept } = this.#dependencies.state.values.markers;
+    this.#isIncomplete &&= kept !== undefined;
+    return kept === undefined
+      ? {}
+      : { kept: { ...kept, canRevert: kept.canRevert && !this.#isIncomplete } };
+  }
+
+  isEnabled(): boolean {
+    const { markers, busy } = this.#dependencies.state.values;
+    return markers.keptData?.canRevert === true && busy === null;
+  }
+
+  async run(): Promise<void> {
+    const startedMs = performance.now();
+    const canRevert = await canRevertToKeptData(this.#dependencies.environment.dataVolume);
+    if (this.isEnabled()) this.#isIncomplete = !canRevert;
+    this.intervalMs = Math.max(MIN_INTERVAL_MS, PAUSE_FACTOR * (performance.now() - startedMs));
+  }
+}
