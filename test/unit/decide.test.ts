@@ -620,6 +620,20 @@ const CASES: readonly Case[] = [
     rule: 'await-initialise',
   },
   {
+    name: 'a backup of a different major version',
+    situation: withReport(
+      withSpec(withState(heard, { initialising: 'pg1' }), {
+        bootstrap: {
+          restore: { volume: '', remoteOf: 'old', target: DRILL_RECOVERY_TARGET, backup: null },
+        },
+      }),
+      'pg1',
+      { problem: { reason: 'VersionDiffers', message: 'could not restore' } },
+    ),
+    rule: 'bootstrap-restore-refused',
+    because: /^could not restore$/,
+  },
+  {
     name: 'a restore under way',
     situation: withReport(withState(heard, { initialising: 'pg1' }), 'pg1', {
       busy: 'restoring: 40%',
@@ -1493,6 +1507,16 @@ const CASES: readonly Case[] = [
     rule: 'collations-differ',
     because: /REINDEX INDEX CONCURRENTLY public\.item_name; ALTER DATABASE shop REFRESH/,
   },
+  ...(['indexes', 'columns'] as const).map((kind) => {
+    const none = { count: 0, names: [] };
+    const outdated = { indexes: none, columns: none, [kind]: { count: 1, names: ['app: words'] } };
+    return {
+      name: `${kind} from before a major upgrade`,
+      situation: withReport(pair, 'pg1', { contents: { ...NO_CONTENTS, outdated } }),
+      rule: `${kind}-outdated`,
+      because: /can miss rows.*\(app: words\)/,
+    };
+  }),
   {
     name: 'an extension of the spec is not in the image',
     situation: withReport(withMaps, 'pg1', {

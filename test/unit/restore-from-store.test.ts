@@ -267,7 +267,9 @@ describe('reading an off-site store', () => {
       await backup(1, 5, { ...upload, database: '8' });
       const { code, message } = await failureOf(fetch());
       expect(code).to.equal('SourceAmbiguous');
-      expect(message).to.include('database 7 has b2 (2026-11-21T09:00:00.000Z); database 8 has');
+      expect(message).to.include(
+        'database 7 has b2 (2026-11-21T09:00:00.000Z) of PostgreSQL 17.6; database 8 has',
+      );
       expect(await fetch({ backup: 'b2' })).to.equal('b2 to 0/4000000 on 1');
     });
   }

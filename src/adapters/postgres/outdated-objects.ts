@@ -101,8 +101,9 @@ export async function rebuildOutdatedIndexes(
     });
     progress();
   }
-  if (failures[0] !== undefined)
+  if (failures[0] !== undefined) {
     throw new OperatingError('transient', 'UpgradeFailed', failures[0]);
+  }
 }
 
 /** The index of an exclusion constraint cannot be rebuilt concurrently. */

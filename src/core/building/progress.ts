@@ -20,8 +20,9 @@ const STEP_WIDTH = 60;
 
 export function parseBuildStep({ stream = '' }: DockerProgressMessage): string | null {
   // The result of upgrade.Dockerfile's test names both minor versions.
-  if (stream.startsWith('A test upgrade from') && stream.includes('succeeded'))
+  if (stream.startsWith('A test upgrade from') && stream.includes('succeeded')) {
     return stream.trim();
+  }
   const [, number, count, text = ''] = STEP.exec(stream) ?? [];
   if (number === undefined) return null;
   const instruction = text.replaceAll(/\s+/g, ' ').trim();

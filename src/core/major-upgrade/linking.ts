@@ -94,8 +94,13 @@ export function findLinkOrder(
   { name, lastReport }: ServerView,
 ): MajorUpgradeOrder | null {
   const { majorUpgrade: task, systemIdentifier } = state;
-  if (task?.attempt === undefined || task.original?.end === undefined || systemIdentifier === null)
+  if (
+    task?.attempt === undefined ||
+    task.original?.end === undefined ||
+    systemIdentifier === null
+  ) {
     return null;
+  }
   const { id, server, linked = [] } = task.attempt;
   const { attempt, hasUndoCopy } = lastReport?.majorUpgrade ?? {};
   const isUpgraded =

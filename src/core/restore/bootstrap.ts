@@ -13,6 +13,20 @@ import {
   type RecoveryTargetDocument,
 } from './target';
 
+/** The errors for which retrying a restore cannot help until a user changes something. */
+export const RESTORE_REFUSALS: readonly string[] = [
+  'SourceAmbiguous',
+  'SourceEmpty',
+  'SourceUnreadable',
+  'NoBackup',
+  'BackupDamaged',
+  'WalMissing',
+  'TargetUnreachable',
+  'TargetNotReached',
+  'VersionDiffers',
+  'VersionMismatch',
+];
+
 /** The restore instructions for the new cluster's initial primary. */
 export interface BootstrapRestoreConfig {
   /**

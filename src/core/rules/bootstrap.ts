@@ -6,7 +6,7 @@ import { highestReceivedLsn } from '../failover/candidates';
 import { initialLeaseContract } from '../failover/contract';
 import { MIN_PROTOCOL_FOR_RESTORE_ROLLBACK, type Report, type VolumeTag } from '../protocol';
 import { withInheritedPasswords } from '../recovery/passwords';
-import { describeBootstrapRestore } from '../restore/bootstrap';
+import { describeBootstrapRestore, RESTORE_REFUSALS } from '../restore/bootstrap';
 import {
   findInitializingServer,
   type ServerView,
@@ -167,23 +167,11 @@ function findImportFailure({ name, report }: ServerView, { spec }: ClusterView):
     : `${name} runs an earlier version of pgswarm that cannot import a server; use a newer image`;
 }
 
-/** The reasons for which retrying a restore cannot help until a user changes something. */
-const RESTORE_REFUSALS: readonly string[] = [
-  ...[
-    'SourceAmbiguous',
-    'SourceEmpty',
-    'SourceUnreadable',
-    'NoBackup',
-    'BackupDamaged',
-    'WalMissing',
-  ],
-  ...['TargetUnreachable', 'TargetNotReached', 'VersionDiffers', 'VersionMismatch'],
-];
-
 function findRestoreRefusal(view: ClusterView): string | null {
   const report = view.servers.find(({ name }) => name === view.state.initialising)?.report;
-  if (!isNew(view) || view.spec.bootstrap?.restore === undefined || report?.busy !== null)
+  if (!isNew(view) || view.spec.bootstrap?.restore === undefined || report?.busy !== null) {
     return null;
+  }
   const { problem } = report;
   return problem !== null && RESTORE_REFUSALS.includes(problem.reason) ? problem.message : null;
 }

@@ -42,7 +42,9 @@ export function listRequiredFiles({ spec, servers }: ClusterView): readonly stri
 }
 
 /** The health check keeps Swarm from reporting the task as running before all files were found. */
-export const buildFileCheck = (files: readonly string[]) => ({
+export const buildFileCheck = (
+  files: readonly string[],
+): Readonly<{ Command: readonly string[]; Args: readonly string[]; Healthcheck: object }> => ({
   Command: ['sh', '-c', SCRIPT, 'sh'],
   Args: files,
   Healthcheck: {

@@ -188,8 +188,9 @@ async function link(context: ActionContext, order: LinkOrder, signal: AbortSigna
   const undoWalBytes = await prepareStandbyLink(context, order);
   await archiveLastWal(context);
   const commit = async (after: string): Promise<void> => {
-    if (after !== order.systemIdentifier)
+    if (after !== order.systemIdentifier) {
       throw new Error('the bundle belongs to a different upgrade');
+    }
     const kept = { before: volume.tag.systemIdentifier, end: order.end, undoWalBytes };
     await changeDataDirectory(context, async () => {
       await installUpgradedData(dataVolume, { ...kept, after, hasRun: true, isIndependent: false });

@@ -22,8 +22,9 @@ export async function storeSystemChanges(
 ): Promise<void> {
   const directory = join(volume, systemIdentifier, SYSTEM_CHANGES_DIRECTORY);
   await createDirectoryDurably(directory);
-  for (const change of changes)
+  for (const change of changes) {
     await writeFileDurably(join(directory, formatSystemChange(change)), '');
+  }
 }
 
 export const readSystemChanges = async (

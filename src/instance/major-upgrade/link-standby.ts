@@ -41,8 +41,9 @@ export async function prepareStandbyLink(
       `the standby replayed WAL up to ${control.endLsn}, but the primary stopped at ${end.lsn}`,
     );
   }
-  if (!(await hasUndoCopyFor(context.environment.dataVolume, id)))
+  if (!(await hasUndoCopyFor(context.environment.dataVolume, id))) {
     throw refuse('the standby has no undo copy');
+  }
   await openArchive(context);
   return await completeUndoCopy(context, end);
 }

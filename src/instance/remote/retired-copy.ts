@@ -15,8 +15,9 @@ async function listOwners(
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const owners: string[] = [];
-  for await (const parts of remote.parts(base, OWNER_MARKER_PREFIX, signal))
+  for await (const parts of remote.parts(base, OWNER_MARKER_PREFIX, signal)) {
     owners.push(...parts.map(({ item }) => item));
+  }
   return owners;
 }
 

@@ -55,8 +55,9 @@ async function expectIntact(life: UpgradeLife): Promise<void> {
 
 async function linkedStandbys(life: UpgradeLife): Promise<void> {
   const { place, wanted } = life;
-  for (const server of wanted.servers)
+  for (const server of wanted.servers) {
     await place.swarm.container(server).run('mkdir', '-p', `${DATA}/tablespaces/fast`);
+  }
   for (const statement of [
     `create tablespace fast location '${DATA}/tablespaces/fast'`,
     'alter table items set tablespace fast',

@@ -310,8 +310,9 @@ export class Staging {
       await runSql(this.#options.runner, staging, statements.join(';\n'));
     }
     const swaps: DatabaseSwap[] = [];
-    for (const [staging, name] of targets)
+    for (const [staging, name] of targets) {
       swaps.push(await this.#planSwap(staging, name, swaps.length));
+    }
     await this.#swap(swaps);
     this.#createdRoles.length = 0;
   }
