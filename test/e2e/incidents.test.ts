@@ -93,7 +93,10 @@ describe('incidents on running nodes', function () {
 
   it('probes the servers without log noise', async () => {
     const log = await deployment.logs(`pgswarm-${CLUSTER}-pg1`);
-    expect(log).not.to.match(/startup packet|SSL connection|GSSAPI/);
+    const noise = log
+      .split('\n')
+      .filter((line) => /startup packet|SSL connection|GSSAPI/.test(line));
+    expect(noise, noise.join('\n')).to.deep.equal([]);
   });
 
   it('never shows a healthy cluster as unavailable because of a new leader', async () => {

@@ -60,6 +60,10 @@ const COPY_HINTS: readonly (readonly [RegExp, string])[] = [
     '. The object depends on something that is excluded, or that this PostgreSQL version lacks. Change it on the source, or list its schema in bootstrap.import.excludeSchemas',
   ],
   [
+    /unrecognized parameter "/,
+    '. The source may run a later minor release than the image. Rebuild the image',
+  ],
+  [
     /pg_restore: .*permission denied/,
     ". If the object's owner relies on being a superuser, set postgres.networkSuperuser",
   ],
