@@ -261,6 +261,23 @@ describe('a followed import', function () {
     expect(report.message).to.include('shop has changes that logical replication does not carry');
   });
 
+  it('cuts over tables whose owner can only insert', async () => {
+    await source.sql(
+      `set role shop; create table ledger (id int primary key); create table journal (n int);
+       revoke update, delete, truncate on ledger, journal from shop`,
+      'shop',
+    );
+    await copyAndFollow();
+    await source.sql('insert into ledger values (1); insert into journal values (2)', 'shop');
+    expect(await cutOver()).to.include({ state: 'drained' });
+    await source.sql('alter database shop allow_connections true', 'template1');
+    const query = "select *, has_table_privilege('shop', 'ledger', 'update') from ledger, journal";
+    expect([await server.sql(query), await source.sql(query, 'shop')]).to.deep.equal([
+      '1|2|f',
+      '1|2|f',
+    ]);
+  });
+
   it('copies what cannot be followed during the cutover', async () => {
     const tables = ['keyless', 'incomparable', 'cache', 'secured', 'referring', 'guarded', 'total'];
     await source.sql(

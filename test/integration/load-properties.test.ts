@@ -164,12 +164,15 @@ describe('a loaded database', function () {
 
   it('receives a dump that has only data', async () => {
     const expected = await loader.source.sql(ROWS, 'shop');
+    await sql(`create function stamp() returns trigger language plpgsql as 'begin new.note = 0; return new; end';
+      create trigger stamp before insert on item for each row execute function stamp()`);
     for (const options of ['', '--inserts', '-Fc']) {
       const file = loader.dump(`pg_dump --data-only -t item ${options} shop`);
       expect(await loader.load(file, { database: 'missing' })).to.include('load the schema first');
       await sql('truncate item');
       expect(await loader.load(file)).to.equal('app');
       expect([await sql(ROWS), await sql(ORDER)]).to.deep.equal([expected, 'apple Banana cherry']);
+      expect(await sql("select tgenabled from pg_trigger where tgname = 'stamp'")).to.equal('O');
     }
   });
 
@@ -209,9 +212,11 @@ describe('a loaded database', function () {
       );
     for (const value of [1, 2]) await loader.load(script(value));
     for (const expected of ['1', '2']) {
-      const last = selectPreviousDatabases(await listPreviousDatabases(loader.runner), {
-        isUndo: true,
-      });
+      const all = await listPreviousDatabases(loader.runner);
+      // An earlier test has replaced a different database, so the load must be named.
+      expect(selectPreviousDatabases(all, { isUndo: true })).to.deep.equal([]);
+      const last = selectPreviousDatabases(all, { name: all.at(-1)!.name, isUndo: true });
+      expect(selectPreviousDatabases(last, { isUndo: true })).to.deep.equal(last);
       expect(last.map(({ formerName }) => formerName)).to.deep.equal(names);
       await undoLoad(last, loader.options);
       for (const name of names) expect(await sql('table t', name)).to.equal(expected);

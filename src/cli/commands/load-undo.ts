@@ -52,7 +52,7 @@ export async function run(
       ? kept
           .map(({ formerName }) => `Database ${formerName} has its previous contents again.`)
           .join('\n')
-      : `Dropped ${names.join(', ')}.`,
+      : `Dropped the previous contents of ${databases}: ${names.join(', ')}.`,
   );
   return EXIT_SUCCESS;
 }
@@ -66,6 +66,11 @@ async function selectPrevious(
   const [first, ...rest] = selectPreviousDatabases(all, { name, database, isUndo: undo === true });
   if (first !== undefined) return [first, ...rest];
   const others = all.map((each) => `${each.name} (${each.formerName})`).join(', ') || 'none';
-  const text = `No previous contents of ${name ?? database ?? 'any database'} are kept. Previous databases: ${others}.`;
+  const wanted = name ?? database ?? (all.length === 0 ? 'any database' : null);
+  const problem =
+    wanted === null
+      ? 'Several loads have replaced different databases. Name a previous database, or use --database'
+      : `No previous contents of ${wanted} are kept`;
+  const text = `${problem}. Previous databases: ${others}.`;
   throw createCommandError('DatabaseUnknown', text);
 }

@@ -23,7 +23,7 @@ import {
   type ArchiveInput,
 } from './archive-contents';
 import { type Bytes } from './streams';
-import { copyForData, noteSortOrder, type LoadFileOptions } from './target';
+import { copyForData, noteSortOrder, type LoadFileOptions, withoutTriggers } from './target';
 
 /** A manager needs free space for Swarm's Raft log. */
 const MANAGER_RESERVE_BYTES = 1024 ** 3;
@@ -65,7 +65,8 @@ export async function loadArchive(
     yield list.bytes;
     yield* contents.bytes;
   }
-  await staging.restore(staged, script, listAndArchive());
+  const restore = (): Promise<void> => staging.restore(staged, script, listAndArchive());
+  await (isDataOnly ? withoutTriggers(staged, options, restore) : restore());
   await staging.copyProperties(staged, database);
   if (!isDataOnly) await applyStatements(contents, staged, staging, options);
   return staged;

@@ -15,6 +15,7 @@ import {
   noteUnreadableTables,
   type LoadFileOptions,
   adoptTableOwner,
+  withoutTriggers,
 } from './target';
 
 /** The first statement with contents is expected within this many bytes. */
@@ -52,9 +53,12 @@ async function loadScript(
   const initial = hasOnlyData
     ? await copyForData(staging, options)
     : await createInitialDatabase(isUnencoded, staging, options);
-  const { databases, sorted, notes } = await new ScriptLoader({ ...options, staging, initial }).run(
-    bytes,
-  );
+  const run = () => new ScriptLoader({ ...options, staging, initial }).run(bytes);
+  // A script that a person wrote may rely on triggers.
+  const isDump = head.includes('-- PostgreSQL database dump');
+  const { databases, sorted, notes } = await (hasOnlyData && isDump
+    ? withoutTriggers(initial, options, run)
+    : run());
   for (const text of notes) note(text);
   const targets = await chooseTargets(databases, initial, staging, options);
   if (targets.has(initial)) {

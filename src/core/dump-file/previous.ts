@@ -66,8 +66,8 @@ export function choosePreviousToDrop(
 }
 
 /**
- * Without a name or database, this selects what the last load or undo replaced. A database is undone
- * to its newest previous contents, and all of them are discarded.
+ * An undo selects everything that one load replaced, unless a database is given. Without a name or
+ * database, nothing is selected if the loads concerned different databases.
  */
 export function selectPreviousDatabases(
   all: readonly PreviousDatabase[],
@@ -81,14 +81,16 @@ export function selectPreviousDatabases(
     readonly isUndo: boolean;
   },
 ): readonly PreviousDatabase[] {
-  if (name !== undefined) return all.filter((each) => each.name === name);
   const candidates = all.filter(({ formerName }) => formerName === (database ?? formerName));
-  const newest = candidates.filter(
-    ({ replacedAtMs }) => replacedAtMs === candidates.at(-1)?.replacedAtMs,
+  const chosen = candidates.findLast((each) => each.name === (name ?? each.name));
+  if (chosen === undefined) return [];
+  const load = candidates.filter(({ replacedAtMs }) => replacedAtMs === chosen.replacedAtMs);
+  if (name !== undefined) return isUndo ? load : [chosen];
+  const isAmbiguous = candidates.some(({ formerName }) =>
+    load.every((each) => each.formerName !== formerName),
   );
-  return isUndo
-    ? newest
-    : all.filter(({ formerName }) => newest.some((each) => each.formerName === formerName));
+  if (isAmbiguous) return [];
+  return isUndo ? load : candidates;
 }
 
 const MAX_REPORTED = 5;

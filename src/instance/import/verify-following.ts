@@ -13,6 +13,7 @@ import {
 import { waitUntilApplied } from '../../adapters/postgres/import/replication';
 import { type SqlSession } from '../../adapters/postgres/import/session';
 import { OperatingError } from '../../core/errors';
+import { quoteSqlLiteral } from '../../core/postgres/declared';
 
 export interface ComparisonSessions {
   readonly database: string;
@@ -83,10 +84,16 @@ async function takeMatchingSnapshots(
   lockTimeoutMs: number,
 ): Promise<boolean> {
   const { locker, reader, target } = sessions;
+  // The lock needs a privilege that the owner of an append-only table has revoked from itself. The
+  // grant is never committed.
+  const privileged = await locker.query(
+    `select 1 where has_table_privilege(${quoteSqlLiteral(name)}, 'update, delete, truncate')`,
+  );
+  const grant = privileged.length > 0 ? '' : `grant update on ${name} to current_user;`;
   try {
     // The source releases the lock automatically if this process hangs.
     await locker.query(`begin; set local lock_timeout = ${lockTimeoutMs};
-      set local idle_in_transaction_session_timeout = '5s'; lock table only ${name} in share mode`);
+      set local idle_in_transaction_session_timeout = '5s'; ${grant} lock table only ${name} in share mode`);
   } catch (error) {
     if (!(error instanceof DatabaseError) || error.code !== LOCK_NOT_AVAILABLE) throw error;
     await locker.query('rollback');
@@ -97,6 +104,6 @@ async function takeMatchingSnapshots(
     const begin = `begin isolation level repeatable read, read only; lock table only ${name} in access share mode; select`;
     await Promise.all([reader.query(begin), target.query(begin)]);
   }
-  await locker.query('commit');
+  await locker.query('rollback');
   return isApplied;
 }

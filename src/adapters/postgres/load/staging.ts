@@ -377,7 +377,7 @@ export class Staging {
       await this.#run(buildSwapSql(swaps, this.#facts.startedAt));
       if (kept.length === 0) return;
       this.#options.note(
-        `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run pgswarm load with --undo.`,
+        `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run: pgswarm load CLUSTER --undo ${kept[0] ?? ''}`,
       );
     } catch (error) {
       if (kept.length === 0) throw error;
