@@ -12,7 +12,7 @@ import { FileLoadRegistration } from '../load-file/registration';
 import { type CliPorts } from '../ports';
 import { type LoadDumpOptions } from './load';
 
-/** `name` selects one previous database. */
+/** `name` is that of a previous database. */
 export async function run(
   ports: CliPorts,
   cluster: string,

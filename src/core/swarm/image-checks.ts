@@ -1,8 +1,7 @@
 /**
  * Verifies that the nodes have a new image, and that it can run the cluster's data, before any running
- * container is stopped for it. A manager
- * cannot list another node's images, so an idle container is started there. While it runs, it also
- * keeps `docker image prune` from removing the image.
+ * container is stopped for it. A manager cannot list another node's images, so an idle container is
+ * started there. While it runs, it also keeps `docker image prune` from removing the image.
  */
 import { CLUSTER_LABEL, serviceName } from '../names';
 import { type ObservedImageCheck } from '../observation';
