@@ -1,4 +1,4 @@
-/** Runs a failover and a restore drill on the oldest and the newest supported PostgreSQL version. */
+/** Runs a failover and a restore drill on an older and a newer PostgreSQL version. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';

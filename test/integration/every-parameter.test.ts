@@ -58,6 +58,7 @@ const TEXTS: Readonly<Record<string, readonly string[]>> = {
   lc_numeric: ['C.UTF-8'],
   lc_time: ['C.UTF-8'],
   local_preload_libraries: ['no_such_library'],
+  log_min_messages: ['debug5', 'panic'],
   restrict_nonsystem_relation_kind: ['view, foreign-table'],
   search_path: ['nowhere'],
   session_preload_libraries: ['no_such_library'],

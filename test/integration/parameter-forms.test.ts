@@ -38,8 +38,8 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
   bool: ['on', 'OFF', 'o', 'of', 't', 'fa', 'y', 'No', '1', '0', '2', 'maybe', '', 'truer'],
   enum: ['on', 'true', '0', 'debug', 'archive', 'nothing like it', ''],
 };
-/** PostgreSQL 18 offers these values only if it was built with support for them. */
-const BUILD_DEPENDENT: readonly string[] = ['clone', 'io_uring'];
+/** PostgreSQL offers these values only if the build and the machine support them. */
+const BUILD_DEPENDENT: readonly string[] = ['clone', 'io_uring', 'tsc'];
 /** Matches errors about the value itself. Errors that depend on server state include a DETAIL. */
 const REFUSED =
   /^invalid value for parameter|outside the valid range|requires a (Boolean|numeric) value/;

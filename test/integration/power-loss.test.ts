@@ -2,9 +2,9 @@
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, dirname } from 'node:path';
 import { expect } from 'chai';
-import { writeFileDurably } from '../../src/adapters/postgres/durable-files';
+import { writeFileDurably, syncTree } from '../../src/adapters/postgres/durable-files';
 import { createTablespaceDirectories } from '../../src/adapters/postgres/tablespaces';
 import { type BackupVerification } from '../../src/core/backup/backup';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
@@ -18,6 +18,9 @@ import { LoopDisk } from '../lab/loop-disk';
 import { BackupProcess } from './support/backup-process';
 import { BackupServer } from './support/backup-server';
 import { findBinDirectory } from './support/instance-process';
+import { linkFromBundle, packBundle } from '../../src/instance/major-upgrade/bundle';
+import { installUpgradedData, revertToKeptData } from '../../src/instance/major-upgrade/volume';
+import { createStagingDirectory, openDataVolume } from '../../src/instance/volume/volume';
 
 const ROWS = "select count(*), md5(string_agg(t::text, ',' order by id)) from numbers t";
 const SEGMENT = { kind: 'segment', timeline: 1, segment: '000000010000000000000001' } as const;
@@ -84,6 +87,53 @@ describe('a power loss', () => {
     await createTablespaceDirectories(join(volume, 'pgdata'), [join(volume, 'tablespaces/fast')]);
     await losePower();
     expect(fs.readdirSync(join(volume, 'tablespaces'))).to.deep.equal(['fast']);
+  });
+
+  it("preserves a standby's linked files and its undo copy in a major upgrade", async () => {
+    const owner = { cluster: 'orders', server: 'pg2' };
+    const write = (path: string, text: string): void => {
+      fs.mkdirSync(dirname(path), { recursive: true });
+      fs.writeFileSync(path, text);
+    };
+    const [primary, bundle] = [join(root, 'upgraded'), join(root, 'bundle')];
+    const [old, next] = [join(volume, 'pgdata'), join(volume, 'pgdata.new')];
+    const FILES = ['global/pg_control', 'base/5/16384'] as const;
+    for (const name of FILES) {
+      write(join(primary, name), 'upgraded');
+      write(join(old, name), 'own');
+      write(join(volume, 'pgdata.undo', name), 'copied');
+    }
+    fs.linkSync(join(primary, FILES[1]), join(root, 'old-relation'));
+    write(
+      join(volume, 'pgswarm.json'),
+      JSON.stringify({ ...owner, systemIdentifier: '17', volumeId: 'v' }),
+    );
+    await syncTree(volume);
+    const survivors = async (): Promise<readonly string[]> => {
+      await losePower();
+      await openDataVolume(volume, owner);
+      return FILES.map((name) => fs.readFileSync(join(old, name), 'utf8'));
+    };
+    const { signal } = new AbortController();
+    const link = async (): Promise<void> => {
+      await createStagingDirectory(volume);
+      await linkFromBundle(bundle, { old, next }, signal);
+    };
+    await packBundle(primary, bundle, signal);
+    await link();
+    expect(await survivors()).to.deep.equal(['own', 'own']);
+    await link();
+    const journal = {
+      before: '17',
+      after: '18',
+      hasRun: true,
+      isIndependent: false,
+      undoWalBytes: 0,
+    };
+    await installUpgradedData(volume, journal);
+    expect(await survivors()).to.deep.equal(['upgraded', 'own']);
+    await revertToKeptData(volume);
+    expect(await survivors()).to.deep.equal(['copied', 'copied']);
   });
 
   it('preserves archived WAL, even if a user copied it into the archive', async () => {

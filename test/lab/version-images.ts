@@ -9,7 +9,7 @@ import { repository } from './stage';
 
 const PROGRAMS = join(repository, '.build/postgresql');
 /** Images with this version also get the Node.js release of the default base image. */
-const NEWEST_VERSION = 18;
+const VERSION_WITH_NEW_NODE = 18;
 /** This version is unpacked from Debian's packages, and keeps their directory layout. */
 const DEBIAN_VERSION = '15';
 
@@ -21,7 +21,7 @@ export async function buildVersionImage(
 ): Promise<string> {
   const tag = `pgswarm:dev-pg${version}${previous === undefined ? '' : `-from${previous}`}`;
   const versions = (previous === undefined ? [version] : [previous, version]).map(String);
-  const node = version === NEWEST_VERSION ? ['node'] : [];
+  const node = version === VERSION_WITH_NEW_NODE ? ['node'] : [];
   const dockerfile = [
     `FROM ${productImage}`,
     'USER root',
@@ -48,7 +48,7 @@ export async function buildVersionImage(
 /** Debian's packages are downloaded in the product image, because the host may not run Debian. */
 async function installPrograms(daemon: Docker, name: string): Promise<void> {
   const command = ['bash', join(repository, 'test/version-programs.sh'), name];
-  if (name !== DEBIAN_VERSION) await run(command);
+  if (![DEBIAN_VERSION, '19'].includes(name)) await run(command);
   else if ((await runInImage(daemon, productImage, command)) !== 0) {
     throw new LabError(`Could not download the packages of PostgreSQL ${name}.`);
   }

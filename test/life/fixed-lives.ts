@@ -71,6 +71,7 @@ export const FIXED_LIVES: readonly FixedLife[] = [
     'a standby that has not replayed the last WAL is cloned instead of linked',
   ),
   majorUpgrade('aftermath', 'searches, old dumps and off-site restores work after a major upgrade'),
+  majorUpgrade('twice', 'a cluster is upgraded to PostgreSQL 18 and 19, and both are restored'),
   majorUpgrade('standby-snapshot', 'a synchronous standby from a snapshot is not promoted'),
   majorUpgrade('holder-snapshot', 'a major upgrade is not undone with data from a snapshot'),
   majorUpgrade('restore-delayed', 'a delayed standby does not replay what a restore discarded'),

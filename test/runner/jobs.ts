@@ -76,7 +76,7 @@ export function integrationJob(
   name: string,
   options: {
     readonly needs?: readonly Need[];
-    readonly version?: 15 | 18;
+    readonly version?: 15 | 18 | 19;
     readonly hasSwarm?: true;
   } = {},
 ): Job {
@@ -110,7 +110,11 @@ export function integrationJob(
 /** One scenario of test/life/life.test.ts. */
 export function lifeJob(name: string): Job {
   const isUpgrade = name.startsWith('upgrade-');
-  const job = hostJob('life', 'life', isUpgrade ? ['image', 'upgrade-programs'] : ['image']);
+  const job = hostJob('life', 'life', [
+    'image',
+    ...(isUpgrade ? (['upgrade-programs'] as const) : []),
+    ...(name === 'upgrade-twice' ? (['postgres-19'] as const) : []),
+  ]);
   return {
     ...onlyMatching(job, `\\[${name}\\]`, `life/${name}`),
     // Without this variable, each scenario would compile the program again.

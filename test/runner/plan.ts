@@ -77,7 +77,7 @@ const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   'e2e/versions': ['postgres-15', 'postgres-18'],
 };
 
-const integration = (names: readonly string[], version?: 15 | 18): readonly Job[] =>
+const integration = (names: readonly string[], version?: 15 | 18 | 19): readonly Job[] =>
   names.map((name) =>
     integrationJob(name, {
       needs: NEEDS[`integration/${name}`] ?? [],
@@ -92,6 +92,7 @@ function otherVersions(): Jobs {
       expectedSkips: SKIPPED_ON_15,
     })),
     ...integration([name], 18),
+    ...integration([name], 19),
   ]);
   return jobs.map((job) => (job.name.endsWith('/rejoin') ? onlyMatching(job, REWIND_TESTS) : job));
 }

@@ -92,6 +92,7 @@ const PROVIDERS = {
   },
   'postgres-15': async () => buildVersionImage(await ensureDaemon(), 15),
   'postgres-18': async () => buildVersionImage(await ensureDaemon(), 18),
+  'postgres-19': async () => buildVersionImage(await ensureDaemon(), 19),
 } as const satisfies Record<string, () => Promise<unknown>>;
 
 export type Need = keyof typeof PROVIDERS;

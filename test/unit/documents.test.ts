@@ -260,8 +260,8 @@ const TEXTS = [
   },
   {
     name: 'an unsupported version',
-    text: `${HEAD}${SPEC.replace('17', '19')}`,
-    findings: ['spec.postgres.version: invalid value "19" → use 15 or 16 or 17 or 18'],
+    text: `${HEAD}${SPEC.replace('17', '20')}`,
+    findings: ['spec.postgres.version: invalid value "20" → use 15 or 16 or 17 or 18 or 19'],
   },
   {
     name: 'schema and consistency errors together',

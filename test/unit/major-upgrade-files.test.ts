@@ -43,6 +43,7 @@ describe('the steps of the release notes', () => {
   it('include those of every version after the old one', () => {
     expect(listChangedFeatures(15, 17)).to.deep.equal([]);
     expect(listChangedFeatures(15, 18)).to.deep.equal(['text-search', 'pg_trgm', 'ltree']);
+    expect(listChangedFeatures(18, 19)).to.include.members(['text-search', 'fuzzystrmatch']);
     expect(listChangedFeatures(18, 18)).to.deep.equal([]);
   });
 });

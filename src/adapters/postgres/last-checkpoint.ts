@@ -13,9 +13,9 @@ import { readRecordEndLsn } from './wal-record';
 
 /**
  * The supported values of `pg_control_version`: 1300 for PostgreSQL 13 to 16, 1700 for PostgreSQL
- * 17, and 1800 for PostgreSQL 18.
+ * 17, 1800 for PostgreSQL 18, and 1905 for PostgreSQL 19.
  */
-const VERSIONS = [1300, 1700, 1800];
+const VERSIONS = [1300, 1700, 1800, 1905];
 const AT = { systemIdentifier: 0, version: 8, state: 16, checkpoint: 32, redo: 40, timeline: 48 };
 const BYTES = 52;
 /** DB_SHUTDOWNED, the state of a cleanly stopped primary. */

@@ -57,8 +57,12 @@ export const checkUpgrade = async (options: PgUpgradeOptions, port: number): Pro
   await run(options, ['--check', `--old-port=${port}`], [options.next]);
 
 /** Upgrades the stopped old server. The new data directory is synced to disk. */
-export const runPgUpgrade = async (options: PgUpgradeOptions): Promise<void> =>
-  await run(options, [`--old-options=${OLD_SERVER_OPTIONS}`], [options.old, options.next]);
+export async function runPgUpgrade(options: PgUpgradeOptions): Promise<void> {
+  const { old, next, signal } = options;
+  await run(options, [`--old-options=${OLD_SERVER_OPTIONS}`, '--no-sync'], [old, next]);
+  // pg_upgrade would sync each file in turn. The tablespaces are on the same file system.
+  await runProgram('sync', ['--file-system', next.directory], { binDirectory: '', signal });
+}
 
 /** `started` lists the servers that pg_upgrade starts, which outlive it if it is killed. */
 async function run(

@@ -27,13 +27,15 @@ import { readTextFileIfExists, writeFileDurably } from './durable-files';
 import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 import { queryPublisher } from './publisher';
 
+/** PostgreSQL 19 renamed `sync_error_count`. */
 const SUBSCRIPTIONS = `
 select s.oid, subname as name, datname as database, array_to_json(subpublications) as publications,
        subslotname as slot, subconninfo as connection, subenabled as "isEnabled",
        subsynccommit as "synchronousCommit",
        exists (select from pg_stat_subscription w
                 where w.subid = s.oid and pid is not null and relid is null) as "hasWorker",
-       coalesce((select apply_error_count + sync_error_count
+       coalesce((select apply_error_count + coalesce(to_json(e) ->> 'sync_error_count',
+                                                     to_json(e) ->> 'sync_table_error_count')::bigint
                    from pg_stat_subscription_stats e where e.subid = s.oid), 0) as errors
   from pg_subscription s join pg_database d on d.oid = subdbid
  order by datname, subname`;

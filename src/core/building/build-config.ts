@@ -4,7 +4,7 @@ import { type PostgresVersion } from '../spec/spec';
 import { listExtensionPackages } from './extensions';
 
 /** The PostgreSQL major versions that a cluster file may specify. */
-export const POSTGRES_VERSIONS: readonly PostgresVersion[] = [15, 16, 17, 18];
+export const POSTGRES_VERSIONS: readonly PostgresVersion[] = [15, 16, 17, 18, 19];
 
 /** Describes how an image gets PostgreSQL: either from Debian packages or from a base image. */
 export type ImageBuildConfig = {

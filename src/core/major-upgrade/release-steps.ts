@@ -7,7 +7,7 @@ import { formatNameList, type OutdatedObjects } from '../postgres/contents';
 import { type PostgresVersion } from '../spec/spec';
 
 /** `text-search` is built in. The other features are extensions. */
-export type ChangedFeature = 'text-search' | 'pg_trgm' | 'ltree';
+export type ChangedFeature = 'text-search' | 'pg_trgm' | 'ltree' | 'fuzzystrmatch';
 
 const CHANGED_FEATURES: Readonly<Record<PostgresVersion, readonly ChangedFeature[]>> = {
   15: [],
@@ -15,6 +15,8 @@ const CHANGED_FEATURES: Readonly<Record<PostgresVersion, readonly ChangedFeature
   17: [],
   // Case is folded by the database's locale provider (for ltree, since 18.2), and stems have changed.
   18: ['text-search', 'pg_trgm', 'ltree'],
+  // The Dutch stemmer is new, and characters are classified by the database's locale provider.
+  19: ['text-search', 'pg_trgm', 'ltree', 'fuzzystrmatch'],
 };
 
 export const listChangedFeatures = (from: number, to: number): readonly ChangedFeature[] => [

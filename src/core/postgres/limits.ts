@@ -16,6 +16,10 @@ const LIMITS: Readonly<Record<string, number>> = {
   max_worker_processes: 8,
 };
 
+/** The defaults that differ from `LIMITS` in a major version. */
+export const changedDefaultLimits = (version: number): Readonly<Record<string, string>> =>
+  version >= 19 ? { max_locks_per_transaction: '128' } : {};
+
 export const HOT_STANDBY_LIMIT_NAMES: readonly string[] = Object.keys(LIMITS);
 
 export type HotStandbyLimits = Readonly<Record<string, number>>;

@@ -12,6 +12,7 @@ import {
   HOT_STANDBY_LIMIT_NAMES,
   findInsufficientStandbyLimits,
   type HotStandbyLimits,
+  changedDefaultLimits,
 } from './limits';
 import { REPLICATION_ROLE, serverOfHostName } from '../names';
 import { buildSessionOptions } from './session';
@@ -81,6 +82,7 @@ export function defaultParameters(machine: ServerEnvironment): Parameters {
     recovery_init_sync_method: 'syncfs',
     max_slot_wal_keep_size: `${maxSlotWalKeepSizeMb(machine.volumeBytes)}MB`,
     max_wal_senders: '16',
+    ...changedDefaultLimits(machine.majorVersion),
   };
 }
 

@@ -36,7 +36,7 @@ export interface PostgresCluster {
       /**
        * Major version of PostgreSQL. The image must contain this version. `pgswarm image build` uses 17 by default; for any other version, build a matching image and set `image`. Raising the version declares a major upgrade, which requires an `image` with both versions. The version cannot be lowered.
        */
-      version: 15 | 16 | 17 | 18;
+      version: 15 | 16 | 17 | 18 | 19;
       /**
        * PostgreSQL parameters, as in `postgresql.conf`. Parameters that pgswarm manages, such as `port`, `wal_log_hints` and `primary_conninfo`, are rejected with an explanation.
        */

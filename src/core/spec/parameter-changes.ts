@@ -2,13 +2,17 @@
  * Predicts whether a parameter change needs a reload or a restart. The prediction is used only for
  * plans. Actual restarts are based on each server's `pg_settings.pending_restart`.
  */
-import { HOT_STANDBY_LIMIT_NAMES, effectiveHotStandbyLimit } from '../postgres/limits';
+import {
+  HOT_STANDBY_LIMIT_NAMES,
+  effectiveHotStandbyLimit,
+  changedDefaultLimits,
+} from '../postgres/limits';
 import { type ReceivedReport } from '../observation';
 import { type ClusterSnapshot } from '../situation';
 import { type PostgresSpec } from './spec';
 
 /**
- * Parameters with `context = 'postmaster'` in PostgreSQL 15 to 18 (manual: "pg_settings").
+ * Parameters with `context = 'postmaster'` in PostgreSQL 15 to 19 (manual: "pg_settings").
  * Extension parameters may also need a restart.
  */
 const RESTART_PARAMETERS: ReadonlySet<string> = new Set(
@@ -29,7 +33,7 @@ const RESTART_PARAMETERS: ReadonlySet<string> = new Set(
     'shared_preload_libraries subtransaction_buffers superuser_reserved_connections ' +
     'track_activity_query_size track_commit_timestamp trace_connection_negotiation transaction_buffers unix_socket_directories ' +
     'unix_socket_group unix_socket_permissions wal_buffers wal_decode_buffer_size wal_level ' +
-    'wal_log_hints'
+    'wal_log_hints hosts_file max_repack_replication_slots'
   ).split(' '),
 );
 
@@ -50,14 +54,12 @@ export function describeParameterEffect(name: string, before: Settings, after: S
   const plain = name.toLowerCase();
   if (plain.includes('.')) return 'reload, or restart if the extension requires it';
   if (!parameterRequiresRestart(plain, after.version)) return 'reload';
-  return isLowered(plain, before.parameters, after.parameters)
-    ? 'restart, primary first'
-    : 'restart, standbys first';
+  return isLowered(plain, before, after) ? 'restart, primary first' : 'restart, standbys first';
 }
 
 type Parameters = Readonly<Record<string, string>>;
 
-function isLowered(name: string, before: Parameters, after: Parameters): boolean {
+function isLowered(name: string, before: Settings, after: Settings): boolean {
   if (!HOT_STANDBY_LIMIT_NAMES.includes(name)) return false;
   const [from, to] = [
     effectiveHotStandbyLimit(lower(before), name),
@@ -66,9 +68,12 @@ function isLowered(name: string, before: Parameters, after: Parameters): boolean
   return from !== null && to !== null && to < from;
 }
 
-const lower = (parameters: Parameters): Parameters =>
+const lower = ({ version, parameters }: Settings): Parameters =>
   Object.fromEntries(
-    Object.entries(parameters).map(([name, value]) => [name.toLowerCase(), value]),
+    Object.entries({ ...changedDefaultLimits(version), ...parameters }).map(([name, value]) => [
+      name.toLowerCase(),
+      value,
+    ]),
   );
 
 /** Simulates the reports that servers will send after receiving the new parameters. */

@@ -319,7 +319,7 @@ export interface SyncReplicationSpec {
 }
 
 /** The supported PostgreSQL major versions. */
-export type PostgresVersion = 15 | 16 | 17 | 18;
+export type PostgresVersion = 15 | 16 | 17 | 18 | 19;
 
 export interface PostgresSpec {
   readonly version: PostgresVersion;

@@ -111,6 +111,25 @@ async function unreplayedStandby(life: UpgradeLife): Promise<void> {
   await life.expectData(17);
 }
 
+/** Both upgrades archive their last WAL, so each version is restored with all of its rows. */
+async function twice(life: UpgradeLife): Promise<void> {
+  await life.declare();
+  await upgradeWhileWriting(life);
+  await life.majorUpgrade('--accept');
+  await patiently(() => expect(life.hasFile('pg1', 'pgdata.undo')).to.equal(false));
+  await life.declare('--wait=240', 19);
+  const backup = life.place.status()!.backups.at(-1)!.id;
+  life.startWriting();
+  life.say(await life.majorUpgrade());
+  await life.expectData(19);
+  expect(await listLinked(life)).to.deep.equal(life.wanted.servers);
+  await life.apply({ primary: 'pg2' });
+  await life.expectData(19);
+  await untilRestorable(life, Date.now());
+  await expectOffSiteRestore(life, { version: 19 });
+  await expectOffSiteRestore(life, { version: 18, backup });
+}
+
 const PLACES = `
 create extension pg_trgm;
 create table place (name text, words tsvector generated always as (to_tsvector('english', name)) stored);
@@ -188,5 +207,6 @@ export const LINKED_SCENARIOS: Readonly<Record<string, Scenario>> = {
     run: linkedStandbys,
   },
   'unreplayed-standby': { wanted: { ...PAIR, more: REQUIRED }, run: unreplayedStandby },
+  twice: { wanted: { ...PAIR, more: REQUIRED, keys: [1] }, run: twice },
   aftermath: { wanted: { ...PAIR, servers: ['pg1'], keys: [1] }, run: aftermath },
 };

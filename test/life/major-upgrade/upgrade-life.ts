@@ -47,11 +47,11 @@ export class UpgradeLife extends Life {
     this.#fingerprint = String((await this.sql('app', FINGERPRINT))[0]!['fingerprint']);
   }
 
-  /** Declares version 18, and waits for the rehearsal. */
-  async declare(wait = '--wait=240'): Promise<void> {
+  /** Declares a later version, and waits for the rehearsal. */
+  async declare(wait = '--wait=240', version = 18): Promise<void> {
     const more = { ...this.wanted.more, image: 'pgswarm:both' };
-    this.wanted = { ...this.wanted, version: 18, more };
-    this.say('pgswarm apply: version 18');
+    this.wanted = { ...this.wanted, version, more };
+    this.say(`pgswarm apply: version ${version}`);
     const { code, text } = await this.place.apply(document(this.wanted), wait);
     expect(code, text).to.equal(0);
     expect(text).to.include('in a rehearsal');
@@ -106,7 +106,9 @@ export class UpgradeLife extends Life {
       `every server to run PostgreSQL ${version}`,
       (status) =>
         isClusterRunningAsDeclared(status) &&
-        status.servers.every(({ postgresVersion }) => postgresVersion?.startsWith(`${version}.`)),
+        status.servers.every(
+          ({ postgresVersion }) => parseInt(postgresVersion ?? '', 10) === version,
+        ),
     );
     await patiently(async () => await this.write());
     const last = `select id from orders where id = ${[...this.acknowledged.keys()].at(-1)}`;
