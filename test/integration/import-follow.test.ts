@@ -279,7 +279,16 @@ describe('a followed import', function () {
   });
 
   it('copies what cannot be followed during the cutover', async () => {
-    const tables = ['keyless', 'incomparable', 'cache', 'secured', 'referring', 'guarded', 'total'];
+    const tables = [
+      'keyless',
+      'incomparable',
+      'cache',
+      'secured',
+      'referring',
+      'guarded',
+      'total',
+      'counter',
+    ];
     await source.sql(
       `set role shop;
        create table keyless (n int unique, at timestamptz default now(), share float8 default random(), "A b" text,
@@ -290,7 +299,7 @@ describe('a followed import', function () {
        create table secured (id int primary key);
        alter table secured enable row level security, force row level security;
        create function is_ordinary() returns bool language sql as $$ select current_user = 'shop' $$;
-       create table guarded (n int check (is_ordinary()));
+       create table guarded (n int check (is_ordinary())); create table counter as select 0 as n;
        create materialized view later as select count(*) from keyless with no data;
        insert into keyless (n) values (1), (2); insert into referring values (1, 1); insert into incomparable values ('{}');
        select lo_from_bytea(7, 'changed'), lo_from_bytea(8, 'dropped'), lo_from_bytea(9, 'kept')`,
@@ -306,7 +315,8 @@ describe('a followed import', function () {
     );
     await server.sql('update total set orders = 99');
     const client = await source.connect('shop');
-    const write = 'insert into keyless (n) select max(n) + 1 from keyless; select pg_sleep(0.01)';
+    const write = `set role shop; insert into keyless (n) select max(n) + 1 from keyless;
+      insert into guarded values (2); update counter set n = n + 1; select pg_sleep(0.01)`;
     const writing = (async () => {
       while (await client.query(write).then(Boolean, () => false));
     })();

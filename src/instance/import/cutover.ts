@@ -122,6 +122,7 @@ async function verifyDatabase(
     ...database,
     hash,
     differing,
+    snapshots: new Map(),
     unfollowed: all.filter(({ name }) => !published.has(name)),
   };
 }

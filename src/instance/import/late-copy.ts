@@ -20,6 +20,8 @@ export interface LateCopy {
   readonly unfollowed: readonly ComparedTable[];
   /** The followed tables whose rows differ. They can be copied only after the last change has been applied. */
   readonly differing: readonly ComparedTable[];
+  /** The source's snapshot at the last copy of each table. */
+  readonly snapshots: Map<string, string>;
 }
 
 /** Copies what has changed so far, so that less remains for the final pass. */
@@ -39,16 +41,20 @@ export async function finishLateCopy(late: LateCopy): Promise<void> {
 }
 
 async function syncTable(
-  { source, target, hash, database }: LateCopy,
+  { source, target, hash, database, snapshots }: LateCopy,
   table: ComparedTable,
   isFinal: boolean,
 ): Promise<void> {
+  // Most tables without a key only grow, so adding the new rows usually makes them equal.
+  const since = isFinal && table.hasIndexFunctions !== true ? snapshots.get(table.name) : undefined;
+  if (since !== undefined) await copyTable(source, target, table.name, since);
   const [expected, actual] = await Promise.all([
     computeTableChecksum(source, table, hash),
     computeTableChecksum(target, table, hash),
   ]);
   if (haveSameRows(expected, actual)) return;
-  await copyTable(source, target, table.name);
+  const snapshot = await copyTable(source, target, table.name);
+  if (snapshot !== null) snapshots.set(table.name, snapshot);
   if (!isFinal) return;
   assertSameRows(
     `${table.name} in ${database}`,

@@ -8,6 +8,7 @@ interface TargetTable {
   readonly owner: string;
   readonly encoding: string;
   readonly isReferenced: boolean;
+  readonly rejectsDuplicates: boolean;
   readonly forcesRowSecurity: boolean;
   readonly columns: readonly { readonly name: string; readonly type: string }[];
 }
@@ -15,33 +16,57 @@ interface TargetTable {
 const TARGET_TABLE_SQL = `
 select relowner::regrole::text as owner, current_setting('server_encoding') as encoding,
        exists (select from pg_constraint where confrelid = c.oid) as "isReferenced",
+       exists (select from pg_index where indrelid = c.oid and (indisunique or indisexclusion)) as "rejectsDuplicates",
        relforcerowsecurity as "forcesRowSecurity",
        (select coalesce(json_agg(json_build_object('name', quote_ident(attname), 'type', format_type(atttypid, atttypmod))
                                  order by attnum), '[]')
           from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped and attgenerated = '') as columns
   from pg_class c where oid = $1::regclass`;
 
-/** The target must suspend triggers and foreign keys. After an error, close both sessions. */
+/** Only a guess: it misses deletions, and misjudges subtransactions and rows of other epochs. */
+const buildNewRowsSql = (name: string, columns: string, snapshot: string): string =>
+  `(select ${columns} from only ${name}
+     where not pg_catalog.txid_visible_in_snapshot(
+       pg_catalog.int8pl(${(BigInt(parseInt(snapshot, 10)) >> 32n) << 32n}, xmin::pg_catalog.text::pg_catalog.int8),
+       ${quoteSqlLiteral(snapshot)}))`;
+
+/**
+ * The target must suspend triggers and foreign keys. After an error, close both sessions. Returns the
+ * source's snapshot, unless the table rejects duplicates. With such a snapshot as `since`, only newer
+ * rows are added, and the caller must compare the tables.
+ */
 export async function copyTable(
   source: SqlSession,
   target: SqlSession,
   name: string,
-): Promise<void> {
+  since?: string,
+): Promise<string | null> {
   const table = await target.one<TargetTable>(TARGET_TABLE_SQL, [name]);
   const names = table.columns.map((column) => column.name).join(', ');
   // Without a conversion, even invalid text in a SQL_ASCII database is copied.
   const options = `(encoding ${quoteSqlLiteral(table.encoding)})`;
   await Promise.all([
-    source.query('begin read only; set local extra_float_digits = 3'),
+    source.query(
+      'begin isolation level repeatable read read only; set local extra_float_digits = 3',
+    ),
     target.query(
       `begin; create temporary table late (${table.columns.map((column) => `${column.name} text`).join(', ')})`,
     ),
   ]);
+  const { snapshot } = await source.one<{ snapshot: string }>(
+    'select pg_catalog.txid_current_snapshot() as snapshot',
+  );
+  const [rows, columns] =
+    since === undefined ? [name, names] : [buildNewRowsSql(name, names, since), ''];
   await pipeline(
-    source.copyOut(buildCopyOutSql(name, names, table.encoding)),
+    source.copyOut(buildCopyOutSql(rows, columns, table.encoding)),
     target.copyIn(`copy pg_temp.late from stdin ${options}`),
   );
-  await Promise.all([source.query('commit'), target.query(buildInsertSql(name, table))]);
+  await Promise.all([
+    source.query('commit'),
+    target.query(buildInsertSql(name, table, since === undefined)),
+  ]);
+  return table.rejectsDuplicates ? null : snapshot;
 }
 
 /**
@@ -51,6 +76,7 @@ export async function copyTable(
 function buildInsertSql(
   name: string,
   { owner, columns, isReferenced, forcesRowSecurity }: TargetTable,
+  replacesRows: boolean,
 ): string {
   const list = columns.length === 0 ? '' : `(${columns.map((column) => column.name).join(', ')})`;
   const values = columns.map((column) => `${column.name}::${column.type}`).join(', ');
@@ -60,8 +86,9 @@ function buildInsertSql(
   end`;
   const force = (prefix: string): string =>
     forcesRowSecurity ? `alter table ${name} ${prefix} force row level security;` : '';
+  const clear = `${isReferenced ? 'delete from' : 'truncate'} only ${name};`;
   return `${force('no')}
-    ${isReferenced ? 'delete from' : 'truncate'} only ${name};
+    ${replacesRows ? clear : ''}
     grant select on pg_temp.late to ${owner};
     create function pg_temp.fill() returns void language plpgsql security definer
       set search_path = public set xmloption = content as ${quoteSqlLiteral(body)};
