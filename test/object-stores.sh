@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the S3 servers for test/support/bucket.ts into .build, which test containers also mount.
+# Installs the S3, SFTP and Azure servers of the tests into .build, which test containers also mount.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -10,3 +10,6 @@ obtain() { # FOLDER PROGRAM PACKAGE
 
 obtain minio minio minio-server
 obtain seaweedfs weed seaweedfs
+obtain openssh sshd openssh
+[ -d .build/azurite/node_modules/azurite ] ||
+  npm install --silent --prefix .build/azurite --ignore-scripts --no-audit --no-fund azurite@3.35

@@ -18,11 +18,15 @@ export function createBackupsCommand(
       '--key-file <FILE>',
       'list the backups in the off-site store, using the keys in this file',
     )
-    .option('-f, --file <FILE>', 'cluster file that specifies the bucket (requires --key-file)')
+    .option('-f, --file <FILE>', 'cluster file that specifies the store (requires --key-file)')
     .option('--directory <PATH>', 'mount point of the off-site volume (requires --key-file)')
     .option(
       '--verify',
       'verify all dumps and all objects needed for a restore (requires --key-file)',
+    )
+    .option(
+      '--check-store',
+      'write, read and delete test objects in the store (requires --key-file)',
     )
     .option('--download <DUMP>', 'download and decrypt the specified dump (requires --key-file)')
     .option('--to <PATH>', 'directory to create for the downloaded dump (requires --download)')

@@ -141,6 +141,10 @@ const createRecoveryFileCommand = (ports: CliPorts, setExitCode: ExitCodeHandler
     )
     .option('--to <DIR>', 'extract: directory for the cluster files; default: the current one')
     .option('--from-off-site', 'extract: write cluster files that restore the off-site copies')
+    .option(
+      '--site-is-lost',
+      'extract: like --from-off-site, but also resume uploads to those copies',
+    )
     .action(
       async (action: 'export' | 'show' | 'extract', file: string, options: RecoveryFileOptions) => {
         setExitCode(

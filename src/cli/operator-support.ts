@@ -5,6 +5,7 @@ import { isNewerVersion } from '../core/versions';
 import { createCommandError } from './exit';
 import { queryLeaderWithRetry } from './operator/leader';
 import { type CliPorts } from './ports';
+import { usesExtendedOffSiteSettings } from '../core/remote/spec';
 
 /** Lists the features in use that were added in 0.3.0, other than storage locations. */
 function listNewFeatures({ bootstrap, endpoint, tls, roles = [] }: Spec): readonly string[] {
@@ -25,19 +26,29 @@ export async function assertOperatorSupports(ports: CliPorts, spec: Spec): Promi
   const hasLocations =
     servers.some(({ storage }) => storage !== undefined) || bootstrap?.restore?.path !== undefined;
   const features = listNewFeatures(spec);
-  const isUsed = hasLocations || features.length > 0;
-  if (!isUsed || (await ports.connect().operatorImage()) === null) return;
-  try {
-    const version = await queryLeaderWithRetry(ports, () => ports.connect().operator.version());
-    if (isNewerVersion(version ?? '', '0.2') === true) return;
-  } catch (error) {
-    // Skip the check if no operator is running, because applying a cluster file does not require
-    // one.
-    if (error instanceof OperatingError && error.code === 'OperatorMissing') return;
-    throw error;
+  const hasOffSiteSettings =
+    usesExtendedOffSiteSettings(spec.archive.remote) || bootstrap?.restore?.upload !== undefined;
+  if (hasOffSiteSettings && !(await isOperatorNewer(ports, '0.3'))) {
+    const text =
+      'Could not use the off-site settings in the cluster file, because the operator is older than 0.4.0. To upgrade, run: pgswarm upgrade';
+    throw createCommandError('VersionTooOld', text);
   }
+  const isUsed = hasLocations || features.length > 0;
+  if (!isUsed || (await isOperatorNewer(ports, '0.2'))) return;
   throw createCommandError(
     'VersionTooOld',
     `${hasLocations ? 'Could not use the storage locations in the cluster file: the operator is older than 0.3.0 and would ignore them' : `Could not use ${features.join(', ')}, because the operator is older than 0.3.0`}. To upgrade, run: pgswarm upgrade`,
   );
+}
+
+/** Returns true if no operator is running, because applying a cluster file does not require one. */
+async function isOperatorNewer(ports: CliPorts, than: string): Promise<boolean> {
+  if ((await ports.connect().operatorImage()) === null) return true;
+  try {
+    const version = await queryLeaderWithRetry(ports, () => ports.connect().operator.version());
+    return isNewerVersion(version ?? '', than) === true;
+  } catch (error) {
+    if (error instanceof OperatingError && error.code === 'OperatorMissing') return true;
+    throw error;
+  }
 }

@@ -25,7 +25,11 @@ import {
   type AssignedTask,
   type Upstream,
 } from './protocol';
-import { chooseOffSiteUploader } from './remote/uploader';
+import {
+  chooseOffSiteUploader,
+  misreadsOffSiteSettings,
+  assignedArchiveSettings,
+} from './remote/uploader';
 import { activeRecloneId } from './replication/reclone';
 import { type ScratchRestoreInstruction } from './restore/scratch-restore';
 import {
@@ -114,6 +118,9 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
         effective,
         server.name === state.primary ? undefined : server.spec.late,
       ),
+      ...(misreadsOffSiteSettings(server, spec)
+        ? { retention: { keep: null, maxAgeMs: null } }
+        : {}),
       ...endpointField(effective, view),
       ...buildPasswordSettings(state),
       ...buildLogicalSettings(view.situation.record.spec, server),
@@ -300,7 +307,7 @@ export function collectFlushLsns(view: ClusterView): Readonly<Record<string, Lsn
  */
 function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined): InstanceSettings {
   const { version, parameters, hba, database, owner } = spec.postgres;
-  const { network, archive, backup } = spec;
+  const { network, backup } = spec;
   const { retention } = backup;
   const { subnet } = network;
   const own = { version, parameters, hba, database, owner };
@@ -308,7 +315,7 @@ function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined)
   const settings = {
     ...own,
     subnet,
-    archive,
+    archive: assignedArchiveSettings(spec),
     ...(spec.servers.some(usesArchiveReplication) ? {} : { leavesSegmentsOpen: true as const }),
     retention,
     ...(roles === undefined ? {} : { roles }),

@@ -14,7 +14,7 @@ import type { VolumeSpace } from './disk-space';
 import type { LogicalSlotReport } from './postgres/logical-slots';
 import type { LoginRotations } from './postgres/logins';
 import type { Lsn } from './postgres/lsn';
-import type { OffSiteStoreReport, UploadContext } from './remote/report';
+import type { OffSiteStoreReport, StoredOffSite, UploadContext } from './remote/report';
 import type { BootstrapRestoreConfig } from './restore/bootstrap';
 import type { ScratchRestoreInstruction, ScratchRestoreProgress } from './restore/scratch-restore';
 import type {
@@ -66,6 +66,8 @@ import { type ServerActivity } from './activity/sessions';
 export const PROTOCOL_VERSION = 18;
 /** First protocol version that reports the end of its WAL when it is stopped for a major upgrade. */
 export const MIN_PROTOCOL_FOR_MEASURED_STOP = 18;
+/** First protocol version that supports `sftp`, `azure` and `retention` in `archive.remote`. */
+export const MIN_PROTOCOL_FOR_EXTENDED_OFF_SITE = 18;
 /** First protocol version that reports `findings`. */
 export const MIN_PROTOCOL_FOR_ACTIVITY = 18;
 /** First protocol version that can cancel the load of a backup. */
@@ -300,6 +302,8 @@ export interface Report {
    * Whether the most recently requested recovery target can be reached from this server's archive.
    */
   readonly prospect: RestoreFeasibility | null;
+  /** What the server is doing to prepare a restore. */
+  readonly prospectProgress?: string;
   /**
    * The progress of an in-place restore. Set while the server uses the restored data directory and
    * still keeps the original one.
@@ -960,6 +964,8 @@ export interface HeartbeatResponse {
    * 0.3.0.
    */
   readonly offSite?: UploadContext;
+  /** Present if the store has its own retention policy and its contents are known. */
+  readonly storedOffSite?: StoredOffSite;
   /** The operator leader's wall-clock time (ISO 8601); absent in earlier versions. */
   readonly now?: string;
   /**

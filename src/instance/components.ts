@@ -22,6 +22,8 @@ import { type DiskSpaceMonitor } from './volume/disk-space-monitor';
 import { type WorkerSupervisor } from './workers/supervisor';
 import { type DiskHealthMonitor } from './volume/disk-health-monitor';
 import { isTimelineForkRequested } from './rollback/timeline-fork';
+import { mergeOffSiteRetention } from '../core/retention/off-site';
+import { type OffSiteRecall } from './remote/recall';
 
 export interface BackgroundComponents {
   readonly supervisor: WorkerSupervisor;
@@ -31,6 +33,7 @@ export interface BackgroundComponents {
   readonly archive: Archive;
   readonly backups: BackupManager;
   readonly remote: OffSiteUploader;
+  readonly recall: OffSiteRecall;
   readonly scratchRestores: ScratchRestoreRunner;
   readonly restoreMonitor: RestoreMonitor;
   readonly endpoints: EndpointCoordinator;
@@ -102,10 +105,15 @@ export const createInstanceComponents = (
     },
     {
       report: () => backups.report(),
-      follow: ({ assignment, leaderMs, postgres }) => {
+      follow: ({ assignment, leaderMs, postgres, storedOffSite }) => {
         const { others, settings, backup, load } = assignment;
+        components.recall.spec = settings.archive.remote;
         backups.setPeers(isTimelineForkRequested(assignment) ? [] : others);
-        backups.setRetentionContext({ ...buildRetentionContext(settings, postgres), leaderMs });
+        backups.setRetentionContext({
+          ...buildRetentionContext(settings, postgres),
+          leaderMs,
+          storedOffSite,
+        });
         backups.applyOrder(backup);
         backups.followRole(postgres.state === 'primary');
         backups.load(load ?? null);
@@ -127,7 +135,7 @@ export const createInstanceComponents = (
     },
     {
       report: () => restoreMonitor.report(),
-      follow: ({ assignment }) => restoreMonitor.requestFeasibilityCheck(assignment.prospect),
+      follow: ({ assignment }) => restoreMonitor.follow(assignment),
     },
   ];
 };
@@ -138,13 +146,14 @@ export const createInstanceComponents = (
  * any timeline.
  */
 function buildRetentionContext(
-  { retention, late }: InstanceSettings,
+  { retention, late, archive }: InstanceSettings,
   report: PostgresReport,
 ): Omit<RetentionContext, 'leaderMs'> {
   const standby = report.state === 'standby' ? report : null;
   const isFollowing = standby?.receiver?.status === 'streaming' || late?.replication === 'archive';
   return {
     rules: retention,
+    offSiteRules: mergeOffSiteRetention(retention, archive.remote?.retention),
     timeline:
       report.state === 'primary'
         ? report.timeline

@@ -1,6 +1,6 @@
 /** The interface between the instance and its background components. */
 import { type Assignment, type PostgresReport, type Report } from '../core/protocol';
-import { type UploadContext } from '../core/remote/report';
+import { type UploadContext, type StoredOffSite } from '../core/remote/report';
 
 /**
  * A response from the operator leader, together with PostgreSQL's state at the time of the
@@ -13,6 +13,7 @@ export interface AssignmentUpdate {
   /** The operator leader's wall-clock time, or null if the response omits it. */
   readonly leaderMs: number | null;
   readonly offSite?: UploadContext | undefined;
+  readonly storedOffSite?: StoredOffSite | undefined;
   readonly postgres: PostgresReport;
 }
 
@@ -31,6 +32,7 @@ export type ComponentReportFields = Pick<
   | 'majorUpgrade'
   | 'rehearsal'
   | 'prospect'
+  | 'prospectProgress'
   | 'restored'
   | 'isEncrypted'
   | 'certificateProblem'

@@ -77,6 +77,7 @@ const PREEMPTING_ACTIONS: Readonly<Partial<Record<InstanceAction['kind'], string
   promote: 'the server is being promoted',
   stop: 'the server is being stopped',
   restart: 'the server is being restarted',
+  reclone: 'the server is being recloned',
 };
 
 export class Instance {
@@ -306,7 +307,7 @@ export class Instance {
 
   /** Passes the operator's response to every component. */
   #distribute(answer: ControlResponse, sentAtMs: number): void {
-    const { assignment, archivePauseMs, now, offSite } = answer;
+    const { assignment, archivePauseMs, now, offSite, storedOffSite } = answer;
     const { reportEveryMs } = assignment;
     const { postgres, others } = this.#runtime;
     postgres.pollIntervalMs = reportEveryMs < URGENT_REPORT_MS ? URGENT_POLL_MS : reportEveryMs;
@@ -315,7 +316,14 @@ export class Instance {
     const { report } = postgres;
     this.#ledger.accept(answer, report, this.#state.values.volume.kind === 'tagged');
     for (const part of others) {
-      part.follow?.({ assignment, archivePauseMs, leaderMs, offSite, postgres: report });
+      part.follow?.({
+        assignment,
+        archivePauseMs,
+        leaderMs,
+        offSite,
+        storedOffSite,
+        postgres: report,
+      });
     }
     this.#lease.handleResponse(answer, sentAtMs);
   }

@@ -8,7 +8,7 @@ import { PeerClient } from '../adapters/control/peer-client';
 import { createPeerServer } from '../adapters/control/peer-server';
 import { deriveEndpointKey } from '../adapters/keys';
 import { createLog, type Log } from '../adapters/log';
-import { preloadS3Client } from '../adapters/remote/s3-loader';
+import { preloadStoreClient } from '../adapters/remote/client-loader';
 import { openOffSiteRepository } from '../adapters/remote/off-site-repository';
 import { selectBaseBackups } from '../core/archive/backups';
 import { getReportedWalEndPosition } from '../core/archive/archive-lag';
@@ -68,6 +68,7 @@ import { ensureArchiveOpen } from './postgres/starting';
 import { LoadCleaner } from './backup/load-cleaner';
 import { Probes } from './probes';
 import { openBundle } from './major-upgrade/bundle';
+import { OffSiteRecall } from './remote/recall';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
@@ -78,7 +79,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   await chooseSpawnMethod();
   const programs = await InstalledPrograms.find(configured);
   const environment = { ...configured, binDirectory: programs.binDirectory };
-  await preloadS3Client(environment.secretsDirectory, log);
+  await preloadStoreClient(environment.secretsDirectory, log);
   const keys = await readClusterKeys(environment.secretsDirectory);
   const certificate = new ServerCertificate(environment, keys, log);
   const machine: ServerEnvironment = {
@@ -160,6 +161,7 @@ interface Archives {
   readonly archive: Archive;
   readonly backups: BackupManager;
   readonly remote: OffSiteUploader;
+  readonly recall: OffSiteRecall;
   readonly scratchRestores: ScratchRestoreRunner;
 }
 
@@ -187,8 +189,16 @@ async function openArchives({
     log,
   });
   await archive.listen();
+  const { cluster, secretsDirectory, remoteVolume } = environment;
+  const offSite = { cluster, secretsDirectory, volume: remoteVolume };
+  const recall = new OffSiteRecall({
+    ...offSite,
+    archive,
+    catalogue: () => backups.catalogue(),
+    log,
+  });
   const backups: BackupManager = new BackupManager({
-    cluster: environment.cluster,
+    ...{ cluster, recall },
     machine,
     volume: archiveVolume,
     dataDirectory: dataDirectory(dataVolume),
@@ -198,7 +208,6 @@ async function openArchives({
     supervisor,
     log,
   });
-  const { cluster, secretsDirectory, remoteVolume } = environment;
   const remote = new OffSiteUploader({
     ...{ cluster, archive, archiveVolume, backups, supervisor, log },
     spoolDirectory: spoolDirectoryPath(dataVolume),
@@ -207,17 +216,13 @@ async function openArchives({
       await openOffSiteRepository({ spec, secretsDirectory, volume: remoteVolume }),
   });
   const { walCommand, previewPort } = environment;
-  const paths = { volume: archiveVolume, runDirectory, walCommand, previewPort, binDirectory };
-  const offSite = { cluster, secretsDirectory, volume: remoteVolume };
+  const paths = { archiveVolume, dataVolume, runDirectory, walCommand, previewPort, binDirectory };
   const scratchRestores = new ScratchRestoreRunner({
     ...paths,
-    archive,
-    backups,
+    ...{ archive, backups, recall, programs, log },
     remote: offSite,
-    programs,
-    log,
   });
-  return { archive, backups, remote, scratchRestores };
+  return { archive, backups, remote, recall, scratchRestores };
 }
 
 function servePeers(
@@ -371,9 +376,8 @@ function assemble(
   const present = new WalSegmentSwitcher({ archive, postgres, upstream, password, log });
   scratchRestores.setWalSwitcher(present);
   const restoreMonitor = new RestoreMonitor({
-    archive,
-    present,
-    backups,
+    ...{ archive, present, backups, log, recall: dependencies.recall },
+    freeSpace: () => scratchRestores.close('a restore needs the disk space'),
     ensureArchiveOpen: async () => await ensureArchiveOpen({ archive, backups, environment }),
     postgres,
     isStarting: () =>
@@ -432,6 +436,7 @@ function assemble(
       archive,
       backups,
       remote: dependencies.remote,
+      recall: dependencies.recall,
       scratchRestores,
       restoreMonitor,
       endpoints,

@@ -162,7 +162,7 @@ const ROWS_AFTER: Readonly<Record<string, string>> = {
 };
 /** These commands need a registry, a bucket, an external repository or SSH access to the nodes. */
 const NEEDS_EXTERNAL_RESOURCES =
-  /^pgswarm image |-b[\da-f]{8}\b|registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file|--include-secret|--from-off-site/;
+  /^pgswarm image |-b[\da-f]{8}\b|registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file|--include-secret|--site-is-lost/;
 
 /** The tests of imports, major upgrades and notifications run these, which need their own setup. */
 const IN_OWN_TEST =

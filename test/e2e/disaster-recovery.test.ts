@@ -191,11 +191,9 @@ spec:
   it('keeps rows, passwords and the CA after the loss of the site', async () => {
     await waitForUpload();
     await replaceSwarm('lost');
-    await recover(' --from-off-site');
+    await recover(' --site-is-lost');
     await checkApplication();
     await checkOriginalCa();
-    await pgswarm(`apply -f ${clusterFile('pg1', 'second')} --wait=240`);
-    await pgswarm('backup orders');
     await waitForUpload();
   });
 

@@ -3,7 +3,7 @@
  * parent backup, which happened daily on idle databases. pgswarm must then take a full backup and
  * record why.
  */
-import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
+import { chmodSync, mkdtempSync, rmSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -12,6 +12,7 @@ import { eventually } from '../support/eventually';
 import { BackupProcess } from './support/backup-process';
 import { BackupServer } from './support/backup-server';
 import { findBinDirectory, runAs } from './support/instance-process';
+import { WRONG_VISIBILITY_MAPS_SQL } from '../../src/instance/restore/recovery-sql';
 
 const ROWS = 'select count(*), sum(id) from item';
 
@@ -103,6 +104,54 @@ describe('incremental backups of a standby', function () {
     const second = await take(first.id);
     expect(second).to.deep.include({ parent: first.id, because: 'a test' });
     expect(await rowsOf(second)).to.equal('200|20100');
+  });
+
+  it('are repaired and not continued if a defective release took part', async () => {
+    const COUNT =
+      'set enable_seqscan = off; set enable_bitmapscan = off; select count(*) from thinned';
+    const replay = async (...statements: readonly string[]): Promise<void> => {
+      for (const text of [...statements, 'checkpoint']) primary.sql(text);
+      const isReplayed = `select pg_last_wal_replay_lsn() >= '${primary.sql('select pg_current_wal_flush_lsn()')}'`;
+      await eventually(() => Promise.resolve(expect(standby.sql(isReplayed)).to.equal('t')));
+      standby.sql('checkpoint');
+    };
+    await replay(
+      'create table thinned (n int primary key) with (autovacuum_enabled = off); insert into thinned select generate_series(1, 2000)',
+      'vacuum thinned',
+    );
+    const map = join(standby.data, `${primary.sql("select pg_relation_filepath('thinned')")}_vm`);
+    const allVisible = readFileSync(map);
+    const first = await take(null);
+    await replay('delete from thinned where n % 2 = 0');
+    // A defective release would have kept this page from the first backup.
+    writeFileSync(map, allVisible);
+    const second = await take(first.id);
+    const inspect = async (name: string): Promise<readonly unknown[]> => {
+      const copy = await BackupServer.create(root, name, binDirectory ?? '');
+      await backups.run({ kind: 'materialise', id: second.id, destination: copy.data });
+      copy.adopt();
+      copy.start();
+      const found = [
+        copy.sql(WRONG_VISIBILITY_MAPS_SQL.join(';')).includes('thinned'),
+        copy.sql(COUNT).slice(-4),
+      ];
+      copy.stop('immediate');
+      return found;
+    };
+    expect(await inspect('trusted')).to.deep.equal([true, '2000']);
+    const metadata = join(
+      standby.archive,
+      first.systemIdentifier,
+      'backups',
+      first.id,
+      'backup.json',
+    );
+    writeFileSync(metadata, readFileSync(metadata, 'utf8').replace(first.postgresVersion, '17.10'));
+    expect(await inspect('repaired')).to.deep.equal([false, '1000']);
+    await replay('insert into thinned values (0)');
+    expect((await take(second.id)).because).to.include(
+      'full backup because an incremental backup is reliable only',
+    );
   });
 
   it('fall back to a full backup if the parent is missing', async () => {

@@ -1,78 +1,196 @@
-/** The ObjectStore contract, checked against a directory and two real S3 servers. */
+/** The ObjectStore contract, checked against a directory, two S3 servers, OpenSSH and Azurite. */
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, readdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { FileSystemStore } from '../../src/adapters/remote/file-system-store';
 import { type ObjectStore } from '../../src/adapters/remote/object-store';
-import { loadS3Client } from '../../src/adapters/remote/s3-loader';
+import { loadS3Client } from '../../src/adapters/remote/client-loader';
 import { DEFAULT_S3_TIMING_OPTIONS, S3Store } from '../../src/adapters/remote/s3-store';
 import { UPLOAD_PART_SIZE_BYTES } from '../../src/core/remote/parts';
 import { parseOffSiteSecret } from '../../src/core/remote/secret';
 import { type S3Location } from '../../src/core/remote/spec';
 import { BUCKET, BUCKET_KEYS, needsBucket, openBucket, type Bucket } from '../support/bucket';
 import { failureOf } from '../support/failure';
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { connect, createServer, type AddressInfo } from 'node:net';
+import { AzureStore } from '../../src/adapters/remote/azure-store';
+import { SftpStore } from '../../src/adapters/remote/sftp-store';
+import { checkObjectStore } from '../../src/adapters/remote/store-contract';
+import { type OperatingError } from '../../src/core/errors';
+import { freePort } from '../support/free-port';
+import { startAzurite, startSftpServer } from '../support/store-servers';
 
 const { signal } = new AbortController();
 const KEYS = parseOffSiteSecret(`${BUCKET_KEYS}encryption-key = ${'0'.repeat(64)}`);
 const DATA = Buffer.from('data');
 
+const LARGE = randomBytes(UPLOAD_PART_SIZE_BYTES);
+const keysOf = (secret: string) =>
+  parseOffSiteSecret(`encryption-key = ${'0'.repeat(64)}\n${secret}`);
+
 function conforms(open: () => ObjectStore): void {
-  it('returns the stored bytes and lists by prefix', async () => {
-    const store = open();
-    expect(await store.list('a/', signal)).to.deep.equal([]);
-    const objects = {
-      'a/1/empty': Buffer.alloc(0),
-      'a/1/large': randomBytes(UPLOAD_PART_SIZE_BYTES + 44),
-      'a/x &+%ü': DATA,
-      'a-2/b': DATA,
-    };
-    for (const [name, content] of Object.entries(objects)) {
-      await store.put(name, content, signal);
-      expect((await store.get(name, signal)).equals(content), name).to.equal(true);
-    }
-    expect(await store.list('a/', signal)).to.have.members(['a/1/empty', 'a/1/large', 'a/x &+%ü']);
-    expect(await store.list('a/1/l', signal)).to.deep.equal(['a/1/large']);
-    expect(await store.list('', signal)).to.include.members(Object.keys(objects));
-  });
-
-  it('does not overwrite an object', async () => {
-    const store = open();
-    await store.put('kept', DATA, signal);
-    await store.put('kept', Buffer.from('second'), signal);
-    expect(String(await store.get('kept', signal))).to.equal('data');
-  });
-
-  it('deletes idempotently', async () => {
-    const store = open();
-    await store.put('deleted/1/a', DATA, signal);
-    await store.remove('deleted/1/a', signal);
-    await store.remove('deleted/1/a', signal);
-    expect((await failureOf(store.get('deleted/1/a', signal))).code).to.equal('RemoteGone');
-    expect(await store.list('deleted/', signal)).to.deep.equal([]);
-  });
-
-  it('lists more than one page', async () => {
-    const store = open();
-    const names = Array.from({ length: 1010 }, (_, index) => `many/${index % 7}/${index}`);
-    for (let at = 0; at < names.length; at += 10) {
-      await Promise.all(names.slice(at, at + 10).map((name) => store.put(name, DATA, signal)));
-    }
-    const pages = [];
-    for await (const page of store.listPages('many/', signal)) {
-      pages.push(page.map(({ name }) => name));
-    }
-    expect(pages.length).to.be.above(1);
-    expect(pages.flat().toSorted()).to.deep.equal(names.toSorted());
+  it('meets the contract', async () => {
+    const results = await checkObjectStore(open(), 'orders', signal);
+    expect(results.map(({ problem }) => problem)).to.deep.equal([null, null, null, null, null]);
+    expect(await open().list('', signal)).to.deep.equal([]);
   });
 }
+
+/** Every connection is cut after a megabyte, in either direction, until the relay is repaired. */
+async function expectSurvivesDrops(
+  port: number,
+  open: (port: number) => ObjectStore,
+): Promise<void> {
+  let limit = Infinity;
+  const relay = createServer((client) => {
+    const server = connect(port, '127.0.0.1');
+    for (const [from, to] of [
+      [client, server],
+      [server, client],
+    ] as const) {
+      from
+        .pipe(to)
+        .on('error', () => from.destroy())
+        .on('close', () => from.destroy());
+      from.on('data', () => from.bytesRead > limit && to.destroy());
+    }
+  }).listen(0, '127.0.0.1');
+  await once(relay, 'listening');
+  const store = open((relay.address() as AddressInfo).port);
+  await store.put('cut/first', LARGE, signal);
+  limit = 1024 ** 2;
+  expect((await failureOf(store.put('cut/second', LARGE, signal))).code).to.equal(
+    'RemoteUnreachable',
+  );
+  const read = await store.get('cut/first', signal).then(
+    (bytes) => bytes.equals(LARGE),
+    (error: unknown) => (error as OperatingError).code,
+  );
+  expect(read).to.be.oneOf([true, 'RemoteUnreachable']);
+  limit = Infinity;
+  expect(await store.list('cut/', signal)).to.deep.equal(['cut/first']);
+  await store.put('cut/second', LARGE, signal);
+  expect((await store.get('cut/second', signal)).equals(LARGE)).to.equal(true);
+  relay.close();
+}
+
+describe('object store: SFTP', () => {
+  let directory: string;
+  let server: Awaited<ReturnType<typeof startSftpServer>>;
+  const open = (changes = {}, secret = server.secret) =>
+    new SftpStore({ ...server.location, ...changes }, keysOf(secret));
+  before(
+    async () =>
+      (server = await startSftpServer(
+        (directory = await mkdtemp(join(tmpdir(), 'pgswarm-sftp-'))),
+      )),
+  );
+  after(async () => {
+    server.close();
+    await rm(directory, { recursive: true });
+  });
+  conforms(open);
+
+  it('accepts any pinned key of the server, and a secret with CRLF', async () => {
+    const store = open(
+      { hostKey: `[host]:23 ${server.read('rsa.pub')}` },
+      server.secret.replaceAll('\n', '\r\n'),
+    );
+    await store.put('a/b', DATA, signal);
+    expect(await new FileSystemStore(server.location.path).get('a/b')).to.deep.equal(DATA);
+  });
+
+  it('reports a different host key, wrong credentials and a missing directory', async () => {
+    for (const [store, code] of [
+      [open({ hostKey: server.read('user.pub') }), 'RemoteMisconfigured'],
+      [open({}, server.read('host')), 'RemoteDenied'],
+      [open({}, server.read('user')), 'RemoteSecretUnusable'],
+      [open({ path: join(directory, 'missing') }), 'RemoteMissing'],
+    ] as const) {
+      const calls = [
+        store.list('a/', signal),
+        store.get('a/c', signal),
+        store.put('a/c', DATA, signal),
+      ];
+      for (const failure of await Promise.all(calls.map(failureOf)))
+        expect(failure.code).to.equal(code);
+    }
+  });
+
+  it('leaves nothing behind on a full disk', async () => {
+    const path = await mkdtemp(join(directory, 'small-'));
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', path]);
+    try {
+      expect((await failureOf(open({ path }).put('large', LARGE, signal))).code).to.equal(
+        'RemoteFull',
+      );
+      expect(await readdir(path)).to.deep.equal([]);
+    } finally {
+      execFileSync('umount', [path]);
+    }
+  });
+
+  it('survives dropped connections', () =>
+    expectSurvivesDrops(server.location.port, (port) => open({ port })));
+});
+
+describe('object store: Azure', () => {
+  let directory: string;
+  let server: Awaited<ReturnType<typeof startAzurite>>;
+  const open = (changes = {}, secret = server.secret) =>
+    new AzureStore({ ...server.location, ...changes }, keysOf(secret));
+  before(
+    async () =>
+      (server = await startAzurite((directory = await mkdtemp(join(tmpdir(), 'pgswarm-azure-'))))),
+  );
+  after(async () => {
+    server.close();
+    await rm(directory, { recursive: true, maxRetries: 3 });
+  });
+  conforms(open);
+
+  it('accepts a shared access signature', async () => {
+    await open({}, server.sasSecret).put('signed', DATA, signal);
+    expect(await open().get('signed', signal)).to.deep.equal(DATA);
+  });
+
+  it('reports wrong credentials, a missing container and an unreachable proxy', async () => {
+    for (const [store, code] of [
+      [open({}, 'account-key = d3Jvbmc='), 'RemoteDenied'],
+      [open({ container: 'missing' }), 'RemoteMissing'],
+      [
+        open({}, `${server.secret}\nproxy = http://127.0.0.1:${await freePort()}`),
+        'RemoteUnreachable',
+      ],
+    ] as const) {
+      const calls = [store.list('', signal), store.get('a', signal), store.put('a', DATA, signal)];
+      for (const failure of await Promise.all(calls.map(failureOf)))
+        expect(failure.code).to.equal(code);
+    }
+  });
+
+  it('survives dropped connections', () =>
+    expectSurvivesDrops(server.port, (port) =>
+      open({ endpoint: `http://127.0.0.1:${port}/pgswarm` }),
+    ));
+});
 
 describe('object store: directory', () => {
   let directory: string;
   before(async () => (directory = await mkdtemp(join(tmpdir(), 'pgswarm-store-'))));
   after(() => rm(directory, { recursive: true }));
   conforms(() => new FileSystemStore(directory));
+
+  it('fails the check if it returns different bytes', async () => {
+    const store = Object.assign(new FileSystemStore(directory), {
+      get: () => Promise.resolve(DATA),
+    });
+    const results = await checkObjectStore(store, 'orders', signal);
+    expect(results.map(({ outcome }) => outcome)).to.deep.equal(['failed', 'passed']);
+  });
 });
 
 for (const server of ['minio', 'seaweedfs'] as const) {

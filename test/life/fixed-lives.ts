@@ -72,6 +72,11 @@ export const FIXED_LIVES: readonly FixedLife[] = [
   ),
   majorUpgrade('aftermath', 'searches, old dumps and off-site restores work after a major upgrade'),
   majorUpgrade('twice', 'a cluster is upgraded to PostgreSQL 18 and 19, and both are restored'),
+  majorUpgrade('both-policies', 'a restore, a preview and a load use what only the store has kept'),
+  majorUpgrade(
+    'successor',
+    'a recovered site continues its off-site copy, and a test leaves it alone',
+  ),
   majorUpgrade('standby-snapshot', 'a synchronous standby from a snapshot is not promoted'),
   majorUpgrade('holder-snapshot', 'a major upgrade is not undone with data from a snapshot'),
   majorUpgrade('restore-delayed', 'a delayed standby does not replay what a restore discarded'),

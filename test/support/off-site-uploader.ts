@@ -154,6 +154,7 @@ export class Uploader {
       archiveVolume: '/nonexistent',
       backups: {
         listed: [],
+        growing: null,
         wasIntactAfter: (_, atMs) => Promise.resolve(this.repairedAtMs > atMs),
         ids: () => [...this.backups.keys()],
         files: async (id) => {

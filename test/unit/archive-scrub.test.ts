@@ -23,6 +23,9 @@ import { listAvailableCompressionMethods } from '../../src/instance/archive/filt
 import { ArchiveScrubber } from '../../src/instance/archive/scrub';
 import { failureOf } from '../support/failure';
 import { archive } from './archive-world';
+import { spy } from 'sinon';
+import { createLogger } from 'winston';
+import { ScrubPosition } from '../../src/instance/archive/scrub-position';
 
 const segmentBytes = 1024 ** 2;
 const CONTENT = randomBytes(segmentBytes);
@@ -49,6 +52,11 @@ describe('the archive scrub', () => {
       mayDiffer: () => false,
       onCorrupt: () => undefined,
     });
+  const newScrubber = (of: ConstructorParameters<typeof ArchiveScrubber>[0]): ArchiveScrubber =>
+    new ArchiveScrubber(
+      of,
+      new ScrubPosition(join(volume, 'position'), createLogger({ silent: true })),
+    );
   const put = async (number: number): Promise<string> =>
     await store.put(segment(number), join(volume, 'source'));
 
@@ -61,7 +69,7 @@ describe('the archive scrub', () => {
   /** Archives two segments, completes both passes, and returns the path of the first segment. */
   async function prepare(compression: Compression = 'none'): Promise<string> {
     store = newStore(compression);
-    scrub = new ArchiveScrubber(store);
+    scrub = newScrubber(store);
     await Promise.all([1, 2].map(put));
     const { path } = store.locate(segment(1))!;
     await utimes(path, 1, 1);
@@ -146,10 +154,25 @@ describe('the archive scrub', () => {
     expect(CONTENT.equals(await readFile(path))).to.equal(true);
   });
 
+  it('continues the checksum pass after every restart', async () => {
+    await prepare();
+    await Promise.all([3, 5000, 5001].map(put));
+    const verify = spy(store, 'verify');
+    const checked: unknown[] = [];
+    for (let restart = 0; restart < 6; restart += 1) {
+      const before = await readFile(join(volume, 'position'), 'utf8');
+      scrub = newScrubber(store);
+      do await runFor(10);
+      while ((await readFile(join(volume, 'position'), 'utf8')) === before);
+      checked.push(verify.lastCall.args[0].file);
+    }
+    expect(checked).to.deep.equal([5001, 5000, 3, 2, 1, 5001].map(segment));
+  });
+
   it('does bounded work in an archive of a million files', async () => {
     const stored = { file: segment(1), hash: '', compression: 'none' } as const;
     const calls = { listed: 0, verified: 0 };
-    scrub = new ArchiveScrubber({
+    scrub = newScrubber({
       has: () => true,
       folders: () => Promise.resolve(Array.from({ length: 4096 }, (_, index) => `${index}`)),
       filesIn: () => {

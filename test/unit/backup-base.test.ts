@@ -191,7 +191,7 @@ describe('backup metadata', () => {
     expect(lines.map(parseManifestFileLine)).to.deep.equal([
       null,
       { path: 'base/1/1', bytes: 3, sha256: SHA256 },
-      null,
+      { path: '\uFFFD', bytes: 3, sha256: SHA256 },
       { path: 'a},', bytes: 3, sha256: SHA256 },
     ]);
   });

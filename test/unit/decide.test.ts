@@ -959,6 +959,19 @@ const CASES: readonly Case[] = [
     rule: 'steady',
   },
   {
+    name: 'a cluster with a schedule has no backup',
+    situation: withReport(
+      withState(withSpec(pair, { backup: { ...pair.record.spec.backup, schedules: [SCHEDULE] } }), {
+        schedules: { [SCHEDULE.name]: { ...SCHEDULE, nextDueAt: null, last: null } },
+      }),
+      'pg1',
+      {
+        archive: { ...ARCHIVE, window: { ...BROKEN, isDisturbed: false } },
+      },
+    ),
+    rule: 'backup-missing',
+  },
+  {
     name: 'a requested backup runs on the standby',
     situation: withState(pair, { backup: { request: REQUEST, begun: null } }),
     rule: 'backup-begin',

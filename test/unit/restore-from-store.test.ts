@@ -155,6 +155,13 @@ describe('reading an off-site store', () => {
 
   afterEach(() => rmSync(root, { recursive: true }));
 
+  it('tolerates several interrupted uploads at the end, but not a gap before one', async () => {
+    await Promise.all([4, 5, 6].map((number) => segment(1, number, { omit: 1 })));
+    expect(await fetch()).to.equal('b2 to 0/4000000 on 1');
+    await segment(1, 8, { omit: 1 });
+    expect((await failureOf(fetch())).code).to.equal('WalMissing');
+  });
+
   it('downloads a backup again if a crash interrupted its deletion', async () => {
     await fetch();
     const backups = join(root, 'fetched/7/backups');

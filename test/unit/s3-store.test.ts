@@ -154,16 +154,17 @@ describe('S3Store', () => {
     expect(requests.map(({ body }) => body)).to.deep.equal(['data', 'data', 'data']);
   });
 
-  it('falls back once if conditional writes are not implemented', async () => {
-    replies = [error(501, 'NotImplemented'), stored];
-    const store = open();
-    for (const name of ['a', 'b']) await store.put(name, DATA, signal);
-    expect(requests.map(({ headers }) => headers['if-none-match'])).to.deep.equal([
-      '*',
-      undefined,
-      undefined,
-    ]);
-  });
+  for (const status of [400, 501])
+    it(`falls back once if conditional writes fail with ${status} NotImplemented`, async () => {
+      replies = [error(status, 'NotImplemented'), stored];
+      const store = open();
+      for (const name of ['a', 'b']) await store.put(name, DATA, signal);
+      expect(requests.map(({ headers }) => headers['if-none-match'])).to.deep.equal([
+        '*',
+        undefined,
+        undefined,
+      ]);
+    });
 
   for (const status of [200, 404]) {
     it(`rejects a web UI with status ${status} in every operation`, async () => {
@@ -374,7 +375,7 @@ describe('S3Store', () => {
     const script = `(async () => {
       require('./src/adapters/remote/off-site-repository');
       for (const folder of process.argv.slice(1)) {
-        await require('./src/adapters/remote/s3-loader').preloadS3Client(folder, { warn() {} });
+        await require('./src/adapters/remote/client-loader').preloadStoreClient(folder, { warn() {} });
         console.log(String(Object.keys(require.cache).some((path) => path.includes('@smithy'))));
       }
     })()`;

@@ -1,6 +1,6 @@
 /** Populates an empty data directory, using either initdb or pg_basebackup. */
 import { dirname } from 'node:path';
-import { OperatingError } from '../../core/errors';
+import { OperatingError, errorMessage } from '../../core/errors';
 import { renderClientToolConninfo, type ServerEnvironment } from '../../core/postgres/settings';
 import { type Upstream } from '../../core/protocol';
 import { createCopyProgressParser } from './backup-progress';
@@ -16,6 +16,8 @@ import { withWriteBehind } from './write-behind';
  * sort order does not depend on the C library.
  */
 const BUILTIN_LOCALE_SINCE = 17;
+/** The upstream compresses, and pg_basebackup decompresses. */
+const CLONE_COMPRESSION = 'server-zstd:level=1';
 
 export interface NewDataDirectoryOptions {
   readonly directory: string;
@@ -84,13 +86,28 @@ export async function cloneDataDirectory(
     status = `cloning from ${from.server}, ${progress}`;
     onProgress(status);
   };
+  const copy = (compression: string): Promise<string> =>
+    runProgram(
+      'pg_basebackup',
+      [
+        '-D',
+        directory,
+        '-d',
+        connection,
+        '--no-password',
+        `--compress=${compression}`,
+        ...copying,
+        ...mapping.options,
+      ],
+      { binDirectory, signal: AbortSignal.any([signal, stalled.signal]), onLine },
+    );
   try {
     await withWriteBehind(volume, () =>
-      runProgram(
-        'pg_basebackup',
-        ['-D', directory, '-d', connection, '--no-password', ...copying, ...mapping.options],
-        { binDirectory, signal: AbortSignal.any([signal, stalled.signal]), onLine },
-      ),
+      copy(from.server === machine.server ? 'none' : CLONE_COMPRESSION).catch((error: unknown) => {
+        // pg_basebackup has emptied the directory again.
+        if (/does not support compression/.test(errorMessage(error))) return copy('none');
+        throw error;
+      }),
     );
     await mapping.moveIntoPlace();
   } catch (error) {

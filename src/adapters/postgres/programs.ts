@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { OperatingError } from '../../core/errors';
 import { spawnChild } from '../child-process/spawn';
+import { type Readable } from 'node:stream';
 
 export interface ProgramOptions {
   /** Directory of the PostgreSQL binaries. If empty, PATH is searched. */
@@ -18,6 +19,8 @@ export interface ProgramOptions {
   readonly onLine?: (line: string) => void;
   /** Matches lines that are left out of the error message, such as progress lines. */
   readonly omitted?: RegExp;
+  /** Standard input. Abort the program if the stream fails. */
+  readonly input?: Readable;
 }
 
 /** Maximum number of output lines in an error message. */
@@ -65,7 +68,7 @@ export async function runProgram(
   const [program, ...rest] =
     options.isLowPriority === true ? buildLowPriorityCommand(path) : [path];
   const child = spawnChild(program, [...rest, ...programArguments], {
-    stdio: ['ignore', 'pipe', 'pipe'],
+    stdio: [options.input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe'],
     env: { ...buildProgramEnvironment(), ...options.variables },
     detached: true,
   });
@@ -80,6 +83,8 @@ export async function runProgram(
     }
   };
   options.signal?.addEventListener('abort', end, { once: true });
+  // A write fails only if the program has exited, which its status explains.
+  options.input?.pipe(child.stdin.on('error', () => undefined));
   const output: Buffer[] = [];
   const lines: string[] = [];
   child.stdout.on('data', (part: Buffer) => output.push(part));

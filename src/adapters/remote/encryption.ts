@@ -48,7 +48,9 @@ export function decryptPart(keys: readonly Buffer[], name: string, bytes: Buffer
     .setAuthTag(bytes.subarray(-TAG_BYTES));
   try {
     const content = decipher.update(bytes.subarray(HEADER_BYTES, -TAG_BYTES));
-    return Buffer.concat([content, decipher.final()]);
+    // In GCM, this only checks the tag.
+    decipher.final();
+    return content;
   } catch (error) {
     throw corruptObjectError(name, 'the object is corrupt or has been modified', error);
   }

@@ -17,9 +17,9 @@ import { fallbackIfNotFound } from '../files/missing';
 import { syncDirectory } from '../postgres/durable-files';
 import { fetchAllPages, type ObjectListingEntry, type ObjectStore } from './object-store';
 
-const TEMPORARY = /\.new-[0-9a-f-]+$/;
+export const TEMPORARY = /\.new-[0-9a-f-]+$/;
 /** A temporary file older than this is assumed to have been left behind by a crash. */
-const ABANDONED_AFTER_MS = 24 * 3_600_000;
+export const ABANDONED_AFTER_MS = 24 * 3_600_000;
 const ENTRIES_PER_PAGE = 1000;
 /**
  * The maximum number of concurrent reads. Concurrency hides network latency, but the limit is low
@@ -200,7 +200,7 @@ function diagnose(code: string): readonly [reason: string, hint: string] {
 }
 
 /** Returns an object's parent directories, innermost first, excluding the store's root. */
-function parentDirectories(name: string): readonly string[] {
+export function parentDirectories(name: string): readonly string[] {
   const parent = dirname(name);
   return ['.', '/'].includes(parent) ? [] : [parent, ...parentDirectories(parent)];
 }

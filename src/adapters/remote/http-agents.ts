@@ -1,4 +1,4 @@
-/** Connection pools for an S3 store, with an optional private CA and proxy. */
+/** Connection pools for an object store, with an optional private CA and proxy. */
 import { Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import { type Socket } from 'node:net';
@@ -9,12 +9,12 @@ import { type OffSiteCredentials } from '../../core/remote/secret';
 import { runWithTimeout } from '../timeout';
 
 /**
- * Idle connections are closed automatically after the timeout, so the S3 store needs no explicit
+ * Idle connections are closed automatically after the timeout, so the store needs no explicit
  * cleanup.
  */
 const POOL = { keepAlive: true, timeout: 15_000 };
 
-export function createS3HttpAgents(
+export function createHttpAgents(
   { caCertificates, proxy }: OffSiteCredentials,
   connectMs: number,
 ): { readonly httpAgent: HttpAgent; readonly httpsAgent: HttpAgent } {

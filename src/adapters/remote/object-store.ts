@@ -1,3 +1,5 @@
+import { OperatingError } from '../../core/errors';
+
 export interface ObjectListingEntry {
   readonly name: string;
   /** The object's size, or undefined if the store does not report it. */
@@ -39,3 +41,14 @@ export async function fetchAllPages(
   for await (const page of pages) all.push(page.map(({ name }) => name));
   return all.flat();
 }
+
+/** Returns an empty string, or the prefix with one trailing slash. */
+export const normalizePrefix = (prefix = ''): string =>
+  prefix.replace(/\/*$/, '/').replace(/^\/+/, '');
+
+export const missingCredentialsError = (store: string, names: string): OperatingError =>
+  new OperatingError(
+    'refused',
+    'RemoteSecretUnusable',
+    `could not open the ${store} store: the secret is missing ${names}. Create a new secret with the credentials and update \`archive.remote.secret\``,
+  );

@@ -15,7 +15,7 @@ import {
   type UploadPartListEntry,
   type UploadPart,
 } from '../../core/remote/parts';
-import { parseOffSiteSecret } from '../../core/remote/secret';
+import { parseOffSiteSecret, type OffSiteCredentials } from '../../core/remote/secret';
 import { type RemoteArchiveSpec } from '../../core/remote/spec';
 import { type EncryptionKeyState } from '../../core/remote/store-index';
 import { FileSystemStore } from './file-system-store';
@@ -28,6 +28,7 @@ import {
   ENCRYPTION_OVERHEAD_BYTES,
   decryptPart,
 } from './encryption';
+import { loadAzureStore, loadSftpStore } from './client-loader';
 
 export interface OffSiteRepositoryOptions {
   readonly spec: RemoteArchiveSpec;
@@ -165,6 +166,18 @@ export async function openOffSiteRepository({
     throw new OperatingError('transient', 'RemoteSecretMissing', message, error);
   });
   const keys = parseOffSiteSecret(text);
-  const store = spec.s3 === undefined ? new FileSystemStore(volume) : new S3Store(spec.s3, keys);
-  return new OffSiteRepository(store, keys.encryption);
+  return new OffSiteRepository(
+    openObjectStore(spec, keys) ?? new FileSystemStore(volume),
+    keys.encryption,
+  );
+}
+
+/** Returns null if the destination is a volume. */
+export function openObjectStore(
+  { s3, sftp, azure }: RemoteArchiveSpec,
+  keys: OffSiteCredentials,
+): ObjectStore | null {
+  if (sftp !== undefined) return new (loadSftpStore().SftpStore)(sftp, keys);
+  if (azure !== undefined) return new (loadAzureStore().AzureStore)(azure, keys);
+  return s3 === undefined ? null : new S3Store(s3, keys);
 }

@@ -1,4 +1,4 @@
-/** Configures the AWS SDK. Only s3-loader.ts may load this module. */
+/** Configures the AWS SDK. Only client-loader.ts may load this module. */
 import { S3, S3ServiceException } from '@aws-sdk/client-s3';
 import { errorMessage } from '../../core/errors';
 import { type OffSiteCredentials } from '../../core/remote/secret';
@@ -46,6 +46,19 @@ export function createS3Client(
     step: 'initialize',
     priority: 'high',
   });
+  // Over TLS, the signed Content-MD5 header protects the body, which saves hashing it a second time.
+  client.middlewareStack.add(
+    (next) => async (args) => {
+      const { protocol, headers } = args.request as {
+        protocol: string;
+        headers: Record<string, string>;
+      };
+      if (protocol === 'https:' && 'content-md5' in headers)
+        headers['x-amz-content-sha256'] = 'UNSIGNED-PAYLOAD';
+      return await next(args);
+    },
+    { step: 'build' },
+  );
   return client;
 }
 

@@ -2,10 +2,15 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ListObjectsV2Output, S3 } from '@aws-sdk/client-s3';
-import { OperatingError } from '../../core/errors';
 import { type OffSiteCredentials } from '../../core/remote/secret';
 import { s3Endpoint, type S3Location } from '../../core/remote/spec';
-import { fetchAllPages, type ObjectListingEntry, type ObjectStore } from './object-store';
+import {
+  fetchAllPages,
+  type ObjectListingEntry,
+  type ObjectStore,
+  missingCredentialsError,
+  normalizePrefix,
+} from './object-store';
 import {
   InvalidResponseError,
   isRetryableS3Error,
@@ -13,7 +18,7 @@ import {
   TransferStalledError,
   HttpStatusError,
 } from './s3-errors';
-import { loadS3Client } from './s3-loader';
+import { loadS3Client } from './client-loader';
 import type { S3Timeouts } from './s3-transport';
 
 export interface S3TimingOptions extends S3Timeouts {
@@ -55,12 +60,9 @@ export class S3Store implements ObjectStore {
 
   constructor(location: S3Location, keys: OffSiteCredentials, timing = DEFAULT_S3_TIMING_OPTIONS) {
     if (keys.accessKeyId === null || keys.secretAccessKey === null) {
-      const message =
-        'could not open the S3 store: the secret is missing `access-key-id` or `secret-access-key`. Create a new secret that contains both values and update `archive.remote.secret`';
-      throw new OperatingError('refused', 'RemoteSecretUnusable', message);
+      throw missingCredentialsError('S3', '`access-key-id` or `secret-access-key`');
     }
-    const prefix = (location.prefix ?? '').replace(/^\/+|\/+$/g, '');
-    this.#prefix = prefix === '' ? '' : `${prefix}/`;
+    this.#prefix = normalizePrefix(location.prefix);
     this.#location = location;
     this.#backoffMs = timing.backoffMs;
     this.#client = loadS3Client().createS3Client(location, keys, timing);
@@ -133,7 +135,9 @@ export class S3Store implements ObjectStore {
           // Status 412 means that the object already exists. Treat it as success, because an
           // earlier attempt may have stored the object even though its response was lost.
           if (hasStatus(error, 412)) return;
-          if (!hasStatus(error, 501)) throw error;
+          // Alibaba Cloud sends this code with status 400.
+          const isUnsupported = error instanceof HttpStatusError && error.code === 'NotImplemented';
+          if (!isUnsupported && !hasStatus(error, 501)) throw error;
         }
       }
       await upload({});

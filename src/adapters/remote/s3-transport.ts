@@ -4,9 +4,9 @@
 import { Readable } from 'node:stream';
 import { NodeHttpHandler } from '@smithy/node-http-handler';
 import { type OffSiteCredentials } from '../../core/remote/secret';
-import { runAfterPendingIo } from '../timeout';
-import { createS3HttpAgents } from './s3-agents';
-import { InvalidResponseError, TransferStalledError } from './s3-errors';
+import { createHttpAgents } from './http-agents';
+import { InvalidResponseError } from './s3-errors';
+import { watchProgress } from './idle-timeout';
 
 export interface S3Timeouts {
   readonly connectMs: number;
@@ -36,7 +36,7 @@ export class S3Transport extends NodeHttpHandler {
   constructor(keys: OffSiteCredentials, timeouts: S3Timeouts) {
     const { connectMs } = timeouts;
     super({
-      ...createS3HttpAgents(keys, connectMs),
+      ...createHttpAgents(keys, connectMs),
       connectionTimeout: connectMs,
       socketTimeout: 0,
     });
@@ -77,30 +77,6 @@ export class S3Transport extends NodeHttpHandler {
 }
 
 const isListing = (request: Request): boolean => 'list-type' in request.query;
-
-function watchProgress(
-  idleMs: number,
-  controller: AbortController,
-): Record<'progress' | 'stop', () => void> {
-  let isIdle = false;
-  const timer = setTimeout(() => {
-    isIdle = true;
-    runAfterPendingIo(() => {
-      if (isIdle) {
-        controller.abort(
-          new TransferStalledError(`timed out after ${idleMs / 1000} s of inactivity`),
-        );
-      }
-    });
-  }, idleMs);
-  return {
-    progress: () => {
-      isIdle = false;
-      timer.refresh();
-    },
-    stop: () => clearTimeout(timer),
-  };
-}
 
 function* chunks(content: Buffer, progress: () => void): Generator<Buffer> {
   for (let offset = 0; offset < content.length; offset += CHUNK_BYTES) {

@@ -8,7 +8,7 @@ import { type BackupStatus, type ScheduleStatus, type ClusterStatus } from '../.
 import { findBackupResult } from '../../core/request-outcome';
 import { type ClusterState } from '../../core/state';
 import { recordBackupResult, recordBackupRequest } from '../../core/transitions/backups';
-import { readActiveSpec } from '../cluster';
+import { readActiveSpec, readState } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { describeUnlistedBackups } from '../text/unlisted-backups';
@@ -51,13 +51,15 @@ export async function runBackup(
   if (request.incremental && request.method !== 'base') {
     throw createCommandError('MethodUnsuitable', 'Only base backups can be incremental.');
   }
+  if (request.method === 'dump') await waitForAutomaticBackup(ports, cluster, options.wait);
   const { after } = await submitRequest(ports, cluster, {
     verb: 'backup',
     message: `${ports.user} requested a ${request.method} backup`,
     operation: { kind: 'backup' },
     grant: (state) => {
       assertHasPrimary(state);
-      return recordBackupRequest(state, request);
+      // Only an automatic backup can be in progress here.
+      return recordBackupRequest(cancelBackup(state, ports.user, request.at), request);
     },
   });
   const result = await waitForBackup(ports, after, request, options.wait);
@@ -70,19 +72,43 @@ export async function runBackup(
   return EXIT_SUCCESS;
 }
 
+/** A dump cannot stand in for the first physical backup, so frequent dumps must not keep cancelling it. */
+async function waitForAutomaticBackup(
+  ports: CliPorts,
+  cluster: string,
+  seconds: number,
+): Promise<void> {
+  const submitted = (await readState(ports.connect().store, cluster))?.value;
+  const isPending = ({ backup }: ClusterState): boolean => backup?.request.isAutomatic === true;
+  if (submitted === undefined || !isPending(submitted)) return;
+  const goalDescription = 'the automatic backup, before requesting the dump';
+  await waitForRequest(ports, {
+    cluster,
+    seconds,
+    submitted,
+    goalDescription,
+    progressRule: 'backup-waits',
+    isPending,
+  });
+}
+
+function cancelBackup(state: ClusterState, by: string, at: string): ClusterState {
+  if (state.backup === null) return state;
+  const { begun } = state.backup;
+  const result = { id: begun?.order.id ?? 'not begun', server: begun?.server ?? '-', at };
+  return recordBackupResult(state, {
+    ...result,
+    problem: `called off by ${by}`,
+    isCalledOff: true,
+  });
+}
+
 async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
   const at = ports.now().toISOString();
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'backup',
     message: `${ports.user} cancelled the backup`,
-    grant: (state) => {
-      if (state.backup === null) return state;
-      const { begun } = state.backup;
-      const id = begun?.order.id ?? 'not begun';
-      const result = { id, server: begun?.server ?? '-', at };
-      const problem = `called off by ${ports.user}`;
-      return recordBackupResult(state, { ...result, problem, isCalledOff: true });
-    },
+    grant: (state) => cancelBackup(state, ports.user, at),
   });
   ports.output.print(
     before === after
@@ -154,6 +180,7 @@ export function formatBackups(status: ClusterStatus, now: Date, isComplete = tru
     `${formatAge(each.stoppedAt, now)} ago`,
     each.on
       .map((name) => (each.unconfirmedOn?.includes(name) === true ? `${name} (unconfirmed)` : name))
+      .concat(each.offSite === true ? 'off site' : [])
       .join(', '),
     formatVerification(each, now),
   ]);
@@ -206,7 +233,8 @@ function formatSchedules(schedules: readonly ScheduleStatus[]): string {
   return [formatTable(['SCHEDULE', 'WHEN', 'NEXT', 'LAST'], rows), ...failures].join('\n');
 }
 
-function formatVerification({ problem, verifiedAt }: BackupStatus, now: Date): string {
+function formatVerification({ problem, verifiedAt, on }: BackupStatus, now: Date): string {
+  if (on.length === 0) return 'before upload';
   if (problem !== null) return 'failed';
   return verifiedAt === null ? 'not yet' : `${formatAge(verifiedAt, now)} ago`;
 }

@@ -100,7 +100,8 @@ function requireDump(
     const sentence = `Cannot load ${id}: it is a ${found.method} backup of the whole server, not a dump. Use pgswarm restore, or take a dump with: pgswarm backup ${cluster} --method dump`;
     throw createCommandError('MethodUnsuitable', sentence);
   }
-  if (primary === null || found.on.includes(primary)) return found;
+  // The primary downloads a dump that only the off-site store has.
+  if (primary === null || found.on.includes(primary) || found.on.length === 0) return found;
   const hint =
     'problem' in found
       ? describeMissingCopy(cluster, found)

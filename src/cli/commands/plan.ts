@@ -26,6 +26,7 @@ import {
   type SpecProposal,
 } from '../proposal';
 import { layoutAfterApply } from '../../core/what-if/quorum-loss';
+import { forecastDeletions } from '../../core/retention/forecast';
 
 export interface PlanOptions {
   readonly file: readonly string[];
@@ -82,7 +83,10 @@ async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null>
     smallestDataVolumeBytes(known.view),
     layoutAfterApply(known.view),
   );
-  return { proposal, known, plan, expected };
+  const deletions =
+    proposal.present === null ? [] : forecastDeletions(proposal.present, known.view);
+  const consequences = [...proposal.consequences, ...deletions];
+  return { proposal: { ...proposal, consequences }, known, plan, expected };
 }
 
 const deletionInProgressError = (cluster: string): Error =>

@@ -26,6 +26,7 @@ export interface RecoveryFileOptions extends KeyAccessOptions {
   readonly includeSecret?: readonly string[];
   readonly to?: string;
   readonly fromOffSite?: boolean;
+  readonly siteIsLost?: boolean;
 }
 
 async function runExport(
@@ -75,12 +76,16 @@ function printContents({ output }: CliPorts, contents: RecoveryFileContents): vo
 async function runExtract(
   ports: CliPorts,
   file: string,
-  { passphraseFile, to = '.', fromOffSite = false }: RecoveryFileOptions,
+  { passphraseFile, to = '.', fromOffSite = false, siteIsLost = false }: RecoveryFileOptions,
 ): Promise<ExitCode> {
   const { output } = ports;
   const { clusters, exportedAt } = await openRecoveryFile(ports, file, passphraseFile);
+  const source = fromOffSite ? 'off-site' : 'volumes';
   const files = clusters.flatMap((cluster) => {
-    const document = buildRecoveryClusterFile(cluster, fromOffSite ? 'off-site' : 'volumes');
+    const document = buildRecoveryClusterFile(
+      cluster,
+      siteIsLost ? { lostAt: ports.now().toISOString() } : source,
+    );
     if (document !== null) {
       return [
         { path: join(to, `${cluster.name}.yaml`), text: `${serializeOutput(document, 'yaml')}\n` },

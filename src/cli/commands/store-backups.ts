@@ -6,12 +6,10 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { FileSystemStore } from '../../adapters/remote/file-system-store';
-import { OffSiteRepository } from '../../adapters/remote/off-site-repository';
-import { S3Store } from '../../adapters/remote/s3-store';
+import { OffSiteRepository, openObjectStore } from '../../adapters/remote/off-site-repository';
 import { errorMessage } from '../../core/errors';
 import { type DatabaseSystemListing, type StoreListing } from '../../core/remote/listing';
-import { parseOffSiteSecret } from '../../core/remote/secret';
-import { type S3Location } from '../../core/remote/spec';
+import { parseOffSiteSecret, type OffSiteCredentials } from '../../core/remote/secret';
 import { downloadDump } from '../../instance/restore/download-dump';
 import { listOffSiteStoreContents } from '../../instance/restore/list-store';
 import { validateClusterFile, printFindings } from '../documents';
@@ -25,6 +23,8 @@ import {
   type CliOutput,
 } from '../text/output';
 import { formatByteCount } from '../text/quantity-text';
+import { type ObjectStore } from '../../adapters/remote/object-store';
+import { checkObjectStore, type StoreCheckResult } from '../../adapters/remote/store-contract';
 
 export interface ListOffSiteBackupsOptions {
   readonly output?: OutputFormat;
@@ -32,6 +32,7 @@ export interface ListOffSiteBackupsOptions {
   readonly file?: string;
   readonly directory?: string;
   readonly verify?: boolean;
+  readonly checkStore?: boolean;
   readonly download?: string;
   readonly to?: string;
 }
@@ -64,7 +65,10 @@ export async function run(
   const store =
     file === undefined
       ? new FileSystemStore(options.directory ?? '')
-      : new S3Store(readBucketSettings(file, output), keys);
+      : openDeclaredStore(file, keys, output);
+  if (options.checkStore === true) {
+    return printChecks(await checkObjectStore(store, cluster, signal), output, options.output);
+  }
   const remote = new OffSiteRepository(store, keys.encryption);
   const directory = await mkdtemp(join(tmpdir(), 'pgswarm-backups-'));
   try {
@@ -94,7 +98,19 @@ function printListing(listing: StoreListing, output: CliOutput, format?: OutputF
   return listing.problem === null && unreadableDumps.length === 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
-function readBucketSettings(file: string, output: CliOutput): S3Location {
+function printChecks(
+  results: readonly StoreCheckResult[],
+  output: CliOutput,
+  format?: OutputFormat,
+): ExitCode {
+  const lines = results.map(({ name, outcome, problem }) =>
+    wrapText(`${outcome}: ${name}${problem === null ? '' : `: ${problem}`}`, 0),
+  );
+  output.print(format === undefined ? lines.join('\n') : serializeOutput(results, format));
+  return results.some(({ outcome }) => outcome === 'failed') ? EXIT_FAILURE : EXIT_SUCCESS;
+}
+
+function openDeclaredStore(file: string, keys: OffSiteCredentials, output: CliOutput): ObjectStore {
   const checked = validateClusterFile(file, []);
   if (checked.spec === null) {
     printFindings(output, checked);
@@ -103,11 +119,12 @@ function readBucketSettings(file: string, output: CliOutput): S3Location {
       `Could not list the off-site backups: ${file} is not a valid cluster file.`,
     );
   }
-  const bucket = checked.spec.archive.remote?.s3;
-  if (bucket !== undefined) return bucket;
+  const { remote } = checked.spec.archive;
+  const store = remote === undefined ? null : openObjectStore(remote, keys);
+  if (store !== null) return store;
   throw createCommandError(
     'RemoteMissing',
-    `Could not list the off-site backups: ${file} does not set archive.remote.s3. If the backups are on a volume, mount it and use --directory instead of --file.`,
+    `Could not list the off-site backups: ${file} does not set archive.remote.s3, sftp or azure. If the backups are on a volume, mount it and use --directory instead of --file.`,
   );
 }
 

@@ -3,11 +3,13 @@ import { describeOperation, findWait } from '../../core/operations/conflicts';
 import { listRecordedOperations } from '../../core/operations/recorded';
 import { readImageVersion } from '../../core/swarm/image-name';
 import { isNewerVersion } from '../../core/versions';
-import { listClusterNames, readState } from '../cluster';
+import { listClusterNames, readState, readSpec } from '../cluster';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { assertNoConflict } from '../submit-request';
 import { createProgressPrinter } from '../text/progress';
+import { type Spec } from '../../core/spec/spec';
+import { usesExtendedOffSiteSettings } from '../../core/remote/spec';
 
 /** The wait is limited, because an operation may be stuck until the operators are replaced. */
 const MAX_WAIT_MS = 60_000;
@@ -43,10 +45,20 @@ async function findReasonToWait(ports: CliPorts, image: string): Promise<string 
     const state = (await readState(store, cluster))?.value;
     if (state === undefined) continue;
     assertNoConflict(state, request);
+    if (isNewerVersion('0.4', readImageVersion(image) ?? '') === true)
+      assertOffSiteCopyIsSafe((await readSpec(store, cluster)).value.spec);
     const { operation } = findWait(request, listRecordedOperations(state)) ?? {};
     if (operation !== undefined) {
       reason ??= `in cluster ${cluster}, ${describeOperation(operation)}`;
     }
   }
   return reason;
+}
+
+function assertOffSiteCopyIsSafe({ cluster, archive, bootstrap }: Spec): void {
+  if (!usesExtendedOffSiteSettings(archive.remote) && bootstrap?.restore?.upload !== false) return;
+  throw createCommandError(
+    'VersionTooOld',
+    `Cannot downgrade, because the older version would misread the off-site settings of cluster ${cluster} and could delete backups. First remove sftp, azure and retention from archive.remote, and upload from bootstrap.restore.`,
+  );
 }

@@ -150,9 +150,15 @@ function endpointFields({ endpoint }: Spec): Field[] {
 
 function offSiteFields({ remote }: Spec['archive']): Field[] {
   if (remote === undefined) return [];
-  const { bytesPerSecondMax: rate, ...rest } = remote;
+  const { bytesPerSecondMax: rate, retention, ...rest } = remote;
+  const { maxAgeMs = null, ...counts } = retention ?? {};
+  const maxAge = maxAgeMs === null ? null : formatDuration(maxAgeMs);
   const maxRate = rate === undefined ? {} : { maxRate: formatSize(rate) };
-  return flattenFields('spec.archive.remote', { ...rest, ...maxRate });
+  return flattenFields('spec.archive.remote', {
+    ...rest,
+    ...maxRate,
+    retention: { ...counts, maxAge },
+  });
 }
 
 function containerFields({ resources, ulimits, logging, stopGracePeriodMs }: Spec): Field[] {
@@ -215,7 +221,14 @@ const delayedStandbyFields = (at: string, late: DelayedStandbySpec): Field[] => 
 
 function bootstrapFields({ bootstrap }: Spec): Field[] {
   const { restore, import: source } = bootstrap ?? {};
-  if (restore !== undefined) return [['spec.bootstrap.restore', describeBootstrapRestore(restore)]];
+  if (restore !== undefined)
+    return [
+      ['spec.bootstrap.restore', describeBootstrapRestore(restore)],
+      ...flattenFields('spec.bootstrap.restore', {
+        upload: restore.upload ?? null,
+        lostAt: restore.lostAt ?? null,
+      }),
+    ];
   return source === undefined ? [] : flattenFields('spec.bootstrap.import', source);
 }
 

@@ -32,10 +32,12 @@ const CHECKS: Readonly<Record<keyof Backup, Check>> = {
   server: isText,
   systemIdentifier: isText,
   postgresVersion: isText,
+  primaryVersion: (value) => value === undefined || isText(value),
   wal: (value) => value === null || isWal(value),
   startedAt: isTimestamp,
   stoppedAt: isTimestamp,
   bytes: isCount,
+  unpackedBytes: (value) => value === undefined || isCount(value),
   because: (value) => typeof value === 'string',
   spec: () => true,
   omittedUnlogged: (value) =>

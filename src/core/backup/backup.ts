@@ -34,6 +34,10 @@ export interface BackupInstruction {
   readonly because: string;
   /** The cluster definition, to be stored with the backup. */
   readonly spec?: unknown;
+  /** How long the server waits before it starts. */
+  readonly delayMs?: number;
+  /** See `Backup`. */
+  readonly primaryVersion?: string;
 }
 
 /**
@@ -52,6 +56,8 @@ export interface Backup {
   readonly systemIdentifier: string;
   /** The full PostgreSQL version, such as `17.6`. */
   readonly postgresVersion: string;
+  /** Set if a server that can write the WAL has a release with the defect in incremental-defect.ts. */
+  readonly primaryVersion?: string;
   /** The WAL range that the backup requires, or null for a dump. */
   readonly wal: BackupWalRange | null;
   /** When the backup started, in ISO 8601. */
@@ -59,6 +65,8 @@ export interface Backup {
   readonly stoppedAt: string;
   /** The total size of the files in the backup directory. */
   readonly bytes: number;
+  /** The size of the files in the manifest of a tar backup. Absent before 0.4.0. */
+  readonly unpackedBytes?: number;
   readonly because: string;
   /** The cluster definition as the user wrote it. */
   readonly spec: unknown;

@@ -17,6 +17,7 @@ const MIN_VERSION_WITH_SYSTEM_IDENTIFIER = 17;
 interface RawFile {
   /** The file's path. Absent if the path is not valid UTF-8. */
   readonly Path?: string;
+  readonly 'Encoded-Path'?: string;
   readonly Size: number;
   readonly 'Checksum-Algorithm'?: string;
   readonly Checksum?: string;
@@ -33,10 +34,11 @@ interface RawWalRange {
  * the line describes a file with a SHA-256 checksum. The path is relative to the data directory.
  */
 export function parseManifestFileLine(line: string): BackupFileEntry | null {
-  if (!/^\{ ?"Path":/.test(line)) return null;
+  if (!/^\{ ?"(Encoded-)?Path":/.test(line)) return null;
   const file = JSON.parse(line.slice(0, line.lastIndexOf('}') + 1)) as RawFile;
-  const { Path: path, Size: bytes, Checksum: sha256 } = file;
-  return path === undefined || sha256 === undefined || file['Checksum-Algorithm'] !== 'SHA256'
+  const { Size: bytes, Checksum: sha256 } = file;
+  const path = file.Path ?? Buffer.from(file['Encoded-Path'] ?? '', 'hex').toString();
+  return sha256 === undefined || file['Checksum-Algorithm'] !== 'SHA256'
     ? null
     : { path, bytes, sha256 };
 }

@@ -2,10 +2,13 @@
 import { checkBackupListStaleness } from '../conditions/evidence';
 import { type ClusterView } from '../situation';
 import { type BackupSummary, type ScheduleFailure } from './task';
+import { findOffSiteCatalogue } from '../remote/status';
 
 export interface BackupStatus extends Omit<BackupSummary, 'verification'> {
   /** The servers whose archive volumes hold the backup, sorted by name. */
   readonly on: readonly string[];
+  /** Set if the off-site store is known to have the backup. */
+  readonly offSite?: true;
   /**
    * The servers that reported a copy of this backup, but whose backup list is now out of date.
    * Absent if there are none.
@@ -44,7 +47,21 @@ export interface ScheduleStatus {
 
 const NEWEST_DUMP = 'kept: newest dump';
 
-export function buildBackupStatuses({ servers }: ClusterView): readonly BackupStatus[] {
+export function buildBackupStatuses(view: ClusterView): readonly BackupStatus[] {
+  const all = new Map(listLocalBackups(view).map((each) => [each.id, each]));
+  for (const { verification: _, ...stored } of findOffSiteCatalogue(view)?.backups ?? []) {
+    const local = all.get(stored.id);
+    // Without a policy of its own, the store is about to delete a backup that no server has.
+    if (local === undefined && view.spec.archive.remote?.retention === undefined) continue;
+    all.set(stored.id, {
+      ...(local ?? { ...stored, on: [], verifiedAt: null, problem: null }),
+      offSite: true,
+    });
+  }
+  return [...all.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1));
+}
+
+function listLocalBackups({ servers }: ClusterView): readonly BackupStatus[] {
   const copies = servers.flatMap(({ name, report, lastReport }) =>
     (lastReport?.backups ?? []).map((backup) => ({ name, report, backup })),
   );

@@ -4,8 +4,11 @@
  */
 import { type BackupMethod, type BackupInstruction, type CataloguedBackup } from './backup';
 
+/** After an outage, a backup's checkpoint would slow down the clients that are reconnecting. */
+export const RECONNECTION_MS = 3000;
+
 /** A request for a backup. The server is chosen when the backup starts. */
-export interface BackupRequest {
+export interface BackupRequest extends Pick<BackupInstruction, 'delayMs'> {
   readonly method: BackupMethod;
   /** Whether to back up only the changes since the newest backup on the chosen server. */
   readonly incremental: boolean;
@@ -24,6 +27,8 @@ export interface BackupRequest {
   readonly schedule?: string;
   /** How many more times to start the backup if it fails. Absent if it is not retried. */
   readonly retries?: number;
+  /** Set if the operator requested the backup because none was restorable. A user's request replaces it. */
+  readonly isAutomatic?: true;
   /** When the backup was requested, in ISO 8601. */
   readonly at: string;
 }

@@ -9,6 +9,9 @@ import { isRetiredSystem, isMajorUpgradeActive } from './task';
 import { findLinkOrder, isMakingUndoCopies } from './linking';
 import { listSystemChanges } from './history';
 import { POSTGRES_VERSIONS } from '../building/build-config';
+import { type RetentionSpec } from '../spec/spec';
+import { findOffSiteCatalogue } from '../remote/status';
+import { effectiveOffSiteRetention, withTiersAsWindow } from '../retention/off-site';
 
 /** `upstream` returns the primary's connection details. */
 export function withMajorUpgrade(
@@ -160,9 +163,21 @@ function listExpiredArchives(view: ClusterView, includesOffSite: boolean): Upgra
   // While an upgrade can be undone, the current system's backups may yet become obsolete.
   if (state.retiredSystems === undefined || state.majorUpgrade?.original !== undefined) return {};
   const backups = listUsableBackups(view);
-  const expired = state.retiredSystems
-    .filter((each) => hasRetiredArchiveExpired(each, backups, spec.backup.retention, situation.now))
-    .map(({ systemIdentifier }) => systemIdentifier);
+  const { retiredSystems } = state;
+  const listExpired = (current: typeof backups, rules: RetentionSpec): readonly string[] =>
+    retiredSystems
+      .filter((each) => hasRetiredArchiveExpired(each, current, rules, situation.now))
+      .map(({ systemIdentifier }) => systemIdentifier);
+  const expired = listExpired(backups, spec.backup.retention);
   if (expired.length === 0) return {};
-  return { expired, ...(includesOffSite ? { expiredOffSite: expired } : {}) };
+  if (spec.archive.remote?.retention === undefined)
+    return { expired, ...(includesOffSite ? { expiredOffSite: expired } : {}) };
+  // The last WAL of a replaced system is uploaded from its local archive.
+  if (!view.servers.some(({ report }) => report !== null && isOffSiteCopyComplete(report)))
+    return {};
+  const expiredOffSite = listExpired(
+    findOffSiteCatalogue(view)?.backups ?? [],
+    withTiersAsWindow(effectiveOffSiteRetention(spec)),
+  );
+  return { expired, ...(includesOffSite ? { expiredOffSite } : {}) };
 }

@@ -138,6 +138,7 @@ const findBackup: Finder = ({ cluster, backup }) =>
           stage: stageOf(backup.begun !== null),
           request: 'backup',
           id: backup.request.at,
+          ...(backup.request.isAutomatic === true ? { phase: 'automatic' } : {}),
           description: `a backup requested by ${backup.request.by}`,
           cancel: cancelWith(`backup ${cluster} --cancel`),
         },

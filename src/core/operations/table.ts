@@ -75,7 +75,8 @@ const PROMOTE: Row = { ...SWITCHOVER, ...cells(URGENT, 'update', 'restart', 'rec
 
 const UPDATE: Row = {
   ...HALTED,
-  ...cells(INTERRUPTS, 'failover', 'switchover', 'restart', 'reclone', 'backup'),
+  ...cells(INTERRUPTS, 'failover', 'switchover', 'restart', 'reclone'),
+  backup: except(INTERRUPTS, ['automatic'], RESUMES),
   ...cells(INTERRUPTS, 'load', 'fileLoad', 'restore', 'cutover', 'upgrade'),
   drill: RESUMES,
   rollback: URGENT,
@@ -143,7 +144,7 @@ export const CONFLICTS: Readonly<Record<RequestKind, Row>> = {
   backup: {
     ...HALTED,
     ...cells(NEEDS_SERVERS, 'failover', 'switchover', 'update', 'restart', 'restore', 'cutover'),
-    backup: ONLY_ONE,
+    backup: except(ONLY_ONE, ['automatic'], queued(cancel('the new request replaces it'))),
     upgrade: DATA_CHANGING,
     ...cells(ALLOW, 'reclone', 'drill', 'load', 'fileLoad', 'import', 'undecidedUpgrade'),
   },

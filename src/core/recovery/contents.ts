@@ -79,7 +79,7 @@ export const describeMissingSecrets = (
  */
 export function buildRecoveryClusterFile(
   { name, document, primary }: SavedCluster,
-  source: 'volumes' | 'off-site',
+  source: 'volumes' | 'off-site' | { readonly lostAt: string },
 ): PostgresCluster | null {
   if (document === null) return null;
   const { bootstrap: _, ...spec } = document.spec;
@@ -89,5 +89,6 @@ export function buildRecoveryClusterFile(
   }
   if (spec.archive?.remote === undefined) return null;
   const restore = { remote: true, from: name, target: { latest: true } } as const;
-  return { ...document, spec: { ...spec, bootstrap: { restore } } };
+  const upload = source === 'off-site' ? {} : { upload: true, ...source };
+  return { ...document, spec: { ...spec, bootstrap: { restore: { ...restore, ...upload } } } };
 }

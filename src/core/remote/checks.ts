@@ -1,28 +1,46 @@
 /** Validation of `spec.archive.remote` that the schema cannot express. */
 import { type SpecDraft } from '../spec/draft';
 import { createFieldError, createFieldWarning, type ValidationFinding } from '../spec/findings';
+import { parseHostKey } from './spec';
 
 const AT = 'spec.archive.remote';
 
-export function checkOffSiteSpec({ archive }: SpecDraft): ValidationFinding[] {
+export const checkOffSiteSpec = (spec: SpecDraft): ValidationFinding[] => [
+  ...checkDestination(spec),
+  ...checkRetention(spec),
+];
+
+function checkRetention({ archive, backup }: SpecDraft): ValidationFinding[] {
+  if (archive?.remote?.retention === undefined || Object.keys(backup?.retention ?? {}).length > 0)
+    return [];
+  const message = 'nothing expires, because the store keeps every backup that the servers keep';
+  return [createFieldWarning(`${AT}.retention`, message, 'also set `spec.backup.retention`')];
+}
+
+function checkDestination({ archive }: SpecDraft): ValidationFinding[] {
   const remote = archive?.remote;
   if (remote === undefined) return [];
   // Check which keys are present, regardless of their values. An invalid destination still counts
   // as specified, and its error is reported separately.
-  const destinations = ['s3', 'volume'].filter((name) => name in remote);
+  const destinations = ['s3', 'sftp', 'azure', 'volume'].filter((name) => name in remote);
   if (destinations.length !== 1) {
     const message =
       destinations.length === 0
         ? 'no off-site destination is specified'
         : 'only one off-site destination is allowed';
-    return [createFieldError(AT, message, 'specify either `s3` or `volume`')];
+    return [createFieldError(AT, message, 'specify one of `s3`, `sftp`, `azure` and `volume`')];
   }
-  const { endpoint } = remote.s3 ?? {};
+  const { hostKey } = remote.sftp ?? {};
+  if (hostKey !== undefined && parseHostKey(hostKey) === null) {
+    const hint = 'use the line that `ssh-keyscan -t ed25519 HOST` prints, not a fingerprint';
+    return [createFieldError(`${AT}.sftp.hostKey`, 'invalid public key', hint)];
+  }
+  const { endpoint } = remote.s3 ?? remote.azure ?? {};
   if (endpoint?.startsWith('http://') !== true) return [];
   const message = 'plain HTTP exposes the names of clusters, backups and files in transit';
   return [
     createFieldWarning(
-      `${AT}.s3.endpoint`,
+      `${AT}.${destinations.join()}.endpoint`,
       message,
       'use https:// unless the store is on a private network',
     ),

@@ -2,7 +2,7 @@
  * Chooses the database system, the backups and the WAL that a restore downloads from the off-site
  * store.
  */
-import { resolveBackupChain, sortByStopLsn } from '../archive/backups';
+import { resolveBackupChain, sortByStopLsn, type BaseBackup } from '../archive/backups';
 import { type WalEndPosition } from '../archive/archive-lag';
 import { chooseBackup, resolveTargetTimeline, type RestoreRequest } from '../archive/choose-backup';
 import {
@@ -176,7 +176,14 @@ export function planDownload(
     return { code: 'TargetUnreachable', because: best.because + describeUnreadable(database) };
   }
   const choice = preferStarted(request, best, archive, started);
-  const candidates = [choice.backup, ...choice.fallbacks];
+  const hasLaterWal = ({ stopLsn }: BaseBackup): boolean =>
+    (choice.segments[0]?.from ?? 0) <= segmentNumberAtLsn(stopLsn, archive.segmentBytes);
+  if (kind === 'time' && !hasLaterWal(choice.backup)) {
+    const { id, stoppedAtMs } = choice.backup;
+    const because = `the store has no WAL for that time. The closest earlier state is the end of backup ${id} (${new Date(stoppedAtMs).toISOString()}). To restore it, specify that backup and the target "immediate"`;
+    return { code: 'TargetUnreachable', because };
+  }
+  const candidates = [choice.backup, ...choice.fallbacks.filter(hasLaterWal)];
   const first = Math.min(
     ...candidates.map((b) => segmentNumberAtLsn(b.startLsn, archive.segmentBytes)),
   );

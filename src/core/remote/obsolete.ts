@@ -72,20 +72,27 @@ export function findSupersededOpenSegments(
 }
 
 /**
- * Finds incomplete backup uploads that can be deleted. An upload qualifies if the store has a newer
- * full backup and this server lacks the local copy needed to finish the upload.
+ * Finds incomplete backup uploads that can be deleted. An upload qualifies if this server lacks the
+ * local copy, and either the backup failed or the store has a newer full backup.
  */
 export function findAbandonedBackupUploads(
   { index, backups }: OffSiteStoreContents,
   localIds: readonly string[],
 ): ObsoleteUploads {
+  // The first part and the metadata are uploaded only after the verification.
+  const isNeverFinished = (id: string): boolean =>
+    index.runs(BACKUP_METADATA_PREFIX + id).length === 0 &&
+    index.runs(BACKUPS_PREFIX + id).every(({ parts, last }) => parts === 0 && last === null);
   const runs = [
     ...new Set([...index.listIds(BACKUPS_PREFIX), ...index.listIds(BACKUP_METADATA_PREFIX)]),
   ]
     .filter(
       (id) => !localIds.includes(id) && !index.runs(BACKUPS_PREFIX + id).some(isUploadComplete),
     )
-    .filter((id) => backups.some((backup) => backup.parent === null && backup.id > id))
+    .filter(
+      (id) =>
+        isNeverFinished(id) || backups.some((backup) => backup.parent === null && backup.id > id),
+    )
     .flatMap((id) => [
       ...index.runs(BACKUPS_PREFIX + id),
       ...index.runs(BACKUP_METADATA_PREFIX + id),

@@ -1,5 +1,7 @@
 /** The data that the operator and the uploading server exchange about the off-site copy. */
 import { type Lsn } from '../postgres/lsn';
+import { type BackupSummary } from '../backup/task';
+import { type SegmentInventory } from '../archive/inventory';
 
 /** A WAL position that includes every commit acknowledged before the timestamp `at` (ISO 8601). */
 export interface WalPositionAtTimestamp {
@@ -24,6 +26,8 @@ export interface UploadContext {
   /** The primary's WAL position, or null if the operator has no recent report from a primary. */
   readonly primary: WalPositionAtTimestamp | null;
   readonly drill?: DrillCorruptionReport | undefined;
+  /** Set if the cluster was restored from this location in order to continue it. */
+  readonly succession?: { readonly lostAt?: string | undefined };
 }
 
 /** The reason why the cluster's latest state cannot be restored from the off-site store alone. */
@@ -62,4 +66,19 @@ export interface OffSiteStoreReport {
   readonly warnings: readonly string[];
   /** The ID of the last off-site restore drill whose results the uploader has checked. */
   readonly checkedDrill?: string | undefined;
+  /** Absent before 0.4.0. */
+  readonly catalogue?: OffSiteCatalogue;
+}
+
+/** The complete and readable contents of the store. Long lists omit their oldest entries. */
+export interface OffSiteCatalogue {
+  readonly backups: readonly BackupSummary[];
+  /** The IDs of many more backups, if the store has its own retention policy. */
+  readonly ids?: readonly string[];
+  readonly inventory: SegmentInventory;
+}
+
+/** What a server must know about the store before it deletes a backup. */
+export interface StoredOffSite extends Pick<OffSiteCatalogue, 'inventory'> {
+  readonly ids: readonly string[];
 }

@@ -18,8 +18,16 @@ export interface OffSiteCredentials {
   readonly caCertificates?: string;
   /** URL of an HTTP proxy. It may contain a password. */
   readonly proxy?: string;
+  /** For Azure. */
+  readonly accountKey?: string;
+  readonly sasToken?: string;
+  /** For SFTP. */
+  readonly password?: string;
+  readonly privateKey?: string;
+  readonly passphrase?: string;
 }
 
+const PRIVATE_KEY = /-----BEGIN ([A-Z ]*PRIVATE KEY)-----.*?-----END \1-----/s;
 const KEY_BYTES = 32;
 const LINE = /^\s*([A-Za-z][\w -]*?)\s*[=:]\s*(.*?)\s*$/;
 
@@ -45,7 +53,15 @@ export function parseOffSiteSecret(text: string): OffSiteCredentials {
       'the line `encryption-key = …` is missing (generate a key with `openssl rand -base64 32`)',
     );
   }
+  const optional = {
+    accountKey: valuesOf('account-key')[0],
+    sasToken: valuesOf('sas-token')[0],
+    password: valuesOf('password')[0],
+    passphrase: valuesOf('passphrase')[0],
+    privateKey: PRIVATE_KEY.exec(text)?.[0].replaceAll(/[ \t]*(\r\n|\r|\n)[ \t]*/g, '\n'),
+  };
   return {
+    ...Object.fromEntries(Object.entries(optional).filter(([, value]) => value !== undefined)),
     encryption,
     accessKeyId: valuesOf('access-key-id')[0] ?? null,
     secretAccessKey: valuesOf('secret-access-key')[0] ?? null,

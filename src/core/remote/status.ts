@@ -3,10 +3,9 @@ import { MIN_PROTOCOL_FOR_OFF_SITE, type OffSiteReport } from '../protocol';
 import { formatDuration } from '../spec/quantities';
 import { type ServerView, type ClusterView } from '../situation';
 import { hasServiceDrifted } from '../swarm/drift';
-import { chooseOffSiteUploader } from './uploader';
+import { chooseOffSiteUploader, isUploadSuspended, misreadsOffSiteSettings } from './uploader';
 import { findUnresolvedDrillFailure } from './drill-finding';
-import { type OffSiteStoreReport } from './report';
-import { isRestoringFromOwnBackup } from '../recovery/identity';
+import { type OffSiteStoreReport, type OffSiteCatalogue, type StoredOffSite } from './report';
 
 /** The status of the off-site copy. Operators older than 0.3.0 omit the optional fields. */
 export interface OffSiteStatus {
@@ -116,10 +115,15 @@ function areOldKeysNeeded(
  */
 export function findOffSiteProblem(view: ClusterView): OffSiteProblem | null {
   if (view.spec.archive.remote === undefined || view.state.systemIdentifier === null) return null;
-  if (isRestoringFromOwnBackup(view.spec)) {
+  if (isUploadSuspended(view.spec)) {
     const because =
-      'uploads are suspended to protect the off-site copy that this cluster restores from; remove `bootstrap` from the cluster file, and set a new prefix or volume in archive.remote';
+      'uploads are suspended in this restored cluster; if no other cluster with this name still uses the store, set bootstrap.restore.upload to true';
     return { reason: 'RestoreSource', because };
+  }
+  const outdated = view.servers.find((each) => misreadsOffSiteSettings(each, view.spec));
+  if (outdated !== undefined) {
+    const because = `${outdated.name} runs an earlier version of pgswarm that does not support the settings in archive.remote`;
+    return { reason: 'ServersTooOld', because };
   }
   return findDrillProblem(view) ?? findUploaderProblem(view);
 }
@@ -212,3 +216,26 @@ const unknown = (reason: string, because: string): OffSiteProblem => ({
 });
 
 const duration = (ms: number): string => formatDuration(Math.round(ms / 1000) * 1000);
+
+/** Returns the contents of the store, or null unless they are known and recent. */
+export function findOffSiteCatalogue(view: ClusterView): OffSiteCatalogue | null {
+  if (view.spec.archive.remote === undefined) return null;
+  const store = findUploader(view)?.report?.remote?.store;
+  return store === undefined || isStale(store) ? null : (store.catalogue ?? null);
+}
+
+export function describeStoredOffSite(view: ClusterView): {
+  readonly storedOffSite?: StoredOffSite;
+} {
+  if (view.spec.archive.remote?.retention === undefined || findDrillProblem(view) !== null)
+    return {};
+  const catalogue = findOffSiteCatalogue(view);
+  return catalogue === null
+    ? {}
+    : {
+        storedOffSite: {
+          ids: catalogue.ids ?? [],
+          inventory: catalogue.inventory,
+        },
+      };
+}

@@ -3,7 +3,7 @@
  * as input for a restore.
  */
 import { selectBaseBackups } from '../archive/backups';
-import { createSegmentInventory } from '../archive/inventory';
+import { createSegmentInventory, containsSegment } from '../archive/inventory';
 import {
   walSubdirectory,
   parseStoredWalFileName,
@@ -85,7 +85,18 @@ export function* iterateRemoteOpenSegments(
  */
 export function listStoredBackupIds(items: RemoteFileMap): readonly string[] {
   const ids = [...items.keys()].flatMap((item) => /^(?:about|backups)\/(.+)/.exec(item)?.[1] ?? []);
-  return [...new Set(ids)].filter(isBackupId).toSorted();
+  return [...new Set(ids)]
+    .filter((id) => isBackupId(id) && !isUnfinishedBackup(items, `backups/${id}`))
+    .toSorted();
+}
+
+/** The parts of a backup that is still being taken are uploaded before its first part and its metadata. */
+function isUnfinishedBackup(items: RemoteFileMap, item: string): boolean {
+  if (!item.startsWith('backups/') || items.has(item.replace('backups/', 'about/'))) return false;
+  const upload = items.get(item);
+  return (
+    upload?.completeUpload === null && [...upload.runs.values()].every((parts) => !parts.has(0))
+  );
 }
 
 export const isRemoteFileAvailable = (
@@ -107,13 +118,23 @@ export function toRestorableArchive(database: RemoteDatabaseArchive): ArchiveWit
   const segmentBytes = DEFAULT_WAL_SEGMENT_BYTES;
   const segments: WalSegment[] = [];
   const evidence: KnownWalPosition[] = [];
+  const others: Pick<RemoteWalFile, 'file' | 'segment'>[] = [];
   for (const { item, file, segment } of iterateRemoteWalFiles(items)) {
     const error = unreadable.get(item);
     if (error !== undefined) evidence.push(walPositionFromFile(file, error, segmentBytes));
     else if (segment !== null && isRemoteFileAvailable(database, item)) segments.push(segment);
-    // An interrupted upload is normal after a disaster. It does not block the restore, provided
-    // that all earlier WAL is present.
-    else evidence.push(walPositionFromFile(file, `the store lists ${formatWalFileName(file)}`, 0));
+    else others.push({ file, segment });
+  }
+  // Interrupted uploads of consecutive segments are normal after a disaster. They do not block the
+  // restore, provided that all earlier WAL is present.
+  const interrupted = createSegmentInventory(others.flatMap(({ segment }) => segment ?? []));
+  for (const { file, segment } of others) {
+    if (
+      segment !== null &&
+      containsSegment(interrupted, { ...segment, number: segment.number - 1 })
+    )
+      continue;
+    evidence.push(walPositionFromFile(file, `the store lists ${formatWalFileName(file)}`, 0));
   }
   const partialSegmentEnds = [...iterateRemoteOpenSegments(items)].flatMap(
     ({ item, file, timeline, number }) => {
@@ -153,7 +174,7 @@ export function listSkippedRemoteFiles({
   const problems = new Map(unreadable);
   for (const [item, { completeUpload }] of items) {
     if (completeUpload !== null || item.startsWith('open/') || problems.has(item)) continue;
-    problems.set(item, `${item} is incomplete`);
+    if (!isUnfinishedBackup(items, item)) problems.set(item, `${item} is incomplete`);
   }
   return [...problems]
     .map(([item, problem]) => ({ item, problem }))

@@ -7,6 +7,9 @@ import { isStreaming, type ServerView, type ClusterView } from '../situation';
 import { WAL_POSITION_MAX_AGE_MS } from './positions';
 import { type UploadContext } from './report';
 import { isRestoringFromOwnBackup } from '../recovery/identity';
+import { type Spec } from '../spec/spec';
+import { MIN_PROTOCOL_FOR_EXTENDED_OFF_SITE } from '../protocol';
+import { usesExtendedOffSiteSettings } from './spec';
 
 /**
  * How long a failure is tolerated before another server takes over the uploads. Switching is
@@ -23,9 +26,23 @@ function hasBrokenArchive({ report }: ServerView): boolean {
 export function chooseOffSiteUploader(view: ClusterView): string | null {
   const { spec, servers, state } = view;
   if (spec.archive.remote === undefined || state.systemIdentifier === null) return null;
-  // Do not upload to the location that this cluster is restored from, because the original cluster
-  // may still be using it.
-  if (isRestoringFromOwnBackup(spec)) return null;
+  if (isUploadSuspended(spec)) return null;
+  const chosen = chooseAmongServers(view);
+  const server = servers.find(({ name }) => name === chosen);
+  return server !== undefined && misreadsOffSiteSettings(server, spec) ? null : chosen;
+}
+
+/** Only the user knows whether the original of a restored cluster still writes to the same location. */
+export const isUploadSuspended = (spec: Spec): boolean =>
+  !(spec.bootstrap?.restore?.upload ?? !isRestoringFromOwnBackup(spec));
+
+export const misreadsOffSiteSettings = ({ lastReport }: ServerView, { archive }: Spec): boolean =>
+  lastReport !== null &&
+  (lastReport.protocol ?? 1) < MIN_PROTOCOL_FOR_EXTENDED_OFF_SITE &&
+  usesExtendedOffSiteSettings(archive.remote);
+
+function chooseAmongServers(view: ClusterView): string | null {
+  const { servers, state } = view;
   const standbys = servers.filter(
     (each) => !hasDelayedReplay(each.spec) && isStreaming(each, view),
   );
@@ -39,6 +56,7 @@ export function chooseOffSiteUploader(view: ClusterView): string | null {
  * cannot otherwise distinguish an idle primary from stalled replication.
  */
 export function buildUploadContext({
+  spec,
   state,
   primary,
   situation,
@@ -50,10 +68,25 @@ export function buildUploadContext({
   const { incarnation: clusterUid = state.uid, offSiteFinding: finding } = state;
   const drill =
     finding === undefined ? {} : { drill: { id: finding.id, parts: finding.damage?.parts ?? [] } };
+  const context = {
+    clusterUid,
+    ...drill,
+    ...(isSuccessor(spec) ? { succession: { lostAt: spec.bootstrap?.restore?.lostAt } } : {}),
+  };
   if (primary?.asPrimary == null || primary.lastSeenMs === null) {
-    return { clusterUid, ...drill, primary: null };
+    return { ...context, primary: null };
   }
   const { timeline, lsn } = primary.asPrimary;
   const atMs = Date.parse(situation.now) - (nowMs - primary.lastSeenMs) - WAL_POSITION_MAX_AGE_MS;
-  return { clusterUid, ...drill, primary: { timeline, lsn, at: new Date(atMs).toISOString() } };
+  return { ...context, primary: { timeline, lsn, at: new Date(atMs).toISOString() } };
+}
+
+const isSuccessor = (spec: Spec): boolean =>
+  isRestoringFromOwnBackup(spec) && !isUploadSuspended(spec);
+
+/** A cluster that does not upload must not keep backups for the store. */
+export function assignedArchiveSettings(spec: Spec): Spec['archive'] {
+  if (spec.archive.remote === undefined || !isUploadSuspended(spec)) return spec.archive;
+  const { retention: _, ...remote } = spec.archive.remote;
+  return { ...spec.archive, remote };
 }

@@ -38,6 +38,9 @@ export interface BootstrapRestoreConfig {
   readonly path?: string;
   /** The name of the source cluster, if restoring from its off-site copy instead of a volume. */
   readonly remoteOf?: string;
+  /** See `isUploadSuspended`. */
+  readonly upload?: boolean;
+  readonly lostAt?: string;
   readonly target: RestoreTarget;
   /** The backup ID, or null to use the newest backup that ends before the recovery target. */
   readonly backup: string | null;
@@ -49,7 +52,7 @@ export interface BootstrapRestoreConfig {
  */
 export function buildBootstrapRestoreConfig(source: RestoreSource): BootstrapRestoreConfig {
   const parsed = parseRecoveryTarget(withPromoteAction(source.target));
-  const { from, remote, path, backup = null } = source;
+  const { from, remote, path, upload, lostAt, backup = null } = source;
   const volume = remote === true ? '' : volumeOf(source);
   if (parsed.kind === 'findings' || volume === undefined) {
     throw new Error('spec.bootstrap.restore was not validated before use');
@@ -60,6 +63,8 @@ export function buildBootstrapRestoreConfig(source: RestoreSource): BootstrapRes
     target,
     backup,
     ...(path === undefined ? {} : { path }),
+    ...(upload === undefined ? {} : { upload }),
+    ...(lostAt === undefined ? {} : { lostAt }),
     ...(remote === true ? { remoteOf: from ?? '' } : {}),
   };
 }

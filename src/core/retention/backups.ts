@@ -17,6 +17,7 @@ import {
   type BaseBackup,
 } from '../archive/backups';
 import { decideWalRetention, type WalRetentionInput, type WalRetentionDecision } from './wal';
+import { DAY_MS } from './tiers';
 
 export interface RetentionRules {
   /** How many of the newest usable backups to keep, or null if retention is not based on count. */
@@ -25,6 +26,11 @@ export interface RetentionRules {
   readonly maxAgeMs: number | null;
   /** Whether to keep or delete old WAL when the archive contains no backup. */
   readonly walWithoutBackup: 'keep' | 'expire';
+  /**
+   * A restore from far back abandons most backups at once. If set, they are kept until the new timeline
+   * satisfies the rules by itself, and for at least a day.
+   */
+  readonly keepsAbandoned?: true;
 }
 
 export interface BackupRetentionInput extends WalRetentionInput {
@@ -43,6 +49,8 @@ export interface BackupRetentionDecision {
   readonly id: string;
   readonly verdict: 'keep' | 'delete';
   readonly because: string;
+  /** Set if only a tier keeps the backup, so that the later WAL may be deleted. */
+  readonly isWithoutWal?: true;
 }
 
 /**
@@ -108,6 +116,8 @@ function decideUnusableBackup(
 ): BackupRetentionDecision {
   const { keep, maxAgeMs } = context.rules;
   if (keep === null && maxAgeMs === null) return keepDecision(backup, NO_RULE);
+  if (isRecentlyAbandoned(backup, reach, context))
+    return keepDecision(backup, `abandoned recently: ${because}`);
   const oldest = reach
     .filter(isUsableBackup)
     .find((each) => decideUsableBackup(each.backup, reach, context).verdict === 'keep');
@@ -117,17 +127,37 @@ function decideUnusableBackup(
     : deleteDecision(backup, `unusable and older than all retained usable backups: ${because}`);
 }
 
+function isRecentlyAbandoned(
+  backup: BaseBackup,
+  reach: readonly BackupReplayRange[],
+  { rules, nowMs }: RetentionContext,
+): boolean {
+  if (rules.keepsAbandoned !== true) return false;
+  const later = reach
+    .filter(isUsableBackup)
+    .map((each) => each.backup.stoppedAtMs)
+    .filter((atMs) => atMs > backup.stoppedAtMs);
+  return (
+    later.length < (rules.keep ?? 1) ||
+    Math.min(...later) > nowMs - Math.max(rules.maxAgeMs ?? 0, DAY_MS)
+  );
+}
+
 /** Keeps all ancestors of retained incremental backups. */
 function withChains(
   verdicts: readonly BackupRetentionDecision[],
   backups: readonly BaseBackup[],
 ): readonly BackupRetentionDecision[] {
-  const needing = retainedBackups(backups, verdicts);
+  const children = new Map(
+    retainedBackups(backups, verdicts)
+      .toReversed()
+      .flatMap((backup) =>
+        resolveBackupChain(backup, backups).chain.map(({ id }) => [id, backup] as const),
+      ),
+  );
   return verdicts.map((verdict) => {
     if (verdict.verdict === 'keep') return verdict;
-    const child = needing.find((backup) =>
-      resolveBackupChain(backup, backups).chain.some(({ id }) => id === verdict.id),
-    );
+    const child = children.get(verdict.id);
     if (child === undefined) return verdict;
     return keepDecision(verdict, `required by incremental backup ${child.id}`);
   });

@@ -19,6 +19,8 @@ import { newestTimelineHistory, type TimelineHistoryFiles } from '../replication
 import { isPhysicalBackup } from '../backup/backup';
 import { clearBackupCorruptionFlags, isBackupCorrupt } from '../backup/damage';
 import { type BackupSummary } from '../backup/task';
+import { selectTierBackups } from './tiers';
+import { type OffSiteRetentionSpec } from '../remote/spec';
 
 export interface PrunableArchive extends Omit<ArchiveContents, 'backups'> {
   readonly histories: TimelineHistoryFiles;
@@ -35,7 +37,7 @@ export const hasRetentionRules = ({ keep, maxAgeMs }: RetentionSpec): boolean =>
 export function decideBackupRetention(
   archive: PrunableArchive,
   inUse: readonly string[],
-  context: { readonly rules: RetentionSpec; readonly nowMs: number },
+  context: { readonly rules: OffSiteRetentionSpec; readonly nowMs: number },
 ): readonly BackupRetentionDecision[] {
   const verdicts = judgeAll(archive, inUse, context);
   if (!archive.backups.some(isBackupCorrupt)) return verdicts;
@@ -60,7 +62,7 @@ export function decideBackupRetention(
 function judgeAll(
   archive: PrunableArchive,
   inUse: readonly string[],
-  { rules, nowMs }: { readonly rules: RetentionSpec; readonly nowMs: number },
+  { rules, nowMs }: { readonly rules: OffSiteRetentionSpec; readonly nowMs: number },
 ): readonly BackupRetentionDecision[] {
   const counted = archive.backups.filter(countsTowardRetention);
   const base = planRetention(
@@ -70,13 +72,18 @@ function judgeAll(
   ).backups;
   const dumps = dumpVerdicts(counted, rules, nowMs);
   const decisions = [...base, ...dumps];
+  const tiers = selectTierBackups(counted, rules, nowMs);
   return archive.backups.map((backup): BackupRetentionDecision => {
     const { id } = backup;
     const verdict =
       decisions.find((each) => each.id === id) ??
       judgeUncounted(backup, archive, { decisions, rules });
-    const isRead = verdict.verdict === 'delete' && inUse.includes(id);
-    return isRead ? { id, verdict: 'keep', because: 'in use' } : verdict;
+    if (verdict.verdict === 'keep') return verdict;
+    if (inUse.includes(id)) return { id, verdict: 'keep', because: 'in use' };
+    const tier = tiers.get(id);
+    return tier === undefined
+      ? verdict
+      : { id, verdict: 'keep', because: tier, isWithoutWal: true };
   });
 }
 
@@ -107,7 +114,7 @@ const toRetentionInput = (archive: PrunableArchive): Parameters<typeof decideWal
 });
 
 const isDamaged = ({ verification }: BackupSummary): boolean => verification?.problem != null;
-const countsTowardRetention = (backup: BackupSummary): boolean =>
+export const countsTowardRetention = (backup: BackupSummary): boolean =>
   !isDamaged(backup) && backup.isUnverified !== true;
 const NO_RULE = 'no retention policy is configured';
 const endMs = ({ stoppedAt }: BackupSummary): number => Date.parse(stoppedAt);

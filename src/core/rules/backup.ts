@@ -6,11 +6,13 @@ import { describeScheduleFailure, findBackupProblem, type BackupProblem } from '
 import { type BackupRequest, type BackupResult, type BackupTask } from '../backup/task';
 import { hasDelayedReplay } from '../replication/delayed';
 import { type ServerView, type ClusterView } from '../situation';
-import { recordBackupStart, recordBackupResult } from '../transitions/backups';
+import { recordBackupStart, recordBackupResult, recordBackupRequest } from '../transitions/backups';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { describeMissingProgress } from './task-progress';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { findOperationBlocker } from '../operations/active';
+import { hasIncrementalDefect } from '../backup/incremental-defect';
+import { findAutomaticBackup } from '../backup/automatic';
 
 /**
  * The request fields used to choose a server. `method` is optional because restore drills and
@@ -46,6 +48,23 @@ export const backupRules: readonly Rule[] = [
       buildStateUpdateSteps(recordBackupResult(view.state, result), {
         summary: `record the result of backup ${result.id}`,
         message: describeResult(result),
+      }),
+  }),
+  rule<BackupRequest>({
+    id: 'backup-missing',
+    section: 'backup',
+    about:
+      'Requests a backup if a cluster with a schedule or an off-site store has no restorable one.',
+    when: (view) => {
+      const request = findAutomaticBackup(view);
+      if (request === null || chooseBackupServer(view, request) === null) return null;
+      return findOperationBlocker(view, 'backup') === null ? request : null;
+    },
+    because: () => 'the cluster has no restorable backup',
+    steps: (request, view) =>
+      buildStateUpdateSteps(recordBackupRequest(view.state, request), {
+        summary: `request a ${request.method} backup`,
+        message: `requested a ${request.method} backup, because the cluster has no restorable one`,
       }),
   }),
   rule<Choice>({
@@ -164,9 +183,14 @@ function orderFor(
   { request }: BackupTask,
   server: ServerView,
 ): BackupInstruction {
-  const { method, format, bytesPerSecondMax, by } = request;
+  const { method, format, bytesPerSecondMax, by, delayMs } = request;
   const everywhere = view.servers.flatMap(({ report }) => report?.backups ?? []);
+  const primaryVersion = view.servers
+    .flatMap(({ asPrimary, asStandby }) => (asPrimary ?? asStandby)?.version ?? [])
+    .find(hasIncrementalDefect);
   return {
+    ...(primaryVersion === undefined ? {} : { primaryVersion }),
+    ...(delayMs === undefined ? {} : { delayMs }),
     id: nextBackupId(new Date(Date.parse(view.situation.now)), [
       ...everywhere.map(({ id }) => id),
       view.state.lastBackup?.id ?? '',

@@ -18,6 +18,7 @@ import { recordBackupRequest } from '../transitions/backups';
 import { dismissEarlierLosses } from '../transitions/losses';
 import { buildStateUpdateSteps, rule, type Rule, type StateUpdate } from './rule';
 import { findOperationBlocker } from '../operations/active';
+import { RECONNECTION_MS } from '../backup/task';
 
 /** The source may have been shut down right after the cutover, so the cleanup cannot wait forever. */
 const CLEANUP_TIMEOUT_MS = 60 * 60_000;
@@ -129,6 +130,7 @@ function findFirstBackup(view: ClusterView): Transition | null {
     state: recordBackupRequest(state, {
       ...{ method: 'base', incremental: false, format: 'tar', bytesPerSecondMax: null },
       ...{ server: null, by: 'the cutover', retries: BACKUP_RETRIES, at: situation.now },
+      delayMs: RECONNECTION_MS,
     }),
   };
 }

@@ -129,7 +129,7 @@ export const restoreRules: readonly Rule[] = [
     because: ({ server, order }, view) =>
       server.report === null
         ? describeUnresponsiveServer(server, view)
-        : `${server.name} is verifying the backup and WAL needed to restore to ${describeRecoveryTarget(order.target)}`,
+        : `${server.name} is verifying the backup and WAL needed to restore to ${[describeRecoveryTarget(order.target), server.report.prospectProgress ?? []].flat().join(': ')}`,
   }),
   rule<RestoreAttempt>({
     id: 'restore-accept',

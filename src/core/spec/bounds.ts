@@ -180,6 +180,11 @@ export function checkSpecValueRanges({
       parseSize,
       checkUploadRate,
     ),
+    ...checkDuration(
+      'spec.archive.remote.retention.maxAge',
+      archive?.remote?.retention?.maxAge,
+      within(RETENTION_AGE),
+    ),
     ...checkDuration('spec.archive.timeout', archive?.timeout, unlessZero(within(ARCHIVE_TIMEOUT))),
     ...checkDuration(
       'spec.backup.retention.maxAge',

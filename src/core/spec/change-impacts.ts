@@ -2,8 +2,11 @@
 import { listSpecDifferences } from './compare';
 import { formatDuration } from './quantities';
 import { serverVolumeSources } from './volumes';
-import { type RetentionSpec, type ServerSpec, type Spec } from './spec';
+import { type ServerSpec, type Spec } from './spec';
 import { changedVolumeKinds } from '../storage/location';
+import { type OffSiteRetentionSpec } from '../remote/spec';
+import { effectiveOffSiteRetention } from '../retention/off-site';
+import { TIERS } from '../retention/tiers';
 
 export interface SpecChangeImpact {
   /**
@@ -17,7 +20,14 @@ export interface SpecChangeImpact {
 /** Lists the consequences of a spec change, starting with those that are irreversible. */
 export function listSpecChangeImpacts(before: Spec, after: Spec): readonly SpecChangeImpact[] {
   const all = [
-    ...retentionTightened(before.backup.retention, after.backup.retention),
+    ...retentionTightened('every archive', before.backup.retention, after.backup.retention),
+    ...(before.archive.remote?.retention === undefined || after.archive.remote === undefined
+      ? []
+      : retentionTightened(
+          'the off-site store',
+          effectiveOffSiteRetention(before),
+          effectiveOffSiteRetention(after),
+        )),
     ...protectionReduced(before, after),
     ...storageChanged(before, after),
     ...endpointPortsClosed(before, after),
@@ -30,22 +40,26 @@ export function listSpecChangeImpacts(before: Spec, after: Spec): readonly SpecC
 const reversibleConsequence = (text: string): SpecChangeImpact => ({ isFinal: false, text });
 
 function retentionTightened(
-  before: RetentionSpec,
-  after: RetentionSpec,
+  place: string,
+  before: OffSiteRetentionSpec,
+  after: OffSiteRetentionSpec,
 ): readonly SpecChangeImpact[] {
-  const kept = (rules: RetentionSpec): string =>
+  const kept = (rules: OffSiteRetentionSpec): string =>
     [
       ...(rules.keep === null ? [] : [`the newest ${rules.keep}`]),
       ...(rules.maxAgeMs === null ? [] : [`a ${formatDuration(rules.maxAgeMs)} recovery window`]),
+      ...TIERS.flatMap((tier) => (rules[tier] === undefined ? [] : `${rules[tier]} ${tier}`)),
     ].join(' and ') || 'everything';
   const isTighter = (from: number | null, to: number | null): boolean =>
     to === null ? from !== null : from !== null && to < from;
   const isFirst = kept(before) === 'everything' && kept(after) !== 'everything';
   const isLess =
     kept(after) !== 'everything' &&
-    (isTighter(before.keep, after.keep) || isTighter(before.maxAgeMs, after.maxAgeMs));
+    (['keep', 'maxAgeMs', ...TIERS] as const).some((rule) =>
+      isTighter(before[rule] ?? null, after[rule] ?? null),
+    );
   if (!isFirst && !isLess) return [];
-  const text = `backups and WAL outside the new retention policy will be deleted from every archive (retained: ${kept(before)} → ${kept(after)})`;
+  const text = `backups and WAL outside the new retention policy will be deleted from ${place} (retained: ${kept(before)} → ${kept(after)})`;
   return [{ isFinal: true, text }];
 }
 

@@ -124,10 +124,21 @@ const stopGracePeriodOf = ({
 
 function remoteOf(remote: RemoteArchive | undefined): Pick<ArchiveSpec, 'remote'> {
   if (remote === undefined) return {};
-  const { s3, maxRate, ...rest } = remote;
+  const { s3, sftp, maxRate, retention = {}, ...rest } = remote;
   const rate = maxRate === undefined ? {} : { bytesPerSecondMax: valueOf(parseSize(maxRate)) };
   const region = DEFAULTS.archive.remote.s3.region;
-  return { remote: { ...rest, ...rate, ...(s3 === undefined ? {} : { s3: { region, ...s3 } }) } };
+  const { maxAge: _, ...counts } = retention;
+  return {
+    remote: {
+      ...rest,
+      ...rate,
+      ...(s3 === undefined ? {} : { s3: { region, ...s3 } }),
+      ...(sftp === undefined ? {} : { sftp: { ...DEFAULTS.archive.remote.sftp, ...sftp } }),
+      ...(Object.keys(retention).length === 0
+        ? {}
+        : { retention: { ...counts, ...retentionOf(retention) } }),
+    },
+  };
 }
 
 function sharedStorageOf(
@@ -313,13 +324,17 @@ function networkOf(
   };
 }
 
-function backupOf({ retention = {}, schedules = [], drill }: BackupDocument = {}): BackupSpec {
-  const { keep, maxAge } = retention;
+const retentionOf = ({
+  keep,
+  maxAge,
+}: BackupDocument['retention'] = {}): BackupSpec['retention'] => ({
+  keep: keep ?? null,
+  maxAgeMs: maxAge === undefined ? null : valueOf(parseDuration(maxAge)),
+});
+
+function backupOf({ retention, schedules = [], drill }: BackupDocument = {}): BackupSpec {
   return {
-    retention: {
-      keep: keep ?? null,
-      maxAgeMs: maxAge === undefined ? null : valueOf(parseDuration(maxAge)),
-    },
+    retention: retentionOf(retention),
     schedules: schedules.map((schedule) => ({
       server: null,
       ...DEFAULTS.backup.schedules,

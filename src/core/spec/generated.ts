@@ -777,6 +777,14 @@ export interface RestoreSource {
    */
   remote?: boolean;
   /**
+   * When the original cluster was declared lost, in UTC. With `upload: true`, a copy that has a later backup is not continued, so that applying the file a second time cannot disturb the recovered cluster.
+   */
+  lostAt?: string;
+  /**
+   * Whether the restored cluster writes to `archive.remote`. Use `false` for a test. Use `true` to continue the off-site copy of a lost cluster with the same name. By default, the cluster uploads unless it restores the copy that has its own name.
+   */
+  upload?: boolean;
+  /**
    * ID of the backup to restore, as shown by `pgswarm backups`. Defaults to the newest backup that ends before the recovery target.
    */
   backup?: string;
@@ -875,7 +883,7 @@ export interface ImportSource {
   jobs?: number;
 }
 /**
- * Keeps an off-site copy of all WAL and backups, so that the data survives the loss of every node. One server encrypts and uploads the contents of its archive. Specify either `s3` or `volume` as the destination.
+ * Keeps an off-site copy of all WAL and backups, so that the data survives the loss of every node. One server encrypts and uploads the contents of its archive. Specify one of `s3`, `sftp`, `azure` and `volume` as the destination.
  */
 export interface RemoteArchive {
   /**
@@ -884,11 +892,82 @@ export interface RemoteArchive {
   maxRate?: string;
   s3?: S3Bucket;
   /**
+   * Destination directory on an SFTP server.
+   */
+  sftp?: {
+    /**
+     * Host name or IP address of the server.
+     */
+    host: string;
+    /**
+     * SSH port of the server.
+     */
+    port?: number;
+    /**
+     * User name for the login.
+     */
+    user: string;
+    /**
+     * Existing directory, either absolute or relative to the user's home directory.
+     */
+    path: string;
+    /**
+     * Public key of the server, as printed by `ssh-keyscan`. A server with any other key is refused.
+     */
+    hostKey: string;
+  };
+  /**
+   * Destination container in Azure Blob Storage.
+   */
+  azure?: {
+    /**
+     * Name of the storage account.
+     */
+    account: string;
+    /**
+     * Name of an existing container.
+     */
+    container: string;
+    /**
+     * URL of the account's blob service. Defaults to `https://ACCOUNT.blob.core.windows.net`.
+     */
+    endpoint?: string;
+    /**
+     * Prefix that precedes the cluster name in blob names. Swarms that share a container must use different prefixes.
+     */
+    prefix?: string;
+  };
+  /**
+   * What the store keeps in addition to the backups of `backup.retention`. A backup is kept as long as any rule requires it, and does not expire locally before the store has it.
+   */
+  retention?: {
+    /**
+     * Number of most recent backups to keep with all later WAL. Dumps are counted separately.
+     */
+    keep?: number;
+    /**
+     * Length of the recovery window in the store.
+     */
+    maxAge?: string;
+    /**
+     * Number of days (UTC) whose first backup and first dump are kept, without later WAL. Only days with a backup count.
+     */
+    daily?: number;
+    /**
+     * Like `daily`, for weeks that start on Monday.
+     */
+    weekly?: number;
+    /**
+     * Like `daily`, for calendar months.
+     */
+    monthly?: number;
+  };
+  /**
    * Docker volume backed by off-site storage, such as NFS. The volume must have the same name on every server's node.
    */
   volume?: string;
   /**
-   * Docker secret that contains the encryption key and credentials for the off-site copy. It must contain the line `encryption-key = …` and, for S3, `access-key-id = …` and `secret-access-key = …`. Keep a copy of the secret off-site, because the backups cannot be decrypted without the key.
+   * Docker secret that contains the encryption key and credentials for the off-site copy. It must contain the line `encryption-key = …` and the credentials: `access-key-id` and `secret-access-key` for S3, `password` or a private key for SFTP, and `account-key` or `sas-token` for Azure. Keep a copy of the secret off-site, because the backups cannot be decrypted without the key.
    */
   secret: string;
 }
@@ -980,7 +1059,11 @@ export const DEFAULTS = {
     failback: 'hold',
     failbackAfter: '5m',
   },
-  archive: { compression: 'zstd', timeout: '5m', remote: { s3: { region: 'us-east-1' } } },
+  archive: {
+    compression: 'zstd',
+    timeout: '5m',
+    remote: { s3: { region: 'us-east-1' }, sftp: { port: 22 } },
+  },
   logging: { driver: 'json-file' },
   deletionPolicy: 'retain',
   backup: {

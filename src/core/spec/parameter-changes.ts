@@ -87,7 +87,9 @@ export function simulateParameterChange(
     .filter((name) => before[name] !== after[name])
     .map((name) => name.toLowerCase())
     .filter((name) => parameterRequiresRestart(name, version));
-  const lowered = changed.filter((name) => isLowered(name, before, after));
+  const lowered = changed.filter((name) =>
+    isLowered(name, { version, parameters: before }, record.spec.postgres),
+  );
   const simulateReport = ([server, received]: [string, ReceivedReport]): [
     string,
     ReceivedReport,

@@ -13,6 +13,7 @@ import { recordBackupRequest } from './backups';
 import { type OperationKind } from '../operations/kinds';
 import { cancelOperations, cancelSuperseded } from './cancellation';
 import { addSystemChange } from '../major-upgrade/history';
+import { RECONNECTION_MS } from '../backup/task';
 
 const MAX_RETIRED_SYSTEMS = 8;
 
@@ -66,7 +67,13 @@ export const requestUpgradeBackup = (
   state.backup === null
     ? recordBackupRequest(state, {
         ...{ method: 'base', incremental: false, format: 'tar', bytesPerSecondMax: null },
-        ...{ server, by: 'the major upgrade', at, retries: BACKUP_RETRIES },
+        ...{
+          server,
+          by: 'the major upgrade',
+          at,
+          retries: BACKUP_RETRIES,
+          delayMs: RECONNECTION_MS,
+        },
       })
     : state;
 

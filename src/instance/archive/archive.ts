@@ -81,6 +81,7 @@ import {
 import { workerInterval } from '../workers/interval';
 import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
 import { findTimelineHistory, type TimelineHistory } from '../../core/replication/timelines';
+import { ScrubPosition } from './scrub-position';
 
 export interface ArchiveOptions {
   /** Mount point of the archive volume. */
@@ -677,7 +678,10 @@ export class Archive implements WalRetentionPort {
       archiver,
       restorer,
       openSegmentArchiver,
-      scrub: new ArchiveScrubber(store),
+      scrub: new ArchiveScrubber(
+        store,
+        new ScrubPosition(join(store.directory, 'scrub-position'), log),
+      ),
     };
   }
 

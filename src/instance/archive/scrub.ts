@@ -3,12 +3,12 @@
  * and a slow checksum pass detects silent corruption. Every run advances both passes by a limited
  * amount. The store quarantines damaged files, and `ArchiveRepairer` then replaces them.
  */
-import { randomInt } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type ArchiveStore, type WalFileLocation } from './archive-store';
+import { type ScrubPosition } from './scrub-position';
 
 /**
  * The interval between scrub runs. The manual states how long it takes to detect damage, based on
@@ -40,6 +40,7 @@ type Store = Pick<ArchiveStore, 'folders' | 'filesIn' | 'has' | 'verify'>;
 
 export class ArchiveScrubber {
   readonly #store: Store;
+  readonly #position: ScrubPosition;
   readonly #fingerprints = new Map<string, Fingerprints>();
   readonly #modified = new Map<string, WalFileLocation>();
   readonly #unreadable = new Map<string, { file: WalFileLocation; error: unknown }>();
@@ -51,7 +52,8 @@ export class ArchiveScrubber {
   #statPass = { dueAtMs: 0, folders: [] as string[] };
   readonly #checksumPass = { dueAtMs: 0, folders: [] as string[], files: [] as WalFileLocation[] };
 
-  constructor(store: Store) {
+  constructor(store: Store, position: ScrubPosition) {
+    this.#position = position;
     this.#store = store;
   }
 
@@ -140,19 +142,28 @@ export class ArchiveScrubber {
   async #continueChecksumPass({ nowMs, mayContinue }: ArchiveScrubRun): Promise<void> {
     if (!mayContinue()) return;
     const pass = this.#checksumPass;
-    if (pass.files.length + pass.folders.length === 0 && nowMs >= pass.dueAtMs) {
+    // A pass runs from the newest file to the oldest, so that new WAL cannot keep it from ending.
+    const [lastFolder = '', lastPath = ''] = (await this.#position.read()).split('\n');
+    if (pass.files.length + pass.folders.length === 0) {
+      if (nowMs < pass.dueAtMs) return;
       const folders = [...this.#fingerprints.keys()].concat(this.#statPass.folders);
-      pass.folders = [...new Set(folders)].toSorted();
-      // Start the first pass at a random directory. Progress is not persisted, so frequent restarts
-      // would otherwise leave some directories unchecked.
-      const start = pass.dueAtMs === 0 ? randomInt(pass.folders.length + 1) : 0;
-      pass.folders.push(...pass.folders.splice(0, start));
+      pass.folders = [...new Set(folders)]
+        .filter((each) => lastPath === '' || each <= lastFolder)
+        .toSorted();
       pass.dueAtMs = nowMs + CHECKSUM_PASS_EVERY_MS;
     }
-    const folder = pass.files.length === 0 ? pass.folders.pop() : undefined;
-    if (folder !== undefined) pass.files = await this.#store.filesIn(folder);
+    const folder = pass.files.length === 0 ? pass.folders.pop() : lastFolder;
+    if (pass.files.length === 0 && folder !== undefined) {
+      const files = await this.#store.filesIn(folder);
+      pass.files = files
+        .filter(({ path }) => folder !== lastFolder || path < lastPath)
+        .toSorted((a, b) => (a.path < b.path ? -1 : 1));
+    }
     const file = pass.files.pop();
     if (file !== undefined) await this.#verify(file);
+    if (pass.files.length + pass.folders.length > 0) {
+      if (file !== undefined) await this.#position.write([folder, file.path].join('\n'));
+    } else if (lastFolder !== '') await this.#position.write('');
   }
 
   async #verify(file: WalFileLocation): Promise<void> {

@@ -38,10 +38,12 @@ export interface BackupContext extends TakeBackupOptions {
 /** Describes the files that a backup method has written and synced. */
 export interface BackupOutput extends Pick<
   Backup,
-  'wal' | 'format' | 'compression' | 'omittedUnlogged'
+  'wal' | 'format' | 'compression' | 'omittedUnlogged' | 'unpackedBytes'
 > {
   /** Files whose SHA-256 is already known, by path relative to the backup directory. */
   readonly known: ReadonlyMap<string, BackupFileEntry>;
   /** A note about the backup's limitations, shown to users. */
   readonly remark?: string;
+  /** The result of the verification, if it ran while the backup was written. */
+  readonly problem?: string | null;
 }

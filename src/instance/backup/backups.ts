@@ -5,7 +5,7 @@
 import { createRemainingTimeEstimator } from '../../adapters/remaining-time';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { type Log } from '../../adapters/log';
-import { type BackupInstruction } from '../../core/backup/backup';
+import { type BackupInstruction, type BackupVerification } from '../../core/backup/backup';
 import { markDependentBackupsCorrupt } from '../../core/backup/damage';
 import { type DumpLoadInstruction } from '../../core/backup/load';
 import {
@@ -25,7 +25,7 @@ import { AwaitableWorker } from './awaitable-worker';
 import { BackupCatalogue, type BackupListing } from './catalogue';
 import { type BackupFileHandle } from './copies';
 import { BackupIntegrityChecker } from './integrity';
-import { DumpLoader } from './dump-loader';
+import { DumpLoader, type DumpLoaderOptions } from './dump-loader';
 import { PeerBackups, type PeerBackupClient } from './peer-backups';
 import {
   RetentionEnforcer,
@@ -36,8 +36,9 @@ import { scrubBackups } from './scrub';
 import { takeBackupWithFallback } from './full-fallback';
 import { verifyBackup } from './verify';
 import { listEarlierBackups } from '../major-upgrade/earlier-archives';
+import { setTimeout as sleep } from 'node:timers/promises';
 
-export interface BackupManagerOptions {
+export interface BackupManagerOptions extends Pick<DumpLoaderOptions, 'recall'> {
   readonly cluster: string;
   readonly machine: ServerEnvironment;
   /** Mount point of the archive volume. */
@@ -66,6 +67,7 @@ type Workers = Readonly<
 interface ActiveBackup {
   readonly id: string;
   readonly abort: AbortController;
+  readonly isTar: boolean;
 }
 
 /**
@@ -159,7 +161,9 @@ export class BackupManager {
     return this.#listed
       .filter(
         ({ id, verification, isUnverified }) =>
-          verification?.problem == null && isUnverified !== true && id !== this.#active?.id,
+          verification?.problem == null &&
+          isUnverified !== true &&
+          (id !== this.#active?.id || !this.#isBackupRunning),
       )
       .map(({ id }) => id);
   }
@@ -244,13 +248,27 @@ export class BackupManager {
     return this.#listed;
   }
 
+  /** The tar backup that is being written, and the directory of its archives. */
+  get growing(): { readonly id: string; readonly data: string } | null {
+    const systemIdentifier = this.#systemIdentifier;
+    if (this.#active?.isTar !== true || !this.#isBackupRunning || systemIdentifier === null)
+      return null;
+    const { id } = this.#active;
+    const catalogue = BackupCatalogue.view({ volume: this.#options.volume, systemIdentifier });
+    return { id, data: catalogue.unfinishedDataOf(id) };
+  }
+
   applyOrder(order: BackupInstruction | null): void {
     if (order?.id === this.#active?.id) return;
     this.#active?.abort.abort();
     if (this.#active !== null) this.#progress = null;
     this.#active = null;
     if (order === null || this.#progress?.id === order.id) return;
-    this.#active = { id: order.id, abort: new AbortController() };
+    this.#active = {
+      id: order.id,
+      abort: new AbortController(),
+      isTar: order.method === 'base' && order.format === 'tar',
+    };
     this.#lastRun = this.#execute(order, this.#active, this.#lastRun);
   }
 
@@ -269,6 +287,8 @@ export class BackupManager {
     setProgress('running', 'starting');
     try {
       await previous;
+      if (order.delayMs !== undefined)
+        await sleep(order.delayMs, undefined, { signal: abort.signal });
       abort.signal.throwIfAborted();
       const words = await this.#take(order, abort.signal, (each) => setProgress('running', each));
       await this.#refreshListing();
@@ -303,10 +323,11 @@ export class BackupManager {
       const estimate = createRemainingTimeEstimator();
       const onProgress = ({ percent }: { readonly percent: number }): void =>
         setProgress(`${percent}% written${estimate(percent, 100)}`);
-      await takeBackupWithFallback(
+      const { verification } = await takeBackupWithFallback(
         { order, source, catalogue, signal, onProgress },
         this.#options.log,
       );
+      if (verification !== null) return describeVerification(verification);
     } finally {
       connection.close();
     }
@@ -316,9 +337,7 @@ export class BackupManager {
         : 'verifying the backup against its manifest',
     );
     const verifying = { catalogue, binDirectory, machine, signal };
-    const { problem, partly } = await verifyBackup(order.id, verifying);
-    if (problem !== null) throw new OperatingError('refused', 'BackupDamaged', problem);
-    return partly === undefined ? 'complete and verified' : `complete; ${partly}`;
+    return describeVerification(await verifyBackup(order.id, verifying));
   }
 
   /**
@@ -435,6 +454,7 @@ export class BackupManager {
     if (!isCurrent || sequence < this.#listings.published) return listing;
     this.#listings.published = sequence;
     this.#listed = listing.backups
+      .filter(({ id }) => !catalogue.isRecalled(id))
       .toSorted((a, b) => (a.startedAt < b.startedAt ? -1 : 1))
       .map((backup) => summarizeBackup(backup, this.#retentionNotes.get(backup.id) ?? null));
     return listing;
@@ -478,4 +498,9 @@ export class BackupManager {
     }
     return await this.#opening.opened;
   }
+}
+
+function describeVerification({ problem, partly }: BackupVerification): string {
+  if (problem !== null) throw new OperatingError('refused', 'BackupDamaged', problem);
+  return partly === undefined ? 'complete and verified' : `complete; ${partly}`;
 }

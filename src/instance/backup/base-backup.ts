@@ -30,6 +30,8 @@ import { BACKUP_CONFIG_DIRECTORY, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE } 
 import { checkWalSpaceReserve } from './disk-space';
 import { readManifestFiles, readManifestWalRanges } from './manifest-file';
 import { type BackupOutput, type BackupContext } from './backup-context';
+import { inspectTarBackup } from './verify-contents';
+import { sumManifestBytes } from './unpack';
 
 const LOOPBACK = '127.0.0.1';
 const AUTO_FILE = 'postgresql.auto.conf';
@@ -55,16 +57,45 @@ export async function writeBaseBackup(
   context: BackupContext,
 ): Promise<BackupOutput> {
   const { order, source } = context;
-  await runBaseBackup(join(directory, BACKUP_DATA_DIRECTORY), context);
-  await saveConfigurationFiles(source.dataDirectory, directory);
   const data = join(directory, BACKUP_DATA_DIRECTORY);
+  const written = await (order.format === 'tar' ? writeAndVerifyTar : writePlain)(data, context);
+  await saveConfigurationFiles(source.dataDirectory, directory);
   return {
     wal: mergeWalRanges(await readManifestWalRanges(data)),
     format: order.format,
     compression: getEffectiveBackupCompression(order),
-    known: order.format === 'tar' ? new Map() : await checksumsFromManifest(data),
+    ...(order.format === 'tar' ? { unpackedBytes: await sumManifestBytes(directory) } : {}),
+    ...written,
   };
 }
+
+type WrittenFiles = Pick<BackupOutput, 'known' | 'problem'>;
+
+async function writePlain(data: string, context: BackupContext): Promise<WrittenFiles> {
+  await runBaseBackup(data, context);
+  return { known: await checksumsFromManifest(data) };
+}
+
+const writeAndVerifyTar = (data: string, context: BackupContext): Promise<WrittenFiles> =>
+  context.catalogue.withWorkDirectory('verify', context.order.id, async (work) => {
+    const failure = new AbortController();
+    const signal = AbortSignal.any([context.signal, failure.signal]);
+    const [inspected] = await Promise.allSettled([
+      inspectTarBackup(data, work, { binDirectory: context.source.binDirectory, signal }),
+      runBaseBackup(data, context).catch((error: unknown) => failure.abort(error)),
+    ]);
+    signal.throwIfAborted();
+    // The backup is then stored as unverified. `verifyBackup` tries again, and reports the error.
+    if (inspected.status === 'rejected') return { known: new Map() };
+    const files = inspected.value.archives.map((file) => ({
+      ...file,
+      path: join(BACKUP_DATA_DIRECTORY, file.path),
+    }));
+    return {
+      known: new Map(files.map((file) => [file.path, file])),
+      problem: inspected.value.problem,
+    };
+  });
 
 /** Runs pg_basebackup, which syncs its own output to disk. */
 async function runBaseBackup(directory: string, context: BackupContext): Promise<void> {

@@ -12,6 +12,7 @@
  *         checked          empty file, touched after each successful checksum verification
  *         suspect          present while a checksum verification is pending
  *         damaged.json     present while the copy does not match its checksums
+ *         recalled         present in a temporary copy of a backup from the off-site store
  *       incoming/          backups that are being written or deleted
  *
  * A backup is written in `incoming` and renamed once it is durable. It is moved back there before
@@ -47,6 +48,7 @@ export const BACKUP_FILE_LIST_FILENAME = 'files.json';
 export const BACKUP_MANIFEST_FILE = 'backup_manifest';
 export const UNVERIFIED_MARKER_FILE = 'unverified';
 const VERIFIED = 'verified.json';
+const RECALLED = 'recalled';
 const DAMAGED = 'damaged.json';
 const BACKUPS = 'backups';
 const INCOMING = 'incoming';
@@ -113,6 +115,7 @@ export class BackupCatalogue {
   /** Damage records that could not be written to the volume, by backup ID. */
   readonly #unsavedDamage = new Map<string, BackupVerification>();
   readonly #intactAtMs = new Map<string, number>();
+  readonly #recalled = new Set<string>();
 
   /**
    * Creates the catalogue's directories and removes files left by interrupted operations. Call
@@ -235,6 +238,7 @@ export class BackupCatalogue {
       await rename(this.folderOf(id), removed);
       this.#unsavedDamage.delete(id);
       this.#intactAtMs.delete(id);
+      this.#recalled.delete(id);
       await this.#syncDirectories();
     } finally {
       this.#removing.delete(id);
@@ -291,6 +295,18 @@ export class BackupCatalogue {
     return { ...backup, verification: null };
   }
 
+  /** Adds a downloaded backup until it is removed or the catalogue is opened again. */
+  async addRecalled(directory: string, id: string): Promise<BackupPin> {
+    await writeFileDurably(join(directory, RECALLED), '');
+    await rename(directory, this.folderOf(id));
+    this.#recalled.add(id);
+    return await this.lease(id);
+  }
+
+  isRecalled(id: string): boolean {
+    return this.#recalled.has(id);
+  }
+
   async recordVerification(id: string, verification: BackupVerification): Promise<void> {
     const text = `${JSON.stringify(withFormatVersion(verification), null, 2)}\n`;
     await writeFileDurably(join(this.folderOf(id), VERIFIED), text);
@@ -334,11 +350,7 @@ export class BackupCatalogue {
 
   /** Reads the list of files that the backup must contain. */
   async readFileList(id: string): Promise<BackupFileList> {
-    const text = await readTextFileIfExists(join(this.folderOf(id), BACKUP_FILE_LIST_FILENAME));
-    const list = text === null ? 'the file is missing' : await parseFileList(text);
-    if (typeof list !== 'string') return list;
-    const message = `could not read ${BACKUP_FILE_LIST_FILENAME} for backup ${id}: ${list}`;
-    throw new OperatingError('refused', 'BackupBroken', message);
+    return await readBackupFileList(this.folderOf(id), id);
   }
 
   /** Looks up a path in the backup's file list. Returns null if the path is not listed. */
@@ -390,6 +402,11 @@ export class BackupCatalogue {
       const removed = name.startsWith(`${REMOVED}-`) ? name : `${REMOVED}-${name}`;
       await rename(this.#incoming(name), this.#incoming(removed));
       await removeLargeTree(this.#incoming(removed));
+    }
+    for (const { id } of (await this.list()).backups) {
+      if ((await readTextFileIfExists(join(this.folderOf(id), RECALLED))) === null) continue;
+      await rename(this.folderOf(id), this.#incoming(`${REMOVED}-${id}`));
+      await removeLargeTree(this.#incoming(`${REMOVED}-${id}`));
     }
     await this.#syncDirectories();
   }
@@ -472,6 +489,10 @@ export class BackupCatalogue {
     return join(this.#directory, BACKUPS, id);
   }
 
+  unfinishedDataOf(id: string): string {
+    return join(this.#incoming(`backup-${id}`), BACKUP_DATA_DIRECTORY);
+  }
+
   #incoming(name: string): string {
     return join(this.#directory, INCOMING, name);
   }
@@ -493,4 +514,12 @@ function assertValidId(id: string): void {
   if (isBackupId(id)) return;
   const message = `invalid backup ID ${JSON.stringify(id)}`;
   throw new OperatingError('refused', 'BackupUnknown', message);
+}
+
+export async function readBackupFileList(directory: string, id: string): Promise<BackupFileList> {
+  const text = await readTextFileIfExists(join(directory, BACKUP_FILE_LIST_FILENAME));
+  const list = text === null ? 'the file is missing' : await parseFileList(text);
+  if (typeof list !== 'string') return list;
+  const message = `could not read ${BACKUP_FILE_LIST_FILENAME} for backup ${id}: ${list}`;
+  throw new OperatingError('refused', 'BackupBroken', message);
 }

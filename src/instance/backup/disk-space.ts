@@ -56,3 +56,47 @@ async function freeBytes(path: string): Promise<number> {
 }
 
 const megabytes = (bytes: number): string => String(Math.floor(bytes / MEGABYTE));
+
+/** The largest amount that `requireDiskSpace` would accept. */
+export const usableBytes = async (path: string): Promise<number> =>
+  (await freeBytes(path)) - RESERVE_BYTES;
+
+const DATA_RESERVE_SHARE = 0.05;
+const MAX_DATA_RESERVE_BYTES = 5 * 1024 ** 3;
+
+/** The space that a temporary copy may take on the data volume of a running server. */
+export async function spareDataVolumeBytes(volume: string): Promise<number> {
+  const { blocks, bsize } = await statfs(volume);
+  return (
+    (await usableBytes(volume)) -
+    Math.min(blocks * bsize * DATA_RESERVE_SHARE, MAX_DATA_RESERVE_BYTES)
+  );
+}
+
+/** Returns an error if a temporary copy has come too close to filling the data volume. */
+export async function checkDataVolumeReserve(
+  volume: string,
+  what: string,
+): Promise<OperatingError | null> {
+  // If the volume is failing, the copy's own writes report the error.
+  if ((await spareDataVolumeBytes(volume).catch(() => Infinity)) >= 0) return null;
+  const message = `${what}: the remaining space on the data volume is reserved for PostgreSQL. Enlarge the volume`;
+  return new OperatingError('refused', 'NoRoom', message);
+}
+
+const SPACE_CHECK_INTERVAL_MS = 1000;
+
+/** Aborts the work with the first error that `check` returns. */
+export async function whileSpaceLasts<T>(
+  check: () => Promise<OperatingError | null>,
+  signal: AbortSignal,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const shortage = new AbortController();
+  const poll = async (): Promise<void> => {
+    const error = await check();
+    if (error !== null) shortage.abort(error);
+  };
+  const timer = setInterval(() => void poll(), SPACE_CHECK_INTERVAL_MS);
+  return await work(AbortSignal.any([signal, shortage.signal])).finally(() => clearInterval(timer));
+}

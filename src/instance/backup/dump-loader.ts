@@ -10,6 +10,7 @@ import { type ServerEnvironment } from '../../core/postgres/settings';
 import { truncate } from '../../core/truncate';
 import { type BackupCatalogue } from './catalogue';
 import { dropInterruptedLoads, loadDump } from './load-dump';
+import { type OffSiteRecall } from '../remote/recall';
 
 export interface DumpLoaderOptions {
   readonly machine: ServerEnvironment;
@@ -17,6 +18,7 @@ export interface DumpLoaderOptions {
   /** Returns the catalogue that has this backup. */
   readonly catalogue: (id: string) => Promise<BackupCatalogue>;
   readonly ensureIntact: (id: string, signal: AbortSignal) => Promise<boolean>;
+  readonly recall?: Pick<OffSiteRecall, 'begin'>;
   readonly log: Log;
 }
 
@@ -88,8 +90,15 @@ export class DumpLoader {
     };
     log.info('Loading a dump', { backup, database });
     setProgress('running', 'starting');
+    const recalled = this.#options.recall?.begin();
     try {
       await this.#cleanUp;
+      if ((await (await catalogue(backup)).find(backup)) === null) {
+        await recalled?.addDump(backup, {
+          signal,
+          onProgress: (words) => setProgress('running', words),
+        });
+      }
       setProgress('running', 'verifying checksums');
       await this.#requireIntact(backup, signal);
       await loadDump(order, {
@@ -106,5 +115,6 @@ export class DumpLoader {
       setProgress('failed', errorMessage(error));
       log.error('Could not load the dump', { backup, database, error: errorMessage(error) });
     }
+    await recalled?.release();
   }
 }

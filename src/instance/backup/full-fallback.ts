@@ -7,6 +7,7 @@ import { type CataloguedBackup } from '../../core/backup/backup';
 import { OperatingError } from '../../core/errors';
 import { takeBackup } from './take-backup';
 import { type TakeBackupOptions } from './backup-context';
+import { INCREMENTAL_DEFECT } from '../../core/backup/incremental-defect';
 
 /**
  * Errors that do not trigger the fallback, because they are transient or affect full backups too.
@@ -56,6 +57,7 @@ export async function takeBackupWithFallback(
 const FALLBACK_REASONS: Readonly<Record<string, string>> = {
   SummariesMissing: 'WAL summaries do not cover the entire period since the parent backup',
   NothingReplayed: 'this standby has not replayed enough WAL since the parent backup',
+  IncrementalUnsafe: INCREMENTAL_DEFECT,
   BackupUnknown: 'the parent backup no longer exists on this server',
 };
 

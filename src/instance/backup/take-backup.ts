@@ -24,6 +24,10 @@ import { listFilesWithChecksums } from './list-files';
 import { requireDiskSpace } from './disk-space';
 import { writeSnapshot } from './snapshot';
 import { type BackupOutput, type TakeBackupOptions, type BackupContext } from './backup-context';
+import {
+  INCREMENTAL_DEFECT,
+  mayHaveWrongVisibilityMaps,
+} from '../../core/backup/incremental-defect';
 
 /** The database size query reads the attributes of every file and reports no progress. */
 const FACTS_TIMEOUT_MS = 15 * 60_000;
@@ -53,12 +57,18 @@ export async function takeBackup(options: TakeBackupOptions): Promise<Catalogued
   const existing = await catalogue.find(order.id);
   if (existing !== null) return existing;
   signal.throwIfAborted();
-  const lease = order.parent === null ? null : await catalogue.lease(order.parent);
+  const lease = order.parent === null ? null : await catalogue.leaseChain(order.parent);
   try {
     const facts = await prepare(options);
+    const versions = { postgresVersion: facts.version, primaryVersion: order.primaryVersion };
+    if (
+      mayHaveWrongVisibilityMaps([...(lease?.chain ?? []).map(({ backup }) => backup), versions])
+    ) {
+      throw new OperatingError('refused', 'IncrementalUnsafe', INCREMENTAL_DEFECT);
+    }
     const context = {
       ...options,
-      parent: lease?.chain[0] ?? null,
+      parent: lease?.chain.at(-1) ?? null,
       attempted: errorPrefix(options),
     };
     return await catalogue.withWorkDirectory(
@@ -81,7 +91,10 @@ async function writeBackup(
 ): Promise<CataloguedBackup> {
   const { order, source, catalogue, signal } = context;
   const startedAt = new Date().toISOString();
-  const { known, remark, ...content } = await BACKUP_WRITERS[order.method](directory, context);
+  const { known, remark, problem, ...content } = await BACKUP_WRITERS[order.method](
+    directory,
+    context,
+  );
   const list = await listFilesWithChecksums(directory, known, signal);
   signal.throwIfAborted();
   const backup: Backup = {
@@ -93,6 +106,7 @@ async function writeBackup(
     server: source.machine.server,
     systemIdentifier: facts.system_identifier,
     postgresVersion: facts.version,
+    ...(order.primaryVersion === undefined ? {} : { primaryVersion: order.primaryVersion }),
     startedAt,
     stoppedAt: new Date().toISOString(),
     bytes: totalFileBytes(list.files),
@@ -100,7 +114,11 @@ async function writeBackup(
     spec: source.spec,
   };
   await writeFileDurably(join(directory, UNVERIFIED_MARKER_FILE), '');
-  return await catalogue.commit(directory, backup, list);
+  const stored = await catalogue.commit(directory, backup, list);
+  if (problem === undefined) return stored;
+  const verification = { at: new Date().toISOString(), problem };
+  await catalogue.recordVerification(order.id, verification);
+  return { ...stored, verification };
 }
 
 /** Checks the backup's preconditions before anything is written. */

@@ -1,5 +1,5 @@
 /** Builds a data directory from a full backup and any incremental backups. */
-import { lstat, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
+import { lstat, mkdir, open, rename, rm, readlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
@@ -8,9 +8,21 @@ import { runProgram } from '../../adapters/postgres/programs';
 import { convertTablespaceMap } from '../../adapters/postgres/tablespaces';
 import { isPhysicalBackup } from '../../core/backup/backup';
 import { OperatingError } from '../../core/errors';
-import { BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE, type StoredBackup } from './catalogue';
+import {
+  BACKUP_DATA_DIRECTORY,
+  BACKUP_MANIFEST_FILE,
+  type StoredBackup,
+  readBackupFileList,
+} from './catalogue';
 import { requireDiskSpace } from './disk-space';
 import { createTarExtractor } from './extract-tar';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
+import { withWriteBehind } from '../../adapters/postgres/write-behind';
+import { type BackupFileEntry } from '../../core/backup/file-list';
+import { mayHaveWrongVisibilityMaps } from '../../core/backup/incremental-defect';
+import { parseTarArchivePath } from '../../core/backup/tar-archives';
+import { verifyFileChecksum } from './checksums';
+import { compareWithManifest } from './verify-contents';
 
 export interface UnpackBackupOptions {
   /** The directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH. */
@@ -32,10 +44,8 @@ export interface UnpackBackupOptions {
 export type BackupChain = readonly StoredBackup[];
 
 const UNFINISHED = '.part';
-const BASE = /^base\.tar(\.zst|\.lz4|\.gz)?$/;
-const WAL = /^pg_wal\.tar(\.zst|\.lz4|\.gz)?$/;
-/** Matches a tablespace archive and captures its OID. */
-const TABLESPACE = /^(\d+)\.tar(\.zst|\.lz4|\.gz)?$/;
+/** In a downloaded backup, a link to the checked contents of its archives, which were not stored. */
+export const EXTRACTED_LINK = 'extracted';
 /**
  * Signal files to remove after unpacking. A backup of a standby contains `standby.signal`, but the
  * caller must choose the recovery mode.
@@ -69,8 +79,8 @@ export async function createDataDirectoryFromBackup(
 }
 
 /**
- * Unpacks a backup chain into an empty directory, and syncs it by default. Signal files are
- * removed, because the caller configures recovery.
+ * Unpacks a backup chain into an empty directory, and syncs it by default. Throws `BackupDamaged`
+ * unless the files match their checksums. Signal files are removed, because the caller configures recovery.
  */
 export async function unpackBackupChain(
   chain: BackupChain,
@@ -91,69 +101,105 @@ export async function unpackBackupChain(
       bytes: await estimateBackupChainBytes(chain),
       hint: 'Nothing was written. Free up disk space on that volume',
     });
-    if (increments.length === 0) await unpackSingleBackup(full, directory, options);
-    else await combine(chain, directory, options);
+    const fill = (): Promise<void> =>
+      increments.length === 0
+        ? unpackSingleBackup(full, directory, options)
+        : combine(chain, directory, options);
+    await (options.isTemporary === true ? fill() : withWriteBehind(dirname(directory), fill));
     for (const name of SIGNALS) await rm(join(directory, name), { force: true });
     if (options.isTemporary === true || options.skipsSync === true) return;
     options.onProgress?.('syncing');
     await runProgram('initdb', ['--sync-only', '-D', directory], options);
   } catch (error) {
     options.signal.throwIfAborted();
+    if (error instanceof OperatingError && error.code === 'BackupDamaged') throw error;
     throw explainPostgresFailure(error, { attempted, fallbackReason: 'UnpackFailed' });
   }
 }
 
-/** Extracts the files of one backup into an empty directory, without syncing them. */
-export async function unpackSingleBackup(
-  { backup, directory }: StoredBackup,
-  into: string,
-  {
-    signal,
-    onProgress,
-    isTemporary: isLowPriority = false,
-  }: Omit<UnpackBackupOptions, 'binDirectory' | 'scratch'>,
+const damagedBackupError = ({ backup }: StoredBackup, damage: string): OperatingError =>
+  new OperatingError('refused', 'BackupDamaged', `backup ${backup.id} is damaged: ${damage}`);
+
+export const findExtractedFiles = (directory: string): Promise<string | null> =>
+  readlink(join(directory, EXTRACTED_LINK)).catch(fallbackIfNotFound(null));
+
+async function requireManifestMatch(
+  stored: StoredBackup,
+  directory: string,
+  options: UnpackBackupOptions,
 ): Promise<void> {
-  onProgress?.(`unpacking ${backup.id}`);
+  options.onProgress?.(`verifying backup ${stored.backup.id} against its manifest`);
+  const damage = await compareWithManifest(directory, options);
+  if (damage !== null) throw damagedBackupError(stored, damage);
+}
+
+/** Writes the files of one backup into an empty directory and checks them, without syncing them. */
+async function unpackSingleBackup(
+  stored: StoredBackup,
+  into: string,
+  options: UnpackBackupOptions,
+): Promise<void> {
+  const { backup, directory } = stored;
+  const { signal, isTemporary: isLowPriority = false } = options;
+  options.onProgress?.(`unpacking ${backup.id}`);
   const data = join(directory, BACKUP_DATA_DIRECTORY);
-  const run = async (program: string, ...rest: readonly string[]): Promise<void> => {
-    await runProgram(program, rest, { binDirectory: '', signal, isLowPriority });
-  };
-  if (backup.format === 'plain') {
-    await run('cp', '--archive', '--reflink=auto', `${data}/.`, into);
-    return;
+  const copy = (source: string): Promise<string> =>
+    runProgram('cp', ['--archive', '--reflink=auto', source, into], {
+      binDirectory: '',
+      signal,
+      isLowPriority,
+    });
+  if (backup.format === 'plain') await copy(`${data}/.`);
+  else {
+    const extracted = await findExtractedFiles(directory);
+    await (extracted === null ? extractArchives(stored, into, options) : rename(extracted, into));
+    await convertTablespaceMap(into);
+    await copy(join(data, BACKUP_MANIFEST_FILE));
   }
-  const names = (await readdir(data)).toSorted();
-  const [base, wal] = [BASE, WAL].map((form) => names.find((name) => form.test(name)));
-  if (base === undefined || wal === undefined) {
-    const message = `${base === undefined ? 'base.tar' : 'pg_wal.tar'} is missing from ${data}`;
-    throw new OperatingError('refused', 'BackupBroken', message);
-  }
+  // The checksums of a verified backup's archives prove their contents.
+  if (backup.format === 'plain' || backup.isUnverified === true)
+    await requireManifestMatch(stored, into, options);
+}
+
+async function extractArchives(
+  stored: StoredBackup,
+  into: string,
+  { signal, onProgress, isTemporary = false }: UnpackBackupOptions,
+): Promise<void> {
+  const { backup, directory } = stored;
   const extract = createTarExtractor({
     signal,
-    isLowPriority,
+    isLowPriority: isTemporary,
     totalBytes: await sumManifestBytes(directory),
     onProgress: (text) => onProgress?.(`unpacking ${backup.id}: ${text}`),
   });
-  await extract(join(data, base), into);
-  await mkdir(join(into, 'pg_wal'), { recursive: true, mode: 0o700 });
-  await extract(join(data, wal), join(into, 'pg_wal'));
-  for (const name of names) {
-    const [, oid] = TABLESPACE.exec(name) ?? [];
-    if (oid === undefined) continue;
-    const own = join(into, 'pg_tblspc', oid);
-    await mkdir(own, { recursive: true, mode: 0o700 });
-    await extract(join(data, name), own);
+  const requireIntact = async (file: BackupFileEntry): Promise<void> => {
+    const damage = await verifyFileChecksum(directory, file, { signal, progress: () => undefined });
+    if (damage !== null) throw damagedBackupError(stored, damage);
+  };
+  for (const file of (await readBackupFileList(directory, backup.id)).files) {
+    if (file.path.endsWith(BACKUP_MANIFEST_FILE)) await requireIntact(file);
+    if (parseTarArchivePath(file.path) === null) continue;
+    const sha256 = await extract(join(directory, file.path), into).catch(async (error: unknown) => {
+      await requireIntact(file);
+      throw error;
+    });
+    if (sha256 !== file.sha256)
+      throw damagedBackupError(stored, `${file.path} does not match its checksum`);
   }
-  await convertTablespaceMap(into);
-  await run('cp', '--archive', join(data, BACKUP_MANIFEST_FILE), into);
 }
 
 /** Estimates the unpacked size. The WAL is never compressed and is not listed in the manifest. */
-export async function estimateUnpackedBytes({ backup, directory }: StoredBackup): Promise<number> {
-  return backup.bytes + (backup.format === 'plain' ? 0 : await sumManifestBytes(directory));
+async function estimateUnpackedBytes({ backup, directory }: StoredBackup): Promise<number> {
+  if ((await findExtractedFiles(directory)) !== null) return 0;
+  if (backup.format === 'plain') return backup.bytes;
+  const wal = await lstat(join(directory, BACKUP_DATA_DIRECTORY, 'pg_wal.tar')).catch(
+    fallbackIfNotFound(null),
+  );
+  return (wal?.size ?? backup.bytes) + (await sumManifestBytes(directory));
 }
 
-async function sumManifestBytes(directory: string): Promise<number> {
+export async function sumManifestBytes(directory: string): Promise<number> {
   // Read the manifest line by line, because parsing it all at once would block the event loop.
   // PostgreSQL writes one line per file.
   const manifest = await open(join(directory, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE));
@@ -188,6 +234,10 @@ async function combine(
     ...options,
     isLowPriority: options.isTemporary === true,
   });
+  if (!mayHaveWrongVisibilityMaps(chain.map(({ backup }) => backup))) return;
+  // Without its map, no page of a table counts as visible to all. VACUUM builds the map again.
+  const maps = ['-type', 'f', '-regex', '.*/[0-9]+_vm[.0-9]*', '-delete'];
+  await runProgram('find', [directory, ...maps], { binDirectory: '', signal: options.signal });
 }
 
 /** Builds the arguments for pg_combinebackup. `inputs` must be ordered oldest first. */
@@ -201,7 +251,11 @@ async function directoryOf(
   scratch: string,
   options: UnpackBackupOptions,
 ): Promise<string> {
-  if (stored.backup.format === 'plain') return join(stored.directory, BACKUP_DATA_DIRECTORY);
+  if (stored.backup.format === 'plain') {
+    const data = join(stored.directory, BACKUP_DATA_DIRECTORY);
+    await requireManifestMatch(stored, data, options);
+    return data;
+  }
   await mkdir(scratch, { mode: 0o700 });
   await unpackSingleBackup(stored, scratch, options);
   return scratch;

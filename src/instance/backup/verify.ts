@@ -1,38 +1,13 @@
-/**
- * Verifies a backup against its manifest and parses its WAL (manual: "pg_verifybackup"). Tar
- * backups are extracted first, because PostgreSQL 17 verifies only directories. A dump is verified
- * by restoring it.
- */
+/** Verifies a stored backup: a physical one against its manifest, and a dump by restoring it. */
 import { join } from 'node:path';
-import { runProgram } from '../../adapters/postgres/programs';
-import {
-  TABLESPACE_MAP_FILE,
-  TABLESPACE_LOCATIONS_FILE,
-} from '../../adapters/postgres/tablespaces';
-import {
-  isPhysicalBackup,
-  type BackupWalRange,
-  type BackupVerification,
-} from '../../core/backup/backup';
-import { errorMessage, OperatingError } from '../../core/errors';
-import { compareLsn } from '../../core/postgres/lsn';
+import { isPhysicalBackup, type BackupVerification } from '../../core/backup/backup';
+import { OperatingError } from '../../core/errors';
 import { type ServerEnvironment } from '../../core/postgres/settings';
-import { trimTrailingPageHeader } from '../../core/postgres/wal-page';
 import { BACKUP_DATA_DIRECTORY, type BackupCatalogue, type StoredBackup } from './catalogue';
 import { summarizeProgramErrors, explainBackupFailure } from './failures';
 import { hashFiles, HASH_BATCH_SIZE } from './list-files';
-import { readManifestWalRanges } from './manifest-file';
 import { verifyDump } from './verify-dump';
-import { requireDiskSpace } from './disk-space';
-import { estimateUnpackedBytes, unpackSingleBackup } from './unpack';
-
-/**
- * pg_verifybackup must ignore these files, because unpacking replaces the tablespace map with
- * pgswarm's own list of tablespace locations.
- */
-const IGNORE_ARGUMENTS = [TABLESPACE_MAP_FILE, TABLESPACE_LOCATIONS_FILE].map(
-  (name) => `--ignore=${name}`,
-);
+import { compareWithManifest, inspectTarBackup } from './verify-contents';
 
 export interface VerifyBackupOptions {
   readonly catalogue: BackupCatalogue;
@@ -109,59 +84,8 @@ async function findProblem(
   if (backup.format === 'plain') {
     return { problem: await compareWithManifest(join(directory, BACKUP_DATA_DIRECTORY), options) };
   }
-  const { catalogue } = options;
-  await requireDiskSpace(catalogue.directory, {
-    errorPrefix: `could not unpack backup ${backup.id} for verification`,
-    volumeLabel: 'the archive volume',
-    bytes: await estimateUnpackedBytes(stored),
-    hint: 'Enlarge the volume, or retain fewer backups',
-  });
-  return await catalogue.withWorkDirectory('verify', backup.id, async (into) => {
-    await unpackSingleBackup(stored, into, options);
-    return { problem: await compareWithManifest(into, options) };
-  });
-}
-
-/** Returns the errors from pg_verifybackup or pg_waldump, or null if the backup is intact. */
-export async function compareWithManifest(
-  directory: string,
-  { binDirectory, signal }: Pick<VerifyBackupOptions, 'binDirectory' | 'signal'>,
-): Promise<string | null> {
-  const options = { binDirectory, signal };
-  try {
-    const files = ['--quiet', '--no-parse-wal', ...IGNORE_ARGUMENTS, directory];
-    await runProgram('pg_verifybackup', files, options);
-    for (const range of await readManifestWalRanges(directory)) {
-      await readWal(directory, range, options);
-    }
-    return null;
-  } catch (error) {
-    const isProgramError = error instanceof OperatingError && /^pg_\w+: /.test(error.message);
-    if (!isProgramError || signal.aborted) throw error;
-    return summarizeProgramErrors(error.message);
-  }
-}
-
-/** Parses WAL as pg_verifybackup does, but adjusts an end LSN that pg_waldump would reject. */
-async function readWal(
-  directory: string,
-  { timeline, startLsn, stopLsn }: BackupWalRange,
-  options: Pick<VerifyBackupOptions, 'binDirectory' | 'signal'>,
-): Promise<void> {
-  const end = trimTrailingPageHeader(stopLsn);
-  if (compareLsn(startLsn, end) >= 0) return;
-  const range = [`--timeline=${timeline}`, `--start=${startLsn}`, `--end=${end}`];
-  const path = `--path=${join(directory, 'pg_wal')}`;
-  try {
-    await runProgram('pg_waldump', ['--quiet', path, ...range], options);
-  } catch (error) {
-    options.signal.throwIfAborted();
-    const where = `could not read WAL from ${startLsn} to ${end} on timeline ${timeline}`;
-    throw new OperatingError(
-      'transient',
-      'ProgramFailed',
-      `${errorMessage(error)}\n${where}`,
-      error,
-    );
-  }
+  const { problem } = await options.catalogue.withWorkDirectory('verify', backup.id, (work) =>
+    inspectTarBackup(join(directory, BACKUP_DATA_DIRECTORY), work, options),
+  );
+  return { problem };
 }

@@ -14,10 +14,11 @@ import { MAX_CONCURRENT_PART_UPLOADS, MultipartUploader } from './item-writer';
 import { type OffSiteLocation } from './location';
 import { type TransferRunContext } from './pacing';
 import { packBackupStream } from './packed-backup';
+import { EarlyBackupUploader } from './early-upload';
 
 export interface BackupUploaderOptions {
   readonly location: OffSiteLocation;
-  readonly backups: Pick<BackupManager, 'files' | 'openFile' | 'wasIntactAfter'>;
+  readonly backups: Pick<BackupManager, 'files' | 'openFile' | 'wasIntactAfter' | 'growing'>;
   readonly localIds: () => readonly string[];
   readonly log: Log;
 }
@@ -30,6 +31,7 @@ const READ_AHEAD_BYTES = MAX_CONCURRENT_PART_UPLOADS * UPLOAD_PART_SIZE_BYTES;
 export class BackupUploader {
   readonly #options: BackupUploaderOptions;
   readonly #writer: MultipartUploader;
+  readonly #early: EarlyBackupUploader;
   /** Upload errors by backup ID, with the most recent failure last. */
   readonly #failures = new Map<string, OperatingError>();
   readonly #attemptedAtMs = new Map<string, number>();
@@ -41,6 +43,7 @@ export class BackupUploader {
   constructor(options: BackupUploaderOptions) {
     this.#options = options;
     this.#writer = new MultipartUploader(options.location);
+    this.#early = new EarlyBackupUploader(this.#writer, options.backups);
   }
 
   /** The IDs of local backups that are not in the off-site store, newest first. */
@@ -70,6 +73,7 @@ export class BackupUploader {
 
   async run(work: TransferRunContext): Promise<void> {
     await this.#forgetRepaired();
+    if (this.missing.length === 0) await this.#early.run(work);
     const failed = [...this.#failures.keys()];
     // Retry failed backups last, in case they hang again. Skip damaged backups until they are
     // repaired.

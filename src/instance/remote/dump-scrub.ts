@@ -2,10 +2,10 @@
  * Verifies off-site dumps, which restore drills never read. Providers charge for downloads, so the
  * download rate is fixed regardless of the size and number of dumps.
  */
-import { randomInt } from 'node:crypto';
 import { getUploadPart, isUploadReadable, type FileUpload } from '../../core/remote/store-index';
 import { type WorkerRunContext } from '../workers/worker';
 import { type OffSiteLocation } from './location';
+import { type ScrubPosition } from '../archive/scrub-position';
 
 /**
  * The interval between downloads. At one 4 MB part per minute, less than 6 GB is downloaded per
@@ -15,24 +15,21 @@ const PART_EVERY_MS = 60_000;
 const PASS_EVERY_MS = 7 * 86_400_000;
 
 interface ScrubProgress {
-  readonly run: FileUpload;
-  /**
-   * The part at which verification starts. It is chosen at random, so that frequent restarts do not
-   * cause the same parts to be checked every time.
-   */
-  readonly firstPart: number;
-  checkedParts: number;
-  dueAtMs: number;
+  readonly nextPart: number;
+  /** Unix milliseconds. */
+  readonly dueAtMs: number;
 }
 
 export class DumpScrubber {
   readonly #location: OffSiteLocation;
+  /** Has one line for each upload: its ID, and the two numbers of its progress. */
+  readonly #position: ScrubPosition;
   readonly #intervalMs: number;
-  #progress = new Map<string, ScrubProgress>();
   #checkedAtMs = performance.now();
 
-  constructor(location: OffSiteLocation, everyMs = PART_EVERY_MS) {
+  constructor(location: OffSiteLocation, position: ScrubPosition, everyMs = PART_EVERY_MS) {
     this.#location = location;
+    this.#position = position;
     this.#intervalMs = everyMs;
   }
 
@@ -42,33 +39,29 @@ export class DumpScrubber {
 
   /** Verifies one part of the dump that has gone unchecked the longest. */
   async run(work: WorkerRunContext): Promise<void> {
-    const nowMs = performance.now();
-    this.#checkedAtMs = nowMs;
-    this.#refresh();
-    const [next] = [...this.#progress.values()].toSorted((a, b) => a.dueAtMs - b.dueAtMs);
-    if (next === undefined || next.dueAtMs > nowMs) return;
-    const { run, firstPart, checkedParts } = next;
-    await this.#location.verifyPart(
-      getUploadPart(run, (firstPart + checkedParts) % run.parts),
-      work,
-    );
-    next.checkedParts = (checkedParts + 1) % run.parts;
-    next.dueAtMs = next.checkedParts === 0 ? nowMs + PASS_EVERY_MS : nowMs;
-  }
-
-  #refresh(): void {
+    this.#checkedAtMs = performance.now();
+    const [saved, nowMs] = [await this.#position.read(), Date.now()];
     const { dumpItems, index } = this.#location;
-    const runs = dumpItems.flatMap((item) => index.runs(item)).filter(isUploadReadable);
-    this.#progress = new Map(
-      runs.map((run) => {
-        const key = `${run.item}/${run.id}`;
-        const progress = this.#progress.get(key) ?? {
-          firstPart: randomInt(run.parts),
-          checkedParts: 0,
-          dueAtMs: 0,
-        };
-        return [key, { ...progress, run }];
-      }),
+    const [next, ...others] = dumpItems
+      .flatMap((item) => index.runs(item))
+      .filter(isUploadReadable)
+      .map((run) => ({ run, ...parseProgress(saved, run, nowMs) }))
+      .toSorted((a, b) => a.dueAtMs - b.dueAtMs);
+    if (next === undefined || next.dueAtMs > nowMs) return;
+    await this.#location.verifyPart(getUploadPart(next.run, next.nextPart), work);
+    const nextPart = (next.nextPart + 1) % next.run.parts;
+    const all = [
+      ...others,
+      { ...next, nextPart, dueAtMs: nextPart === 0 ? nowMs + PASS_EVERY_MS : nowMs },
+    ];
+    await this.#position.write(
+      all.map((each) => `${each.run.id} ${each.nextPart} ${each.dueAtMs}\n`).join(''),
     );
   }
+}
+
+function parseProgress(saved: string, { id, parts }: FileUpload, nowMs: number): ScrubProgress {
+  const [, part = 0, dueAtMs = 0] =
+    new RegExp(`^${id} (\\d+) (\\d+)$`, 'm').exec(saved)?.map(Number) ?? [];
+  return { nextPart: part % parts, dueAtMs: dueAtMs > nowMs + PASS_EVERY_MS ? 0 : dueAtMs };
 }

@@ -26,8 +26,12 @@ import {
 } from '../restore/download';
 import { createRestoreSourceError, requireBackupVersion } from '../restore/source-archive';
 import { hasErrorCode, OffSiteStoreReader } from '../restore/store-reader';
+import { createDirectoryDurably } from '../../adapters/postgres/durable-files';
+import { selectMissingFiles, type PresentFiles } from '../../core/remote/recall';
 
-export interface ArchiveDownloadOptions {
+export interface ArchiveDownloadOptions extends Pick<RestoreDownloadOptions, 'extractTo'> {
+  /** If set, only what the local archive lacks is downloaded, and the backup may be a dump. */
+  readonly present?: PresentFiles;
   readonly remote: OffSiteRepository;
   /** The download directory. Files left there by an earlier call are reused. */
   readonly directory: string;
@@ -118,14 +122,23 @@ async function fetchOnce(
   const cluster = order.remoteOf ?? '';
   const all = await OffSiteStoreReader.openAll({ remote, cluster, directory, signal });
   const preferred = all.filter((each) => each.systemIdentifier === options.preferredSystem);
-  const readers = preferred.some(({ backups }) => backups.length > 0) ? preferred : all;
+  const isOwn =
+    options.present !== undefined || preferred.some(({ backups }) => backups.length > 0);
+  const readers = isOwn ? preferred : all;
   const collect = (): void => {
     for (const [name, part] of readers.flatMap((each) => each.damagedObjects())) {
       damaged.set(name, part);
     }
   };
   try {
-    return { ...(await fetchFrom(readers, order, options, onProgress).finally(collect)), damaged };
+    const withDump = preferred.find(({ backups }) =>
+      backups.some(({ id, method }) => id === order.backup && method === 'dump'),
+    );
+    const fetching =
+      options.present !== undefined && withDump !== undefined
+        ? fetchDump(withDump, order, { signal, onProgress })
+        : fetchFrom(readers, order, options, onProgress);
+    return { ...(await fetching.finally(collect)), damaged };
   } catch (error) {
     throw addCorruptionDetails(error, damaged);
   }
@@ -146,10 +159,27 @@ export function addCorruptionDetails(
   return new OperatingError(error.kind, error.code, message, error);
 }
 
+async function fetchDump(
+  reader: OffSiteStoreReader,
+  order: BootstrapRestoreConfig,
+  options: RestoreDownloadOptions,
+): Promise<Omit<DownloadedArchive, 'damaged'>> {
+  const id = order.backup ?? '';
+  await createDirectoryDurably(reader.folder);
+  await downloadPlannedFiles(reader, { backups: [id], segments: [] }, options);
+  const problem = reader.unreadable.get(`backups/${id}`);
+  if (problem !== undefined) throw createRestoreSourceError(order, 'RemoteDamaged', problem);
+  return {
+    systemIdentifier: reader.systemIdentifier,
+    end: { timeline: 0, lsn: '0/0' },
+    histories: {},
+  };
+}
+
 async function fetchFrom(
   readers: readonly OffSiteStoreReader[],
   order: BootstrapRestoreConfig,
-  { directory, signal, log, majorVersion }: ArchiveDownloadOptions,
+  { directory, signal, log, majorVersion, extractTo, present }: ArchiveDownloadOptions,
   onProgress: RestoreDownloadOptions['onProgress'],
 ): Promise<Omit<DownloadedArchive, 'damaged'>> {
   const reader = chooseDatabaseSystemToRestore(order, readers);
@@ -163,7 +193,11 @@ async function fetchFrom(
     const plan = planDownload(order, reader, await listPartialBackupDownloads(reader));
     if ('because' in plan) throw createRestoreSourceError(order, plan.code, plan.because);
     const known = unreadable.size;
-    await downloadPlannedFiles(reader, plan, { signal, onProgress });
+    await downloadPlannedFiles(
+      reader,
+      present === undefined ? plan : selectMissingFiles(plan, order, reader, present),
+      { signal, onProgress, extractTo },
+    );
     // Plan again if more files turned out to be unreadable. An older backup or another copy of a
     // segment may be usable instead.
     if (unreadable.size > known) continue;

@@ -2,19 +2,20 @@
  * Runs an off-site download in a worker thread. Planning the download takes seconds for a store with
  * a million segments, which would cost a running primary its lease.
  */
-import { extname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { type OffSiteRepositoryOptions } from '../../adapters/remote/off-site-repository';
 import { OperatingError } from '../../core/errors';
 import { type UploadPart } from '../../core/remote/parts';
 import { type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
 import { type ArchiveDownloadOptions, type DownloadedArchive } from './fetch-archive';
+import { locateOwnProgram } from '../../adapters/child-process/own-program';
 
-export interface FetchRequest {
+export interface FetchRequest extends Pick<
+  ArchiveDownloadOptions,
+  'directory' | 'preferredSystem' | 'extractTo' | 'present'
+> {
   readonly order: BootstrapRestoreConfig;
   readonly repository: OffSiteRepositoryOptions;
-  readonly directory: string;
-  readonly preferredSystem?: string | undefined;
 }
 
 export type FetchResult = Omit<DownloadedArchive, 'damaged'>;
@@ -31,20 +32,14 @@ export type FetchMessage =
         | { readonly failure: unknown };
     };
 
-const PROGRAM = join(__dirname, `fetch-thread${extname(__filename)}`);
-/** When running from source, the thread needs a TypeScript loader unless it inherits one. */
-const LOADER =
-  PROGRAM.endsWith('.ts') && process.execArgv.length === 0
-    ? { execArgv: ['--require', 'ts-node/register/transpile-only'] }
-    : {};
-
 /** Like `downloadOffSiteArchive`. Returns only after the thread has stopped writing files. */
 export async function downloadInThread(
   request: FetchRequest,
   { signal, onProgress, log, damaged }: Omit<ArchiveDownloadOptions, 'remote' | 'directory'>,
 ): Promise<FetchResult> {
   signal.throwIfAborted();
-  const thread = new Worker(PROGRAM, { workerData: request, ...LOADER });
+  const { path, execArgv } = locateOwnProgram(__dirname, 'fetch-thread');
+  const thread = new Worker(path, { workerData: request, execArgv });
   const abort = (): void => thread.postMessage('abort');
   signal.addEventListener('abort', abort, { once: true });
   try {

@@ -10,6 +10,7 @@ import { hasUploadPart, isUploadComplete } from '../../core/remote/store-index';
 import { hasErrorCode, isUnreadableObjectError } from './failures';
 import { type OffSiteLocation } from './location';
 import { type TransferRunContext } from './pacing';
+import { crc32 } from 'node:zlib';
 
 /**
  * Concurrency is limited because each part uses about 8 MB of memory for its plaintext and
@@ -21,6 +22,8 @@ interface Upload {
   readonly run: string;
   /** The parts that this process has uploaded or verified against the local data. */
   readonly verified: Set<number>;
+  /** The CRC-32 of each part that was uploaded while its source was still being written. */
+  readonly early: Map<number, number>;
   readonly retries: RetryWindow;
 }
 
@@ -38,17 +41,45 @@ export class MultipartUploader {
     this.#location = location;
   }
 
+  /** Uploads one part in advance. `write` skips it if its content is still the same. */
+  async writeEarly(
+    item: string,
+    index: number,
+    bytes: Buffer,
+    work: TransferRunContext,
+  ): Promise<void> {
+    const { run, early } = this.#open(item, () => this.#location.remote.newRun());
+    await this.#location.put({ item, run, index, isLast: false }, bytes, work);
+    // The store keeps the first version of a part.
+    if (!early.has(index)) early.set(index, crc32(bytes));
+  }
+
+  /** Makes the next upload of the item start from the beginning. */
+  abandon(item: string): void {
+    const { run } = this.#interrupted.get(item) ?? {};
+    if (run !== undefined) this.#rejected.add(run);
+    this.#interrupted.delete(item);
+  }
+
+  #open(item: string, chooseRun: () => string): Upload {
+    const known = this.#interrupted.get(item) ?? {
+      run: chooseRun(),
+      verified: new Set<number>(),
+      early: new Map<number, number>(),
+    };
+    const upload = { ...known, retries: new RetryWindow() };
+    this.#interrupted.set(item, upload);
+    return upload;
+  }
+
+  /** The final part is sent only when `predecessor` has been fulfilled. */
   async write(
     item: string,
     chunks: AsyncIterable<Buffer>,
     work: TransferRunContext,
+    predecessor?: Promise<void>,
   ): Promise<void> {
-    const { run, verified } = this.#interrupted.get(item) ?? {
-      run: this.#runFor(item),
-      verified: new Set<number>(),
-    };
-    const upload = { run, verified, retries: new RetryWindow() };
-    this.#interrupted.set(item, upload);
+    const upload = this.#open(item, () => this.#runFor(item));
     const inFlight = new Set<Promise<void>>();
     const errors: unknown[] = [];
     try {
@@ -57,7 +88,7 @@ export class MultipartUploader {
         const part = { item, run: upload.run, index: index++, isLast };
         // Send the final part only after all earlier parts have been stored or verified, because it
         // marks the upload as complete.
-        if (isLast) await Promise.all(inFlight);
+        if (isLast) await Promise.all([...inFlight, predecessor]);
         if (errors.length > 0) break;
         const sending: Promise<void> = this.#send(part, bytes, upload, work)
           .catch((error: unknown) => void errors.push(error))
@@ -96,7 +127,7 @@ export class MultipartUploader {
   async #send(
     part: UploadPart,
     bytes: Buffer,
-    { verified, retries }: Upload,
+    { verified, early, retries }: Upload,
     work: TransferRunContext,
   ): Promise<void> {
     work.signal.throwIfAborted();
@@ -104,7 +135,7 @@ export class MultipartUploader {
     const run = index.find(part.item, part.run);
     if (run === undefined || !hasUploadPart(run, part.index)) {
       await this.#put(part, bytes, retries, work);
-    } else if (!verified.has(part.index)) {
+    } else if (!verified.has(part.index) && early.get(part.index) !== crc32(bytes)) {
       // Compare the stored part with the source. An earlier attempt may have uploaded damaged data,
       // because a checksum error is detected only at the end of a file.
       if (!bytes.equals(await remote.getPart(base, part, work.signal))) {

@@ -18,8 +18,6 @@ import { UpgradeHistoryUploader } from './upgrade-history';
 
 export interface OffSiteUploaderOptions extends OffSiteSessionOptions {
   readonly cluster: string;
-  /** Holds the history of major upgrades, and the archives of earlier versions. */
-  readonly archiveVolume: string;
   readonly supervisor: Pick<WorkerSupervisor, 'start'>;
   readonly connect: (spec: RemoteArchiveSpec) => Promise<OffSiteRepository>;
   /** The minimum interval between uploads of the open segment. */
@@ -102,12 +100,13 @@ export class OffSiteUploader {
 
   /** Applies the upload assignment from each heartbeat response. */
   follow({ spec, context, retentionContext, postgres }: UploadAssignment): void {
-    const { clusterUid = null, primary = null, drill } = context ?? {};
+    const { clusterUid = null, primary = null, drill, succession } = context ?? {};
     const end = primary ?? getReportedWalEndPosition(postgres);
     const facts = {
       clusterUid,
       primary,
       drill,
+      succession,
       end,
       retentionContext,
       receivedAtMs: performance.now(),

@@ -27,6 +27,7 @@ import { type WalArchiveReader } from '../archive/archive';
 import { type WorkerRunContext } from '../workers/worker';
 import { type OffSiteLocation } from './location';
 import { type OpenSegmentUploader } from './open-upload';
+import { type UploadContext } from '../../core/remote/report';
 
 export interface WalHistoryCheckInput {
   readonly location: OffSiteLocation;
@@ -39,6 +40,7 @@ export interface WalHistoryCheckInput {
    */
   readonly readSegment: (name: string) => Promise<Buffer | null>;
   readonly work: WorkerRunContext;
+  readonly succession: UploadContext['succession'];
 }
 
 /**
@@ -65,6 +67,7 @@ export async function assertSameWalHistory(check: WalHistoryCheckInput): Promise
       `WAL segment ${formatSegmentName(newest, segmentBytes)} differs from the local copy`,
     );
   }
+  if (continuesLostCluster(check, newest)) return;
   // Version 0.2.0 wrote no ownership marker, so a location without a marker is accepted unless
   // there is evidence of a conflict.
   if (comparison === 'unknown' && !isOriginal && index.listIds(OWNER_MARKER_PREFIX).length > 0) {
@@ -73,6 +76,21 @@ export async function assertSameWalHistory(check: WalHistoryCheckInput): Promise
       'could not verify that the newest WAL in the off-site store belongs to this cluster',
     );
   }
+}
+
+/** A restored cluster has not archived the WAL that it replayed from this location, so it cannot compare it. */
+function continuesLostCluster(
+  { succession, location, end }: WalHistoryCheckInput,
+  newest: WalSegment | undefined,
+): boolean {
+  if (succession === undefined || newest === undefined || newest.timeline >= end.timeline)
+    return false;
+  const later = location.described.find(
+    ({ startedAt }) => Date.parse(startedAt) > Date.parse(succession.lostAt ?? ''),
+  );
+  if (later === undefined) return true;
+  const message = `could not continue ${location.base}: backup ${later.id} is later than bootstrap.restore.lostAt, so a different cluster may be using the location. If that cluster is gone for good, remove lostAt`;
+  throw new OperatingError('refused', 'HistoryConflict', message);
 }
 
 function requireSameTimelines({ location, archive, end }: WalHistoryCheckInput): void {

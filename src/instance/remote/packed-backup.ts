@@ -12,6 +12,13 @@ import { isSafeRelativePath } from '../../core/backup/names';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 import { OperatingError } from '../../core/errors';
 import { type BackupFileHandle } from '../backup/copies';
+import { parseTarArchivePath } from '../../core/backup/tar-archives';
+
+/**
+ * The main archive of a base backup comes first, after three header blocks. All but the first part of
+ * the stream can therefore be uploaded before the archive's size is known.
+ */
+export const MAIN_ARCHIVE_OFFSET = 3 * 512;
 
 type Open = (path: string) => Promise<BackupFileHandle | null>;
 
@@ -32,17 +39,21 @@ export async function* packBackupStream(list: BackupFileList, open: Open): Async
   }
 }
 
-/** Extracts a tar stream into `directory`, creating the directory if necessary. */
+/**
+ * Extracts a tar stream into `directory`, creating the directory if necessary. `divert` can consume a
+ * file instead, by returning a promise.
+ */
 export async function unpackBackupStream(
   chunks: AsyncIterable<Buffer>,
   directory: string,
+  divert?: (path: string, content: Readable) => Promise<void> | null,
 ): Promise<void> {
   await mkdir(directory, { recursive: true, mode: 0o700 });
   const tar = extract();
   tar.on('entry', (header: Headers, entry: Readable, next: (error?: unknown) => void) => {
-    write(header, entry, directory).then(() => next(), next);
+    (divert?.(header.name, entry) ?? write(header, entry, directory)).then(() => next(), next);
   });
-  await pipeline(Readable.from(chunks), tar);
+  await pipeline(Readable.from(chunks, { highWaterMark: 1 }), tar);
 }
 
 async function write({ name, type }: Headers, entry: Readable, directory: string): Promise<void> {
@@ -73,6 +84,8 @@ const sortedList = ({ directories, files }: BackupFileList): BackupFileList => (
 const FIXED_HEADER_FIELDS = { mtime: new Date(0), uid: 0, gid: 0 };
 
 async function fill(tar: Pack, { directories, files }: BackupFileList, open: Open): Promise<void> {
+  const main = files.find(({ path }) => parseTarArchivePath(path)?.directory === '');
+  if (main !== undefined) await add(tar, main, await open(main.path));
   for (const path of directories) {
     const header = {
       ...FIXED_HEADER_FIELDS,
@@ -84,7 +97,7 @@ async function fill(tar: Pack, { directories, files }: BackupFileList, open: Ope
       tar.entry(header, (error) => (error == null ? resolve() : reject(error)));
     });
   }
-  for (const file of files) await add(tar, file, await open(file.path));
+  for (const file of files) if (file !== main) await add(tar, file, await open(file.path));
 }
 
 async function add(

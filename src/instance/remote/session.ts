@@ -29,7 +29,12 @@ import {
   findUnusedReplacementMarkers,
 } from '../../core/remote/obsolete';
 import { newestRecoverablePosition, addWalPositionSample } from '../../core/remote/positions';
-import { type DrillCorruptionReport, type WalPositionAtTimestamp } from '../../core/remote/report';
+import {
+  type DrillCorruptionReport,
+  type WalPositionAtTimestamp,
+  type OffSiteCatalogue,
+  type UploadContext,
+} from '../../core/remote/report';
 import { newestTimelineHistory } from '../../core/replication/timelines';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
@@ -46,10 +51,17 @@ import { assertSameWalHistory } from './ownership';
 import { LongRunningTransfer, yieldPeriodically, type TransferRunContext } from './pacing';
 import { applyOffSiteRetention, listUnreadableBackups } from './store-retention';
 import { WalUploader } from './wal-upload';
+import { summarizeBackup } from '../../core/backup/task';
+import { summarizeStoredBackups } from '../../core/retention/off-site';
+import { ScrubPosition } from '../archive/scrub-position';
 
 export interface OffSiteSessionOptions {
   readonly archive: Pick<Archive, 'database' | 'isQuiet' | 'stored' | 'segmentInUse' | 'fetchFile'>;
-  readonly backups: Pick<BackupManager, 'ids' | 'listed' | 'files' | 'openFile' | 'wasIntactAfter'>;
+  readonly backups: Pick<
+    BackupManager,
+    'ids' | 'listed' | 'files' | 'openFile' | 'wasIntactAfter' | 'growing'
+  >;
+  readonly archiveVolume: string;
   /** A directory for temporary files. */
   readonly spoolDirectory: string;
   /** The base interval between store listings. Large stores are listed less often. */
@@ -67,6 +79,7 @@ export interface OffSiteClusterContext {
   readonly clusterUid: string | null;
   readonly primary: WalPositionAtTimestamp | null;
   readonly drill: DrillCorruptionReport | undefined;
+  readonly succession: UploadContext['succession'];
   /** The end of the primary's WAL or, if that is unknown, the end of this server's WAL. */
   readonly end: WalEndPosition | null;
   readonly retentionContext: RetentionContext;
@@ -79,6 +92,8 @@ export interface OffSiteClusterContext {
  * count, because providers charge for list requests.
  */
 const OBJECTS_PER_INTERVAL = 50_000;
+const MAX_REPORTED_RANGES = 100;
+const MAX_REPORTED_IDS = 10_000;
 const INTERVALS_MAX = 12;
 const LISTING_GRACE_MS = 60_000;
 /**
@@ -105,6 +120,7 @@ export class OffSiteSession {
   #facts: OffSiteClusterContext;
   #timeline: number | null = null;
   #samples: readonly WalPositionAtTimestamp[] = [];
+  #summaries = { key: '', backups: [] as OffSiteCatalogue['backups'] };
   #isOwner = false;
   #retained: StoreListingStats | null = null;
   #cached: { inputs: readonly unknown[]; coverage: OffSiteCoverage } | null = null;
@@ -124,7 +140,14 @@ export class OffSiteSession {
       archive: async () => await this.#currentArchive(),
       firstUrgentSegment: () => this.#firstUrgentSegment(),
     });
-    this.scrubber = new DumpScrubber(location, options.scrubIntervalMs);
+    this.scrubber = new DumpScrubber(
+      location,
+      new ScrubPosition(
+        join(options.archiveVolume, archive.systemIdentifier, 'off-site-scrub-position'),
+        options.log,
+      ),
+      options.scrubIntervalMs,
+    );
     this.#open = new OpenSegmentUploader(location, options.confirmIntervalMs);
     this.#openRepair = new OpenSegmentRepairer(location, this.#open);
     this.#backups = new BackupUploader({ ...options, location, localIds: () => this.#localIds });
@@ -176,7 +199,7 @@ export class OffSiteSession {
    */
   async claim(work: WorkerRunContext): Promise<void> {
     const { location } = this;
-    const { clusterUid, end } = this.#facts;
+    const { clusterUid, end, succession } = this.#facts;
     const owners = location.index.listIds(OWNER_MARKER_PREFIX);
     if (clusterUid === null ? this.#isOwner : owners.includes(clusterUid)) {
       this.#isOwner = true;
@@ -188,7 +211,15 @@ export class OffSiteSession {
       const archive = await this.#currentArchive();
       const readSegment = async (name: string): Promise<Buffer | null> =>
         await this.#readSegment(name);
-      await assertSameWalHistory({ location, open: this.#open, archive, end, readSegment, work });
+      await assertSameWalHistory({
+        location,
+        open: this.#open,
+        archive,
+        end,
+        readSegment,
+        work,
+        succession,
+      });
     }
     if (clusterUid !== null) {
       const part = {
@@ -240,7 +271,43 @@ export class OffSiteSession {
         countsAllSystems: true,
         warnings: this.#warnings(),
         checkedDrill: listing.checkedDrill,
+        catalogue: this.#catalogue(),
       },
+    };
+  }
+
+  #catalogue(): OffSiteCatalogue {
+    const {
+      backups,
+      listing,
+      segmentBytes,
+      index: { inventory },
+    } = this.location;
+    const { offSiteRules } = this.#facts.retentionContext;
+    const key = JSON.stringify([backups.map(({ id }) => id), listing, offSiteRules]);
+    if (this.#summaries.key !== key) {
+      const histories = this.#archive.histories();
+      const store = {
+        segmentBytes,
+        inventory,
+        histories,
+        backups: backups.map((each) => summarizeBackup(each)),
+      };
+      this.#summaries = { key, backups: summarizeStoredBackups(store, offSiteRules, Date.now()) };
+    }
+    const ids =
+      offSiteRules === undefined
+        ? {}
+        : {
+            ids: backups
+              .map(({ id }) => id)
+              .toSorted()
+              .slice(-MAX_REPORTED_IDS),
+          };
+    return {
+      ...ids,
+      backups: this.#summaries.backups,
+      inventory: inventory.slice(-MAX_REPORTED_RANGES),
     };
   }
 
@@ -348,7 +415,8 @@ export class OffSiteSession {
       log: this.#options.log,
       work,
     });
-    await deletions.remove(findAbandonedBackupUploads(this.#contents(), this.#localIds), work);
+    const wanted = this.#localIds.concat(this.#options.backups.growing?.id ?? []);
+    await deletions.remove(findAbandonedBackupUploads(this.#contents(), wanted), work);
     this.#retained = listing;
   }
 

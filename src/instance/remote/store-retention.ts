@@ -1,4 +1,4 @@
-/** Applies the same retention rules to the off-site store as to the local archive. */
+/** Applies the store's own retention policy to it, or else that of the local archive. */
 import { type Log } from '../../adapters/log';
 import { parseWalSegmentName, parseWalFileName } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
@@ -40,7 +40,8 @@ export async function applyOffSiteRetention(pass: OffSiteRetentionContext): Prom
     signal: pass.work.signal,
     log: pass.log,
   });
-  retention.setContext(pass.retentionContext);
+  const { rules, offSiteRules = rules, ...context } = pass.retentionContext;
+  retention.setContext({ ...context, rules: offSiteRules });
   if (retention.hasRules) await retention.apply(createRetentionCatalogue(pass), []);
 }
 

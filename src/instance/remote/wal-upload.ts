@@ -1,4 +1,4 @@
-/** Uploads archived WAL files. Segments are sent in order, so an interruption leaves no gap. */
+/** Uploads archived WAL files. Several are sent at once but completed in order, so an interruption leaves no gap. */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -23,8 +23,9 @@ import { type WorkerRunContext } from '../workers/worker';
 import { hasErrorCode } from './failures';
 import { MultipartUploader } from './item-writer';
 import { type StoreListingStats, type OffSiteLocation } from './location';
-import { forEachWithYield } from './pacing';
+import { forEachWithYield, type TransferRunContext } from './pacing';
 import { WalUploadQueue, type QueuedWal } from './wal-queue';
+import { isDeepStrictEqual } from 'node:util';
 
 export interface WalUploaderOptions {
   readonly location: OffSiteLocation;
@@ -34,6 +35,15 @@ export interface WalUploaderOptions {
 }
 
 const PASS_MS = 5000;
+const MAX_CONCURRENT_FILES = 4;
+
+interface Transfer {
+  readonly item: QueuedWal;
+  /** Fulfilled when the store lists a part of the file. */
+  readonly begun: Promise<void>;
+  /** Rejected if this upload or an earlier one has failed. */
+  readonly done: Promise<void>;
+}
 
 /** The state of the archive and the store when the queue was last updated. */
 interface Snapshot extends Pick<WalArchiveReader, 'revision' | 'inventory' | 'otherFiles'> {
@@ -44,6 +54,8 @@ export class WalUploader {
   readonly #options: WalUploaderOptions;
   readonly #writer: MultipartUploader;
   #queue = new WalUploadQueue();
+  /** The uploads in progress, oldest first. They are not in the queue. */
+  readonly #transfers: Transfer[] = [];
   #snapshot: Snapshot | null = null;
   #waitingSinceMs: number | null = null;
   /** Files that could not be read during this pass. They are retried in the next pass. */
@@ -56,7 +68,9 @@ export class WalUploader {
 
   /** The number of files waiting to be uploaded, or null before the first scan. */
   get waiting(): number | null {
-    return this.#snapshot === null ? null : this.#queue.size + this.#deferred.size;
+    return this.#snapshot === null
+      ? null
+      : this.#queue.size + this.#transfers.length + this.#deferred.size;
   }
 
   /** The time at which the next file in the queue was archived, in Unix milliseconds. */
@@ -70,23 +84,60 @@ export class WalUploader {
         const archive = await this.#options.archive();
         await this.#refresh(archive, work);
         const item = this.#queue.peek(this.#options.firstUrgentSegment());
-        if (item === null) break;
-        await this.#process(item, archive, work);
-        this.#queue.delete(item);
+        if (item === null && this.#transfers.length === 0) break;
+        if (item !== null && this.#mayStart(item)) this.#start(item, archive, work);
+        else await this.#finishOldest();
       }
+      while (this.#transfers.length > 0) await this.#finishOldest();
       if (this.waiting === 0) this.#waitingSinceMs = null;
       const [first] = this.#deferred.values();
       if (first !== undefined) throw first.error;
     } finally {
-      for (const { item } of this.#deferred.values()) this.#queue.add(item);
+      await Promise.allSettled(this.#transfers.map(({ done }) => done));
+      for (const { item } of [...this.#transfers.splice(0), ...this.#deferred.values()])
+        this.#queue.add(item);
       this.#deferred.clear();
     }
+  }
+
+  /** A restore tolerates unfinished uploads only if they are consecutive segments. */
+  #mayStart(item: QueuedWal): boolean {
+    const last = this.#transfers.at(-1)?.item;
+    if (last === undefined) return true;
+    if (!('segment' in item && 'segment' in last) || this.#transfers.length >= MAX_CONCURRENT_FILES)
+      return false;
+    const { timeline, number } = item.segment;
+    return (
+      timeline === last.segment.timeline &&
+      Math.abs(number - last.segment.number) === 1 &&
+      this.#transfers.every((each) => !isDeepStrictEqual(each.item, item))
+    );
+  }
+
+  #start(item: QueuedWal, archive: WalArchiveReader, work: WorkerRunContext): void {
+    const previous = this.#transfers.at(-1);
+    let stored = (): void => undefined;
+    const hasPart = new Promise<void>((resolve) => (stored = resolve));
+    const done = this.#process(item, archive, { ...work, stored }, previous).then(
+      () => previous?.done,
+    );
+    const begun = Promise.race([hasPart, done]);
+    // `#finishOldest` reports the error.
+    begun.catch(() => undefined);
+    this.#queue.delete(item);
+    this.#transfers.push({ item, begun, done });
+  }
+
+  async #finishOldest(): Promise<void> {
+    await this.#transfers[0]?.done;
+    this.#transfers.shift();
   }
 
   async #process(
     item: QueuedWal,
     archive: WalArchiveReader,
-    work: WorkerRunContext,
+    work: TransferRunContext,
+    previous: Transfer | undefined,
   ): Promise<void> {
     const file = 'file' in item ? item.file : locateSegment(item.segment, archive);
     if (file === null || this.#isStored(file.stored) || this.#deferred.has(file.path)) {
@@ -95,7 +146,7 @@ export class WalUploader {
       return;
     }
     try {
-      await this.#upload(file, archive, work);
+      await this.#upload(file, archive, work, previous);
     } catch (error) {
       if (!hasErrorCode(error, 'WalFileUnreadable')) throw error;
       this.#deferred.set(file.path, { item, error });
@@ -105,18 +156,21 @@ export class WalUploader {
   async #upload(
     { stored, path }: WalFileLocation,
     { verify }: WalArchiveReader,
-    work: WorkerRunContext,
+    work: TransferRunContext,
+    previous: Transfer | undefined,
   ): Promise<void> {
     // Retention may have deleted the file. If it was needed, the status reports the gap.
     const stats = await stat(path).catch(fallbackIfNotFound(null));
     if (stats === null) return;
-    this.#waitingSinceMs = stats.mtimeMs;
+    if (previous === undefined) this.#waitingSinceMs = stats.mtimeMs;
     const isIntact = await verify(stored).catch((error: unknown) => {
       throw unreadableFile(path, error);
     });
     // The verification has quarantined the damaged file. Its replacement will be queued.
     if (!isIntact) return;
-    await this.#writer.write(formatRemoteWalName(stored), contentOf(path), work);
+    await previous?.begun;
+    await this.#writer.write(formatRemoteWalName(stored), contentOf(path), work, previous?.done);
+    this.#waitingSinceMs = stats.mtimeMs;
   }
 
   #isStored({ file, hash }: StoredWalFile): boolean {
@@ -171,7 +225,7 @@ const locateSegment = (
 
 async function* contentOf(path: string): AsyncGenerator<Buffer> {
   try {
-    yield* createReadStream(path) as AsyncIterable<Buffer>;
+    yield* createReadStream(path, { highWaterMark: 1024 ** 2 }) as AsyncIterable<Buffer>;
   } catch (error) {
     throw unreadableFile(path, error);
   }

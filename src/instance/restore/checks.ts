@@ -7,7 +7,13 @@ import { runPostgresClient, type ClientProgramOptions } from '../../adapters/pos
 import { runProgram } from '../../adapters/postgres/programs';
 import { errorMessage } from '../../core/errors';
 import { quotePgIdentifier } from '../../adapters/postgres/sql';
-import { LIST_DATABASES_SQL, HAS_AMCHECK_SQL, LIST_TABLES_SQL } from './recovery-sql';
+import {
+  LIST_DATABASES_SQL,
+  HAS_AMCHECK_SQL,
+  LIST_TABLES_SQL,
+  HAS_VISIBILITY_CHECK_SQL,
+  WRONG_VISIBILITY_MAPS_SQL,
+} from './recovery-sql';
 
 /** A user-defined query and its expected output. */
 export interface ValidationQueryCheck {
@@ -58,7 +64,10 @@ export async function checkTableIntegrity(
     HAS_AMCHECK_SQL,
   );
   if (amcheck?.is_available === true && (await hasProgram(server, 'pg_amcheck', signal))) {
-    return [await runAmcheck(server, databases.length, signal)];
+    return [
+      await runAmcheck(server, databases.length, signal),
+      ...(await checkVisibilityMaps(server, databases, signal)),
+    ];
   }
   const results: RestoreCheckResult[] = [];
   for (const { database } of databases) {
@@ -120,6 +129,33 @@ async function runAmcheck(
     signal.throwIfAborted();
     return { name, passed: false, detail: errorMessage(error) };
   }
+}
+
+/** pg_amcheck does not notice a map that makes index-only scans return deleted rows. */
+async function checkVisibilityMaps(
+  server: ServerUnderTest,
+  databases: readonly { readonly database: string }[],
+  signal: AbortSignal,
+): Promise<readonly RestoreCheckResult[]> {
+  if ((await queryDatabase(server, 'postgres', HAS_VISIBILITY_CHECK_SQL)).length === 0) return [];
+  const problems: string[] = [];
+  for (const { database } of databases) {
+    const options = ['-XAtq', '-v', 'ON_ERROR_STOP=1', '-d', `dbname=${quoted(database)}`];
+    const statements = WRONG_VISIBILITY_MAPS_SQL.flatMap((text) => ['-c', text]);
+    const tables = (
+      await run(server, 'psql', [...options, ...statements], {
+        signal,
+        settings: { search_path: 'pg_catalog' },
+      })
+    ).trim();
+    if (tables !== '')
+      problems.push(...tables.split('\n').map((table) => `${table} in database ${database}`));
+  }
+  const passed = problems.length === 0;
+  const detail = passed
+    ? `${databases.length} databases`
+    : `wrong bits for ${summary(problems)}. Run VACUUM (DISABLE_PAGE_SKIPPING) on these tables, and take a full backup`;
+  return [{ name: 'visibility map check (pg_visibility)', passed, detail }];
 }
 
 /**

@@ -25,7 +25,6 @@ import {
 import { type SubscriptionSpec } from '../../core/spec/spec';
 import { BACKUP_MANIFEST_FILE } from '../backup/catalogue';
 import { unpackBackupChain } from '../backup/unpack';
-import { compareWithManifest } from '../backup/verify';
 import { type ActionContext } from '../action-context';
 import { downloadOffSiteArchive, addCorruptionDetails } from '../remote/fetch-archive';
 import { spoolDirectoryPath } from '../volume/volume';
@@ -38,6 +37,9 @@ import { createRestoreSourceError, SourceArchive, requireBackupVersion } from '.
 import { ScratchServer, type RecoveryRequest, type RecoveryProgress } from './scratch-server';
 import { withWalReader } from './wal-records';
 import { IMPORT_MANIFEST_FILE } from '../import/manifest';
+import { hasErrorCode } from './store-reader';
+import { errorMessage } from '../../core/errors';
+import { randomUUID } from 'node:crypto';
 
 interface NewClusterOptions extends NewDataDirectoryOptions {
   /** Where the other cluster's archive is mounted. */
@@ -97,10 +99,12 @@ export function createRestoreInitializer(
       }
       const { secretsDirectory, remoteVolume: volume } = environment;
       const remote = await openOffSiteRepository({ spec, secretsDirectory, volume });
+      await removeLargeTree(common.spoolDirectory);
       const { end, damaged } = await downloadOffSiteArchive(order, {
         ...options,
         remote,
         directory,
+        extractTo: join(common.spoolDirectory, randomUUID()),
         majorVersion: options.machine.majorVersion,
         log,
       });
@@ -228,13 +232,11 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
   try {
     requireBackupVersion(order, chain.at(-1)?.backup, machine.majorVersion);
     const unpacking = { binDirectory, signal, scratch, onProgress, skipsSync: true };
-    await unpackBackupChain(chain, directory, unpacking);
-    onProgress(`verifying backup ${id} against its manifest`);
-    const damage = await verifyWhileSyncing(options);
-    if (damage !== null) {
-      const because = `backup ${id} is damaged: ${damage}. Specify a different backup in spec.bootstrap.restore.backup`;
+    await unpackBackupChain(chain, directory, unpacking).catch((error: unknown) => {
+      if (!hasErrorCode(error, 'BackupDamaged')) throw error;
+      const because = `${errorMessage(error)}. Specify a different backup in spec.bootstrap.restore.backup`;
       throw createRestoreSourceError(order, 'BackupDamaged', because);
-    }
+    });
     const { segmentBytes } = await readControlFields(directory, binDirectory);
     if (Number(segmentBytes) === DEFAULT_WAL_SEGMENT_BYTES) return;
     const because = `the backup uses a WAL segment size of ${segmentBytes} bytes, but only 16 MB segments are supported`;
@@ -243,20 +245,6 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
     release();
     await removeLargeTree(scratch);
   }
-}
-
-/**
- * Verification needs the CPU and syncing needs the disk, so they run together. The directory is
- * synced again after recovery, which then has little left to write.
- */
-async function verifyWhileSyncing(options: NewClusterOptions): Promise<string | null> {
-  const { directory, binDirectory, signal } = options;
-  const verified = compareWithManifest(directory, { binDirectory, signal });
-  const synced = runProgram('initdb', ['--sync-only', '-D', directory], { binDirectory, signal });
-  await Promise.allSettled([verified, synced]);
-  const damage = await verified;
-  if (damage === null) await synced;
-  return damage;
 }
 
 function recoveryOrder(

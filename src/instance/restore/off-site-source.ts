@@ -15,13 +15,13 @@ import { type Archive } from '../archive/archive';
 import { addCorruptionDetails } from '../remote/fetch-archive';
 import { downloadInThread } from '../remote/fetch-in-thread';
 import { assertCaughtUpWithPrimary, retryUntilCaughtUp } from './catch-up';
-import { scratchRootDirectory } from './scratch-copy';
 import { createRestoreSourceError, SourceArchive } from './source-archive';
+import { randomUUID } from 'node:crypto';
 
 export interface OffSiteSourceOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
   readonly cluster: string;
-  /** The archive volume, which provides the disk space for the download. */
-  readonly archiveVolume: string;
+  /** The scratch directory in which the copy will be restored. */
+  readonly root: string;
   readonly archive: Pick<Archive, 'database'>;
   readonly log: Log;
 }
@@ -47,18 +47,19 @@ export async function withOffSiteSource<T>(
   { spec, primary, damaged, signal, onProgress }: DownloadContext,
   work: (source: SourceArchive) => Promise<T>,
 ): Promise<T> {
-  const { cluster, archiveVolume, archive, log } = options;
+  const { cluster, root, archive, log } = options;
   if (spec === undefined) {
     const message = 'could not restore from the off-site store: spec.archive.remote is not set';
     throw new OperatingError('refused', 'RemoteMissing', message);
   }
   const order = { volume: '', remoteOf: cluster, target, backup };
-  const directory = join(scratchRootDirectory(archiveVolume), 'fetched');
-  const spoolDirectory = join(scratchRootDirectory(archiveVolume), 'fetched-wal');
+  const directory = join(root, 'fetched');
+  const spoolDirectory = join(root, 'fetched-wal');
+  const extractTo = join(root, randomUUID());
   try {
     const { secretsDirectory, volume } = options;
     const request = {
-      ...{ order, directory, repository: { spec, secretsDirectory, volume } },
+      ...{ order, directory, extractTo, repository: { spec, secretsDirectory, volume } },
       preferredSystem: archive.database?.systemIdentifier,
     };
     await retryUntilCaughtUp(async () => {
@@ -73,7 +74,7 @@ export async function withOffSiteSource<T>(
   } catch (error) {
     throw addCorruptionDetails(error, damaged);
   } finally {
-    for (const each of [directory, spoolDirectory]) {
+    for (const each of [directory, spoolDirectory, extractTo]) {
       await removeLargeTree(each);
     }
   }

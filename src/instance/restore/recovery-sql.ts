@@ -57,3 +57,20 @@ select c.oid::regclass::text as name
   from pg_class c
  where c.relkind in ('r', 'm') and c.relpersistence = 'p' and c.relispopulated
  order by 1`;
+
+/** Before PostgreSQL 17, the check can report correct bits, and there are no incremental backups. */
+export const HAS_VISIBILITY_CHECK_SQL = `
+select from pg_available_extensions
+ where name = 'pg_visibility' and current_setting('server_version_num')::int >= 170000`;
+
+/** A temporary function works wherever the extension is installed. A prepared transaction can lock a table. */
+export const WRONG_VISIBILITY_MAPS_SQL = [
+  `create function pg_temp.check_visible(regclass, t_ctid out tid) returns setof tid
+     as '$libdir/pg_visibility', 'pg_check_visible' language c strict`,
+  `with tables as materialized (
+     select c.oid from pg_class c join pg_am a on a.oid = relam
+      where relkind in ('r', 'm', 't') and amname = 'heap' and relpersistence = 'p'
+        and c.oid not in (select relation from pg_locks
+                           where relation is not null and mode = 'AccessExclusiveLock'))
+   select oid::regclass from tables where exists (select from pg_temp.check_visible(oid))`,
+];

@@ -22,7 +22,6 @@ import { getAssignedSettings } from '../postgres/configuration';
 import { writeSyncStandbyConfig } from '../postgres/data-directory';
 import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';
-import { unpackBackupChain } from '../backup/unpack';
 import {
   removeStagingDirectory,
   createStagingDirectory,
@@ -50,14 +49,14 @@ export type ConfigWriter = (directory: string) => Promise<void>;
 /** Replaces the data directory with a copy of a backup, configured for recovery to the target. */
 export async function restoreDataDirectory(
   context: ActionDependencies<
-    'archive' | 'backups' | 'environment' | 'machine' | 'postgres' | 'restoreMonitor' | 'state'
+    'archive' | 'environment' | 'machine' | 'postgres' | 'restoreMonitor' | 'state'
   >,
   { order }: Extract<InstanceAction, { kind: 'restore' }>,
   signal: AbortSignal,
   configure: ConfigWriter,
 ): Promise<void> {
-  const { environment, state, postgres, restoreMonitor, backups } = context;
-  const { dataVolume, binDirectory } = environment;
+  const { environment, state, postgres, restoreMonitor } = context;
+  const { dataVolume } = environment;
   const onProgress = (message: string): void => state.set({ busy: `restoring: ${message}` });
   try {
     if (state.values.markers.restored === null) {
@@ -65,39 +64,29 @@ export async function restoreDataDirectory(
       await archiveRemainingWal(context);
     }
     onProgress('verifying the backup');
-    const plan = await restoreMonitor.plan(order, signal);
+    const directory = await createStagingDirectory(dataVolume);
+    const plan = await restoreMonitor.unpack(order, directory, { signal, onProgress });
     const backup = plan.backups[0] ?? '';
     // Promote the copy so that the user can inspect it. If recovery were only paused, transactions
     // in progress at the recovery target would keep their locks. For example, a table that was
     // about to be dropped could not be read.
     const target = { ...plan.target, action: 'promote' } as const;
-    const catalogue = await backups.catalogue();
-    const { chain, release } = await catalogue.leaseChain(backup);
-    try {
-      const directory = await createStagingDirectory(dataVolume);
-      await catalogue.withWorkDirectory('restore', backup, async (scratch) => {
-        await unpackBackupChain(chain, directory, { binDirectory, scratch, signal, onProgress });
-      });
-      await configure(directory);
-      await writeSyncStandbyConfig(directory, null);
-      // Clear any replication connection settings that were restored from the backup.
-      await writeFileDurably(join(directory, UPSTREAM_CONFIG_FILE), '');
-      const settings = await settingsOfCopy(context, directory, target);
-      await prepareRecovery(directory, settings);
-      signal.throwIfAborted();
-    } catch (error) {
-      restoreMonitor.recheck();
-      await removeStagingDirectory(dataVolume);
-      throw error;
-    } finally {
-      release();
-    }
+    await configure(directory);
+    await writeSyncStandbyConfig(directory, null);
+    // Clear any replication connection settings that were restored from the backup.
+    await writeFileDurably(join(directory, UPSTREAM_CONFIG_FILE), '');
+    const settings = await settingsOfCopy(context, directory, target);
+    await prepareRecovery(directory, settings);
+    signal.throwIfAborted();
     const { id, at: startedAt } = order;
     const { walEndsAtLsn, caveat, isBehindAll } = plan;
     const recoveryPlan = { target, walEndsAtLsn, caveat, isBehindAll };
     await restoreInPlace(dataVolume, { id, backup, startedAt, ...recoveryPlan });
     state.set({ markers: await readVolumeMarkers(dataVolume), upstream: null, rejoin: null });
     await postgres.inspect();
+  } catch (error) {
+    await removeStagingDirectory(dataVolume);
+    throw error;
   } finally {
     state.set({ busy: null });
   }

@@ -8,7 +8,7 @@ import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
 import { describeCorruptBackup } from '../../core/backup/damage';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { type PostgresReport, type Report } from '../../core/protocol';
+import { type PostgresReport, type Report, type Assignment } from '../../core/protocol';
 import { RESTORE_FILE_NAMES } from '../../core/restore/in-place';
 import { describeRecoveryTarget } from '../../core/restore/target';
 import {
@@ -19,7 +19,7 @@ import {
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { requireDiskSpace } from '../backup/disk-space';
-import { estimateBackupChainBytes } from '../backup/unpack';
+import { estimateBackupChainBytes, unpackBackupChain } from '../backup/unpack';
 import { planRestore, type RestorePlan } from './plan';
 import { type WalSegmentSwitcher } from './wal-switcher';
 import { detectIncompleteReplay } from './replay-end';
@@ -32,18 +32,20 @@ import {
   type RecoveryStatusRow,
 } from './recovery-sql';
 import { type Worker } from '../workers/worker';
+import { type Log } from '../../adapters/log';
+import { type OffSiteRecall, type RecalledFiles } from '../remote/recall';
+import { RestorePreparation, type RestorePreparationOptions } from './restore-preparation';
 
-export interface RestoreMonitorOptions {
+export interface RestoreMonitorOptions extends RestorePreparationOptions {
+  readonly recall: Pick<OffSiteRecall, 'begin'>;
+  readonly log: Log;
   readonly archive: Pick<Archive, 'contents' | 'fetchFile' | 'requestedLsn' | 'damaged'>;
   /** A scratch directory for WAL segments fetched while searching for the recovery target. */
   readonly scratch: string;
-  readonly binDirectory: string;
   readonly present: Pick<WalSegmentSwitcher, 'archive'>;
   readonly backups: Pick<BackupManager, 'catalogue' | 'runWorkersOnce' | 'ensureIntact'>;
   /** Opens the archive if PostgreSQL has not been started in this container yet. */
   readonly ensureArchiveOpen: () => Promise<void>;
-  /** The data volume. */
-  readonly volume: string;
   readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
   /** Whether PostgreSQL is about to run as the primary, and has not failed to start. */
   readonly isStarting: () => boolean;
@@ -52,6 +54,11 @@ export interface RestoreMonitorOptions {
   /** ID of a restore that reached the end of WAL before its target. */
   readonly unreachedRestoreId: () => string | null;
   readonly onChange: () => void;
+}
+
+interface Work {
+  readonly signal: AbortSignal;
+  readonly onProgress: (message: string) => void;
 }
 
 const WATCH_EVERY_MS = 500;
@@ -64,11 +71,13 @@ export class RestoreMonitor implements Worker {
   readonly #options: RestoreMonitorOptions;
   #requestedId: string | null = null;
   #checkAbort: AbortController | null = null;
-  /**
-   * The backup that has already passed verification. It is remembered to avoid verifying it again
-   * while the cluster is down.
-   */
-  #intact: { readonly id: string; readonly backup: string } | null = null;
+  readonly #preparation: RestorePreparation;
+  readonly #recalled: RecalledFiles;
+  /** The steps that use the preparation run one at a time. */
+  #lastStep: Promise<unknown> = Promise.resolve();
+  /** True at first, because an earlier process may have left an unpacked backup. */
+  #needsCleanup = true;
+  #checkProgress: string | null = null;
   #feasibility: RestoreFeasibility | null = null;
   #progress: RestoreProgress | null = null;
   /**
@@ -79,10 +88,13 @@ export class RestoreMonitor implements Worker {
 
   constructor(options: RestoreMonitorOptions) {
     this.#options = options;
+    this.#preparation = new RestorePreparation(options);
+    this.#recalled = options.recall.begin();
   }
 
-  report(): Pick<Report, 'prospect' | 'restored'> {
-    return { prospect: this.#feasibility, restored: this.#restored() };
+  report(): Pick<Report, 'prospect' | 'prospectProgress' | 'restored'> {
+    const progress = this.#checkProgress === null ? {} : { prospectProgress: this.#checkProgress };
+    return { prospect: this.#feasibility, ...progress, restored: this.#restored() };
   }
 
   #restored(): RestoreProgress | null {
@@ -94,40 +106,71 @@ export class RestoreMonitor implements Worker {
     return { id, state, lsn: this.#options.archive.requestedLsn, lastCommitAt: null };
   }
 
-  requestFeasibilityCheck(order: InPlaceRestoreRequest | null): void {
+  follow({ prospect, task }: Pick<Assignment, 'prospect' | 'task'>): void {
+    this.#requestFeasibilityCheck(prospect);
+    const isRestoring = prospect !== null || task.kind === 'restored';
+    // The server also stops or waits between the steps of a restore.
+    if (isRestoring || !this.#needsCleanup || !['primary', 'standby', 'idle'].includes(task.kind)) {
+      this.#needsCleanup ||= isRestoring;
+      return;
+    }
+    this.#needsCleanup = false;
+    this.#inTurn(() => this.#preparation.discard().finally(() => this.#recalled.release())).catch(
+      (error: unknown) =>
+        this.#options.log.warn('Could not remove the temporary files of a restore', {
+          error: errorMessage(error),
+        }),
+    );
+  }
+
+  async #inTurn<T>(step: () => Promise<T>): Promise<T> {
+    const result = this.#lastStep.then(step, step);
+    this.#lastStep = result;
+    return await result;
+  }
+
+  #requestFeasibilityCheck(order: InPlaceRestoreRequest | null): void {
     if (order?.id === this.#requestedId) return;
     this.#checkAbort?.abort();
     this.#requestedId = order?.id ?? null;
     if (order === null || order.id === this.#feasibility?.id) return;
     this.#checkAbort = new AbortController();
-    void this.#checkFeasibility(order, this.#checkAbort.signal);
+    const { signal } = this.#checkAbort;
+    void this.#inTurn(() => this.#checkFeasibility(order, signal));
   }
 
-  /**
-   * Forces the next plan to verify its backup again. Call this after a failure that a damaged
-   * backup could have caused.
-   */
-  recheck(): void {
-    this.#intact = null;
+  /** Plans the restore, and fills the empty `directory` with its backup. */
+  async unpack(order: InPlaceRestoreRequest, directory: string, work: Work): Promise<RestorePlan> {
+    const { backups, binDirectory } = this.#options;
+    return await this.#inTurn(async () => {
+      const plan = await this.#plan(order, work);
+      const backup = plan.backups[0] ?? '';
+      if (await this.#preparation.moveTo(directory, backup)) return plan;
+      const catalogue = await backups.catalogue();
+      const { chain, release } = await catalogue.leaseChain(backup);
+      await catalogue
+        .withWorkDirectory('restore', backup, (scratch) =>
+          unpackBackupChain(chain, directory, { ...work, binDirectory, scratch }),
+        )
+        .finally(release);
+      return plan;
+    });
   }
 
   /**
    * Plans a restore using a backup that passes checksum verification. Damaged backups are repaired
    * if possible and skipped otherwise. Throws if the target is unreachable.
    */
-  async plan(order: InPlaceRestoreRequest, signal: AbortSignal): Promise<RestorePlan> {
-    const { id } = order;
+  async #plan(order: InPlaceRestoreRequest, work: Work): Promise<RestorePlan> {
     for (;;) {
-      signal.throwIfAborted();
-      const plan = await this.#choose(order).catch(async (error: unknown) => {
-        throw await this.#withDamage(error);
-      });
-      const backup = plan.backups[0] ?? '';
-      if (this.#intact?.id === id && this.#intact.backup === backup) return plan;
-      if (await this.#options.backups.ensureIntact(backup, signal)) {
-        this.#intact = { id, backup };
+      work.signal.throwIfAborted();
+      const plan = await this.#recalled
+        .plan(order, work, () => this.#choose(order))
+        .catch(async (error: unknown) => {
+          throw await this.#withDamage(error);
+        });
+      if (await this.#preparation.prepare(plan.backups[0] ?? '', work.signal, work.onProgress))
         return plan;
-      }
       this.#cachedPlan = null;
     }
   }
@@ -188,6 +231,8 @@ export class RestoreMonitor implements Worker {
     } catch (error) {
       if (signal.aborted) return;
       this.#feasibility = { id, isPossible: false, words: errorMessage(error) };
+    } finally {
+      this.#checkProgress = null;
     }
     this.#options.onChange();
   }
@@ -197,10 +242,11 @@ export class RestoreMonitor implements Worker {
     signal: AbortSignal,
   ): Promise<RestorePlan> {
     const { restored, present, isStarting, postgres, backups } = this.#options;
+    const work = { signal, onProgress: (text: string) => void (this.#checkProgress = text) };
     // A restored copy has archiving disabled, and its WAL is not needed.
     const isComplete = restored() !== null || (await present.archive()) !== null;
     try {
-      return await this.plan(order, signal);
+      return await this.#plan(order, work);
     } catch (error) {
       signal.throwIfAborted();
       const isBeyondWal = error instanceof OperatingError && error.code === 'TargetNotReached';
@@ -211,7 +257,7 @@ export class RestoreMonitor implements Worker {
     if (!isComplete && postgres.report.state === 'primary') await present.archive();
     // The required backup may still have to be copied from a peer.
     for (let passes = 0; passes < 2; passes += 1) await backups.runWorkersOnce();
-    return await this.plan(order, signal);
+    return await this.#plan(order, work);
   }
 
   /**
@@ -219,6 +265,7 @@ export class RestoreMonitor implements Worker {
    * before any server is stopped.
    */
   async #requireSpace(backup: string): Promise<void> {
+    if (this.#preparation.isUnpacked(backup)) return;
     const catalogue = await this.#options.backups.catalogue();
     const { chain, release } = await catalogue.leaseChain(backup);
     try {

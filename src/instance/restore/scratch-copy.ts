@@ -1,27 +1,22 @@
 /**
  * Builds a temporary point-in-time copy of the database from a backup and WAL. The copy is stored
- * in a scratch directory on the archive volume and is always removed afterwards.
+ * in a scratch directory and is always removed afterwards.
  */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
-import { OperatingError } from '../../core/errors';
 import { type Archive } from '../archive/archive';
 import { type RecoverySource } from '../archive/recovery-source';
 import { type BackupPin } from '../backup/catalogue';
 import { createDataDirectoryFromBackup } from '../backup/unpack';
-import { compareWithManifest } from '../backup/verify';
 import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
 import { type RestorePlan } from './plan';
 import { createScratchDirectory, type ScratchDirectory } from './scratch';
 import { type RecoveryRequest, type ScratchServerOptions } from './scratch-server';
 
 export interface ScratchCopyEnvironment {
-  /**
-   * Mount point of the archive volume. The copy is stored there so that it uses no space on the
-   * data volume.
-   */
-  readonly volume: string;
+  /** The parent of the copy's directory. */
+  readonly root: string;
   /**
    * The directory for Unix sockets. Its path must be short, because socket paths have a length
    * limit.
@@ -48,8 +43,6 @@ export interface ScratchCopyInputs {
 interface CopyOrder {
   readonly plan: RestorePlan;
   readonly lease: BackupPin;
-  /** Whether to check the backup against its manifest, as a restore into a new cluster does. */
-  readonly shouldVerify: boolean;
 }
 
 const NAME = 'copy';
@@ -60,11 +53,11 @@ export const scratchRootDirectory = (volume: string): string => join(volume, 'sc
 /** Runs `work` with a scratch directory and a WAL source for restoring the backup. */
 export async function withScratchCopy<T>(
   environment: ScratchCopyEnvironment,
-  { plan, lease, shouldVerify }: CopyOrder,
+  { plan, lease }: CopyOrder,
   work: (copy: ScratchCopyInputs) => Promise<T>,
 ): Promise<T> {
-  const { volume, runDirectory, walCommand, binDirectory, log } = environment;
-  const scratch = await createScratchDirectory(scratchRootDirectory(volume), NAME);
+  const { root, runDirectory, walCommand, binDirectory, log } = environment;
+  const scratch = await createScratchDirectory(root, NAME);
   const socket = join(runDirectory, `${NAME}.wal`);
   const walRewriter = new TablespaceWalRewriter(scratch.dataDirectory);
   const source: RecoverySource = await environment.archive.recoverySource({
@@ -91,13 +84,6 @@ export async function withScratchCopy<T>(
           scratch: await unpackingFolder(scratch),
           isTemporary: true,
         });
-        const damage = shouldVerify
-          ? await compareWithManifest(scratch.dataDirectory, { binDirectory, signal })
-          : null;
-        if (damage !== null) {
-          const message = `could not verify the backup against its manifest: ${damage}. Take a new backup`;
-          throw new OperatingError('refused', 'BackupDamaged', message);
-        }
         await walRewriter.prepareAll();
       },
     });

@@ -21,10 +21,8 @@ import {
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { type BackupCatalogue, type BackupPin } from '../backup/catalogue';
-import { checkWalSpaceReserve } from '../backup/disk-space';
 import { assertCaughtUpWithPrimary, retryUntilCaughtUp } from './catch-up';
 import {
-  scratchRootDirectory,
   withScratchCopy,
   type ScratchCopyInputs,
   type ScratchCopyEnvironment,
@@ -34,19 +32,22 @@ import { planRestore, type RestorePlan } from './plan';
 import { type WalSegmentSwitcher } from './wal-switcher';
 import { runRestorePreview } from './preview';
 import { withOffSiteSource, type OffSiteSourceOptions } from './off-site-source';
-import { clearScratchDirectories } from './scratch';
 import { type RecoveryRequest } from './scratch-server';
 import { withWalReader } from './wal-records';
 import { type InstalledPrograms } from '../major-upgrade/installed-programs';
 import { rehearseUpgrade } from '../major-upgrade/rehearsal';
+import { clearScratchSpace, withScratchSpace, type ScratchVolumes } from './scratch-space';
+import { type OffSiteRecall } from '../remote/recall';
 
-export interface ScratchRestoreRunnerOptions extends ScratchCopyEnvironment {
+export interface ScratchRestoreRunnerOptions
+  extends Omit<ScratchCopyEnvironment, 'root'>, ScratchVolumes {
+  readonly recall: Pick<OffSiteRecall, 'begin'>;
   readonly archive: Pick<
     Archive,
     'contents' | 'fetchFile' | 'recoverySource' | 'database' | 'damaged'
   >;
   readonly backups: Pick<BackupManager, 'catalogue' | 'suspect'>;
-  readonly remote: Omit<OffSiteSourceOptions, 'archiveVolume' | 'archive' | 'log'>;
+  readonly remote: Omit<OffSiteSourceOptions, 'root' | 'archive' | 'log'>;
   readonly programs: InstalledPrograms;
   /** The port on which a preview server listens. */
   readonly previewPort: number;
@@ -64,6 +65,8 @@ interface ActiveRestore {
 interface Source {
   readonly archive: Pick<Archive, 'contents' | 'fetchFile' | 'recoverySource' | 'damaged'>;
   readonly catalogue: BackupCatalogue;
+  /** The scratch directory. */
+  readonly root: string;
 }
 
 interface Attempt {
@@ -73,8 +76,6 @@ interface Attempt {
   readonly copy: ScratchCopyInputs;
 }
 
-/** Interval between disk space checks, so that a growing copy cannot starve WAL archiving. */
-const SPACE_CHECK_INTERVAL_MS = 2000;
 /** The text that psql prints for the boolean value true. */
 const TRUE = 't';
 
@@ -90,13 +91,11 @@ export class ScratchRestoreRunner {
     this.#options = options;
     // Remove temporary copies left by a previous process. This runs in the background to avoid
     // delaying startup.
-    this.#last = clearScratchDirectories(scratchRootDirectory(options.volume)).catch(
-      (error: unknown) => {
-        options.log.warn('Could not remove a leftover temporary database copy', {
-          error: errorMessage(error),
-        });
-      },
-    );
+    this.#last = clearScratchSpace(options).catch((error: unknown) => {
+      options.log.warn('Could not remove a leftover temporary database copy', {
+        error: errorMessage(error),
+      });
+    });
   }
 
   /**
@@ -135,8 +134,8 @@ export class ScratchRestoreRunner {
   }
 
   /** Aborts the current restore and waits for its cleanup. */
-  async close(): Promise<void> {
-    this.abortBackgroundWork('the instance manager is shutting down');
+  async close(because = 'the instance manager is shutting down'): Promise<void> {
+    this.abortBackgroundWork(because);
     await this.#last;
   }
 
@@ -145,12 +144,12 @@ export class ScratchRestoreRunner {
     const { order, abort } = active;
     const { id, kind } = order;
     log.info('Restore drill or preview started', { id, kind });
-    const outcome = await this.#runRestore(active).catch(
-      (error: unknown): ScratchRestoreOutcome => {
-        const problem = problemOf(abort.signal.aborted ? abort.signal.reason : error);
-        return { backup: null, restoredTo: null, durations: ZERO_RESTORE_DURATIONS, problem };
-      },
-    );
+    const outcome = await withScratchSpace(this.#options, abort, (root) =>
+      this.#runRestore(active, root),
+    ).catch((error: unknown): ScratchRestoreOutcome => {
+      const problem = problemOf(abort.signal.aborted ? abort.signal.reason : error);
+      return { backup: null, restoredTo: null, durations: ZERO_RESTORE_DURATIONS, problem };
+    });
     const words = outcome.problem?.message ?? `completed ${formatRestoreOutcome(outcome)}`;
     log.info('Restore drill or preview finished', { id, kind, words });
     const damage =
@@ -159,35 +158,39 @@ export class ScratchRestoreRunner {
     if (this.#active === active) this.#active = null;
   }
 
-  async #runRestore(active: ActiveRestore): Promise<ScratchRestoreOutcome> {
-    const { archive, backups, volume, remote, log } = this.#options;
-    const { order, settings, abort } = active;
-    const watch = setInterval(() => void this.#checkDiskSpace(abort), SPACE_CHECK_INTERVAL_MS);
-    try {
-      const primary = await this.#primaryPosition(active);
-      if (order.isRemote !== true) {
-        const catalogue = await backups.catalogue();
-        return await this.#tryEachBackup(active, { archive, catalogue }, primary);
-      }
+  async #runRestore(active: ActiveRestore, root: string): Promise<ScratchRestoreOutcome> {
+    const { archive, backups, recall, remote, log } = this.#options;
+    const { order, settings, abort, damaged } = active;
+    const work = { signal: abort.signal, onProgress: this.#progressReporter(order) };
+    const primary = await this.#primaryPosition(active);
+    if (order.isRemote === true) {
+      const download = { ...work, spec: settings.archive.remote, damaged, primary };
       return await withOffSiteSource(
         order,
-        { ...remote, archiveVolume: volume, archive, log },
-        {
-          spec: settings.archive.remote,
-          damaged: active.damaged,
-          primary,
-          signal: abort.signal,
-          onProgress: this.#progressReporter(order),
-        },
-        async (source) =>
-          await this.#tryEachBackup(
+        { ...remote, root, archive, log },
+        download,
+        async (fetched) => {
+          const source = { archive: fetched, catalogue: fetched.catalogue, root };
+          return await this.#tryEachBackup(
             active,
-            { archive: source, catalogue: source.catalogue },
+            source,
             primary,
-          ),
+            await this.#plan(active, source, primary),
+          );
+        },
       );
+    }
+    const source = { archive, catalogue: await backups.catalogue(), root };
+    const planLocally = (): Promise<RestorePlan> => this.#plan(active, source, primary);
+    const recalled = recall.begin();
+    try {
+      // A local drill must prove the local archive.
+      const plan = await (primary === null
+        ? recalled.plan(order, work, planLocally)
+        : planLocally());
+      return await this.#tryEachBackup(active, source, primary, plan);
     } finally {
-      clearInterval(watch);
+      await recalled.release();
     }
   }
 
@@ -215,10 +218,10 @@ export class ScratchRestoreRunner {
         return plan;
       }, abort.signal);
     }
-    const { volume, binDirectory } = this.#options;
+    const { binDirectory } = this.#options;
     const completeUntilMs = (await this.#walSwitcher?.archive()) ?? null;
     return await withWalReader(
-      { archive: source.archive, scratch: scratchRootDirectory(volume), binDirectory },
+      { archive: source.archive, scratch: source.root, binDirectory },
       async (records) => await planRestore(order, { ...source, records, completeUntilMs }),
     );
   }
@@ -231,19 +234,18 @@ export class ScratchRestoreRunner {
     active: ActiveRestore,
     source: Source,
     primary: WalEndPosition | null,
+    plan: RestorePlan,
   ): Promise<ScratchRestoreOutcome> {
-    const { archive, catalogue } = source;
-    const { order, abort } = active;
-    const plan = await this.#plan(active, source, primary);
-    const shouldVerify = order.kind === 'drill';
-    const environment = { ...this.#options, archive };
+    const { archive, catalogue, root } = source;
+    const { abort } = active;
+    const environment = { ...this.#options, archive, root };
     let outcome: ScratchRestoreOutcome | null = null;
     for (const backup of plan.backups) {
       abort.signal.throwIfAborted();
       const lease = await catalogue.leaseChain(backup);
       outcome = null;
       try {
-        outcome = await withScratchCopy(environment, { plan, lease, shouldVerify }, async (copy) =>
+        outcome = await withScratchCopy(environment, { plan, lease }, async (copy) =>
           primary !== null
             ? await this.#drill(active, { plan, backup, copy }, primary)
             : await this.#preview(active, { plan, backup, copy }),
@@ -265,14 +267,6 @@ export class ScratchRestoreRunner {
   #scheduleVerification({ order, abort }: ActiveRestore, { chain }: BackupPin): void {
     if (order.isRemote === true || abort.signal.aborted) return;
     for (const { backup } of chain) this.#options.backups.suspect(backup.id);
-  }
-
-  async #checkDiskSpace(abort: AbortController): Promise<void> {
-    const problem = await checkWalSpaceReserve(
-      this.#options.volume,
-      'could not restore a temporary database copy',
-    );
-    if (problem !== null) abort.abort(problem);
   }
 
   async #drill(

@@ -17,17 +17,22 @@ import {
 import { summarizeBackup, type BackupSummary } from '../../core/backup/task';
 import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
-import { type RetentionSpec } from '../../core/spec/spec';
 import { newestTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';
 import { type BackupCatalogue, type BackupListing } from '../backup/catalogue';
 import { type WorkerRunContext } from '../workers/worker';
+import { type OffSiteRetentionSpec } from '../../core/remote/spec';
+import { type StoredOffSite } from '../../core/remote/report';
+import { listBackupsOwedToStore } from '../../core/retention/off-site';
 
 /**
  * The latest retention policy from the operator leader, together with the state of the local
  * PostgreSQL server.
  */
 export interface RetentionContext {
-  readonly rules: RetentionSpec;
+  readonly rules: OffSiteRetentionSpec;
+  /** Set if the off-site store has a policy of its own. */
+  readonly offSiteRules?: OffSiteRetentionSpec | undefined;
+  readonly storedOffSite?: StoredOffSite | undefined;
   /**
    * The timeline on which PostgreSQL accepts writes or follows the primary. Null if it does
    * neither.
@@ -147,18 +152,19 @@ export class RetentionEnforcer {
     offered: readonly BackupSummary[],
     run: WorkerRunContext = { signal: this.#options.signal, progress: () => undefined },
   ): Promise<RetentionResult> {
-    const { localWal, listing, retained, expired } = await this.#evaluate(catalogue, offered);
+    const verdicts = await this.#evaluate(catalogue, offered);
+    const { localWal, listing, retained, expired } = verdicts;
     const obstacle = this.#logSuspension(this.#findSuspensionReason(localWal, listing));
     const expiredIds = obstacle === null ? expired.map(({ id }) => id) : [];
     // Publish the WAL cutoffs first, because WAL repair needs them and must not wait for backup
     // verification.
-    if (expiredIds.length > 0) await this.#pruneWal(catalogue, localWal, false, run);
+    if (expiredIds.length > 0) await this.#pruneWal(catalogue, verdicts, false, run);
     if ((await this.#options.checkNextSuccessor?.(expiredIds, run)) === true) {
       // Evaluate the policy again, because the verification may have taken hours or found damage.
       return await this.apply(catalogue, offered, run);
     }
     if (obstacle === null) await this.#remove(catalogue, expired, run);
-    await this.#pruneWal(catalogue, localWal, obstacle === null, run);
+    await this.#pruneWal(catalogue, verdicts, obstacle === null, run);
     return {
       wouldRetain: (id) => retained.some((each) => each.id === id),
       reasons: new Map([
@@ -193,16 +199,29 @@ export class RetentionEnforcer {
         'could not remove expired backups and WAL: the WAL archive or the retention policy is not available yet',
       );
     }
-    const { rules } = this.#context;
+    const { rules, offSiteRules, storedOffSite } = this.#context;
     const listing = await catalogue.list();
     const archive = { ...localWal, backups: listing.backups.map((each) => summarizeBackup(each)) };
     const policy = { rules, nowMs: this.#nowMs };
-    const own = decideBackupRetention(archive, catalogue.inUse, policy);
     // A peer's backup may have been copied to this server since it was discovered, and must not be
     // counted twice.
     const missing = offered.filter(({ id }) => listing.backups.every((each) => each.id !== id));
     const all = { ...archive, backups: [...archive.backups, ...missing] };
-    const retained = decideBackupRetention(all, catalogue.inUse, policy).filter(isKept);
+    const owed =
+      offSiteRules === undefined
+        ? []
+        : listBackupsOwedToStore(
+            { ...all, inventory: localWal.clusterInventory },
+            { ...policy, rules: offSiteRules },
+            storedOffSite,
+          );
+    const pinned = [...catalogue.inUse, ...owed.map(({ id }) => id)];
+    const own = decideBackupRetention(archive, pinned, policy);
+    const retained = decideBackupRetention(all, pinned, policy)
+      .filter(isKept)
+      .map(
+        (each) => owed.find(({ id }) => id === each.id && !catalogue.inUse.includes(id)) ?? each,
+      );
     // Keep an expired backup if a backup that is about to be copied from a peer depends on it.
     const expired = own.filter(
       (each) => !isKept(each) && !retained.some(({ id }) => id === each.id),
@@ -264,15 +283,18 @@ export class RetentionEnforcer {
    */
   async #pruneWal(
     catalogue: RetentionCatalogue,
-    here: LocalWalInventory,
+    { localWal: here, retained }: Verdicts,
     mayDelete: boolean,
     { signal, progress }: WorkerRunContext,
   ): Promise<void> {
     const { wal, log } = this.#options;
     const { backups, broken } = await catalogue.list();
+    const withoutWal = new Set(
+      retained.flatMap(({ id, isWithoutWal }) => (isWithoutWal === true ? id : [])),
+    );
     const left: PrunableArchive = {
       ...here,
-      backups: backups.map((each) => summarizeBackup(each)),
+      backups: backups.filter(({ id }) => !withoutWal.has(id)).map((each) => summarizeBackup(each)),
     };
     const { replayedLsn = null } = this.#context ?? {};
     const everywhere = { ...left, inventory: here.clusterInventory };

@@ -73,6 +73,9 @@ const LOSSLESS = 'lossless ';
 const DIVERGED = 'diverged';
 const SPOOL = 'spool';
 const RESERVE = 'reserve';
+/** Temporary copies: that of a drill or preview, and a backup that is unpacked ahead of a restore. */
+const SCRATCH = 'pgdata.scratch';
+const UNPACKED = 'pgdata.unpacked';
 /**
  * The file that stores the ID of the reclone request that created the data directory. It is kept
  * inside that directory, so that the two always move together.
@@ -89,6 +92,8 @@ const IGNORED: readonly string[] = [
   'lost+found',
   SPOOL,
   RESERVE,
+  SCRATCH,
+  UNPACKED,
   ...[TAG, REWINDING, STRAY, TERM, RESERVE, RESTORE_FILE_NAMES.note].map((name) => `${name}.new`),
   `${UPGRADE_FILE_NAMES.journal}.new`,
 ];
@@ -157,6 +162,8 @@ export const probeFilePath = (volume: string): string => join(volume, '.lock');
 export const volumeTagPath = (volume: string): string => join(volume, TAG);
 export const reserveFilePath = (volume: string): string => join(volume, RESERVE);
 export const spoolDirectoryPath = (volume: string): string => join(volume, SPOOL);
+export const dataScratchDirectory = (volume: string): string => join(volume, SCRATCH);
+export const unpackedBackupDirectory = (volume: string): string => join(volume, UNPACKED);
 export const divergedWalDirectory = (volume: string): string => join(volume, DIVERGED);
 export const dataDirectory = (volume: string): string => join(volume, DATA);
 

@@ -14,6 +14,7 @@ import { type PendingObservationUpdate, type ClusterObservationTracker } from '.
 import { validateInstanceReport } from './validate-report';
 import { AssignmentWatchers } from './watchers';
 import { selectProgressMarkersToSend } from '../../core/rollback/ledger';
+import { describeStoredOffSite } from '../../core/remote/status';
 
 export interface HeartbeatHandlerPorts {
   readonly cluster: string;
@@ -93,7 +94,17 @@ export class HeartbeatHandler {
     const offSite = assignment.copiesOffSite === true ? { offSite: buildUploadContext(view) } : {};
     const positions = collectFlushLsns(view);
     const marks = selectProgressMarkersToSend(view, server);
-    return { assignment, leaseMs, positions, marks, archivePauseMs, now, atMs, ...offSite };
+    return {
+      assignment,
+      leaseMs,
+      positions,
+      marks,
+      archivePauseMs,
+      now,
+      atMs,
+      ...offSite,
+      ...describeStoredOffSite(view),
+    };
   }
 
   /**

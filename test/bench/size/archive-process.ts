@@ -85,6 +85,7 @@ const listed = backups.map((each) => summarizeBackup(each));
 const backupReader: OffSiteUploaderOptions['backups'] = {
   listed,
   ids: () => backups.map(({ id }) => id),
+  growing: null,
   wasIntactAfter: async () => await Promise.resolve(true),
   files: async (id) => {
     const content = describe(id);

@@ -8,9 +8,16 @@ import { OUTDATED_SCENARIOS } from './outdated';
 import { SCENARIOS } from './scenarios';
 import { STORED_SCENARIOS } from './stored';
 import { LINKED_SCENARIOS } from './linked';
+import { RETENTION_SCENARIOS } from './retention';
 
 const repository = resolve(__dirname, '../../..');
-const ALL = { ...SCENARIOS, ...LINKED_SCENARIOS, ...OUTDATED_SCENARIOS, ...STORED_SCENARIOS };
+const ALL = {
+  ...SCENARIOS,
+  ...LINKED_SCENARIOS,
+  ...OUTDATED_SCENARIOS,
+  ...STORED_SCENARIOS,
+  ...RETENTION_SCENARIOS,
+};
 
 async function runScenario(name: string): Promise<boolean> {
   const scenario = ALL[name];

@@ -40,9 +40,10 @@ interface OffSiteRestore {
 export async function expectOffSiteRestore(
   life: UpgradeLife,
   { version, refusal, ...choice }: OffSiteRestore,
+  source = life.place,
 ): Promise<void> {
   life.say(`restoring PostgreSQL ${version} from off site: ${JSON.stringify(choice)}`);
-  const objects = new Map(life.place.bucket.objects);
+  const objects = new Map(source.bucket.objects);
   const place = await Place.open(life.place.build, { cluster: 'restored', objects });
   const restore = { from: CLUSTER, remote: true, target: { latest: true }, ...choice };
   const spec = {

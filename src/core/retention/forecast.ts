@@ -1,0 +1,82 @@
+/** Predicts from the servers' reports which backups a change of retention will delete. */
+import { selectBaseBackups } from '../archive/backups';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../archive/wal-files';
+import { type BackupSummary } from '../backup/task';
+import { compareLsn } from '../postgres/lsn';
+import { type OffSiteRetentionSpec } from '../remote/spec';
+import { findOffSiteCatalogue } from '../remote/status';
+import { type ClusterView } from '../situation';
+import { type SpecChangeImpact } from '../spec/change-impacts';
+import { type Spec } from '../spec/spec';
+import { effectiveOffSiteRetention } from './off-site';
+import { decideBackupRetention, type PrunableArchive } from './pruning';
+
+/** `view` has the new spec. */
+export function forecastDeletions(before: Spec, view: ClusterView): readonly SpecChangeImpact[] {
+  const nowMs = Date.parse(view.situation.now);
+  const describe = (
+    place: string,
+    backups: readonly BackupSummary[],
+    rulesOf: (spec: Spec) => OffSiteRetentionSpec,
+  ): SpecChangeImpact[] => {
+    const [old = [], next = []] = [before, view.spec].map((spec) =>
+      decideBackupRetention(assumeHistory(backups), [], { rules: rulesOf(spec), nowMs }),
+    );
+    const deleted = next.filter(
+      ({ verdict }, at) => verdict === 'delete' && old[at]?.verdict === 'keep',
+    );
+    const shortened = next.filter(
+      ({ isWithoutWal }, at) =>
+        isWithoutWal === true &&
+        backups[at]?.wal !== null &&
+        old[at]?.verdict === 'keep' &&
+        old[at].isWithoutWal !== true,
+    );
+    return Object.entries({
+      'these backups': deleted,
+      'the WAL after these backups': shortened,
+    }).flatMap(([what, list]) =>
+      list.length === 0
+        ? []
+        : {
+            isFinal: true,
+            text: `${what} will be deleted from ${place}: ${list
+              .map(({ id }) => id)
+              .toSorted()
+              .join(', ')}`,
+          },
+    );
+  };
+  const local = new Map(
+    view.servers
+      .flatMap(({ lastReport }) => lastReport?.backups ?? [])
+      .map((each) => [each.id, each]),
+  );
+  return [
+    ...describe('the archive volumes', [...local.values()], ({ backup }) => backup.retention),
+    ...describe(
+      'the off-site store',
+      findOffSiteCatalogue(view)?.backups ?? [],
+      effectiveOffSiteRetention,
+    ),
+  ];
+}
+
+/** Reports have no timeline history. A backup counts as abandoned if a later timeline has an earlier one. */
+function assumeHistory(backups: readonly BackupSummary[]): PrunableArchive {
+  const physical = selectBaseBackups(backups).toSorted((a, b) => compareLsn(a.stopLsn, b.stopLsn));
+  const timelines = [...new Set(physical.map(({ timeline }) => timeline))].toSorted(
+    (a, b) => a - b,
+  );
+  const newest = timelines.pop() ?? 1;
+  const history = timelines.map((timeline) => ({
+    timeline,
+    endLsn: physical.find((each) => each.timeline > timeline)?.stopLsn ?? '0/0',
+  }));
+  return {
+    backups,
+    segmentBytes: DEFAULT_WAL_SEGMENT_BYTES,
+    inventory: [],
+    histories: newest === 1 ? {} : { [newest]: history },
+  };
+}

@@ -1,0 +1,110 @@
+/** Combines the retention policy of the archive volumes with the longer one of the off-site store. */
+import { selectBaseBackups, sortByStopLsn, describeTimelineMismatch } from '../archive/backups';
+import { intersectSegmentInventories, subtractSegmentInventory } from '../archive/inventory';
+import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
+import { segmentNumberAtLsn } from '../archive/wal-files';
+import { type BackupSummary } from '../backup/task';
+import { type StoredOffSite } from '../remote/report';
+import { type OffSiteRetentionSpec } from '../remote/spec';
+import { newestTimelineHistory } from '../replication/timelines';
+import { type RetentionSpec, type Spec } from '../spec/spec';
+import {
+  countsTowardRetention,
+  decideBackupRetention,
+  hasRetentionRules,
+  type PrunableArchive,
+} from './pruning';
+import { DAY_MS } from './tiers';
+import { type BackupRetentionDecision } from './backups';
+
+/** The store keeps at least what the volumes keep. Returns undefined if it has no policy of its own. */
+export function mergeOffSiteRetention(
+  local: RetentionSpec,
+  own: OffSiteRetentionSpec | undefined,
+): OffSiteRetentionSpec | undefined {
+  if (own === undefined) return undefined;
+  if (!hasRetentionRules(local)) return local;
+  const larger = (rule: 'keep' | 'maxAgeMs'): number | null =>
+    Math.max(local[rule] ?? 0, own[rule] ?? 0) || null;
+  return { ...own, keep: larger('keep'), maxAgeMs: larger('maxAgeMs'), keepsAbandoned: true };
+}
+
+export const effectiveOffSiteRetention = ({ backup, archive }: Spec): OffSiteRetentionSpec =>
+  mergeOffSiteRetention(backup.retention, archive.remote?.retention) ?? backup.retention;
+
+/** Replaces the tiers with a recovery window that covers them. */
+export function withTiersAsWindow({
+  keep,
+  maxAgeMs,
+  daily = 0,
+  weekly = 0,
+  monthly = 0,
+}: OffSiteRetentionSpec): RetentionSpec {
+  return {
+    keep,
+    maxAgeMs: Math.max(maxAgeMs ?? 0, Math.max(daily, 7 * weekly, 31 * monthly) * DAY_MS) || null,
+  };
+}
+
+/**
+ * Lists the backups that a volume must keep because the store wants them, or their WAL, and is not
+ * known to have them. During an outage of the store, the volumes thus follow the store's policy.
+ */
+export function listBackupsOwedToStore(
+  archive: PrunableArchive,
+  policy: { readonly rules: OffSiteRetentionSpec; readonly nowMs: number },
+  stored: StoredOffSite = { ids: [], inventory: [] },
+): readonly BackupRetentionDecision[] {
+  const { segmentBytes, backups } = archive;
+  const lineage = newestTimelineHistory(archive.histories);
+  // WAL of an abandoned timeline is not copied to the uploader, so waiting for it would never end.
+  const current = intersectSegmentInventories(
+    archive.inventory,
+    filterSegmentsByTimelineHistory(lineage, segmentBytes),
+  );
+  const unsent = subtractSegmentInventory(current, stored.inventory);
+  const newest = sortByStopLsn(selectBaseBackups(backups)).findLast(
+    (each) => describeTimelineMismatch(each, lineage) === null,
+  );
+  const end = newest === undefined ? Infinity : segmentNumberAtLsn(newest.startLsn, segmentBytes);
+  const lacksWal = ({ wal }: BackupSummary): boolean =>
+    wal !== null &&
+    unsent.some(
+      ({ from, to }) => from < end && to >= segmentNumberAtLsn(wal.startLsn, segmentBytes),
+    );
+  return decideBackupRetention(archive, [], policy)
+    .filter(({ id, verdict, isWithoutWal }, index) => {
+      const backup = backups[index];
+      if (verdict !== 'keep' || backup === undefined) return false;
+      return (
+        (countsTowardRetention(backup) && !stored.ids.includes(id)) ||
+        (isWithoutWal !== true && lacksWal(backup))
+      );
+    })
+    .map((each) => ({ ...each, because: 'until the off-site store has the backup and its WAL' }));
+}
+
+const MAX_REPORTED_BACKUPS = { ownPolicy: 500, localPolicy: 50 };
+
+/** Lists the store's backups for a report. The oldest incremental backups are omitted first. */
+export function summarizeStoredBackups(
+  store: PrunableArchive,
+  rules: OffSiteRetentionSpec | undefined,
+  nowMs: number,
+): readonly BackupSummary[] {
+  const backups = store.backups.toSorted((a, b) => a.id.localeCompare(b.id, 'en'));
+  if (rules === undefined) return backups.slice(-MAX_REPORTED_BACKUPS.localPolicy);
+  const decisions = decideBackupRetention({ ...store, backups }, [], { rules, nowMs });
+  const recent = backups.length - MAX_REPORTED_BACKUPS.ownPolicy / 2;
+  return backups
+    .map((backup, index) => {
+      const { verdict, because = '', isWithoutWal } = decisions[index] ?? {};
+      const wal = isWithoutWal === true && backup.wal !== null ? ', without later WAL' : '';
+      return {
+        ...backup,
+        retention: `${verdict === 'keep' ? 'kept' : 'will be deleted'} off site: ${because}${wal}`,
+      };
+    })
+    .filter(({ parent }, index) => parent === null || index >= recent)
+    .slice(-MAX_REPORTED_BACKUPS.ownPolicy);
+}

@@ -1,0 +1,67 @@
+/**
+ * Daily, weekly and monthly retention. A tier keeps the first backup of a period, so its choice is final
+ * as soon as that backup exists. Periods without a backup do not count, so that an outage expires nothing.
+ */
+import { type BackupSummary } from '../backup/task';
+import { type OffSiteRetentionSpec } from '../remote/spec';
+
+export const DAY_MS = 86_400_000;
+
+const dayOf = (date: Date): string => date.toISOString().slice(0, 10);
+
+const PERIODS = {
+  monthly: (date: Date) => dayOf(date).slice(0, 7),
+  weekly: (date: Date) =>
+    `the week of ${dayOf(new Date(date.getTime() - ((date.getUTCDay() + 6) % 7) * DAY_MS))}`,
+  daily: dayOf,
+};
+
+export const TIERS = ['monthly', 'weekly', 'daily'] as const;
+
+/** Returns the reason for each backup that a tier needs, by ID. `backups` must be intact. */
+export function selectTierBackups(
+  backups: readonly BackupSummary[],
+  rules: OffSiteRetentionSpec,
+  nowMs: number,
+): ReadonlyMap<string, string> {
+  const reasons = new Map<string, string>();
+  if (TIERS.every((tier) => rules[tier] === undefined)) return reasons;
+  const chains = listCompleteChains(backups);
+  for (const noun of ['backup', 'dump']) {
+    // A timestamp in the future must not displace a real period.
+    const candidates = backups
+      .filter(
+        ({ id, method, startedAt }) =>
+          chains.has(id) &&
+          (method === 'dump') === (noun === 'dump') &&
+          Date.parse(startedAt) <= nowMs,
+      )
+      .toSorted((a, b) => Date.parse(b.startedAt) - Date.parse(a.startedAt));
+    for (const tier of TIERS.toReversed()) {
+      const firsts = new Map(
+        candidates.map(({ id, startedAt }) => [PERIODS[tier](new Date(startedAt)), id]),
+      );
+      for (const [period, id] of [...firsts].slice(0, rules[tier] ?? 0))
+        reasons.set(id, `${tier} ${noun} for ${period}`);
+    }
+  }
+  const ancestors = [...reasons.keys()].flatMap((id) =>
+    (chains.get(id) ?? []).map((each) => [each, `required by incremental backup ${id}`] as const),
+  );
+  return new Map([...ancestors, ...reasons]);
+}
+
+/** Returns the ancestors of each backup that has all of them. */
+function listCompleteChains(
+  backups: readonly BackupSummary[],
+): ReadonlyMap<string, readonly string[]> {
+  const parents = new Map(backups.map(({ id, parent }) => [id, parent]));
+  return new Map(
+    backups.flatMap(({ id, parent }) => {
+      const chain = new Set<string>();
+      let next: string | null | undefined = parent;
+      for (; next != null && !chain.has(next); next = parents.get(next)) chain.add(next);
+      return next === null ? [[id, [...chain]] as const] : [];
+    }),
+  );
+}

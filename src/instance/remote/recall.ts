@@ -1,0 +1,193 @@
+/**
+ * Brings backups and WAL that only the off-site store still has back into the local archive, for as
+ * long as a restore, a preview or a load needs them. Retention deletes the WAL again.
+ */
+import { randomUUID } from 'node:crypto';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Log } from '../../adapters/log';
+import { type OffSiteRepositoryOptions } from '../../adapters/remote/off-site-repository';
+import { type RestoreRequest } from '../../core/archive/choose-backup';
+import { iterateSegments } from '../../core/archive/inventory';
+import { formatSegmentName } from '../../core/archive/wal-files';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { type RemoteArchiveSpec } from '../../core/remote/spec';
+import { DRILL_RECOVERY_TARGET } from '../../core/restore/scratch-restore';
+import { type Archive, type WalArchiveReader } from '../archive/archive';
+import { ArchiveStore } from '../archive/archive-store';
+import { BackupCatalogue, type BackupPin } from '../backup/catalogue';
+import { hasErrorCode } from '../restore/store-reader';
+import { downloadInThread } from './fetch-in-thread';
+import { checkWalSpaceReserve, whileSpaceLasts } from '../backup/disk-space';
+import { isBackupCorrupt } from '../../core/backup/damage';
+
+export interface OffSiteRecallOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
+  readonly cluster: string;
+  readonly archive: Pick<Archive, 'stored' | 'put'>;
+  readonly catalogue: () => Promise<BackupCatalogue>;
+  readonly log: Log;
+}
+
+interface Work {
+  readonly signal: AbortSignal;
+  readonly onProgress: (message: string) => void;
+}
+
+export class OffSiteRecall {
+  /** The assigned destination. */
+  spec: RemoteArchiveSpec | undefined;
+  readonly #options: OffSiteRecallOptions;
+
+  constructor(options: OffSiteRecallOptions) {
+    this.#options = options;
+  }
+
+  begin(): RecalledFiles {
+    return new RecalledFiles(this.#options, () =>
+      this.spec?.retention === undefined ? undefined : this.spec,
+    );
+  }
+}
+
+/** What one operation has recalled. */
+export class RecalledFiles {
+  readonly #options: OffSiteRecallOptions;
+  readonly #spec: () => RemoteArchiveSpec | undefined;
+  readonly #pins = new Map<string, BackupPin>();
+
+  constructor(options: OffSiteRecallOptions, spec: () => RemoteArchiveSpec | undefined) {
+    this.#options = options;
+    this.#spec = spec;
+  }
+
+  /** Runs `planLocally`, and again after a download if the local archive cannot reach the target. */
+  async plan<Plan extends { readonly backups: readonly string[] }>(
+    request: RestoreRequest,
+    work: Work,
+    planLocally: () => Promise<Plan>,
+  ): Promise<Plan> {
+    const retry =
+      (stopsAtNextBackup: boolean) =>
+      async (error: unknown): Promise<Plan> => {
+        const codes = stopsAtNextBackup
+          ? ['TargetUnreachable']
+          : ['TargetUnreachable', 'TargetNotReached', 'WalMissing'];
+        if (this.#spec() === undefined || !hasErrorCode(error, ...codes)) throw error;
+        await this.#download(request, stopsAtNextBackup, work);
+        return await (stopsAtNextBackup ? planLocally().catch(retry(false)) : planLocally());
+      };
+    const plan = await planLocally()
+      .catch(retry(true))
+      .catch((error: unknown) => {
+        throw this.#withHint(error, request);
+      });
+    await this.#share(plan.backups[0] ?? '');
+    return plan;
+  }
+
+  /** Searching the whole store for a mistyped name would download all of it. */
+  #withHint(error: unknown, { backup, target: { point } }: RestoreRequest): unknown {
+    const isSearch = backup === null && (point.kind === 'name' || point.kind === 'xid');
+    if (!isSearch || this.#spec() === undefined || !hasErrorCode(error, 'TargetNotReached'))
+      return error;
+    const message = `${errorMessage(error)}. To search the off-site copy, specify an earlier backup with --backup`;
+    return new OperatingError('refused', 'TargetNotReached', message, error);
+  }
+
+  /** Keeps a backup that a different operation has recalled. */
+  async #share(id: string): Promise<void> {
+    const catalogue = await this.#options.catalogue();
+    if (catalogue.isRecalled(id) && !this.#pins.has(id))
+      this.#pins.set(id, await catalogue.lease(id));
+  }
+
+  async addDump(id: string, work: Work): Promise<void> {
+    await this.#download({ backup: id, target: DRILL_RECOVERY_TARGET }, true, work);
+  }
+
+  async release(): Promise<void> {
+    const { catalogue, log } = this.#options;
+    for (const [id, pin] of [...this.#pins].toReversed()) {
+      this.#pins.delete(id);
+      pin.release();
+      try {
+        await (await catalogue()).remove(id);
+      } catch (error) {
+        log.info('Left a downloaded backup for retention to delete', {
+          id,
+          because: errorMessage(error),
+        });
+      }
+    }
+  }
+
+  async #download(
+    { target, backup }: RestoreRequest,
+    stopsAtNextBackup: boolean,
+    work: Work,
+  ): Promise<void> {
+    const { cluster, secretsDirectory, volume, archive, log } = this.#options;
+    const [spec, catalogue, local] = [
+      this.#spec(),
+      await this.#options.catalogue(),
+      await archive.stored(),
+    ];
+    if (spec === undefined || local === null) return;
+    const { systemIdentifier, inventory } = local;
+    const listIntact = async (): Promise<readonly string[]> =>
+      (await catalogue.list()).backups.flatMap((each) => (isBackupCorrupt(each) ? [] : each.id));
+    const check = () =>
+      checkWalSpaceReserve(catalogue.directory, 'could not download from the off-site store');
+    await catalogue.withWorkDirectory('copy', randomUUID(), async (directory) => {
+      const request = {
+        order: { volume: '', remoteOf: cluster, target, backup },
+        repository: { spec, secretsDirectory, volume },
+        present: { backups: await listIntact(), inventory, stopsAtNextBackup },
+        ...{ directory, preferredSystem: systemIdentifier },
+      };
+      await whileSpaceLasts(check, work.signal, (signal) =>
+        downloadInThread(request, { ...work, signal, log }),
+      );
+      const fetched = BackupCatalogue.view({ volume: directory, systemIdentifier });
+      for (const id of await fetched.ids()) {
+        if ((await listIntact()).includes(id)) continue;
+        await catalogue.remove(id);
+        this.#pins.set(id, await catalogue.addRecalled(fetched.folderOf(id), id));
+        log.info('Downloaded a backup from the off-site store', { id });
+      }
+      work.onProgress('adding the downloaded WAL to the archive');
+      await this.#moveWal(directory, local, work.signal);
+    });
+  }
+
+  async #moveWal(
+    volume: string,
+    { systemIdentifier, segmentBytes }: WalArchiveReader,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const source = new ArchiveStore({
+      ...{ volume, systemIdentifier, segmentBytes, compression: 'none' },
+      ...{ mayDiffer: () => true, onCorrupt: () => undefined },
+    });
+    await source.open();
+    for (const each of iterateSegments(source.inventory)) {
+      signal.throwIfAborted();
+      const file = {
+        kind: 'segment',
+        timeline: each.timeline,
+        segment: formatSegmentName(each, segmentBytes),
+      } as const;
+      const path = join(volume, file.segment);
+      if (!(await source.get(file, path))) {
+        throw new OperatingError(
+          'transient',
+          'WalFileUnreadable',
+          `the downloaded segment ${file.segment} is damaged`,
+        );
+      }
+      await this.#options.archive.put(file, path);
+      await rm(path);
+      await source.remove(file);
+    }
+  }
+}

@@ -1,0 +1,142 @@
+/** A cluster that keeps one backup on its servers, and more in the off-site store. */
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { untilRestorable } from '../checks/off-site-claims';
+import { document, WAIT, type Wanted } from '../life';
+import { BUCKET } from '../place/bucket';
+import { CLUSTER, Place } from '../place/place';
+import { offSiteSecret } from '../place/secrets';
+import { expectOffSiteRestore, expectRefusal, PAIR, type Scenario } from './scenarios';
+import { patiently, UpgradeLife } from './upgrade-life';
+
+const withRetention = (retention: object): NonNullable<Wanted['more']> => ({
+  backup: { retention: { keep: 1 } },
+  archive: { remote: { secret: offSiteSecret([1]), s3: BUCKET, retention } },
+});
+const IDS = 'select id from orders order by id';
+
+async function backUp(life: UpgradeLife, ...options: readonly string[]): Promise<string> {
+  await life.write();
+  await life.sql('app', 'select pg_switch_wal(); checkpoint');
+  return /Backup (\S+) completed/.exec(
+    await life.type('backup', CLUSTER, ...options, ...WAIT),
+  )![1]!;
+}
+
+const untilOnlyOffSite = (life: UpgradeLife, ...ids: readonly string[]): Promise<void> =>
+  life.until(`${ids.join()} to expire locally`, ({ backups }) =>
+    ids.every((wanted) =>
+      backups.some(({ id, on, offSite }) => id === wanted && on.length === 0 && offSite === true),
+    ),
+  );
+
+async function bothPolicies(life: UpgradeLife): Promise<void> {
+  const { place } = life;
+  await life.until('the automatic backup', ({ backups }) => backups[0]?.offSite === true);
+  const monthly = place.status()!.backups[0]!.id;
+  const dropped = await backUp(life);
+  const older = await backUp(life);
+  const dump = await backUp(life, '--method', 'dump');
+  const [rows, time] = [await life.sql('app', IDS), new Date().toISOString()];
+  await backUp(life, '--method', 'dump');
+  await backUp(life);
+  await untilOnlyOffSite(life, monthly, older, dump);
+  await life.until('the store to expire a backup', ({ backups }) =>
+    backups.every(({ id }) => id !== dropped),
+  );
+  expect(await life.type('backups', CLUSTER)).to.match(
+    new RegExp(`${monthly} kept off site: monthly`),
+  );
+  expect(await life.plan({ more: withRetention({ monthly: 2 }) })).to.include(
+    `deleted from the off-site store: ${older} `,
+  );
+
+  life.say('restoring from each copy alone');
+  await untilRestorable(life, Date.now());
+  await expectOffSiteRestore(life, { version: 17 });
+  await life.type('drill', CLUSTER, ...WAIT);
+  await life.type('restore', CLUSTER, '--preview', '--backup', monthly, '--immediate', ...WAIT);
+  await life.type('restore', CLUSTER, '--end-preview');
+  const withoutWal = new Date(Date.parse(place.status()!.backups[0]!.stoppedAt) + 1).toISOString();
+  await expectRefusal(
+    place.type('restore', CLUSTER, '--time', withoutWal, '--yes', ...WAIT),
+    `the end of backup ${monthly}`,
+  );
+
+  await place.sessions.close();
+  await life.type('load', CLUSTER, dump, '--replace', '--yes', ...WAIT);
+  expect(await life.sql('app', IDS)).to.deep.equal(rows);
+  await life.sql('app', 'truncate orders');
+  await place.sessions.close();
+  await life.type('restore', CLUSTER, '--time', time, '--yes', ...WAIT);
+  await life.type('restore', CLUSTER, '--accept', '--yes', ...WAIT);
+  expect(await life.sql('app', IDS)).to.deep.equal(rows);
+  for (const id of life.acknowledged.keys()) if (id > rows.length) life.acknowledged.delete(id);
+  await life.expectData(17);
+  await life.until(
+    'a backup of the new timeline',
+    ({ backups }) => backups.at(-1)?.wal?.timeline === 2,
+  );
+  await untilOnlyOffSite(life, monthly);
+  await untilRestorable(life, Date.now());
+  await expectOffSiteRestore(life, { version: 17 });
+}
+
+/** The backup is slow and has several parts, which must be uploaded once, and before it ends. */
+async function successor(life: UpgradeLife): Promise<void> {
+  const { place } = life;
+  await life.sql(
+    'app',
+    'create table wide as select gen_random_uuid() a, gen_random_uuid() b from generate_series(1, 400000)',
+  );
+  await untilRestorable(life, Date.now());
+  const partsOf = (pattern: RegExp): string[] =>
+    [...place.bucket.objects.keys()].filter((name) => pattern.test(name));
+  const taken = backUp(life, '--max-rate', '4MB');
+  await life.until('a part of the unfinished backup', () =>
+    partsOf(/backups\/.*000001$/).some(
+      (name) => partsOf(new RegExp(name.replace(/backups(\/\w+).*/, 'about$1'))).length === 0,
+    ),
+  );
+  const id = await taken;
+  await patiently(() => expect(partsOf(new RegExp(`backups/${id}/.*end`))).to.have.length(1));
+  expect(partsOf(new RegExp(`backups/${id}/.*000001`))).to.have.length(1);
+  await life.write();
+  await untilRestorable(life, Date.now());
+
+  life.say('recovering the site under the same name');
+  const site = await Place.open(place.build, { objects: new Map(place.bucket.objects) });
+  const restore = { from: CLUSTER, remote: true, target: { latest: true } };
+  const next = new UpgradeLife(site, { ...life.wanted, more: { bootstrap: { restore } } });
+  try {
+    const before = [...site.bucket.objects.keys()];
+    expect((await site.apply(document(next.wanted), ...WAIT)).code).to.equal(0);
+    await life.expectRows(site, 'pg1', 17);
+    await next.type('backup', CLUSTER, ...WAIT);
+    await next.apply({
+      more: {
+        bootstrap: { restore: { ...restore, upload: true, lostAt: '2020-01-01T00:00:00Z' } },
+      },
+    });
+    await next.until(
+      'the refusal of an old file',
+      ({ offSite }) => offSite?.problem?.includes('remove lostAt') === true,
+    );
+    expect([...site.bucket.objects.keys()]).to.deep.equal(before);
+    await next.apply({ more: { bootstrap: { restore: { ...restore, upload: true } } } });
+    await next.sql('app', "insert into orders values (99, 17, 'order 99')");
+    await untilRestorable(next, Date.now());
+    life.acknowledged.set(99, 17);
+    await expectOffSiteRestore(life, { version: 17 }, site);
+  } finally {
+    await site.close(join(place.root, 'logs', 'site'));
+  }
+}
+
+export const RETENTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
+  'both-policies': {
+    wanted: { ...PAIR, keys: [1], more: withRetention({ keep: 2, monthly: 2 }) },
+    run: bothPolicies,
+  },
+  successor: { wanted: { ...PAIR, servers: ['pg1'], keys: [1] }, run: successor },
+};

@@ -1,0 +1,219 @@
+/** Runs both retention policies over months of backups, with outages of the store. */
+import { expect } from 'chai';
+import * as fc from 'fast-check';
+import { createLogger } from 'winston';
+import {
+  containsSegment,
+  filterSegmentsFrom,
+  mergeSegmentInventories,
+  type SegmentInventory,
+} from '../../src/core/archive/inventory';
+import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/archive/wal-files';
+import { type CataloguedBackup } from '../../src/core/backup/backup';
+import { type OffSiteRetentionSpec } from '../../src/core/remote/spec';
+import { mergeOffSiteRetention, withTiersAsWindow } from '../../src/core/retention/off-site';
+import { DAY_MS } from '../../src/core/retention/tiers';
+import { RetentionEnforcer, type RetentionContext } from '../../src/instance/retention/retention';
+import { position } from './archive-world';
+import { summarizeBackup } from '../../src/core/backup/task';
+import { decideBackupRetention } from '../../src/core/retention/pruning';
+
+/** A Monday. */
+const START_MS = Date.parse('2024-01-01T01:00:00Z');
+const LOCAL = { keep: 1, maxAgeMs: null };
+
+/** Each backup lies within the segment that has its number. Two segments follow it. */
+type Taken = CataloguedBackup & { readonly segment: number };
+
+class Copy {
+  backups: readonly Taken[] = [];
+  inventory: SegmentInventory = [];
+
+  get ids(): readonly string[] {
+    return this.backups.map(({ id }) => id);
+  }
+
+  async prune(
+    context: Omit<RetentionContext, 'timeline' | 'replayedLsn'>,
+    inUse: readonly string[] = [],
+  ): Promise<void> {
+    const { inventory } = this;
+    const enforcer = new RetentionEnforcer({
+      log: createLogger({ silent: true }),
+      signal: new AbortController().signal,
+      wal: {
+        isPaused: false,
+        retained: () =>
+          Promise.resolve({
+            systemIdentifier: '7',
+            segmentBytes,
+            inventory,
+            clusterInventory: inventory,
+            histories: {},
+          }),
+        setRetentionCutoffs: () => undefined,
+        discard: (_, [floor]) =>
+          Promise.resolve(
+            (this.inventory = filterSegmentsFrom(inventory, floor?.below ?? 0)).length,
+          ),
+      },
+    });
+    enforcer.setContext({ ...context, timeline: 1, replayedLsn: null });
+    const remove = (id: string) =>
+      Promise.resolve(void (this.backups = this.backups.filter((each) => each.id !== id)));
+    await enforcer.apply(
+      {
+        systemIdentifier: '7',
+        inUse,
+        remove,
+        list: () => Promise.resolve({ backups: this.backups, broken: [] }),
+      },
+      [],
+    );
+  }
+}
+
+interface Step {
+  readonly hours: number;
+  readonly isIncremental: boolean;
+  readonly uploads: 'all' | 'backups' | 'wal' | 'nothing';
+}
+
+async function live(own: OffSiteRetentionSpec, steps: readonly Step[]) {
+  const [local, store, all] = [new Copy(), new Copy(), [] as Taken[]];
+  const offSiteRules = mergeOffSiteRetention(LOCAL, own)!;
+  let nowMs = START_MS;
+  for (const { hours, isIncremental, uploads } of steps) {
+    nowMs += hours * 3_600_000;
+    const [at, segment] = [new Date(nowMs).toISOString(), 3 * all.length + 1];
+    const wal = {
+      timeline: 1,
+      startLsn: position(segment + 0.25),
+      stopLsn: position(segment + 0.5),
+    };
+    const parent = isIncremental ? (all.at(-1)?.id ?? null) : null;
+    all.push({
+      id: at,
+      method: 'base',
+      parent,
+      startedAt: at,
+      stoppedAt: at,
+      wal,
+      segment,
+      verification: null,
+    } as Taken);
+    local.backups = [...local.backups, all.at(-1)!];
+    local.inventory = mergeSegmentInventories(local.inventory, [
+      { timeline: 1, from: segment, to: segment + 2 },
+    ]);
+    if (['all', 'backups'].includes(uploads))
+      store.backups = [...new Set([...store.backups, ...local.backups])];
+    if (['all', 'wal'].includes(uploads))
+      store.inventory = mergeSegmentInventories(store.inventory, local.inventory);
+    const leaderMs = nowMs + 60_000;
+    await local.prune({
+      rules: LOCAL,
+      offSiteRules,
+      leaderMs,
+      storedOffSite: uploads === 'nothing' ? undefined : store,
+    });
+    await store.prune({ rules: offSiteRules, leaderMs }, local.ids);
+  }
+  return { local, store, all, nowMs: nowMs + 60_000 };
+}
+
+describe('off-site retention', () => {
+  const DAILY: Step = { hours: 24, isIncremental: false, uploads: 'all' };
+
+  it('keeps the first backup of each period, and WAL only for the window', async () => {
+    const rules = { keep: 2, maxAgeMs: null, daily: 3, weekly: 2, monthly: 2 };
+    const { local, store } = await live(rules, Array<Step>(73).fill(DAILY));
+    expect(local.ids.map((id) => id.slice(5, 10))).to.deep.equal(['03-14']);
+    expect(store.ids.map((id) => id.slice(5, 10)).join(' ')).to.equal(
+      '02-01 03-01 03-04 03-11 03-12 03-13 03-14',
+    );
+    expect(store.inventory).to.deep.equal([{ timeline: 1, from: 214, to: 219 }]);
+    expect(withTiersAsWindow(rules)).to.deep.equal({ keep: 2, maxAgeMs: 62 * DAY_MS });
+  });
+
+  it('keeps no more WAL locally than the window while the store is unreachable', async () => {
+    const { local } = await live(
+      { keep: 2, maxAgeMs: null, monthly: 12 },
+      Array<Step>(40).fill({ ...DAILY, uploads: 'nothing' }),
+    );
+    expect(local.ids.map((id) => id.slice(5, 10)).join(' ')).to.equal('01-02 02-01 02-09 02-10');
+    expect(local.inventory).to.deep.equal([{ timeline: 1, from: 115, to: 120 }]);
+  });
+
+  it('keeps the backups that a restore has abandoned for a day', async () => {
+    const [abandoned, next] = (await live(LOCAL, [DAILY, DAILY])).all.map((each) =>
+      summarizeBackup(each),
+    );
+    const backups = [abandoned!, { ...next!, wal: { ...next!.wal!, timeline: 2 } }];
+    const store = {
+      backups,
+      segmentBytes,
+      inventory: [],
+      histories: { 2: [{ timeline: 1, endLsn: position(1) }] },
+    };
+    const verdictAfter = (days: number) =>
+      decideBackupRetention(store, [], {
+        rules: mergeOffSiteRetention(LOCAL, LOCAL)!,
+        nowMs: Date.parse(next!.id) + days * DAY_MS,
+      })[0]!.verdict;
+    expect([0.9, 1.1].map(verdictAfter)).to.deep.equal(['keep', 'delete']);
+  });
+
+  it('never deletes what a retained recovery point needs', async () => {
+    const count = fc.integer({ min: 1, max: 4 });
+    const rules = fc.record({
+      keep: fc.option(count),
+      maxAgeMs: fc.option(
+        count.map((n) => n * DAY_MS),
+        { freq: 2 },
+      ),
+      daily: count,
+      weekly: count,
+      monthly: count,
+    });
+    const step = fc.record({
+      hours: fc.constantFrom(5, 24, 24, 200),
+      isIncremental: fc.boolean(),
+      uploads: fc.constantFrom('all', 'all', 'backups', 'wal', 'nothing'),
+    });
+    const property = fc.asyncProperty(
+      rules,
+      fc.array(step, { maxLength: 30, size: 'max' }),
+      async (own, steps) => {
+        const { local, store, all, nowMs } = await live(own, [...steps, DAILY]);
+        const firsts = (periods: number, periodOf: (id: string) => unknown) =>
+          all
+            .filter(({ id }, at) => at === 0 || periodOf(all[at - 1]!.id) !== periodOf(id))
+            .slice(-periods);
+        const start = all.findLastIndex(({ id }) => Date.parse(id) <= nowMs - (own.maxAgeMs ?? 0));
+        const window = all.slice(Math.max(0, Math.min(start, all.length - (own.keep ?? 1))));
+        const points = [
+          ...window,
+          ...firsts(own.daily, (id) => id.slice(0, 10)),
+          ...firsts(own.weekly, (id) =>
+            Math.floor((Date.parse(id) - START_MS + 3_600_000) / (7 * DAY_MS)),
+          ),
+          ...firsts(own.monthly, (id) => id.slice(0, 7)),
+        ];
+        const chainOf = ({ id, parent }: Taken): string[] => [
+          id,
+          ...all.filter((each) => each.id === parent).flatMap(chainOf),
+        ];
+        expect(store.ids).to.have.members([...new Set(points.flatMap(chainOf))]);
+        for (let number = window[0]!.segment; number <= 3 * all.length; number += 1) {
+          expect(
+            containsSegment(store.inventory, { timeline: 1, number }),
+            `segment ${number}`,
+          ).to.equal(true);
+        }
+        expect(local.ids).to.deep.equal([all.at(-1)!.id]);
+      },
+    );
+    await fc.assert(property, { seed: 59, numRuns: 200 });
+  });
+});
