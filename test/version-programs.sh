@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# `version-programs.sh NAME...` installs PostgreSQL versions or Node.js into .build/postgresql/NAME.
+# `version-programs.sh NAME...` installs PostgreSQL, pgBackRest or Node.js into .build/postgresql/NAME.
 # Most come from conda-forge, because a Debian release has only one version of each.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -40,27 +40,28 @@ unpack_debian() { # PREFIX RELEASE ARGUMENT...
 }
 
 # The programs need a newer C library than the image has, so they are bound to their own copy.
-unpack_19() { # PREFIX
-  unpack_debian "$1" experimental install --download-only --no-install-recommends postgresql-19 patchelf
-  local libraries loader programs=usr/lib/postgresql/19/bin
+unpack_unstable() { # PREFIX PACKAGE PROGRAMS
+  unpack_debian "$1" experimental install --download-only --no-install-recommends "$2" patchelf
+  local libraries loader programs=("$1"/$3)
   libraries=$(echo "$1"/usr/lib/*-linux-gnu)
   loader=$(echo "$libraries"/ld-linux-*)
   "$loader" --library-path "$libraries" "$1/usr/bin/patchelf" \
-    --set-interpreter "$loader" --force-rpath --set-rpath "$libraries" "$1/$programs"/*
-  rm -rf "$1"/usr/{bin,sbin,share/{doc,i18n,locale,man,perl}} "$libraries"/{gconv,perl}
-  ln -s "$programs" "$1/bin"
+    --set-interpreter "$loader" --force-rpath --set-rpath "$libraries" "${programs[@]}"
+  rm -rf "$1"/usr/share/{doc,i18n,locale,man,perl} "$libraries"/{gconv,perl}
+  ln -s "${3%/*}" "$1/bin"
 }
 
 # pg_upgrade 18.6 fails with PostgreSQL 17.12.
 declare -A packages=([17]=postgresql=17.10 [18]=postgresql=18.6 [node]=nodejs=24)
 for name; do
   prefix=$PWD/.build/postgresql/$name
-  if [ -x "$prefix/bin/postgres" ] || [ -x "$prefix/bin/node" ]; then continue; fi
+  if [ -x "$prefix/bin/postgres" ] || [ -x "$prefix/bin/$name" ]; then continue; fi
   case $name in
     # conda-forge builds PostgreSQL 15 without zstd and lz4, and has no PostgreSQL 19.
     15) [ -d "$prefix/usr" ] || unpack_debian "$prefix" bookworm download \
       postgresql-15 postgresql-client-15 libicu72 libldap-2.5-0 ;;
-    19) unpack_19 "$prefix" ;;
+    19) unpack_unstable "$prefix" postgresql-19 'usr/lib/postgresql/19/bin/*' ;;
+    pgbackrest) unpack_unstable "$prefix" pgbackrest usr/bin/pgbackrest ;;
     *) micromamba create -y -q -p "$prefix" -c conda-forge "${packages[$name]}" > /dev/null ;;
   esac
 done

@@ -277,7 +277,7 @@ describe("a new cluster restored from another cluster's archive", function () {
         broken,
         /no usable base backup; backup 20261121T020000Z is unusable: backup.json is missing/,
       ],
-      [truncated, /could not unpack backup 20261121T020000Z/],
+      [truncated, /backup 20261121T020000Z is damaged: data.base.tar.gz has 100000 bytes/],
     ] as const;
     for (const [index, [directory, words]] of sentences.entries()) {
       const made = await copy(`pg${index + 6}`, directory);
@@ -288,7 +288,7 @@ describe("a new cluster restored from another cluster's archive", function () {
 
   it('restarts the restore after being killed at any stage', async () => {
     const made = await copy('pg9');
-    for (const words of ['unpacking', 'verifying', 'replaying']) {
+    for (const words of ['unpacking', 'replaying']) {
       copies.forget('pg9');
       copies.assign('pg9', restoring({ time: last.at }));
       await copies.until('pg9', ({ busy }) => busy?.startsWith(words) === true);

@@ -115,8 +115,9 @@ describe('object store: SFTP', () => {
         store.get('a/c', signal),
         store.put('a/c', DATA, signal),
       ];
-      for (const failure of await Promise.all(calls.map(failureOf)))
+      for (const failure of await Promise.all(calls.map(failureOf))) {
         expect(failure.code).to.equal(code);
+      }
     }
   });
 
@@ -167,8 +168,9 @@ describe('object store: Azure', () => {
       ],
     ] as const) {
       const calls = [store.list('', signal), store.get('a', signal), store.put('a', DATA, signal)];
-      for (const failure of await Promise.all(calls.map(failureOf)))
+      for (const failure of await Promise.all(calls.map(failureOf))) {
         expect(failure.code).to.equal(code);
+      }
     }
   });
 
@@ -189,7 +191,7 @@ describe('object store: directory', () => {
       get: () => Promise.resolve(DATA),
     });
     const results = await checkObjectStore(store, 'orders', signal);
-    expect(results.map(({ outcome }) => outcome)).to.deep.equal(['failed', 'passed']);
+    expect(results.map(({ outcome }) => outcome)).to.deep.equal(['failed']);
   });
 });
 

@@ -612,6 +612,7 @@ describe('recovery on a temporary server', () => {
       expect(report.problem).to.equal(null);
       expect(report.checks.map(({ name, passed }) => ({ name, passed }))).to.deep.equal([
         { name: 'table and index integrity check (pg_amcheck)', passed: true },
+        { name: 'visibility map check (pg_visibility)', passed: true },
         { name: 'databases', passed: true },
       ]);
       expect(report.restoredTo?.timeline).to.equal(2);
@@ -647,7 +648,7 @@ describe('recovery on a temporary server', () => {
       );
       const report = await restorer.drill(copy, order({ archive }));
       expect(report.problem?.reason).to.equal('WalMissing');
-      expect(report.checks).to.have.length(2);
+      expect(report.checks).to.have.length(3);
       expectNothingLeft();
     });
 

@@ -13,6 +13,13 @@ import {
 import { runAs } from '../integration/support/instance-process';
 import { eventually } from './eventually';
 import { freePort } from './free-port';
+import { type AzureLocation, type SftpLocation } from '../../src/core/remote/spec';
+
+interface StoreServer<Location> {
+  readonly location: Location;
+  readonly secret: string;
+  readonly close: () => void;
+}
 
 const BUILD = resolve(__dirname, '../../.build');
 
@@ -24,7 +31,9 @@ const untilListening = (port: number): Promise<void> =>
   });
 
 /** The server runs as the user postgres. `secret` has the credentials. */
-export async function startSftpServer(cwd: string) {
+export async function startSftpServer(
+  cwd: string,
+): Promise<StoreServer<SftpLocation> & { read: (name: string) => string }> {
   const { uid = 0, gid = 0 } = runAs() ?? {};
   const [port, path] = [await freePort(), join(cwd, 'store')];
   mkdirSync(path);
@@ -65,7 +74,9 @@ export async function startSftpServer(cwd: string) {
   };
 }
 
-export async function startAzurite(cwd: string) {
+export async function startAzurite(
+  cwd: string,
+): Promise<StoreServer<AzureLocation> & { port: number; sasSecret: string }> {
   const [port, account, key] = [await freePort(), 'pgswarm', randomBytes(64).toString('base64')];
   const options = [
     '--silent',

@@ -1,6 +1,6 @@
 /** Runs both retention policies over months of backups, with outages of the store. */
 import { expect } from 'chai';
-import * as fc from 'fast-check';
+import fc from '../support/properties';
 import { createLogger } from 'winston';
 import {
   containsSegment,
@@ -106,10 +106,12 @@ async function live(own: OffSiteRetentionSpec, steps: readonly Step[]) {
     local.inventory = mergeSegmentInventories(local.inventory, [
       { timeline: 1, from: segment, to: segment + 2 },
     ]);
-    if (['all', 'backups'].includes(uploads))
+    if (['all', 'backups'].includes(uploads)) {
       store.backups = [...new Set([...store.backups, ...local.backups])];
-    if (['all', 'wal'].includes(uploads))
+    }
+    if (['all', 'wal'].includes(uploads)) {
       store.inventory = mergeSegmentInventories(store.inventory, local.inventory);
+    }
     const leaderMs = nowMs + 60_000;
     await local.prune({
       rules: LOCAL,
@@ -214,6 +216,6 @@ describe('off-site retention', () => {
         expect(local.ids).to.deep.equal([all.at(-1)!.id]);
       },
     );
-    await fc.assert(property, { seed: 59, numRuns: 200 });
+    await fc.assert(property, { numRuns: 200 });
   });
 });

@@ -154,7 +154,7 @@ describe('S3Store', () => {
     expect(requests.map(({ body }) => body)).to.deep.equal(['data', 'data', 'data']);
   });
 
-  for (const status of [400, 501])
+  for (const status of [400, 501]) {
     it(`falls back once if conditional writes fail with ${status} NotImplemented`, async () => {
       replies = [error(status, 'NotImplemented'), stored];
       const store = open();
@@ -165,6 +165,7 @@ describe('S3Store', () => {
         undefined,
       ]);
     });
+  }
 
   for (const status of [200, 404]) {
     it(`rejects a web UI with status ${status} in every operation`, async () => {

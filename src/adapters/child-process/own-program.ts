@@ -7,6 +7,11 @@ export function locateOwnProgram(
 ): { readonly path: string; readonly execArgv: string[] } {
   const path = join(directory, name + extname(__filename));
   if (!path.endsWith('.ts')) return { path, execArgv: [] };
-  const loader = ['--require', 'ts-node/register/transpile-only'];
-  return { path, execArgv: process.execArgv.length === 0 ? loader : process.execArgv };
+  const inherited = process.execArgv.flatMap((option, at, all) =>
+    ['--require', '-r'].includes(option) ? all.slice(at, at + 2) : [],
+  );
+  return {
+    path,
+    execArgv: inherited.length > 0 ? inherited : ['--require', 'ts-node/register/transpile-only'],
+  };
 }

@@ -165,8 +165,9 @@ function diagnose({ statusCode, code }: RestError): readonly [ErrorKind, string,
   if (code === 'BlobNotFound') {
     return ['refused', 'RemoteGone', 'Check that no lifecycle rule or other client deletes blobs'];
   }
-  if (code === 'ContainerNotFound')
+  if (code === 'ContainerNotFound') {
     return ['refused', 'RemoteMissing', 'Create the container or correct its name'];
+  }
   if (statusCode === undefined) {
     return [
       'transient',
@@ -174,8 +175,9 @@ function diagnose({ statusCode, code }: RestError): readonly [ErrorKind, string,
       'Check the endpoint, its certificate, and the network from this node',
     ];
   }
-  if (statusCode === 507)
+  if (statusCode === 507) {
     return ['transient', 'RemoteFull', 'Free up space in the storage account'];
+  }
   if (statusCode >= 500 || statusCode === 429) {
     return [
       'transient',
@@ -187,7 +189,7 @@ function diagnose({ statusCode, code }: RestError): readonly [ErrorKind, string,
     ? [
         'refused',
         'RemoteDenied',
-        "Check the credentials in the `archive.remote` secret, and the container's policies",
+        "Check that the credentials in the `archive.remote` secret are valid and have not expired, and check the container's policies",
       ]
     : [
         'transient',

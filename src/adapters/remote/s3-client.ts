@@ -53,8 +53,9 @@ export function createS3Client(
         protocol: string;
         headers: Record<string, string>;
       };
-      if (protocol === 'https:' && 'content-md5' in headers)
+      if (protocol === 'https:' && 'content-md5' in headers) {
         headers['x-amz-content-sha256'] = 'UNSIGNED-PAYLOAD';
+      }
       return await next(args);
     },
     { step: 'build' },

@@ -1,7 +1,7 @@
 /** One SSH connection with an SFTP session. It closes itself when it has been silent for too long. */
 import { createHash } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
-import { Client, type ServerHostKeyAlgorithm, type SFTPWrapper } from 'ssh2';
+import { Client as SshClient, type ServerHostKeyAlgorithm, type SFTPWrapper } from 'ssh2';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type OffSiteCredentials } from '../../core/remote/secret';
 import { parseHostKey, type SftpLocation } from '../../core/remote/spec';
@@ -17,7 +17,7 @@ export class SftpConnection {
   #failure: OperatingError | null = null;
 
   constructor({ host, port, user, hostKey }: SftpLocation, keys: OffSiteCredentials) {
-    const client = new Client();
+    const client = new SshClient();
     this.#socket = connect({ host, port, noDelay: true, timeout: SILENCE_MS })
       .on('timeout', () =>
         this.#fail(new Error(`timed out after ${SILENCE_MS / 1000} s of inactivity`)),

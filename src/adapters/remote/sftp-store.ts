@@ -90,8 +90,9 @@ export class SftpStore implements ObjectStore {
     await this.#run(`write "${name}"`, signal, async (sftp) => {
       // A concurrent `remove` can delete a directory while it is still empty.
       for (let attempt = 1; ; attempt += 1) {
-        if ((await createFile(sftp, this.#path(name), content).catch(nullIf('missing'))) !== null)
+        if ((await createFile(sftp, this.#path(name), content).catch(nullIf('missing'))) !== null) {
           break;
+        }
         await this.#requireRoot(sftp);
         await createDirectories(sftp, parents);
         if (attempt === WRITE_ATTEMPTS) throw new Error('the directory keeps disappearing');
@@ -130,7 +131,7 @@ export class SftpStore implements ObjectStore {
   }
 
   #path(name: string): string {
-    return join(this.#location.path, name);
+    return join(this.#location.path.replace(/^~(?=\/|$)/, '.'), name);
   }
 
   /** Repeats the work once if an established connection is lost. */
@@ -141,8 +142,9 @@ export class SftpStore implements ObjectStore {
   ): Promise<T> {
     for (let mayRetry = this.#connection?.isClosed === false; ; mayRetry = false) {
       signal.throwIfAborted();
-      if (this.#connection?.isClosed !== false)
+      if (this.#connection?.isClosed !== false) {
         this.#connection = new SftpConnection(this.#location, this.#keys);
+      }
       try {
         return await work(this.#connection);
       } catch (error) {
@@ -201,8 +203,9 @@ async function withFile<T>(
 const readFile = (sftp: SftpConnection, path: string): Promise<Buffer> =>
   withFile(sftp, path, 'r', async (file) => {
     const { size } = await sftp.request<Stats>((s, done) => s.fstat(file, done));
-    if (size > MAX_OBJECT_BYTES)
+    if (size > MAX_OBJECT_BYTES) {
       throw new OperatingError('refused', 'RemoteDamaged', 'the file is too large');
+    }
     const content = Buffer.alloc(size);
     await forEachChunk(size, async (from, to) => {
       for (let at = from; at < to;) {

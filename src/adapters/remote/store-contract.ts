@@ -65,8 +65,9 @@ const listsPages: Check = async (store, base, signal) => {
 };
 
 const keepsExisting: Check = async (store, base, signal) => {
-  for (const content of [DATA, Buffer.from('second')])
+  for (const content of [DATA, Buffer.from('second')]) {
     await store.put(`${base}kept`, content, signal);
+  }
   requireEqual(await store.get(`${base}kept`, signal), DATA, 'the object was overwritten');
 };
 
@@ -93,10 +94,12 @@ export async function checkObjectStore(
   const base = `${parent}/check-${randomBytes(8).toString('hex')}/`;
   const results: StoreCheckResult[] = [];
   for (const [name, severity, check] of CHECKS) {
-    if (check !== deletes && results.some(({ outcome }) => outcome === 'failed')) continue;
+    const hasFailed = results.some(({ outcome }) => outcome === 'failed');
+    if (hasFailed && check !== deletes) continue;
     const problem = await check(store, base, signal).then(() => null, errorMessage);
     signal.throwIfAborted();
-    results.push({ name, outcome: problem === null ? 'passed' : severity, problem });
+    if (!hasFailed || problem !== null)
+      results.push({ name, outcome: problem === null ? 'passed' : severity, problem });
   }
   return results;
 }

@@ -45,8 +45,9 @@ async function findReasonToWait(ports: CliPorts, image: string): Promise<string 
     const state = (await readState(store, cluster))?.value;
     if (state === undefined) continue;
     assertNoConflict(state, request);
-    if (isNewerVersion('0.4', readImageVersion(image) ?? '') === true)
+    if (isNewerVersion('0.4', readImageVersion(image) ?? '') === true) {
       assertOffSiteCopyIsSafe((await readSpec(store, cluster)).value.spec);
+    }
     const { operation } = findWait(request, listRecordedOperations(state)) ?? {};
     if (operation !== undefined) {
       reason ??= `in cluster ${cluster}, ${describeOperation(operation)}`;

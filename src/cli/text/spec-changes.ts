@@ -221,7 +221,7 @@ const delayedStandbyFields = (at: string, late: DelayedStandbySpec): Field[] => 
 
 function bootstrapFields({ bootstrap }: Spec): Field[] {
   const { restore, import: source } = bootstrap ?? {};
-  if (restore !== undefined)
+  if (restore !== undefined) {
     return [
       ['spec.bootstrap.restore', describeBootstrapRestore(restore)],
       ...flattenFields('spec.bootstrap.restore', {
@@ -229,6 +229,7 @@ function bootstrapFields({ bootstrap }: Spec): Field[] {
         lostAt: restore.lostAt ?? null,
       }),
     ];
+  }
   return source === undefined ? [] : flattenFields('spec.bootstrap.import', source);
 }
 

@@ -23,8 +23,9 @@ export function findAutomaticBackup(view: ClusterView): BackupRequest | null {
     (isUploaded ? ({ method: 'base', server: null } as const) : schedules[0]);
   if (model === undefined || !isSettled(view) || isPausing(view)) return null;
   const { method, server } = model;
-  if (method === 'dump' ? listUsableBackups(view).length > 0 : mayHaveRestorableBackup(view))
+  if (method === 'dump' ? listUsableBackups(view).length > 0 : mayHaveRestorableBackup(view)) {
     return null;
+  }
   return {
     ...{ method, server, incremental: false, format: 'tar', bytesPerSecondMax: null },
     ...{ by: 'the operator', isAutomatic: true, retries: RETRIES, at: situation.now },

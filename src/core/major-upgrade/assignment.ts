@@ -170,11 +170,13 @@ function listExpiredArchives(view: ClusterView, includesOffSite: boolean): Upgra
       .map(({ systemIdentifier }) => systemIdentifier);
   const expired = listExpired(backups, spec.backup.retention);
   if (expired.length === 0) return {};
-  if (spec.archive.remote?.retention === undefined)
+  if (spec.archive.remote?.retention === undefined) {
     return { expired, ...(includesOffSite ? { expiredOffSite: expired } : {}) };
+  }
   // The last WAL of a replaced system is uploaded from its local archive.
-  if (!view.servers.some(({ report }) => report !== null && isOffSiteCopyComplete(report)))
+  if (!view.servers.some(({ report }) => report !== null && isOffSiteCopyComplete(report))) {
     return {};
+  }
   const expiredOffSite = listExpired(
     findOffSiteCatalogue(view)?.backups ?? [],
     withTiersAsWindow(effectiveOffSiteRetention(spec)),

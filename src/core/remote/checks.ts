@@ -11,8 +11,9 @@ export const checkOffSiteSpec = (spec: SpecDraft): ValidationFinding[] => [
 ];
 
 function checkRetention({ archive, backup }: SpecDraft): ValidationFinding[] {
-  if (archive?.remote?.retention === undefined || Object.keys(backup?.retention ?? {}).length > 0)
+  if (archive?.remote?.retention === undefined || Object.keys(backup?.retention ?? {}).length > 0) {
     return [];
+  }
   const message = 'nothing expires, because the store keeps every backup that the servers keep';
   return [createFieldWarning(`${AT}.retention`, message, 'also set `spec.backup.retention`')];
 }

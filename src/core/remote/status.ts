@@ -227,8 +227,9 @@ export function findOffSiteCatalogue(view: ClusterView): OffSiteCatalogue | null
 export function describeStoredOffSite(view: ClusterView): {
   readonly storedOffSite?: StoredOffSite;
 } {
-  if (view.spec.archive.remote?.retention === undefined || findDrillProblem(view) !== null)
+  if (view.spec.archive.remote?.retention === undefined || findDrillProblem(view) !== null) {
     return {};
+  }
   const catalogue = findOffSiteCatalogue(view);
   return catalogue === null
     ? {}

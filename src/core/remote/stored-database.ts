@@ -132,8 +132,9 @@ export function toRestorableArchive(database: RemoteDatabaseArchive): ArchiveWit
     if (
       segment !== null &&
       containsSegment(interrupted, { ...segment, number: segment.number - 1 })
-    )
+    ) {
       continue;
+    }
     evidence.push(walPositionFromFile(file, `the store lists ${formatWalFileName(file)}`, 0));
   }
   const partialSegmentEnds = [...iterateRemoteOpenSegments(items)].flatMap(

@@ -116,8 +116,9 @@ function decideUnusableBackup(
 ): BackupRetentionDecision {
   const { keep, maxAgeMs } = context.rules;
   if (keep === null && maxAgeMs === null) return keepDecision(backup, NO_RULE);
-  if (isRecentlyAbandoned(backup, reach, context))
+  if (isRecentlyAbandoned(backup, reach, context)) {
     return keepDecision(backup, `abandoned recently: ${because}`);
+  }
   const oldest = reach
     .filter(isUsableBackup)
     .find((each) => decideUsableBackup(each.backup, reach, context).verdict === 'keep');

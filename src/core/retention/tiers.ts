@@ -41,8 +41,9 @@ export function selectTierBackups(
       const firsts = new Map(
         candidates.map(({ id, startedAt }) => [PERIODS[tier](new Date(startedAt)), id]),
       );
-      for (const [period, id] of [...firsts].slice(0, rules[tier] ?? 0))
+      for (const [period, id] of [...firsts].slice(0, rules[tier] ?? 0)) {
         reasons.set(id, `${tier} ${noun} for ${period}`);
+      }
     }
   }
   const ancestors = [...reasons.keys()].flatMap((id) =>

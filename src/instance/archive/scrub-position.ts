@@ -24,10 +24,11 @@ export class ScrubPosition {
   async write(text: string): Promise<void> {
     this.#text = text;
     await writeFile(this.#path, text, { mode: 0o600 }).catch((error: unknown) => {
-      if (!this.#hasWarned)
+      if (!this.#hasWarned) {
         this.#log.warn('Could not save the position of a verification', {
           error: errorMessage(error),
         });
+      }
       this.#hasWarned = true;
     });
   }

@@ -251,8 +251,9 @@ export class BackupManager {
   /** The tar backup that is being written, and the directory of its archives. */
   get growing(): { readonly id: string; readonly data: string } | null {
     const systemIdentifier = this.#systemIdentifier;
-    if (this.#active?.isTar !== true || !this.#isBackupRunning || systemIdentifier === null)
+    if (this.#active?.isTar !== true || !this.#isBackupRunning || systemIdentifier === null) {
       return null;
+    }
     const { id } = this.#active;
     const catalogue = BackupCatalogue.view({ volume: this.#options.volume, systemIdentifier });
     return { id, data: catalogue.unfinishedDataOf(id) };
@@ -287,8 +288,9 @@ export class BackupManager {
     setProgress('running', 'starting');
     try {
       await previous;
-      if (order.delayMs !== undefined)
+      if (order.delayMs !== undefined) {
         await sleep(order.delayMs, undefined, { signal: abort.signal });
+      }
       abort.signal.throwIfAborted();
       const words = await this.#take(order, abort.signal, (each) => setProgress('running', each));
       await this.#refreshListing();

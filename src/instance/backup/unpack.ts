@@ -157,8 +157,9 @@ async function unpackSingleBackup(
     await copy(join(data, BACKUP_MANIFEST_FILE));
   }
   // The checksums of a verified backup's archives prove their contents.
-  if (backup.format === 'plain' || backup.isUnverified === true)
+  if (backup.format === 'plain' || backup.isUnverified === true) {
     await requireManifestMatch(stored, into, options);
+  }
 }
 
 async function extractArchives(
@@ -184,8 +185,9 @@ async function extractArchives(
       await requireIntact(file);
       throw error;
     });
-    if (sha256 !== file.sha256)
+    if (sha256 !== file.sha256) {
       throw damagedBackupError(stored, `${file.path} does not match its checksum`);
+    }
   }
 }
 

@@ -37,8 +37,9 @@ export const compareWithManifest = (
   describeProgramErrors(signal, async () => {
     const files = ['--quiet', '--no-parse-wal', ...IGNORE_ARGUMENTS, directory];
     await runProgram('pg_verifybackup', files, { binDirectory, signal });
-    for (const range of await readManifestWalRanges(directory))
+    for (const range of await readManifestWalRanges(directory)) {
       await readWal(directory, range, { binDirectory, signal });
+    }
   });
 
 /**
@@ -61,8 +62,9 @@ export async function inspectTarBackup(
   if (wal === undefined) return { problem: 'pg_wal.tar is missing', archives: [] };
   await createTarExtractor({ signal })(join(data, wal), work);
   const problem = await describeProgramErrors(signal, async () => {
-    for (const range of await readManifestWalRanges(data))
+    for (const range of await readManifestWalRanges(data)) {
       await readWal(work, range, { binDirectory, signal });
+    }
   });
   return { ...inspection, problem };
 }

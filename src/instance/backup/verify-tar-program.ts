@@ -83,8 +83,9 @@ async function inspectArchive(
     content.on('data', (chunk: Buffer) => hash.update(chunk));
     content.on('end', () => {
       const path = directory + header.name.replace(/^\.\//, '');
-      if (header.type === 'file')
+      if (header.type === 'file') {
         addToList('found', { path, bytes: header.size ?? 0, sha256: hash.digest('hex') });
+      }
       next();
     });
   });
@@ -145,8 +146,9 @@ async function inspect(): Promise<TarInspection> {
   for await (const _ of poll()) {
     for (const name of existsSync(data) ? readdirSync(data) : []) {
       const archive = parseTarArchiveName(name);
-      if (archive === null || archive.directory === WAL_ARCHIVE_DIRECTORY || started.has(name))
+      if (archive === null || archive.directory === WAL_ARCHIVE_DIRECTORY || started.has(name)) {
         continue;
+      }
       started.set(name, Promise.allSettled([inspectArchive(name, archive)]));
     }
   }

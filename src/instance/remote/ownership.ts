@@ -83,8 +83,9 @@ function continuesLostCluster(
   { succession, location, end }: WalHistoryCheckInput,
   newest: WalSegment | undefined,
 ): boolean {
-  if (succession === undefined || newest === undefined || newest.timeline >= end.timeline)
+  if (succession === undefined || newest === undefined || newest.timeline >= end.timeline) {
     return false;
+  }
   const later = location.described.find(
     ({ startedAt }) => Date.parse(startedAt) > Date.parse(succession.lostAt ?? ''),
   );

@@ -88,8 +88,9 @@ export class RecalledFiles {
   /** Searching the whole store for a mistyped name would download all of it. */
   #withHint(error: unknown, { backup, target: { point } }: RestoreRequest): unknown {
     const isSearch = backup === null && (point.kind === 'name' || point.kind === 'xid');
-    if (!isSearch || this.#spec() === undefined || !hasErrorCode(error, 'TargetNotReached'))
+    if (!isSearch || this.#spec() === undefined || !hasErrorCode(error, 'TargetNotReached')) {
       return error;
+    }
     const message = `${errorMessage(error)}. To search the off-site copy, specify an earlier backup with --backup`;
     return new OperatingError('refused', 'TargetNotReached', message, error);
   }
@@ -97,8 +98,9 @@ export class RecalledFiles {
   /** Keeps a backup that a different operation has recalled. */
   async #share(id: string): Promise<void> {
     const catalogue = await this.#options.catalogue();
-    if (catalogue.isRecalled(id) && !this.#pins.has(id))
+    if (catalogue.isRecalled(id) && !this.#pins.has(id)) {
       this.#pins.set(id, await catalogue.lease(id));
+    }
   }
 
   async addDump(id: string, work: Work): Promise<void> {

@@ -94,8 +94,9 @@ export class WalUploader {
       if (first !== undefined) throw first.error;
     } finally {
       await Promise.allSettled(this.#transfers.map(({ done }) => done));
-      for (const { item } of [...this.#transfers.splice(0), ...this.#deferred.values()])
+      for (const { item } of [...this.#transfers.splice(0), ...this.#deferred.values()]) {
         this.#queue.add(item);
+      }
       this.#deferred.clear();
     }
   }
@@ -104,8 +105,12 @@ export class WalUploader {
   #mayStart(item: QueuedWal): boolean {
     const last = this.#transfers.at(-1)?.item;
     if (last === undefined) return true;
-    if (!('segment' in item && 'segment' in last) || this.#transfers.length >= MAX_CONCURRENT_FILES)
+    if (
+      !('segment' in item && 'segment' in last) ||
+      this.#transfers.length >= MAX_CONCURRENT_FILES
+    ) {
       return false;
+    }
     const { timeline, number } = item.segment;
     return (
       timeline === last.segment.timeline &&

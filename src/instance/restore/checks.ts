@@ -64,10 +64,10 @@ export async function checkTableIntegrity(
     HAS_AMCHECK_SQL,
   );
   if (amcheck?.is_available === true && (await hasProgram(server, 'pg_amcheck', signal))) {
-    return [
-      await runAmcheck(server, databases.length, signal),
-      ...(await checkVisibilityMaps(server, databases, signal)),
-    ];
+    const result = await runAmcheck(server, databases.length, signal);
+    return result.passed
+      ? [result, ...(await checkVisibilityMaps(server, databases, signal))]
+      : [result];
   }
   const results: RestoreCheckResult[] = [];
   for (const { database } of databases) {
@@ -148,8 +148,9 @@ async function checkVisibilityMaps(
         settings: { search_path: 'pg_catalog' },
       })
     ).trim();
-    if (tables !== '')
+    if (tables !== '') {
       problems.push(...tables.split('\n').map((table) => `${table} in database ${database}`));
+    }
   }
   const passed = problems.length === 0;
   const detail = passed

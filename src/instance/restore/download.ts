@@ -109,8 +109,9 @@ export async function downloadPlannedFiles(
     done = Math.min(done + parts, total);
     onProgress(done, total);
   };
-  for (const id of backups)
+  for (const id of backups) {
     await downloadBackup(reader, id, { signal, extractTo, onPart: () => advance(1) });
+  }
   await forEachConcurrently(segments, async (item) => {
     await reader.withRun(item, async (run) => {
       await reader.readSegment(item, run);

@@ -169,8 +169,9 @@ export class RestoreMonitor implements Worker {
         .catch(async (error: unknown) => {
           throw await this.#withDamage(error);
         });
-      if (await this.#preparation.prepare(plan.backups[0] ?? '', work.signal, work.onProgress))
+      if (await this.#preparation.prepare(plan.backups[0] ?? '', work.signal, work.onProgress)) {
         return plan;
+      }
       this.#cachedPlan = null;
     }
   }

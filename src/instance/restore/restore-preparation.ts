@@ -46,8 +46,9 @@ export class RestorePreparation {
     if (this.#ready?.backup === backup) return true;
     // A second attempt follows the repair, and reports an error that damage did not cause.
     let isUnpacked = await this.#unpack(backup, signal, onProgress).catch(() => null);
-    if (isUnpacked !== true && !(await this.#options.backups.ensureIntact(backup, signal)))
+    if (isUnpacked !== true && !(await this.#options.backups.ensureIntact(backup, signal))) {
       return false;
+    }
     isUnpacked ??= await this.#unpack(backup, signal, onProgress);
     this.#ready = { backup, isUnpacked };
     return true;

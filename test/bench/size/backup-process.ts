@@ -1,11 +1,11 @@
 /**
- * `backup-process.ts DIRECTORY GIGABYTES ROUNDS` backs up and restores one pgbench database with
+ * `backup-process.ts DIRECTORY GIGABYTES ROUNDS DATA` backs up and restores one database with
  * pgswarm and with pgBackRest. Both use zstd at level 1 on two threads or processes, and encrypt
  * what they send to S3. pgBackRest's restore is timed without the recovery that must follow it.
  */
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { chmodSync, chownSync, mkdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, mkdirSync, writeFileSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { type BackupInstruction } from '../../../src/core/backup/backup';
@@ -29,13 +29,21 @@ import {
 } from '../../support/bucket';
 import { eventually } from '../../support/eventually';
 import { timed } from './results';
+import { setTimeout as pause } from 'node:timers/promises';
+import { measureDirectorySize } from '../../../src/instance/rejoin/disk-space';
+import { DRILL_RECOVERY_TARGET } from '../../../src/core/restore/scratch-restore';
 
 type Tool = 'pgswarm' | 'pgBackRest';
 export type BackupTimes = Record<string, Partial<Record<Tool, number[]>>>;
 
 const SCALE_PER_GIGABYTE = 68;
+/** Rows of about 1 kB that compress fourfold. */
+const mixedRows = (count: number): string => `
+create table mixed as select n, rpad((select string_agg(encode(sha512((n * 4 + k)::text::bytea), 'hex'), '')
+  from generate_series(0, 2) k) || encode(sha384(n::text::bytea), 'hex'), 970) as body from generate_series(1, ${count}) n`;
+const PGBACKREST = join(__dirname, '../../../.build/postgresql/pgbackrest/bin/pgbackrest');
 const PATIENCE_MS = 60 * 60_000;
-const [root = '', gigabytes = '', rounds = ''] = process.argv.slice(2);
+const [root = '', gigabytes = '', rounds = '', data = ''] = process.argv.slice(2);
 const binDirectory = findBinDirectory() ?? '';
 const { uid = 0, gid = 0 } = runAs() ?? {};
 const secret = `${BUCKET_KEYS}encryption-key = ${randomBytes(32).toString('hex')}\n`;
@@ -70,7 +78,7 @@ const settingsFor = (bucket: Bucket | null): InstanceSettings =>
     },
   });
 
-async function startManager(cluster: string, bucket: Bucket, variables = {}) {
+async function startManager(cluster: string, bucket: Bucket) {
   mkdirSync(join(root, cluster));
   const leader = new FakeLeader(cluster, randomBytes(32), settingsFor(bucket));
   const leaderPort = await leader.listen();
@@ -85,7 +93,6 @@ async function startManager(cluster: string, bucket: Bucket, variables = {}) {
   writeFileSync(join(instance.home, 'secrets/remote'), secret + bucket.certificate, {
     mode: 0o644,
   });
-  instance.variables = variables;
   await instance.start();
   leader.assign('pg1', { kind: 'wait', because: 'benchmark' });
   await leader.until('pg1', ({ obeys }) => obeys?.task === 'wait');
@@ -120,30 +127,78 @@ async function backUp(
   leader.assign('pg1', primaryWith(), { backup: order, ...offSite });
   if (isOffSite) {
     const before = leader.last('pg1')?.remote?.backups ?? 0;
-    await leader.until('pg1', isVerified, PATIENCE_MS);
-    // The upload starts only after the operator has withdrawn the instruction.
-    leader.assign('pg1', primaryWith(), offSite);
-    await reach('backup to S3', ({ remote }) => (remote?.backups ?? 0) > before);
-  } else {
-    await reach(
-      'local backup',
-      ({ backup }) =>
-        backup?.id === id && !backup.words.includes('written') && /verif/.test(backup.words),
-    );
-    await reach('local backup, including verification', isVerified);
-  }
+    await reach('verified backup to S3', ({ remote }) => (remote?.backups ?? 0) > before);
+  } else await reach('verified local backup', isVerified);
   await instance.sql('select pg_logical_emit_message(true, $$$$, $$$$), pg_switch_wal()');
   leader.assign('pg1', primaryWith(), offSite);
 }
 
-async function restore(bucket: Bucket, archive: string | null): Promise<number> {
-  const { leader, instance } = await startManager(
-    'copy',
-    bucket,
-    archive === null ? {} : { PGSWARM_SOURCE_DIR: archive },
+/** The preparation of an in-place restore extracts, checks and syncs a backup, without recovery. */
+async function unpack({ leader, instance }: Manager, id: string): Promise<number> {
+  const { target } = buildBootstrapRestoreConfig({ volume: 'own', target: { immediate: true } });
+  const seconds = await timed(async () => {
+    leader.assign('pg1', primaryWith(), {
+      prospect: { id, target, backup: id, by: 'benchmark', at: '' },
+    });
+    const { report } = await leader.until(
+      'pg1',
+      ({ prospect }) => prospect?.id === id,
+      PATIENCE_MS,
+    );
+    if (report.prospect?.isPossible !== true) throw new Error(report.prospect?.words);
+  });
+  leader.assign('pg1', primaryWith());
+  while (existsSync(join(instance.volume, 'pgdata.unpacked'))) await pause(100);
+  return seconds;
+}
+
+/** Prints how far the server's two volumes grow during an operation. Sampling slows it down. */
+async function measurePeak(
+  { instance }: Manager,
+  what: string,
+  operation: () => Promise<unknown>,
+): Promise<void> {
+  const used = async (): Promise<number> =>
+    (await measureDirectorySize(instance.volume)) +
+    (await measureDirectorySize(join(instance.home, 'archive')));
+  const samples = [await used()];
+  const done = operation().then(() => true);
+  while (!(await Promise.race([done, pause(100, false)]))) samples.push(await used());
+  note(
+    `${what}: ${Math.round((Math.max(...samples) - samples[0]!) / 1024 ** 2)} MB more at the peak`,
   );
-  const source =
-    archive === null ? { from: 'orders', remote: true } : { volume: 'pgswarm.orders.pg1.archive' };
+}
+
+async function measurePeaks(source: Manager, id: string): Promise<void> {
+  const { leader, instance } = source;
+  const size = await measureDirectorySize(join(instance.volume, 'pgdata/base'));
+  note(
+    `database: ${Math.round(size / 1024 ** 2)} MB; backup: ${Math.round(leader.last('pg1')!.backups.at(-1)!.bytes / 1024 ** 2)} MB`,
+  );
+  await measurePeak(source, 'backup', () => backUp(source, id, true));
+  await measurePeak(source, 'off-site drill', async () => {
+    const rehearsal = {
+      id,
+      kind: 'drill',
+      target: DRILL_RECOVERY_TARGET,
+      backup: null,
+      query: null,
+      isRemote: true,
+    } as const;
+    leader.assign('pg1', primaryWith(), { rehearsal, copiesOffSite: true });
+    const { report } = await leader.until(
+      'pg1',
+      (each) => each.rehearsal?.state === 'ended',
+      PATIENCE_MS,
+    );
+    if (report.rehearsal?.outcome?.problem !== null) throw new Error(report.rehearsal?.words);
+  });
+}
+
+/** Includes the recovery, the promotion and the shutdown. */
+async function restore(bucket: Bucket): Promise<number> {
+  const { leader, instance } = await startManager('copy', bucket);
+  const source = { from: 'orders', remote: true };
   try {
     return await timed(async () => {
       leader.assign('pg1', {
@@ -198,7 +253,7 @@ async function runPgBackRest({ instance }: Manager, bucket: Bucket | null): Prom
     await run(
       'env',
       ...secrets,
-      'pgbackrest',
+      PGBACKREST,
       '--no-config',
       '--stanza=bench',
       `--lock-path=${home}`,
@@ -222,9 +277,12 @@ async function runPgBackRest({ instance }: Manager, bucket: Bucket | null): Prom
     'backup',
   ];
   record(
-    bucket === null ? 'local backup' : 'backup to S3',
+    bucket === null ? 'verified local backup' : 'verified backup to S3',
     'pgBackRest',
-    await timed(async () => await pgBackRest(...server, ...backup)),
+    await timed(async () => {
+      await pgBackRest(...server, ...backup);
+      await pgBackRest('--process-max=2', 'verify');
+    }),
   );
   const restoring = [
     `--pg1-path=${home}/restored`,
@@ -252,16 +310,12 @@ async function main(): Promise<void> {
   await leader.until('pg1', isPrimary);
   await eventually(async () => await instance.sql('checkpoint', { database: 'app' }));
   const scale = `--scale=${Math.ceil(Number(gigabytes) * SCALE_PER_GIGABYTE)}`;
-  await run(
-    join(binDirectory, 'pgbench'),
-    '-iq',
-    scale,
-    '-h',
-    `${instance.home}/run`,
-    '-p',
-    String(instance.port),
-    'app',
-  );
+  const server = ['-h', `${instance.home}/run`, '-p', String(instance.port), 'app'];
+  const [program = '', ...options] =
+    data === 'pgbench'
+      ? ['pgbench', '-iq', scale]
+      : ['psql', '-c', mixedRows(Math.ceil(Number(gigabytes) * 1024 ** 2)), '-c', 'vacuum'];
+  await run(join(binDirectory, program), ...options, ...server);
   await instance.sql('checkpoint');
   await leader.until('pg1', ({ archive }) => archive?.waiting === 0, PATIENCE_MS);
   let backups = 0;
@@ -279,16 +333,18 @@ async function main(): Promise<void> {
       // The tools take turns going first, because the second one finds warmer caches.
       const isPeerFirst = round % 2 === 1;
       if (isPeerFirst) await runPgBackRest(source, isOffSite ? bucket : null);
-      await backUp(source, nextId(), isOffSite);
+      const id = nextId();
+      await backUp(source, id, isOffSite);
       record(
         isOffSite ? 'restore from S3' : 'local restore',
         'pgswarm',
-        await restore(bucket, isOffSite ? null : join(instance.home, 'archive')),
+        await (isOffSite ? restore(bucket) : unpack(source, id)),
       );
       if (!isPeerFirst) await runPgBackRest(source, isOffSite ? bucket : null);
     }
   }
   writeFileSync(join(root, 'result.json'), JSON.stringify(times));
+  if (data !== 'pgbench' && gigabytes === '1') await measurePeaks(source, nextId());
 }
 
 // The container ends with this process, which also ends the servers.

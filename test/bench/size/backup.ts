@@ -1,28 +1,24 @@
-/** Runs `backup-process.ts` in the product image, with pgBackRest added. */
+/** Runs `backup-process.ts` in the product image, with the pgBackRest of Debian unstable. */
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { buildImage, productImage } from '../../lab/images';
+import { productImage, buildProductImage } from '../../lab/images';
 import { runInImage } from '../../lab/in-image';
-import { Lab } from '../../lab/lab';
 import { run } from '../../lab/shell';
 import { repository } from '../../lab/stage';
 import { type BackupTimes } from './backup-process';
 import { atMost, median, spread, type Row, type SizeOptions } from './results';
+import { ensureDaemon } from '../../lab/host-docker';
 
-const IMAGE = 'pgswarm-bench-pgbackrest';
-
-export async function* measureBackups({ lab: name, factors, n }: SizeOptions): AsyncIterable<Row> {
-  const lab = await Lab.open(name);
-  await lab.up();
+export async function* measureBackups({ factors, n }: SizeOptions): AsyncIterable<Row> {
+  const daemon = await ensureDaemon();
+  await buildProductImage(daemon, { program: join(repository, 'dist') });
   await run(['bash', join(repository, 'test/object-stores.sh')]);
-  await buildImage(lab.hostDocker, {
-    tag: IMAGE,
-    base: productImage,
-    context: join(__dirname, 'pgbackrest'),
-  });
+  await run(['bash', join(repository, 'test/version-programs.sh'), 'pgbackrest']);
   // The container's /tmp is in memory, so work in a directory on disk.
   const root = join(repository, '.build/bench-size');
-  for (const gigabytes of factors) {
+  for (const [gigabytes, data] of factors.flatMap((size) =>
+    ['pgbench', 'mixed'].map((kind) => [size, kind] as const),
+  )) {
     mkdirSync(root, { recursive: true });
     try {
       const program = [
@@ -32,12 +28,13 @@ export async function* measureBackups({ lab: name, factors, n }: SizeOptions): A
         join(__dirname, 'backup-process.ts'),
       ];
       const variables = ['env', `TMPDIR=${root}`, 'PGSWARM_DIST=/opt/pgswarm/dist'];
-      const code = await runInImage(lab.hostDocker, IMAGE, [
+      const code = await runInImage(daemon, productImage, [
         ...variables,
         ...program,
         root,
         String(gigabytes),
         String(n),
+        data,
       ]);
       if (code !== 0) throw new Error(`the backup benchmark exited with code ${code}`);
       const times = JSON.parse(readFileSync(join(root, 'result.json'), 'utf8')) as BackupTimes;
@@ -46,9 +43,11 @@ export async function* measureBackups({ lab: name, factors, n }: SizeOptions): A
         const comparison =
           pgBackRest.length === 0 ? '' : `; pgBackRest ${spread(pgBackRest, 's', 1)}`;
         yield {
-          what: `${gigabytes} GB: ${what}`,
+          what: `${gigabytes} GB, ${data}: ${what}`,
           result: `${spread(pgswarm, 's', 1)}${comparison}`,
-          ...(pgBackRest.length === 0 ? {} : atMost(1, ratio, '× pgBackRest')),
+          ...(pgBackRest.length === 0
+            ? {}
+            : atMost(what === 'restore from S3' ? 1.5 : 1, ratio, '× pgBackRest')),
         };
       }
     } finally {

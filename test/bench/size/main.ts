@@ -14,12 +14,14 @@ import { measureLatency } from './latency';
 import { type Case, type Row, type SizeOptions } from './results';
 import { measureSoak } from './soak';
 import { measureThroughput } from './throughput';
+import { measureWalUploads } from './wal-upload';
 
 const CASES: Readonly<Record<string, Case>> = {
   archive: measureArchive,
   files: measureFiles,
   database: measureDatabase,
   backup: measureBackups,
+  'wal-upload': measureWalUploads,
   throughput: measureThroughput,
   latency: measureLatency,
   soak: measureSoak,
@@ -66,7 +68,7 @@ async function main({
   only,
   ...options
 }: SizeOptions & { only: readonly string[] }): Promise<boolean> {
-  await run(['npm', 'run', 'build'], { cwd: repository });
+  await run(['npm', 'run', 'build', '--', '--noCheck'], { cwd: repository });
   const rows: Row[] = [];
   for (const name of only) {
     try {
