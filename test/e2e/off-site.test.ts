@@ -75,7 +75,6 @@ ${bootstrap}`,
   });
 
   it('are uploaded by the current standby', async () => {
-    await deployment.mustPgswarm('backup', CLUSTER);
     await deployment.sql(CLUSTER, 'insert into numbers values (2)');
     await copied('pg2');
     expect(await deployment.mustPgswarm('status', CLUSTER)).to.match(

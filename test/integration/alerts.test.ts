@@ -341,7 +341,7 @@ const rows: readonly Row[] = [
   ...ofCondition(
     'PgswarmCollationsDiffer',
     'Collations',
-    'orders: indexes were built with a different collation library version',
+    'orders: indexes or stored values come from a different collation library or major version',
   ),
   ...ofCondition(
     'PgswarmCertificateExpiring',

@@ -160,7 +160,11 @@ describe('the off-site status', () => {
     UploaderSilent: null,
     NotVerified: { workers: [], remote: { ...COUNTS, waiting: null } },
     ListingStale: listed({ listingAgeMs: 361_000, oldKeyItems: 0 }),
-    NoBackup: listed({ restorableUntil: null, obstacle: { reason: 'NoBackup', message: 'none' } }),
+    NoBackup: listed({
+      oldKeyItems: 0,
+      restorableUntil: null,
+      obstacle: { reason: 'NoBackup', message: 'none' },
+    }),
   };
   for (const [reason, report] of Object.entries(unverified)) {
     it(`reports no recovery point with reason ${reason}`, () => {

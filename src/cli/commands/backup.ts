@@ -168,8 +168,9 @@ export function formatBackups(status: ClusterStatus, now: Date, isComplete = tru
     ...(backupUnderWay === null ? [] : ['', wrapText(backupUnderWay, 0)]),
   ];
   if (known.length === 0) {
+    const hint = backupUnderWay === null ? ` Take one with: pgswarm backup ${cluster}` : '';
     const text = isComplete
-      ? `Cluster ${cluster} has no backups. Take one with: pgswarm backup ${cluster}`
+      ? `Cluster ${cluster} has no backups.${hint}`
       : `No backups of cluster ${cluster} have been reported.`;
     return [text, ...below].join('\n');
   }
@@ -233,8 +234,8 @@ function formatSchedules(schedules: readonly ScheduleStatus[]): string {
   return [formatTable(['SCHEDULE', 'WHEN', 'NEXT', 'LAST'], rows), ...failures].join('\n');
 }
 
-function formatVerification({ problem, verifiedAt, on }: BackupStatus, now: Date): string {
-  if (on.length === 0) return 'before upload';
+function formatVerification({ problem, verifiedAt, offSite }: BackupStatus, now: Date): string {
   if (problem !== null) return 'failed';
+  if (verifiedAt === null && offSite === true) return 'before upload';
   return verifiedAt === null ? 'not yet' : `${formatAge(verifiedAt, now)} ago`;
 }

@@ -203,7 +203,10 @@ function recoveryText({ cluster, servers }: ClusterStatus, now: Date): readonly 
   const text = ({ at, lsn }: RecoveryWindowPoint): string =>
     at === null ? lsn : `${formatAge(at, now)} ago (${lsn})`;
   const gaps = because === null ? '' : `, with gaps`;
-  return [`point-in-time recovery: from ${text(points.earliest)} to ${text(points.latest)}${gaps}`];
+  // On an idle cluster, the last WAL is older than the end of the backup.
+  const { earliest, latest } = points;
+  const at = latest.at !== null && latest.at < (earliest.at ?? '') ? earliest.at : latest.at;
+  return [`point-in-time recovery: from ${text(earliest)} to ${text({ ...latest, at })}${gaps}`];
 }
 
 /**

@@ -75,7 +75,7 @@ export function chooseDatabaseSystemToRestore<Database extends RemoteDatabaseArc
   const contents = databases.map(describeDatabase).join('; ');
   if (chosen === undefined) {
     const what = backup === null ? 'a restorable backup' : `a restorable backup with ID ${backup}`;
-    const hint = contents || 'check the store's location, including any `prefix`, and the cluster name';
+    const hint = contents || 'check the location, including any `prefix`, and the cluster name';
     const code = databases.some(hasUnreadableBackup) ? 'SourceUnreadable' : 'SourceEmpty';
     return { code, because: `could not find ${what} for the source cluster: ${hint}` };
   }

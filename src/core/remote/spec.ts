@@ -70,3 +70,16 @@ export function parseHostKey(line: string): { readonly type: string; readonly ke
 /** Whether a server older than 0.4.0 would write to the wrong place, or delete too much. */
 export const usesExtendedOffSiteSettings = (spec: RemoteArchiveSpec | undefined): boolean =>
   (spec?.sftp ?? spec?.azure ?? spec?.retention) !== undefined;
+
+const locationOf = ({ s3, sftp, azure, volume }: Partial<RemoteArchiveSpec> = {}): string =>
+  JSON.stringify([
+    s3 && [s3Endpoint(s3), s3.bucket, s3.prefix],
+    sftp && [sftp.host, sftp.path],
+    azure && [azureEndpoint(azure), azure.container, azure.prefix],
+    volume,
+  ]);
+
+export const isOffSiteLocationLeft = (
+  before: RemoteArchiveSpec | undefined,
+  after: RemoteArchiveSpec | undefined,
+): boolean => before !== undefined && locationOf(before) !== locationOf(after);

@@ -98,12 +98,14 @@ function contentsOf(
 
 function areOldKeysNeeded(
   view: ClusterView,
-  { oldKeyItems, countsAllSystems }: OffSiteStoreReport,
+  { oldKeyItems, countsAllSystems, obstacle }: OffSiteStoreReport,
 ): boolean | null {
   if (oldKeyItems === null) return null;
   // A server that is still running with the previous secret could become the uploader and encrypt
   // new objects with the old key.
   if (oldKeyItems > 0 || view.servers.some((each) => hasServiceDrifted(each, view))) return true;
+  // After a change of store, the previous one has the only backups.
+  if (obstacle?.reason === 'NoBackup') return null;
   const { retiredSystems, majorUpgrade } = view.state;
   const hasOtherSystems = (retiredSystems ?? majorUpgrade?.original) !== undefined;
   return hasOtherSystems && countsAllSystems !== true ? null : false;
@@ -151,6 +153,12 @@ function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
     return unknown('UploaderSilent', `${name} has not started uploading the off-site copy`);
   }
   const failure = failureOf(name, remote);
+  if (failure?.reason === 'RemoteSecretUnusable' && hasServiceDrifted(uploader, view)) {
+    return {
+      ...failure,
+      because: `${name} cannot use the store with its current secret, and is waiting for its update`,
+    };
+  }
   if (failure !== null) return failure;
   if (remote.store !== undefined) return findStoreProblem(view, remote.store, remote.progress);
   return workers === undefined

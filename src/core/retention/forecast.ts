@@ -3,7 +3,7 @@ import { selectBaseBackups } from '../archive/backups';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../archive/wal-files';
 import { type BackupSummary } from '../backup/task';
 import { compareLsn } from '../postgres/lsn';
-import { type OffSiteRetentionSpec } from '../remote/spec';
+import { type OffSiteRetentionSpec, isOffSiteLocationLeft } from '../remote/spec';
 import { findOffSiteCatalogue } from '../remote/status';
 import { type ClusterView } from '../situation';
 import { type SpecChangeImpact } from '../spec/change-impacts';
@@ -52,13 +52,17 @@ export function forecastDeletions(before: Spec, view: ClusterView): readonly Spe
       .flatMap(({ lastReport }) => lastReport?.backups ?? [])
       .map((each) => [each.id, each]),
   );
+  const stored = findOffSiteCatalogue(view)?.backups ?? [];
+  // The local backups that are still waiting for their upload will count in the store too.
+  const offSite =
+    stored.length === 0
+      ? []
+      : [...new Map([...local, ...stored.map((each) => [each.id, each] as const)]).values()];
   return [
     ...describe('the archive volumes', [...local.values()], ({ backup }) => backup.retention),
-    ...describe(
-      'the off-site store',
-      findOffSiteCatalogue(view)?.backups ?? [],
-      effectiveOffSiteRetention,
-    ),
+    ...(isOffSiteLocationLeft(before.archive.remote, view.spec.archive.remote)
+      ? []
+      : describe('the off-site store', offSite, effectiveOffSiteRetention)),
   ];
 }
 

@@ -4,7 +4,7 @@ import { formatDuration } from './quantities';
 import { serverVolumeSources } from './volumes';
 import { type ServerSpec, type Spec } from './spec';
 import { changedVolumeKinds } from '../storage/location';
-import { type OffSiteRetentionSpec } from '../remote/spec';
+import { type OffSiteRetentionSpec, isOffSiteLocationLeft } from '../remote/spec';
 import { effectiveOffSiteRetention } from '../retention/off-site';
 import { TIERS } from '../retention/tiers';
 
@@ -21,13 +21,7 @@ export interface SpecChangeImpact {
 export function listSpecChangeImpacts(before: Spec, after: Spec): readonly SpecChangeImpact[] {
   const all = [
     ...retentionTightened('every archive', before.backup.retention, after.backup.retention),
-    ...(before.archive.remote?.retention === undefined || after.archive.remote === undefined
-      ? []
-      : retentionTightened(
-          'the off-site store',
-          effectiveOffSiteRetention(before),
-          effectiveOffSiteRetention(after),
-        )),
+    ...offSiteChanged(before, after),
     ...protectionReduced(before, after),
     ...storageChanged(before, after),
     ...endpointPortsClosed(before, after),
@@ -61,6 +55,21 @@ function retentionTightened(
   if (!isFirst && !isLess) return [];
   const text = `backups and WAL outside the new retention policy will be deleted from ${place} (retained: ${kept(before)} → ${kept(after)})`;
   return [{ isFinal: true, text }];
+}
+
+function offSiteChanged(before: Spec, after: Spec): readonly SpecChangeImpact[] {
+  if (before.archive.remote?.retention === undefined) return [];
+  return isOffSiteLocationLeft(before.archive.remote, after.archive.remote)
+    ? [
+        reversibleConsequence(
+          'backups that only the current off-site store has will stay there, and this cluster will no longer list, restore, expire or re-encrypt them, so keep their encryption key',
+        ),
+      ]
+    : retentionTightened(
+        'the off-site store',
+        effectiveOffSiteRetention(before),
+        effectiveOffSiteRetention(after),
+      );
 }
 
 function protectionReduced(before: Spec, after: Spec): readonly SpecChangeImpact[] {

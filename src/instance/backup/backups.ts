@@ -300,7 +300,8 @@ export class BackupManager {
       // If the listing fails too, the catalogue worker reports that error.
       await this.#refreshListing().catch(() => this.#workers.catalogue.supervised.wake());
       setProgress('failed', errorMessage(error));
-      log.error('Backup failed', { id, error: errorMessage(error) });
+      if (abort.signal.aborted) log.info('Backup cancelled', { id });
+      else log.error('Backup failed', { id, error: errorMessage(error) });
     }
   }
 

@@ -165,18 +165,25 @@ export class ScratchRestoreRunner {
     const primary = await this.#primaryPosition(active);
     if (order.isRemote === true) {
       const download = { ...work, spec: settings.archive.remote, damaged, primary };
+      const beganMs = performance.now();
       return await withOffSiteSource(
         order,
         { ...remote, root, archive, log },
         download,
         async (fetched) => {
+          const downloadMs = Math.round(performance.now() - beganMs);
           const source = { archive: fetched, catalogue: fetched.catalogue, root };
-          return await this.#tryEachBackup(
+          const plan = await this.#plan(active, source, primary);
+          const { durations, ...outcome } = await this.#tryEachBackup(
             active,
             source,
             primary,
-            await this.#plan(active, source, primary),
+            plan,
           );
+          return {
+            ...outcome,
+            durations: { ...durations, unpackMs: durations.unpackMs + downloadMs },
+          };
         },
       );
     }
