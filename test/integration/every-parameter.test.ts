@@ -26,6 +26,7 @@ interface Parameter {
   readonly vartype: string;
   readonly min_val: string | null;
   readonly max_val: string | null;
+  readonly version: number;
   readonly enumvals: readonly string[] | null;
 }
 
@@ -36,7 +37,8 @@ interface Value {
 
 /** Excludes per-transaction parameters, which sessions do not inherit. */
 const PARAMETERS = `
-select name, vartype, min_val, max_val, enumvals from pg_settings
+select name, vartype, min_val, max_val, enumvals, current_setting('server_version_num')::int as version
+from pg_settings
  where context in ('user', 'superuser') and name not like 'transaction\\_%' or name = 'transaction_timeout'
  order by name`;
 
@@ -83,7 +85,16 @@ const KINDS = `
 select '2026-02-01 12:00+00'::timestamptz::text as moment, '1 day 2 h'::interval::text as span,
        0.1::float8 / 3 as number, '\\x00ff'::bytea::text as bytes, 'a''\\' as text, null = null as never`;
 
-const valuesOf = ({ name, vartype, min_val, max_val, enumvals }: Parameter): readonly string[] => {
+const valuesOf = ({
+  name,
+  vartype,
+  min_val,
+  max_val,
+  enumvals,
+  version,
+}: Parameter): readonly string[] => {
+  // PostgreSQL 19 accepts only `on`.
+  if (name === 'standard_conforming_strings' && version >= 190_000) return ['on'];
   if (vartype === 'bool') return ['on', 'off'];
   if (vartype === 'enum') return enumvals ?? [];
   if (vartype === 'string') return TEXTS[name] ?? [];

@@ -187,7 +187,10 @@ describe('loading a file', function () {
       "\\set leave '\\\\connect app'\n:leave\ndrop table precious;\n",
       "select set_config('standard_conforming_strings', 'off', false);\nselect 'a\\'';\n\\c app\ndrop table precious; -- ';\n",
     ]) {
-      expect(await load(Buffer.from(script), { replace: false })).to.include('are restricted');
+      expect(await load(Buffer.from(script), { replace: false })).to.match(
+        // PostgreSQL 19 refuses the setting itself.
+        /are restricted|non-standard string literals/,
+      );
       expect(await target.sql('table precious', 'app')).to.equal('1');
     }
   });

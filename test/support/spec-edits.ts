@@ -35,7 +35,18 @@ const NEW_LISTS = load(
     '$&\n$1excludeSchemas: [audit]\n$1excludeExtensions: [citext]',
   ),
 );
-const DOCUMENTS = [...RELEASED_DOCUMENTS, NEW_LISTS];
+const NEW_STORES = [
+  {
+    sftp: {
+      host: 'a.example.com',
+      user: 'a',
+      path: 'a',
+      hostKey: `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${'A'.repeat(43)}`,
+    },
+  },
+  { azure: { account: 'account', container: 'container' } },
+].map((store) => withValue(NEW_LISTS, ['spec', 'archive', 'remote'], { secret: 'keys', ...store }));
+const DOCUMENTS = [...RELEASED_DOCUMENTS, NEW_LISTS, ...NEW_STORES];
 
 /** Tried after the schema's own examples. */
 const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {

@@ -62,7 +62,7 @@ export async function openWalUploader(archive: ArchiveStore): Promise<{
     ...{
       systemIdentifier: '7',
       segmentBytes,
-      revision: 0,
+      revision: '0',
       inventory: archive.inventory,
       otherFiles: [],
       histories: () => ({}),

@@ -10,6 +10,7 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   'adapters/postgres/postmaster.ts': 'must see PostgreSQL exit while the spawn thread is blocked',
   'adapters/postgres/processes.ts': 'reads only symbolic links in /proc',
   'instance/archive/marker-files.ts': 'writes only to the run directory',
+  'instance/backup/verify-tar-program.ts': 'runs in a process of its own',
   'instance/cluster-keys.ts': 'writes only to a memory-backed directory',
   'instance/lease/watchdog-process.ts': 'writes only to its standard streams',
   'instance/lease/watchdog.ts': 'must send deadlines while the spawn thread is blocked',

@@ -15,7 +15,7 @@ export const NON_REASONS: readonly string[] = [
   // Names defined by Docker, PostgreSQL or Node.js.
   'Image Secrets Description ManagerStatus Spec Platforms Target TargetPort Name Aliases',
   'CapabilityDrop Sysctls Env File Mode LogDriver Downloading Pushing UTF8 SHA256 DateStyle',
-  'TaskTemplate Networks Labels Tablespaces Subscriptions',
+  'TaskTemplate Networks Labels Tablespaces Subscriptions Azure S3',
   // Errors of an import, whose messages appear under the reason ImportFailed.
   'ImportCopyFailed ImportRefused ImportDiffers ImportSourceUnreachable CutoverRefused',
   'IntervalStyle TimeZone Heap Standby Tablespace Transaction AbortError TimeoutError',
@@ -46,7 +46,7 @@ export const NON_REASONS: readonly string[] = [
   'ParentMissing CopyDamaged',
   // Backup errors, which conditions report as BackupFailed, and errors from loading a dump.
   'LinkFound LockTableFull PromotedMeanwhile WalGone WalSendersExhausted DataDamaged',
-  'FullPageWritesOff SummariesMissing RecoveryConflict RoleMissing DatabaseInUse NotPrimary',
+  'IncrementalUnsafe FullPageWritesOff SummariesMissing RecoveryConflict RoleMissing DatabaseInUse NotPrimary',
   'NothingReplayed DatabaseExists DatabaseUnknown DatabaseReplicated LoadFailed BeforeCutover',
   'MethodUnsuitable OtherDatabase TrialFailed',
 ].flatMap((group) => group.split(' '));

@@ -296,7 +296,7 @@ const TEXTS = [
       "spec.postgres.parameters.port: port is managed by pgswarm: PostgreSQL always listens on port 5432 inside its container → set the server's `port` under `spec.servers`",
       'spec.postgres.parameters.shared_buffers: invalid value "64mb" for shared_buffers: unknown unit mb → use 64MB',
       'spec.postgres.parameters.work_men: PostgreSQL 17 has no parameter work_men → did you mean work_mem?',
-      'spec.postgres.parameters.io_method: PostgreSQL 17 has no parameter io_method → remove this parameter, which exists only in PostgreSQL 18',
+      'spec.postgres.parameters.io_method: PostgreSQL 17 has no parameter io_method → remove this parameter, which exists only in PostgreSQL 18, 19',
     ],
   },
   {

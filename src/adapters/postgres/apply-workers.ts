@@ -44,7 +44,7 @@ export async function haveSynchronousStandbysCaughtUp(
   const connection = new LocalConnection(address);
   try {
     const [end] = await connection.query<{ lsn: string }>(
-      'select pg_current_wal_flush_lsn()::text as lsn',
+      'select pg_current_wal_flush_lsn() as lsn',
       { timeoutMs: QUERY_TIMEOUT_MS },
     );
     const deadlineMs = performance.now() + CATCH_UP_WAIT_MS;

@@ -5,6 +5,7 @@
  * strings.
  */
 import { type CustomTypesConfig } from 'pg';
+import { normalizeLsn } from '../../core/postgres/lsn';
 
 type Parse = (text: string) => unknown;
 
@@ -17,7 +18,8 @@ const PARSERS: Readonly<Record<number, Parse>> = {
   21: parseSafeInteger,
   23: parseSafeInteger,
   26: parseSafeInteger,
-  114: (text) => JSON.parse(text) as unknown,
+  114: (text) => JSON.parse(text, normalizeLsnField) as unknown,
+  3220: normalizeLsn,
 };
 
 export const COLUMN_TYPE_PARSERS: CustomTypesConfig = {
@@ -30,4 +32,8 @@ function parseSafeInteger(text: string): number {
   throw new Error(
     `${text} is too large to be read as a JavaScript number; cast the column to text in the query`,
   );
+}
+
+function normalizeLsnField(key: string, value: unknown): unknown {
+  return typeof value === 'string' && key.endsWith('Lsn') ? normalizeLsn(value) : value;
 }

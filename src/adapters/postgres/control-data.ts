@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { OperatingError } from '../../core/errors';
 import { HOT_STANDBY_LIMIT_NAMES, type HotStandbyLimits } from '../../core/postgres/limits';
-import { compareLsn, type Lsn } from '../../core/postgres/lsn';
+import { compareLsn, type Lsn, normalizeLsn } from '../../core/postgres/lsn';
 import { type ControlData } from '../../core/protocol';
 import { runProgram } from './programs';
 import { readRecordEndLsn } from './wal-record';
@@ -44,7 +44,7 @@ export function parseControlData(text: string): ControlDataFields {
         `could not find "${label}" in the output of pg_controldata`,
       );
     }
-    return [field, value];
+    return [field, field.endsWith('Lsn') ? normalizeLsn(value) : value];
   });
   return Object.fromEntries(fields) as ControlDataFields;
 }

@@ -32,8 +32,9 @@ export interface PgUpgradeOptions extends UpgradeTarget {
 const OUTPUT_DIRECTORY = 'pg_upgrade_output.d';
 const MAX_JOBS = 8;
 const MAX_DETAIL_LINES = 6;
-/** Matches the lines that announce a step. */
-const PROGRESS_LINE = /( ok|^Performing .*|^-+|^Failure, exiting)$/;
+/** Matches the lines that announce a step, or that refer to a log file, which is deleted. */
+const PROGRESS_LINE =
+  /( ok|^(Performing|Consult the last|the probable cause) .*|^-+|^Failure, exiting)$/;
 /** Matches server notices, which would hide the cause that pg_upgrade prints on standard output. */
 const NOTICE_LINE = /^(WARNING|DETAIL|HINT): /;
 /** Matches errors, and the line with which pg_restore names the object that caused one. */

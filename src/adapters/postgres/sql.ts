@@ -34,13 +34,13 @@ select
     -- Right after a promotion, the last checkpoint is still on the old timeline.
     ('x' || substr(pg_walfile_name(pg_current_wal_flush_lsn()), 1, 8))::bit(32)::int
   end as timeline,
-  case when not is_standby then pg_current_wal_flush_lsn()::text end as lsn,
+  case when not is_standby then pg_current_wal_flush_lsn() end as lsn,
   -- A restarted WAL receiver begins at the start of a segment, so it can be behind the replay LSN.
   case when is_standby and has_read_all then
-    greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())::text
+    greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())
   end as received_lsn,
-  case when is_standby then pg_last_wal_replay_lsn()::text end as replayed_lsn,
-  (select latest_end_lsn::text from pg_stat_get_wal_receiver()) as upstream_lsn,
+  case when is_standby then pg_last_wal_replay_lsn() end as replayed_lsn,
+  (select latest_end_lsn from pg_stat_get_wal_receiver()) as upstream_lsn,
   case when is_standby then pg_get_wal_replay_pause_state() <> 'not paused' end as is_paused,
   -- Find the session that blocks replay: a lock holder, or else the oldest transaction with a
   -- snapshot.
@@ -146,7 +146,7 @@ select
 export const LOG_STANDBY_SNAPSHOT_SQL = 'select pg_log_standby_snapshot()';
 
 export const IS_STANDBY_SQL =
-  'select pg_is_in_recovery() as is_standby, pg_last_wal_replay_lsn()::text as replayed_lsn';
+  'select pg_is_in_recovery() as is_standby, pg_last_wal_replay_lsn() as replayed_lsn';
 /** Starts a promotion without waiting for it, because pg_promote polls only every 100 ms. */
 export const PROMOTE_SQL = 'select pg_promote(false)';
 export const CHECKPOINT_SQL = 'checkpoint';
@@ -186,9 +186,9 @@ select
   summarizer_pid as pid,
   exists (select from pg_stat_activity
            where pid = summarizer_pid and wait_event = 'WalSummarizerError') as "hasFailed",
-  pending_lsn::text as "readLsn",
+  pending_lsn as "readLsn",
   case when pg_is_in_recovery() then pg_last_wal_replay_lsn()
-       else pg_current_wal_flush_lsn() end::text as "walLsn",
+       else pg_current_wal_flush_lsn() end as "walLsn",
   (select count(distinct substr(name, 1, 8)) from pg_ls_waldir()
     where name ~ '^[0-9A-F]{24}$')::int as timelines
 from pg_get_wal_summarizer_state()`;
@@ -412,7 +412,7 @@ select
  * server.
  */
 export const STOP_BACKUP_SQL = `
-select lsn::text, labelfile as label, spcmapfile as tablespaces from pg_backup_stop(false)`;
+select lsn, labelfile as label, spcmapfile as tablespaces from pg_backup_stop(false)`;
 /**
  * Queries the server's timeline after a backup. The result is the timeline on which the backup
  * ended, or one of its descendants.

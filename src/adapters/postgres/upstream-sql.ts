@@ -37,7 +37,7 @@ select exists (select from pg_ls_dir('pg_wal', true, false) name
  */
 export const READ_WAL_SQL = `
 with here as materialized (select pg_current_wal_flush_lsn() as lsn)
-select here.lsn::text as "endLsn", newest.name as segment,
+select here.lsn as "endLsn", newest.name as segment,
        encode(pg_read_binary_file('pg_wal/' || newest.name, $2, $3, true), 'base64') as bytes
   from here,
        (select max(name collate "C") as name

@@ -98,8 +98,9 @@ export async function checkObjectStore(
     if (hasFailed && check !== deletes) continue;
     const problem = await check(store, base, signal).then(() => null, errorMessage);
     signal.throwIfAborted();
-    if (!hasFailed || problem !== null)
+    if (!hasFailed || problem !== null) {
       results.push({ name, outcome: problem === null ? 'passed' : severity, problem });
+    }
   }
   return results;
 }

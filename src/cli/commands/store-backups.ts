@@ -91,11 +91,13 @@ export async function run(
 
 function printListing(listing: StoreListing, output: CliOutput, format?: OutputFormat): ExitCode {
   output.print(format === undefined ? formatListing(listing) : serializeOutput(listing, format));
-  const unreadableDumps = listing.databases
+  const unreadable = listing.databases
     .flatMap(({ backups }) => backups)
-    .filter(({ method, state }) => method === 'dump' && state === 'unreadable');
-  for (const { id } of unreadableDumps) output.note(`Dump ${id} is unreadable.`);
-  return listing.problem === null && unreadableDumps.length === 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    .filter(({ method, state }) => state === 'unreadable' && method !== undefined);
+  for (const { id, method } of unreadable) {
+    output.note(`${method === 'dump' ? 'Dump' : 'Backup'} ${id} is unreadable.`);
+  }
+  return listing.problem === null && unreadable.length === 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
 function printChecks(
@@ -128,12 +130,11 @@ function openDeclaredStore(file: string, keys: OffSiteCredentials, output: CliOu
   );
 }
 
-function formatListing({ databases, problem, isVerified }: StoreListing): string {
+function formatListing({ databases, problem, isVerified, current = '' }: StoreListing): string {
   const success = isVerified
     ? 'All objects needed to restore to the latest point were downloaded and decrypted.'
     : 'All objects needed to restore to the latest point are present. To check that they are readable, add --verify.';
-  const restorable = databases.find(({ reaches }) => reaches !== null)?.systemIdentifier ?? '';
-  const scope = databases.length > 1 ? `Only database ${restorable} can be restored. ` : '';
+  const scope = databases.length > 1 ? `The current database is ${current}. ` : '';
   const verdict =
     problem === null ? scope + success : `Cannot restore to the latest point: ${problem}`;
   return [

@@ -2,7 +2,7 @@
  * Parses and renders `backup_manifest`, which lists the contents of a base backup (manual: "Backup
  * Manifest Format").
  */
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { compareLsn, type Lsn, normalizeLsn } from '../postgres/lsn';
 import { type BackupWalRange } from './backup';
 import { type BackupFileEntry } from './file-list';
 
@@ -95,8 +95,8 @@ export const renderManifestChecksum = (sha256: string): string =>
 
 const walOf = (range: RawWalRange): BackupWalRange => ({
   timeline: range.Timeline,
-  startLsn: range['Start-LSN'],
-  stopLsn: range['End-LSN'],
+  startLsn: normalizeLsn(range['Start-LSN']),
+  stopLsn: normalizeLsn(range['End-LSN']),
 });
 
 const join = (a: BackupWalRange, b: BackupWalRange): BackupWalRange => ({

@@ -2,7 +2,7 @@
  * Determines which files a snapshot excludes and which WAL it needs. A snapshot is a copy of a
  * running server's data directory (manual: "Making a Base Backup Using the Low-Level API").
  */
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { compareLsn, type Lsn, normalizeLsn } from '../postgres/lsn';
 import { timelineRanges, type TimelineHistory } from '../replication/timelines';
 import { type BackupWalRange } from './backup';
 
@@ -55,7 +55,7 @@ export function parseBackupLabel(text: string): BackupStartPosition | null {
   const startLsn = /^START WAL LOCATION: ([0-9A-F]+\/[0-9A-F]+) /m.exec(text)?.[1];
   const timeline = /^START TIMELINE: (\d+)$/m.exec(text)?.[1];
   if (startLsn === undefined || timeline === undefined) return null;
-  return { timeline: Number(timeline), startLsn };
+  return { timeline: Number(timeline), startLsn: normalizeLsn(startLsn) };
 }
 
 /**

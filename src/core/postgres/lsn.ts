@@ -24,6 +24,12 @@ export function formatLsn(bytes: bigint): Lsn {
 }
 
 /**
+ * Removes the zero padding that pg_waldump and PostgreSQL 19 print. LSNs are normalized when they
+ * are read, so that equal positions are equal strings.
+ */
+export const normalizeLsn = (lsn: Lsn): Lsn => lsn.replace(/\/0+(?=.)/, '/');
+
+/**
  * Returns a negative number if `a` precedes `b`, 0 if they are equal, and a positive number
  * otherwise.
  */

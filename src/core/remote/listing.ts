@@ -28,6 +28,8 @@ export interface StoreListing {
    * Why a restore to "latest" without an explicit backup would fail, or null if it would succeed.
    */
   readonly problem: string | null;
+  /** The system identifier of the database that such a restore would use. */
+  readonly current?: string;
   readonly databases: readonly DatabaseSystemListing[];
 }
 
@@ -67,7 +69,8 @@ export function buildStoreListing(
   const chosen = chooseDatabaseSystemToRestore(RESTORE_TO_LATEST_REQUEST, stored);
   const problem =
     'because' in chosen ? chosen.because : (databases[stored.indexOf(chosen)]?.problem ?? null);
-  return { cluster, isVerified, problem, databases };
+  const current = 'because' in chosen ? {} : { current: chosen.systemIdentifier };
+  return { cluster, isVerified, problem, ...current, databases };
 }
 
 function databaseListing(database: RemoteDatabaseArchive): DatabaseSystemListing {

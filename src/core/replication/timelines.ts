@@ -3,7 +3,7 @@
  * writes a history file that lists each ancestor timeline and its switch point (see "Timelines" in
  * the PostgreSQL manual).
  */
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { compareLsn, type Lsn, normalizeLsn } from '../postgres/lsn';
 
 /** An ancestor timeline and the LSN at which the next one branched off. */
 export interface TimelineHistoryEntry {
@@ -40,7 +40,9 @@ const BEGINNING: Lsn = '0/0';
 export function parseTimelineHistory(text: string): readonly TimelineHistoryEntry[] {
   const named = text.split('\n').flatMap((line) => {
     const match = /^\s*(\d+)\s+([0-9A-Fa-f]+\/[0-9A-Fa-f]+)/.exec(line);
-    return match?.[2] === undefined ? [] : [{ timeline: Number(match[1]), endLsn: match[2] }];
+    return match?.[2] === undefined
+      ? []
+      : [{ timeline: Number(match[1]), endLsn: normalizeLsn(match[2]) }];
   });
   let entries: TimelineHistoryEntry[] = [];
   for (const left of named) {

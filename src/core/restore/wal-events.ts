@@ -3,7 +3,7 @@
  * points, and destructive changes that take effect before commit. The patterns match versions 15 to
  * 17 (access/rmgrdesc).
  */
-import { type Lsn } from '../postgres/lsn';
+import { type Lsn, normalizeLsn } from '../postgres/lsn';
 
 export type WalEvent =
   /** A commit or abort. `at` is ISO 8601 with microseconds. */
@@ -47,7 +47,7 @@ const SHARED_ROW =
   /^(INPLACE|DELETE) .*?\boff:? (\d+).*?blkref #0: rel (1664\/0\/\d+) .*?blk (\d+)/;
 
 /** The start LSN of a record, or null if the line does not describe a record. */
-export const parseWalRecordLsn = (line: string): Lsn | null => normalizeLsn(RECORD.exec(line)?.[3]);
+export const parseWalRecordLsn = (line: string): Lsn | null => optionalLsn(RECORD.exec(line)?.[3]);
 
 /**
  * Parses one line of pg_waldump output. Returns null for records that do not affect where recovery
@@ -55,7 +55,7 @@ export const parseWalRecordLsn = (line: string): Lsn | null => normalizeLsn(RECO
  */
 export function parseWalEvent(line: string): WalEvent | null {
   const [, manager, xid = '', position, description = ''] = RECORD.exec(line) ?? [];
-  const lsn = normalizeLsn(position);
+  const lsn = optionalLsn(position);
   if (lsn === null) return null;
   switch (manager) {
     case 'Transaction':
@@ -102,6 +102,5 @@ function rowOf(description: string, lsn: Lsn, xid: string): WalEvent | null {
 const parseRunningXids = (description: string): readonly string[] =>
   /\d xacts: ([\d ]+)/.exec(description)?.[1]?.trim().split(' ') ?? [];
 
-/** Removes pg_waldump's zero padding to match the server's LSN format. */
-const normalizeLsn = (lsn: string | undefined): Lsn | null =>
-  lsn?.replace(/\/0*(?=[0-9A-F])/, '/') ?? null;
+const optionalLsn = (lsn: string | undefined): Lsn | null =>
+  lsn === undefined ? null : normalizeLsn(lsn);

@@ -17,6 +17,7 @@ import {
 } from '../transitions/major-upgrade';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { chooseLinkedServers, chooseUpgradeMethod } from '../major-upgrade/linking';
+import { hasRequestedPhysicalBackup } from '../backup/automatic';
 
 const declaredVersion = ({ situation }: ClusterView): number =>
   situation.record.spec.postgres.version;
@@ -118,11 +119,12 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
   rule<MajorUpgradeTask>({
     id: 'major-upgrade-backup',
     section: 'upgrade',
-    about: 'Requests a base backup if the rehearsal has none to restore.',
+    about:
+      'Requests a base backup for the rehearsal if there is none other than the automatic one.',
     when: (view) => {
       const task = findUnblocked(view);
       const isNeeded = (task?.rehearsal ?? task?.hasRequestedBackup) === undefined;
-      return task !== null && isNeeded && !hasPhysicalBackup(view) ? task : null;
+      return task !== null && isNeeded && !hasRequestedPhysicalBackup(view) ? task : null;
     },
     because: () => 'the rehearsal of the major upgrade needs a base backup',
     steps: (_, { state, situation }) =>

@@ -188,7 +188,10 @@ export const majorUpgradeRules: readonly Rule[] = [
     steps: (warnings, { state }) =>
       buildStateUpdateSteps(updateMajorUpgrade(state, { warnings }), {
         summary: 'record that the extensions and statistics are up to date',
-        message: ['the extensions and statistics were updated', ...warnings].join('; '),
+        message:
+          warnings.length === 0
+            ? 'the extensions and statistics were updated'
+            : `updating the extensions and statistics ended with warnings: ${warnings.join('; ')}`,
       }),
   }),
   rule<UndoRequest>({

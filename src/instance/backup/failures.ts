@@ -33,7 +33,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     hint: 'this server was promoted during the backup; retry the backup',
   },
   {
-    pattern: /WAL required by the backup has been removed/,
+    pattern: /WAL required by the backup has been removed|WAL segment \w+ has already been removed/,
     kind: 'transient',
     reason: 'WalGone',
     hint: 'WAL required by the backup was removed before the backup finished; retry the backup, or increase max_slot_wal_keep_size',

@@ -10,7 +10,7 @@ import { type BackupSource } from './backup-context';
 const TIMEOUT_MS = 30_000;
 
 const REPLAY_POSITION_SQL = `
-select pg_last_wal_replay_lsn()::text as lsn,
+select pg_last_wal_replay_lsn() as lsn,
   to_char(pg_last_xact_replay_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"') as at
  where pg_is_in_recovery()`;
 

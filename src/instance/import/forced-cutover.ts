@@ -17,7 +17,7 @@ const MAX_LISTED = 50;
 const WORKER_SQL = 'select from pg_stat_subscription where subname = $1 and pid is not null';
 
 const POSITION_SQL = `
-select nullif(remote_lsn, '0/0')::text as lsn from pg_subscription s
+select nullif(remote_lsn, '0/0') as lsn from pg_subscription s
   left join pg_replication_origin_status on external_id = 'pg_' || s.oid where subname = $1`;
 
 const UNFOLLOWED_TABLES_SQL = `

@@ -23,6 +23,7 @@ import { rebuildOutdatedIndexes } from '../../adapters/postgres/outdated-objects
 import { readCarriedRelations } from './carried-relations';
 import { listEarlierBackups, storeSystemChanges } from './earlier-archives';
 import { KeptDataMonitor } from './kept-data-monitor';
+import { checkpointOnce } from '../postgres/checkpoint';
 
 type Dependencies = ActionDependencies<
   'archive' | 'environment' | 'log' | 'machine' | 'postgres' | 'programs' | 'state'
@@ -126,7 +127,10 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     const { postgres, state } = this.#dependencies;
     const { assignment, contents } = state.values;
     const isPrimary = postgres.report.state === 'primary' && assignment?.task.kind === 'primary';
-    return isPrimary && (contents?.outdated?.indexes.count ?? 0) > 0;
+    // REINDEX CONCURRENTLY can deadlock with ANALYZE.
+    return (
+      isPrimary && this.#unfinishedSystem === null && (contents?.outdated?.indexes.count ?? 0) > 0
+    );
   }
 
   get #isReleaseDue(): boolean {
@@ -148,6 +152,9 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     const { environment, machine, state } = this.#dependencies;
     const systemIdentifier = this.#unfinishedSystem;
     if (systemIdentifier === null) return;
+    // pg_upgrade disables full_page_writes, so a linked standby cannot be backed up until it has
+    // replayed a later checkpoint.
+    await checkpointOnce(this.#dependencies, signal);
     const warnings = await updateExtensions(machine, getAssignedSettings(state), signal);
     const { binDirectory } = environment;
     const failures = await refreshStatistics(machine, { binDirectory, signal });

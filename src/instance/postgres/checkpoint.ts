@@ -47,6 +47,13 @@ export async function runRequestedCheckpoint(
   state.set({ checkpointedFor: changeId });
 }
 
+export const checkpointOnce = async (context: Dependencies, signal: AbortSignal): Promise<void> =>
+  await withConnection(
+    context,
+    signal,
+    async (connection) => await runCheckpoint(context, connection),
+  );
+
 /**
  * Shortens the shutdown of a server that accepts connections. A failed checkpoint is only logged,
  * because a restart may be intended to fix the cause.

@@ -10,7 +10,7 @@ with role as materialized (select pg_is_in_recovery() as is_recovering)
 select
   is_recovering,
   case when is_recovering then pg_get_wal_replay_pause_state() end as pause,
-  pg_last_wal_replay_lsn()::text as lsn,
+  pg_last_wal_replay_lsn() as lsn,
   to_char(pg_last_xact_replay_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.USZ') as at,
   case when is_recovering then
     greatest(

@@ -256,7 +256,7 @@ async function runPgBackRest({ instance }: Manager, bucket: Bucket | null): Prom
       PGBACKREST,
       '--no-config',
       '--stanza=bench',
-      `--lock-path=${home}`,
+      ...(options.includes('verify') ? [] : [`--lock-path=${home}`]),
       '--log-level-file=off',
       ...repository,
       ...options,

@@ -75,6 +75,10 @@ async function linkedStandbys(life: UpgradeLife): Promise<void> {
   expect(await listLinked(life)).to.deep.equal(wanted.servers);
   expect(await life.sql('app', 'table cache')).to.deep.equal([{ id: 1 }]);
 
+  await life.until('the backup', ({ backupUnderWay }) => backupUnderWay === null);
+  expect(place.status()!.lastBackup).to.include({ problem: null });
+  await life.type('backup', CLUSTER, '--server', 'pg3', ...WAIT);
+
   await life.until('automatic failover', ({ lease }) => lease?.peers.length === 2);
   life.startWriting();
   const restart = await place.swarm.takeDown('pg1');

@@ -10,7 +10,7 @@ select from pg_stat_replication join pg_replication_slots on active_pid = pid
 
 /** Waits until every connected standby has flushed the primary's WAL, and returns its end. */
 export async function waitForStandbys(target: SqlSession): Promise<Lsn> {
-  const { lsn } = await target.one<{ lsn: Lsn }>('select pg_current_wal_flush_lsn()::text as lsn');
+  const { lsn } = await target.one<{ lsn: Lsn }>('select pg_current_wal_flush_lsn() as lsn');
   while ((await target.query(LAGGING_STANDBYS_SQL, [lsn])).length > 0) await sleep(STANDBY_POLL_MS);
   return lsn;
 }
