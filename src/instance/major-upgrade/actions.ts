@@ -44,7 +44,7 @@ import { type WalPosition } from '../../core/replication/timelines';
 import { readLocalWalState } from '../rejoin/compare';
 import { measureWalEnd } from '../rollback/measure-wal';
 import { bundlePath, packBundle } from './bundle';
-import { linkStandbyFiles, prepareStandbyLink, type LinkOrder } from './link-standby';
+import { linkStandbyFiles, assertStandbyCanLink, type LinkOrder } from './link-standby';
 import { completeUndoCopy, hasUndoCopyFor, measureRelations, removeUndoCopy } from './undo-copy';
 import {
   moveTablespacesIntoDataDirectory,
@@ -185,8 +185,19 @@ async function link(context: ActionContext, order: LinkOrder, signal: AbortSigna
   const { volume } = context.state.values;
   if (volume.kind !== 'tagged') return;
   context.state.set({ busy: 'linking the data files into the upgraded data directory' });
-  const undoWalBytes = await prepareStandbyLink(context, order);
-  await archiveLastWal(context);
+  await assertStandbyCanLink(context, order);
+  let undoWalBytes = 0;
+  const saveWal = async (): Promise<void> => {
+    await openArchive(context);
+    undoWalBytes = await completeUndoCopy(context, order.end);
+    await archiveLastWal(context);
+  };
+  // Neither step changes the old data files. Both must have ended before a failure is cleaned up.
+  const write = async ({ directory }: { readonly directory: string }): Promise<void> => {
+    const steps = [saveWal(), linkStandbyFiles(context, order, directory, signal)];
+    await Promise.allSettled(steps);
+    await Promise.all(steps);
+  };
   const commit = async (after: string): Promise<void> => {
     if (after !== order.systemIdentifier) {
       throw new Error('the bundle belongs to a different upgrade');
@@ -199,12 +210,7 @@ async function link(context: ActionContext, order: LinkOrder, signal: AbortSigna
       await rename(control, `${control}.old`);
     });
   };
-  await populateDataDirectory(
-    withAssignedVersion(context),
-    signal,
-    ({ directory }) => linkStandbyFiles(context, order, directory, signal),
-    commit,
-  );
+  await populateDataDirectory(withAssignedVersion(context), signal, write, commit);
 }
 
 /** The selected programs must keep matching the current data directory until it is replaced. */

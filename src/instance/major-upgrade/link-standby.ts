@@ -5,10 +5,9 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';
 import { type ActionContext } from '../action-context';
 import { writeStandbySignal } from '../postgres/data-directory';
-import { openArchive } from '../postgres/starting';
 import { dataDirectory } from '../volume/volume';
 import { bundlePath, linkFromBundle } from './bundle';
-import { completeUndoCopy, hasUndoCopyFor } from './undo-copy';
+import { hasUndoCopyFor } from './undo-copy';
 
 export type LinkOrder = Extract<MajorUpgradeOrder, { step: 'link' }>;
 
@@ -17,13 +16,13 @@ const DOWNLOAD_RETRY_MS = 60_000;
 const DOWNLOAD_PAUSE_MS = 500;
 
 /**
- * Completes the undo copy, and returns the size of its WAL. Throws unless the standby's files equal
- * those that pg_upgrade linked: having received the last WAL is not enough.
+ * Throws unless the standby's files equal those that pg_upgrade linked: having received the last WAL
+ * is not enough.
  */
-export async function prepareStandbyLink(
+export async function assertStandbyCanLink(
   context: ActionContext,
   { id, end }: LinkOrder,
-): Promise<number> {
+): Promise<void> {
   const { report } = context.postgres;
   const { isRewindInterrupted, strayLsn } = context.state.values.markers;
   const control = report.state === 'stopped' ? report.control : null;
@@ -44,8 +43,6 @@ export async function prepareStandbyLink(
   if (!(await hasUndoCopyFor(context.environment.dataVolume, id))) {
     throw refuse('the standby has no undo copy');
   }
-  await openArchive(context);
-  return await completeUndoCopy(context, end);
 }
 
 export async function linkStandbyFiles(
