@@ -1,5 +1,4 @@
 /** An object store backed by a container in Azure Blob Storage. Only client-loader.ts may load this module. */
-import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { ContainerClient, newPipeline, StorageSharedKeyCredential } from '@azure/storage-blob';
@@ -15,6 +14,7 @@ import {
   type ObjectListingEntry,
   type ObjectStore,
 } from './object-store';
+import { computeDigest } from '../thread-hash';
 
 const CONNECT_MS = 10_000;
 const IDLE_MS = 60_000;
@@ -98,7 +98,9 @@ export class AzureStore implements ObjectStore {
   }
 
   async put(name: string, content: Buffer, signal: AbortSignal): Promise<void> {
-    const blobHTTPHeaders = { blobContentMD5: createHash('md5').update(content).digest() };
+    const blobHTTPHeaders = {
+      blobContentMD5: await computeDigest('md5', [content], content.length),
+    };
     // The SDK reports progress only for a stream.
     const chunks = Array.from({ length: Math.ceil(content.length / CHUNK_BYTES) }, (_, at) =>
       content.subarray(at * CHUNK_BYTES, (at + 1) * CHUNK_BYTES),

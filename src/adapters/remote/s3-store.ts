@@ -1,5 +1,4 @@
 /** An object store backed by an S3-compatible bucket. */
-import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ListObjectsV2Output, S3 } from '@aws-sdk/client-s3';
 import { type OffSiteCredentials } from '../../core/remote/secret';
@@ -20,6 +19,7 @@ import {
 } from './s3-errors';
 import { loadS3Client } from './client-loader';
 import type { S3Timeouts } from './s3-transport';
+import { computeDigest } from '../thread-hash';
 
 export interface S3TimingOptions extends S3Timeouts {
   /** The maximum delay before the first retry. It doubles with each subsequent retry. */
@@ -117,7 +117,7 @@ export class S3Store implements ObjectStore {
 
   async put(name: string, content: Buffer, signal: AbortSignal): Promise<void> {
     // Amazon S3 requires a checksum in buckets with Object Lock retention.
-    const ContentMD5 = createHash('md5').update(content).digest('base64');
+    const ContentMD5 = (await computeDigest('md5', [content], content.length)).toString('base64');
     const input = { ...this.#object(name), Body: content, ContentMD5 };
     const upload = async (condition: { readonly IfNoneMatch?: string }): Promise<void> => {
       const { ETag } = await this.#client.putObject(

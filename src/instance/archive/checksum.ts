@@ -1,14 +1,13 @@
 /** Verifies the checksum of an archived file without writing to any volume. */
-import { createHash } from 'node:crypto';
-import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { pipeline } from 'node:stream/promises';
-import { spawnChild } from '../../adapters/child-process/spawn';
+import { finished } from 'node:stream/promises';
 import { truncateFileHash, type StoredWalFile } from '../../core/archive/stored-files';
 import { OperatingError } from '../../core/errors';
 import { assertDecompressorInstalled } from './extract';
 import { getDecompressCommand, type CompressionCommand } from './filters';
+import { computeDigest } from '../../adapters/thread-hash';
+import { runProgram } from '../../adapters/postgres/programs';
 
 const READ_OPTIONS = { highWaterMark: 1024 ** 2 };
 
@@ -19,42 +18,35 @@ export async function detectWalFileCorruption(
 ): Promise<string | null> {
   const { size } = await stat(path);
   const filter = size === 0 ? null : getDecompressCommand(stored.compression);
-  const hash = createHash('sha256');
-  if (filter === null) {
-    for await (const chunk of createReadStream(path, READ_OPTIONS)) hash.update(chunk as Buffer);
-  } else {
-    await assertDecompressorInstalled({ path, stored });
-    const isValid = await decompress(path, filter, (chunk) => void hash.update(chunk));
-    if (!isValid) return `${stored.compression} could not decompress the file`;
-  }
-  if (truncateFileHash(hash.digest('hex')) === stored.hash) return null;
+  if (filter !== null) await assertDecompressorInstalled({ path, stored });
+  const digest = await (filter === null ? hashFile(path, size) : hashDecompressed(path, filter));
+  if (digest === null) return `${stored.compression} could not decompress the file`;
+  if (truncateFileHash(digest) === stored.hash) return null;
   return size === 0
     ? 'the file is empty'
     : 'the contents do not match the checksum in the file name';
 }
 
-/**
- * Decompresses a file and passes the output to `onData`. Returns false only if the decompressor
- * rejected the content.
- */
-async function decompress(
-  path: string,
-  [program, ...options]: CompressionCommand,
-  onData: (chunk: Buffer) => void,
-): Promise<boolean> {
-  const child = spawnChild(program, options, { stdio: ['pipe', 'pipe', 'ignore'] });
-  await once(child, 'spawn');
-  child.stdout.on('data', onData);
-  const feeding = pipeline(createReadStream(path, READ_OPTIONS), child.stdin).catch(
-    (error: unknown) => {
-      // Ignore a broken pipe. It means that the decompressor exited early, and the exit status
-      // gives the cause.
-      const { syscall } = error as NodeJS.ErrnoException;
-      if (syscall === 'open' || syscall === 'read') throw error;
-    },
-  );
-  await Promise.all([once(child, 'close'), feeding]);
-  if (child.signalCode === null) return child.exitCode === 0;
-  const message = `${program} was terminated by ${child.signalCode}`;
+const hashFile = async (path: string, bytes: number): Promise<string> =>
+  (await computeDigest('sha256', createReadStream(path, READ_OPTIONS), bytes)).toString('hex');
+
+/** Prints the checksum, and then the exit status of each of the three programs. */
+const SCRIPT = 'cat "$0" | "$@" | openssl dgst -sha256 -r; echo "${PIPESTATUS[@]}"';
+const SIGPIPE_STATUS = 141;
+/** Higher statuses mean that a program could not be started or was killed. */
+const MAX_OWN_STATUS = 125;
+
+/** Returns null only if the decompressor rejected the content. */
+async function hashDecompressed(path: string, filter: CompressionCommand): Promise<string | null> {
+  const output = await runProgram('bash', ['--norc', '-c', SCRIPT, path, ...filter], {
+    binDirectory: '',
+  });
+  const statuses = output.trimEnd().split('\n').at(-1) ?? '';
+  if (statuses === '0 0 0') return output.slice(0, output.indexOf(' '));
+  const [reader, decompressor = NaN, hasher] = statuses.split(' ').map(Number);
+  // Reading the file here throws the error with its code.
+  if (reader !== 0 && reader !== SIGPIPE_STATUS) await finished(createReadStream(path).resume());
+  else if (hasher === 0 && decompressor <= MAX_OWN_STATUS) return null;
+  const message = `could not verify the file: cat, ${filter[0]} and openssl exited with ${statuses}`;
   throw new OperatingError('transient', 'FilterFailed', message);
 }

@@ -11,6 +11,7 @@ import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 import { getErrno } from '../archive/volume-errors';
 import { type WorkerRunContext } from '../workers/worker';
+import { computeDigest } from '../../adapters/thread-hash';
 
 const READ_BYTES_MAX = 1024 * 1024;
 
@@ -40,23 +41,25 @@ export async function verifyFileChecksum(
   { signal, progress }: WorkerRunContext,
 ): Promise<string | null> {
   signal.throwIfAborted();
-  const hash = createHash('sha256');
   const highWaterMark = Math.min(Math.max(bytes, 1), READ_BYTES_MAX);
+  async function* read(): AsyncGenerator<Buffer> {
+    for await (const chunk of createReadStream(join(directory, path), { highWaterMark, signal })) {
+      yield chunk as Buffer;
+      progress();
+    }
+  }
   try {
     const { size } = await stat(join(directory, path));
     if (size !== bytes) return `${path} has ${size} bytes instead of ${bytes}`;
-    for await (const chunk of createReadStream(join(directory, path), { highWaterMark, signal })) {
-      hash.update(chunk as Buffer);
-      progress();
-    }
+    const digest = await computeDigest('sha256', read(), bytes);
+    progress();
+    return digest.toString('hex') === sha256 ? null : `${path} does not match its checksum`;
   } catch (error) {
     if (getErrno(error) === 'ENOENT') return `${path} is missing`;
     // EIO indicates a bad sector or a checksum failure in the file system.
     if (getErrno(error) === 'EIO') return `${path} is unreadable (I/O error)`;
     throw error;
   }
-  progress();
-  return hash.digest('hex') === sha256 ? null : `${path} does not match its checksum`;
 }
 
 /**

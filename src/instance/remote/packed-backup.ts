@@ -1,7 +1,6 @@
 /**
  * Packs a backup into a deterministic tar stream, so that every server produces identical bytes.
  */
-import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdir, open } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -13,6 +12,7 @@ import { type BackupFileEntry, type BackupFileList } from '../../core/backup/fil
 import { OperatingError } from '../../core/errors';
 import { type BackupFileHandle } from '../backup/copies';
 import { parseTarArchivePath } from '../../core/backup/tar-archives';
+import { computeDigest } from '../../adapters/thread-hash';
 
 /**
  * The main archive of a base backup comes first, after three header blocks. All but the first part of
@@ -112,20 +112,25 @@ async function add(
   // A PAX header is required, because the standard tar header limits the file size to 8 GB.
   const pax = { size: String(file.bytes) };
   const header = { ...FIXED_HEADER_FIELDS, name: file.path, size: file.bytes, mode: 0o600, pax };
-  const hash = createHash('sha256');
-  await new Promise<void>((resolve, reject) => {
-    const entry = tar.entry(header, (error) => (error == null ? resolve() : reject(error)));
-    const write = async (): Promise<void> => {
-      for await (const chunk of opened.stream as AsyncIterable<Buffer>) {
-        hash.update(chunk);
-        if (!entry.write(chunk)) await once(entry, 'drain');
+  const { stream } = opened;
+  const ended = new AbortController();
+  const digest = await new Promise<Buffer>((resolve, reject) => {
+    const entry = tar.entry(header, (error) => (error == null ? resolve(hashing) : reject(error)));
+    async function* write(): AsyncGenerator<Buffer> {
+      for await (const chunk of stream as AsyncIterable<Buffer>) {
+        yield chunk;
+        if (!entry.write(chunk)) await once(entry, 'drain', { signal: ended.signal });
       }
       entry.end();
-    };
-    write().catch(reject);
+    }
+    const hashing = computeDigest('sha256', write(), file.bytes);
+    hashing.catch(reject);
     // Always close the file, so that the backup's lease is released even if the consumer aborts.
-  }).finally(() => opened.stream.destroy());
-  if (hash.digest('hex') !== file.sha256) throw damagedFileError(file);
+  }).finally(() => {
+    stream.destroy();
+    ended.abort();
+  });
+  if (digest.toString('hex') !== file.sha256) throw damagedFileError(file);
 }
 
 const damagedFileError = ({ path }: BackupFileEntry): OperatingError =>

@@ -158,9 +158,11 @@ async function measurePeak(
   what: string,
   operation: () => Promise<unknown>,
 ): Promise<void> {
+  // du fails if a file disappears, but still prints the total.
+  const script = 'du -sbc "$@" 2>/dev/null | tail -n 1';
+  const volumes = [instance.volume, join(instance.home, 'archive')];
   const used = async (): Promise<number> =>
-    (await measureDirectorySize(instance.volume)) +
-    (await measureDirectorySize(join(instance.home, 'archive')));
+    Number.parseInt((await promisify(execFile)('sh', ['-c', script, 'sh', ...volumes])).stdout, 10);
   const samples = [await used()];
   const done = operation().then(() => true);
   while (!(await Promise.race([done, pause(100, false)]))) samples.push(await used());
