@@ -15,7 +15,7 @@ export const NON_REASONS: readonly string[] = [
   // Names defined by Docker, PostgreSQL or Node.js.
   'Image Secrets Description ManagerStatus Spec Platforms Target TargetPort Name Aliases',
   'CapabilityDrop Sysctls Env File Mode LogDriver Downloading Pushing UTF8 SHA256 DateStyle',
-  'TaskTemplate Networks Labels Tablespaces Subscriptions Azure S3',
+  'TaskTemplate Networks Labels Tablespaces Subscriptions Azure S3 Lsn',
   // Errors of an import, whose messages appear under the reason ImportFailed.
   'ImportCopyFailed ImportRefused ImportDiffers ImportSourceUnreachable CutoverRefused',
   'IntervalStyle TimeZone Heap Standby Tablespace Transaction AbortError TimeoutError',

@@ -13,15 +13,6 @@ const PAUSE_AFTER_FAILURE_MS = 3_600_000;
 /** A switchover or a restart can interrupt the backup. */
 const RETRIES = 2;
 
-const REQUESTER = 'the operator';
-
-/** The automatic backup is usually that of a new, empty cluster. */
-export const hasRequestedPhysicalBackup = (view: ClusterView): boolean =>
-  listUsableBackups(view).some(
-    ({ method, because }) =>
-      isPhysicalBackup(method) && !because.startsWith(`requested by ${REQUESTER}`),
-  );
-
 /** Returns the backup to take if the cluster is known to have no restorable one. */
 export function findAutomaticBackup(view: ClusterView): BackupRequest | null {
   const { spec, situation } = view;
@@ -37,7 +28,7 @@ export function findAutomaticBackup(view: ClusterView): BackupRequest | null {
   }
   return {
     ...{ method, server, incremental: false, format: 'tar', bytesPerSecondMax: null },
-    ...{ by: REQUESTER, isAutomatic: true, retries: RETRIES, at: situation.now },
+    ...{ by: 'the operator', isAutomatic: true, retries: RETRIES, at: situation.now },
   };
 }
 

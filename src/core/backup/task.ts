@@ -44,7 +44,7 @@ export interface BackupTask {
 }
 
 /** The outcome of the last backup. */
-export interface BackupResult {
+export interface BackupResult extends Pick<BackupRequest, 'isAutomatic'> {
   readonly id: string;
   readonly server: string;
   /** When the backup ended, in ISO 8601. */

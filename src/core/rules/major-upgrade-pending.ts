@@ -17,7 +17,6 @@ import {
 } from '../transitions/major-upgrade';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { chooseLinkedServers, chooseUpgradeMethod } from '../major-upgrade/linking';
-import { hasRequestedPhysicalBackup } from '../backup/automatic';
 
 const declaredVersion = ({ situation }: ClusterView): number =>
   situation.record.spec.postgres.version;
@@ -124,7 +123,9 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
     when: (view) => {
       const task = findUnblocked(view);
       const isNeeded = (task?.rehearsal ?? task?.hasRequestedBackup) === undefined;
-      return task !== null && isNeeded && !hasRequestedPhysicalBackup(view) ? task : null;
+      // An automatic backup is usually that of the new, empty cluster.
+      const hasBackup = hasPhysicalBackup(view) && view.state.lastBackup?.isAutomatic !== true;
+      return task !== null && isNeeded && !hasBackup ? task : null;
     },
     because: () => 'the rehearsal of the major upgrade needs a base backup',
     steps: (_, { state, situation }) =>

@@ -29,7 +29,7 @@ export function recordBackupStart(
 export function recordBackupResult(state: ClusterState, result: BackupResult): ClusterState {
   if (state.backup === null) return { ...state, lastBackup: result };
   const { request } = state.backup;
-  const { schedule, method, retries = 0 } = request;
+  const { schedule, method, isAutomatic, retries = 0 } = request;
   const isRetried = retries > 0 && result.problem !== null && result.isCalledOff !== true;
   return setScheduleFailures(
     {
@@ -37,6 +37,7 @@ export function recordBackupResult(state: ClusterState, result: BackupResult): C
       backup: isRetried ? { request: { ...request, retries: retries - 1 }, begun: null } : null,
       lastBackup: {
         ...result,
+        ...(isAutomatic && { isAutomatic }),
         ...(schedule !== undefined && { schedule }),
         ...(result.problem !== null && { method }),
       },
