@@ -224,9 +224,8 @@ describe('an instance manager with PostgreSQL', () => {
   });
 
   it("reports PostgreSQL's minor version", async () => {
-    const number = Number(await pg1.sql('show server_version_num'));
+    const [, version] = (await pg1.sql('select version()')).split(' ');
     const { report } = await leader.until('pg1', ({ postgres }) => 'version' in postgres);
-    const version = `${Math.floor(number / 10_000)}.${number % 10_000}`;
     expect(report.postgres).to.have.property('version', version);
   });
 
