@@ -103,6 +103,13 @@ describe('object store: SFTP', () => {
     expect(await new FileSystemStore(server.location.path).get('a/b')).to.deep.equal(DATA);
   });
 
+  it('logs in with RSA and ECDSA keys', async () => {
+    for (const type of ['rsa', 'ecdsa']) {
+      await open({}, server.read(type)).put(type, DATA, signal);
+      expect(await new FileSystemStore(server.location.path).get(type)).to.deep.equal(DATA);
+    }
+  });
+
   it('reports a different host key, wrong credentials and a missing directory', async () => {
     for (const [store, code] of [
       [open({ hostKey: server.read('user.pub') }), 'RemoteMisconfigured'],

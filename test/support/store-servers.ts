@@ -41,6 +41,7 @@ export async function startSftpServer(
   for (const [name, type, passphrase] of [
     ['host', 'ed25519', ''],
     ['rsa', 'rsa', ''],
+    ['ecdsa', 'ecdsa', ''],
     ['user', 'ed25519', 'a phrase'],
   ] as const) {
     execFileSync(
@@ -54,7 +55,7 @@ export async function startSftpServer(
       `ListenAddress 127.0.0.1:${port}`,
       `HostKey ${cwd}/host`,
       `HostKey ${cwd}/rsa`,
-      `AuthorizedKeysFile ${cwd}/user.pub`,
+      `AuthorizedKeysFile ${cwd}/user.pub ${cwd}/rsa.pub ${cwd}/ecdsa.pub`,
     ],
     ...['StrictModes no', 'PidFile none', 'PerSourcePenalties no', 'Subsystem sftp internal-sftp'],
   ];

@@ -3,10 +3,15 @@ import { createHash } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { Client as SshClient, type ServerHostKeyAlgorithm, type SFTPWrapper } from 'ssh2';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { type OffSiteCredentials } from '../../core/remote/secret';
 import { parseHostKey, type SftpLocation } from '../../core/remote/spec';
+import { type PrivateKeyAgent } from './sftp-key';
 
 type Callback<T> = (error?: Error | null, value?: T) => void;
+
+export interface SftpLogin {
+  readonly password: string | undefined;
+  readonly agent: PrivateKeyAgent | undefined;
+}
 
 const SILENCE_MS = 30_000;
 
@@ -16,7 +21,7 @@ export class SftpConnection {
   readonly #pending = new Set<(error: Error) => void>();
   #failure: OperatingError | null = null;
 
-  constructor({ host, port, user, hostKey }: SftpLocation, keys: OffSiteCredentials) {
+  constructor({ host, port, user, hostKey }: SftpLocation, { password, agent }: SftpLogin) {
     const client = new SshClient();
     this.#socket = connect({ host, port, noDelay: true, timeout: SILENCE_MS })
       .on('timeout', () =>
@@ -40,7 +45,6 @@ export class SftpConnection {
     });
     const { type = '', key: pinned } = parseHostKey(hostKey) ?? {};
     const serverHostKey = type === 'ssh-rsa' ? ['rsa-sha2-512', 'rsa-sha2-256'] : [type];
-    const { password, privateKey, passphrase } = keys;
     client.on('keyboard-interactive', (...[, , , prompts, answer]) =>
       answer(prompts.map(() => password ?? '')),
     );
@@ -48,7 +52,7 @@ export class SftpConnection {
       client.connect({
         ...{ sock: this.#socket, username: user, readyTimeout: SILENCE_MS },
         ...(password === undefined ? {} : { password, tryKeyboard: true }),
-        ...(privateKey === undefined ? {} : { privateKey, passphrase: passphrase ?? '' }),
+        ...(agent === undefined ? {} : { agent }),
         algorithms: { serverHostKey: serverHostKey as ServerHostKeyAlgorithm[] },
         hostVerifier: (key: Buffer) => {
           if (key.toString('base64') !== pinned) this.#fail(unknownHostError(key));
@@ -56,8 +60,7 @@ export class SftpConnection {
         },
       });
     } catch (error) {
-      const message = `${errorMessage(error)}. Check the private key and \`passphrase\` in the \`archive.remote\` secret`;
-      this.#fail(new OperatingError('refused', 'RemoteSecretUnusable', message));
+      this.#fail(error as Error);
     }
   }
 

@@ -15,7 +15,8 @@ import {
   type ObjectListingEntry,
   type ObjectStore,
 } from './object-store';
-import { SftpConnection } from './sftp-connection';
+import { SftpConnection, type SftpLogin } from './sftp-connection';
+import { PrivateKeyAgent } from './sftp-key';
 
 /** Status codes of version 3 of the protocol, which reports a full disk only as `failure`. */
 const STATUS = { missing: 2, denied: 3, failure: 4, unsupported: 8 };
@@ -36,7 +37,7 @@ const nullIf =
 
 export class SftpStore implements ObjectStore {
   readonly #location: SftpLocation;
-  readonly #keys: OffSiteCredentials;
+  readonly #login: SftpLogin;
   /** Only `remove` deletes these files, so that reading never modifies the store. */
   readonly #abandoned = new Set<string>();
   #connection: SftpConnection | null = null;
@@ -46,7 +47,11 @@ export class SftpStore implements ObjectStore {
       throw missingCredentialsError('SFTP', '`password` or a private key');
     }
     this.#location = location;
-    this.#keys = keys;
+    const { password, privateKey, passphrase } = keys;
+    this.#login = {
+      password,
+      agent: privateKey === undefined ? undefined : new PrivateKeyAgent(privateKey, passphrase),
+    };
   }
 
   async list(prefix: string, signal: AbortSignal): Promise<readonly string[]> {
@@ -140,10 +145,11 @@ export class SftpStore implements ObjectStore {
     signal: AbortSignal,
     work: (sftp: SftpConnection) => Promise<T>,
   ): Promise<T> {
+    await this.#login.agent?.decrypt();
     for (let mayRetry = this.#connection?.isClosed === false; ; mayRetry = false) {
       signal.throwIfAborted();
       if (this.#connection?.isClosed !== false) {
-        this.#connection = new SftpConnection(this.#location, this.#keys);
+        this.#connection = new SftpConnection(this.#location, this.#login);
       }
       try {
         return await work(this.#connection);
