@@ -74,6 +74,10 @@ export const FIXED_LIVES: readonly FixedLife[] = [
   majorUpgrade('twice', 'a cluster is upgraded to PostgreSQL 18 and 19, and both are restored'),
   majorUpgrade('both-policies', 'a restore, a preview and a load use what only the store has kept'),
   majorUpgrade(
+    'abandoned-timeline',
+    'a recovered cluster keeps and restores an abandoned timeline of the store',
+  ),
+  majorUpgrade(
     'successor',
     'a recovered site continues its off-site copy, and a test leaves it alone',
   ),

@@ -275,7 +275,8 @@ describe('retention', () => {
       backups: [backup('a', 1), backup('x', 5, { timeline: 4 }), backup('b', 4)],
       rules: { keep: 1 },
       keeps: ['b', 'x'],
-      below: { 1: 4, 4: 5 },
+      // Backup b may also lead to timeline 4.
+      below: { 1: 4, 4: 4 },
     },
   ];
 

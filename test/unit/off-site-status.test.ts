@@ -46,7 +46,7 @@ describe('the off-site status', () => {
     const view = viewWith(listed({ oldKeyItems: 0 }));
     expect(findOffSiteProblem(view)).to.equal(null);
     expect(formatOffSiteSummary(buildOffSiteStatus(view).offSite!)).to.equal(
-      'restorable up to 2026-11-21T11:59:52Z (1 backup, uploader pg2); the old encryption key is no longer needed',
+      'restorable up to 2026-11-21T11:59:52Z (1 backup, uploader pg2); the old encryption key is no longer needed for this location (keep it for backups in any other)',
     );
   });
 

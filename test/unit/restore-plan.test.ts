@@ -6,6 +6,10 @@ import { type AvailableWal } from '../../src/instance/archive/archive';
 import { planRestore } from '../../src/instance/restore/plan';
 import { failureOf } from '../support/failure';
 import { archive, HOUR_MS, timelineEnd, MORNING_MS, position } from './archive-world';
+import { selectBaseBackups } from '../../src/core/archive/backups';
+import { summarizeBackup } from '../../src/core/backup/task';
+import { chooseBackup } from '../../src/core/archive/choose-backup';
+import { findUnreachableWalPosition } from '../../src/core/restore/later-wal';
 
 const hour = (hours: number): string => new Date(MORNING_MS + hours * HOUR_MS).toISOString();
 
@@ -64,6 +68,26 @@ describe('restore planning', () => {
       planRestore({ target: parsed.target, backup: null }, sources),
     );
     expect(message).to.include('damaged WAL files (segment 000000010000000000000010)');
+  });
+
+  it('does not treat the last archived WAL as the end of a timeline that continued', () => {
+    const parsed = parseRecoveryTarget({ time: hour(9), timeline: 1 });
+    if (parsed.kind === 'findings') throw new Error('invalid target');
+    const request = { target: parsed.target, backup: null };
+    const [truncated, complete] = [7, 10].map((last) => {
+      const contents = {
+        ...BRANCHED,
+        inventory: archive([1, 0, last]),
+        backups: selectBaseBackups([summarizeBackup(stored('a', 1), null)]),
+      };
+      const choice = chooseBackup(request, contents);
+      if (choice.kind === 'refused') throw new Error(choice.because);
+      return findUnreachableWalPosition(request, choice, contents);
+    });
+    expect([truncated, complete]).to.deep.equal([
+      `timeline 1 continued to ${position(10.5)}`,
+      null,
+    ]);
   });
 
   const rows: readonly {

@@ -160,14 +160,28 @@ function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
     };
   }
   if (failure !== null) return failure;
-  if (remote.store !== undefined) return findStoreProblem(view, remote.store, remote.progress);
+  if (remote.store !== undefined) {
+    return withRecentError(findStoreProblem(view, remote.store, remote.progress), remote);
+  }
   return workers === undefined
     ? unknown(
         'ServersTooOld',
         `${name} runs an earlier version of pgswarm that does not verify the off-site copy`,
       )
-    : unknown('NotVerified', `${name} has not verified the contents of the off-site store yet`);
+    : withRecentError(
+        unknown('NotVerified', `${name} has not verified the contents of the off-site store yet`),
+        remote,
+      );
 }
+
+/** An error that is too recent to be reported by itself is the likely cause of an unknown state. */
+const withRecentError = (
+  found: OffSiteProblem | null,
+  { problem }: OffSiteReport,
+): OffSiteProblem | null =>
+  found?.isUnknown === true && problem !== null && !found.because.includes(problem.message)
+    ? { ...found, because: `${found.because}: ${problem.message}` }
+    : found;
 
 function failureOf(server: string, { problem }: OffSiteReport): OffSiteProblem | null {
   if (problem === null || problem.forMs < FAILING_AFTER_MS) return null;

@@ -10,7 +10,11 @@ export function formatOffSiteSummary(status: OffSiteStatus): string {
   const keys =
     oldKeysNeeded == null
       ? []
-      : [`the old encryption key is ${oldKeysNeeded ? 'still' : 'no longer'} needed`];
+      : [
+          oldKeysNeeded
+            ? 'the old encryption key is still needed'
+            : 'the old encryption key is no longer needed for this location (keep it for backups in any other)',
+        ];
   const problems = problem === null ? [] : [problem];
   const uploads = progress === undefined ? [] : [progress];
   return [headline + details(status), ...uploads, ...keys, ...problems, ...warnings].join('; ');

@@ -117,6 +117,11 @@ export function findUnreachableWalPosition(
   if (later !== undefined && later.timeline > timeline) {
     signs.push(`${timelineHistoryFileName(later.timeline)} is missing or unusable`);
   }
+  // A time on an earlier timeline is unreachable if that timeline continued beyond the archived WAL.
+  const fork = Object.values(target.point.kind === 'time' ? archive.histories : {})
+    .map((history) => history.at(-1))
+    .find((each) => each?.timeline === timeline && compareLsn(each.endLsn, untilLsn) > 0);
+  if (fork !== undefined) signs.push(`timeline ${timeline} continued to ${fork.endLsn}`);
   if (missingSegments !== null) {
     signs.push(
       `later WAL exists after a gap (${describeSegmentRange(missingSegments, archive.segmentBytes)})`,

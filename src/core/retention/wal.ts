@@ -10,7 +10,7 @@ import {
   type TimelineHistoryFiles,
 } from '../replication/timelines';
 import { type ArchiveContents, type BaseBackup } from '../archive/backups';
-import { formatSegmentName, type WalSegment } from '../archive/wal-files';
+import { formatSegmentName, type WalSegment, segmentNumberAtLsn } from '../archive/wal-files';
 import { findNeededWal } from './needed-wal';
 
 export interface WalRetentionInput extends ArchiveContents {
@@ -49,9 +49,15 @@ export function decideWalRetention(
     return timelines.map((timeline) => retainAllWal(timeline, 'no backup is usable'));
   }
   const needs = findNeededWal(retained.kept, { ...archive, timelines });
+  const [oldest] = retained.kept
+    .map(({ id, startLsn }) => ({ id, from: segmentNumberAtLsn(startLsn, archive.segmentBytes) }))
+    .toSorted((a, b) => a.from - b.from);
   return timelines.map((timeline) => {
-    const first = needs.get(timeline);
-    if (first === undefined) return decideUnreachableTimeline(timeline, archive);
+    const needed = needs.get(timeline);
+    if (needed === undefined) return decideUnreachableTimeline(timeline, archive);
+    // A timeline whose history is unknown could descend from any backup.
+    const first =
+      findTimelineHistory(timeline, archive.histories) === null ? (oldest ?? needed) : needed;
     const below = first.from;
     const name = formatSegmentName({ timeline, number: below }, archive.segmentBytes);
     return { timeline, below, because: `backup ${first.id} requires WAL starting at ${name}` };

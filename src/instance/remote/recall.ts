@@ -8,8 +8,13 @@ import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
 import { type OffSiteRepositoryOptions } from '../../adapters/remote/off-site-repository';
 import { type RestoreRequest } from '../../core/archive/choose-backup';
-import { iterateSegments } from '../../core/archive/inventory';
-import { formatSegmentName } from '../../core/archive/wal-files';
+import { iterateSegments, containsSegment } from '../../core/archive/inventory';
+import {
+  formatSegmentName,
+  formatWalFileName,
+  type WalFile,
+  parseWalSegmentName,
+} from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type RemoteArchiveSpec } from '../../core/remote/spec';
 import { DRILL_RECOVERY_TARGET } from '../../core/restore/scratch-restore';
@@ -20,6 +25,9 @@ import { hasErrorCode } from '../restore/store-reader';
 import { downloadInThread } from './fetch-in-thread';
 import { checkWalSpaceReserve, whileSpaceLasts } from '../backup/disk-space';
 import { isBackupCorrupt } from '../../core/backup/damage';
+import { newestTimelineHistory } from '../../core/replication/timelines';
+import { filterSegmentsByTimelineHistory } from '../../core/archive/lineage-segments';
+import { listPartialSegments, padPartialSegment } from '../archive/open-segment';
 
 export interface OffSiteRecallOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
   readonly cluster: string;
@@ -164,7 +172,7 @@ export class RecalledFiles {
 
   async #moveWal(
     volume: string,
-    { systemIdentifier, segmentBytes }: WalArchiveReader,
+    { systemIdentifier, segmentBytes, histories, locate }: WalArchiveReader,
     signal: AbortSignal,
   ): Promise<void> {
     const source = new ArchiveStore({
@@ -172,24 +180,46 @@ export class RecalledFiles {
       ...{ mayDiffer: () => true, onCorrupt: () => undefined },
     });
     await source.open();
-    for (const each of iterateSegments(source.inventory)) {
+    const move = async (file: WalFile): Promise<void> => {
       signal.throwIfAborted();
-      const file = {
-        kind: 'segment',
-        timeline: each.timeline,
-        segment: formatSegmentName(each, segmentBytes),
-      } as const;
-      const path = join(volume, file.segment);
+      const name = formatWalFileName(file);
+      const path = join(volume, name);
       if (!(await source.get(file, path))) {
         throw new OperatingError(
           'transient',
           'WalFileUnreadable',
-          `the downloaded segment ${file.segment} is damaged`,
+          `the downloaded file ${name} is damaged`,
         );
       }
       await this.#options.archive.put(file, path);
       await rm(path);
       await source.remove(file);
+    };
+    // A recovered cluster lacks the history files of abandoned timelines. A later timeline belongs to
+    // a different cluster.
+    const lineage = newestTimelineHistory(histories());
+    const { timeline } = lineage;
+    const others = source.otherFiles.filter(
+      ({ file }) => file.timeline < timeline && locate(file) === null,
+    );
+    for (const { file } of others) await move(file);
+    // An abandoned timeline can end in an open segment, which will never be completed.
+    const current = filterSegmentsByTimelineHistory(lineage, segmentBytes);
+    for (const open of await listPartialSegments(source)) {
+      const { file } = open;
+      const segment = parseWalSegmentName(file.segment, segmentBytes);
+      const isAbandoned =
+        file.timeline < timeline && segment !== null && !containsSegment(current, segment);
+      if (!isAbandoned || locate(file) !== null) continue;
+      await padPartialSegment(open, open.path, segmentBytes);
+      await this.#options.archive.put(file, open.path);
+    }
+    for (const each of iterateSegments(source.inventory)) {
+      await move({
+        kind: 'segment',
+        timeline: each.timeline,
+        segment: formatSegmentName(each, segmentBytes),
+      });
     }
   }
 }

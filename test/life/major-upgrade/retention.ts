@@ -133,10 +133,63 @@ async function successor(life: UpgradeLife): Promise<void> {
   }
 }
 
+/** A recovered cluster has no history file for timeline 2, and abandons timeline 3 in an open segment. */
+async function abandonedTimeline(life: UpgradeLife): Promise<void> {
+  const { place } = life;
+  const restoreTo = async (on: UpgradeLife, ...target: readonly string[]): Promise<void> => {
+    await on.until('the backups', ({ backupUnderWay }) => backupUnderWay === null);
+    await on.place.sessions.close();
+    await on.type('restore', CLUSTER, ...target, '--yes', ...WAIT);
+    await on.type('restore', CLUSTER, '--accept', '--yes', ...WAIT);
+  };
+  const first = ['--backup', await backUp(life), '--immediate'];
+  await restoreTo(life, ...first);
+  await life.write();
+  await life.sql('app', 'select pg_switch_wal()');
+  await backUp(life);
+  await life.write();
+  const rows = await life.sql('app', IDS);
+  await untilRestorable(life, Date.now());
+  await restoreTo(life, ...first, '--timeline', '1');
+  const backup = await backUp(life);
+  await life.sql('app', 'select pg_switch_wal()');
+  await life.write();
+  const lastRows = await life.sql('app', IDS);
+  await untilRestorable(life, Date.now());
+
+  const site = await Place.open(place.build, { objects: new Map(place.bucket.objects) });
+  const restore = {
+    from: CLUSTER,
+    remote: true,
+    upload: true,
+    backup,
+    target: { immediate: true },
+  };
+  const next = new UpgradeLife(site, {
+    ...life.wanted,
+    more: { ...life.wanted.more, bootstrap: { restore } },
+  });
+  try {
+    expect((await site.apply(document(next.wanted), ...WAIT)).code).to.equal(0);
+    await next.type('backup', CLUSTER, ...WAIT);
+    await untilRestorable(next, Date.now());
+    await restoreTo(next, ...first.slice(0, 2), '--timeline', '2', '--latest');
+    expect(await next.sql('app', IDS)).to.deep.equal(rows);
+    await restoreTo(next, '--backup', backup, '--timeline', '3', '--latest');
+    expect(await next.sql('app', IDS)).to.deep.equal(lastRows);
+  } finally {
+    await site.close(join(place.root, 'logs', 'site'));
+  }
+}
+
 export const RETENTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
   'both-policies': {
     wanted: { ...PAIR, keys: [1], more: withRetention({ keep: 2, monthly: 2 }) },
     run: bothPolicies,
+  },
+  'abandoned-timeline': {
+    wanted: { ...PAIR, servers: ['pg1'], keys: [1], more: withRetention({ keep: 9 }) },
+    run: abandonedTimeline,
   },
   successor: { wanted: { ...PAIR, servers: ['pg1'], keys: [1] }, run: successor },
 };
