@@ -1,7 +1,7 @@
 /** Decides which uploads can be deleted because other objects in the store supersede them. */
-import { parseWalSegmentName } from '../archive/wal-files';
+import { parseWalSegmentName, segmentStartLsn } from '../archive/wal-files';
 import { isSegmentInTimelineHistory } from '../archive/lineage-segments';
-import { compareLsn } from '../postgres/lsn';
+import { compareLsn, lagBytes } from '../postgres/lsn';
 import { type OffSiteCoverage, type OffSiteStoreContents } from './coverage';
 import { BACKUP_METADATA_PREFIX, BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
 import { parseReplacementMarker } from './replacements';
@@ -51,24 +51,28 @@ export function findSupersededOpenSegments(
   const runs = index.runs(entry);
   const complete = index.readable(name);
   if (complete !== undefined) return { runs, replacement: complete };
+  const isWithin = (run: FileUpload, bytes: number): boolean =>
+    run.parts === 0 || (openBytes(run) > 0 && openBytes(run) <= bytes);
   if (own?.item === entry) {
-    const isContained = (run: FileUpload): boolean =>
-      run.parts === 0 || (openBytes(run) > 0 && openBytes(run) <= openBytes(own));
     return {
-      runs: runs.filter((run) => !isSameUpload(run, own) && isContained(run)),
+      runs: runs.filter((run) => !isSameUpload(run, own) && isWithin(run, openBytes(own))),
       replacement: own,
     };
   }
   const segment = parseWalSegmentName(name, segmentBytes);
   if (segment === null || coverage?.obstacle !== null) return NONE;
   // The first segment of a new timeline contains a copy of the parent timeline's WAL up to the
-  // switch point, so it supersedes the parent's open segment.
+  // switch point, so it supersedes the parent's open segment. An upload that may extend beyond that
+  // point can be the only copy of its commits, and is left to retention.
   const { lineage, lsn } = coverage;
   const switchLsn = lineage.history.at(-1)?.endLsn ?? lsn;
   const isAbandoned =
     segment.timeline < lineage.timeline &&
     !isSegmentInTimelineHistory(segment, lineage, segmentBytes);
-  return isAbandoned && compareLsn(lsn, switchLsn) > 0 ? { runs } : NONE;
+  const left = lineage.history.find(({ timeline }) => timeline === segment.timeline);
+  if (!isAbandoned || left === undefined || compareLsn(lsn, switchLsn) <= 0) return NONE;
+  const copiedBytes = lagBytes(left.endLsn, segmentStartLsn(segment.number, segmentBytes));
+  return { runs: runs.filter((run) => isWithin(run, copiedBytes)) };
 }
 
 /**

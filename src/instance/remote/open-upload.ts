@@ -150,6 +150,12 @@ export class OpenSegmentUploader {
       .toSorted((a, b) => this.bytesOf(b) - this.bytesOf(a))[0];
   }
 
+  /** Returns the re-encrypted copy of an earlier open segment, or else the current upload. */
+  replacementFor(entry: string): FileUpload | undefined {
+    const hasOldKey = this.#location.index.runs(entry).some(({ key }) => key === 'old');
+    return this.own?.item !== entry && hasOldKey ? this.longestUpload(entry, 'current') : this.own;
+  }
+
   /** Uploads an open segment that no longer grows again, encrypted with the current key. */
   async reencrypt(entry: string, work: WorkerRunContext): Promise<void> {
     await this.#measureEntry(entry, work);

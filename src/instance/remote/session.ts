@@ -382,7 +382,7 @@ export class OffSiteSession {
       if (this.#cleanup.isSuspended) return;
       const obsolete = entry.startsWith(OPEN_SEGMENT_PREFIX)
         ? findSupersededOpenSegments(this.#contents(), entry, {
-            own: this.#open.own,
+            own: this.#open.replacementFor(entry),
             coverage: this.#coverage(),
           })
         : findSupersededUploads(this.location.index, entry);
