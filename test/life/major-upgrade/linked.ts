@@ -179,7 +179,7 @@ async function aftermath(life: UpgradeLife): Promise<void> {
   expect(place.status()!.majorUpgrade!.warnings.join())
     .to.match(/place_trigrams, shop: public.place_words.*place\.words/)
     .and.not.include('place_names');
-  const oldBackup = place.status()!.backups.at(-1)!.id;
+  const oldBackup = place.status()!.backups.findLast(({ method }) => method === 'base')!.id;
   await upgradeWhileWriting(life);
   await expectSearchesRepaired(life);
 
