@@ -37,12 +37,21 @@ async function main(argv: readonly string[]): Promise<number> {
   }
 }
 
-main(process.argv.slice(2)).then(
-  (code) => {
-    process.exitCode = code;
-  },
-  (error: unknown) => {
-    process.stderr.write(`pgswarm: ${errorMessage(error)}\n`);
-    process.exitCode = 1;
-  },
-);
+const SERVICES: readonly string[] = ['operator', 'instance', 'endpoint'];
+/** The time in which a stopped service can flush its log. */
+const EXIT_GRACE_MS = 2000;
+
+/**
+ * A connection that was still in its TLS handshake survives the closing of its server, and would keep
+ * the container running until Docker kills it.
+ */
+function exitWith(code: number): void {
+  process.exitCode = code;
+  if (SERVICES.includes(process.argv[2] ?? ''))
+    setTimeout(() => process.exit(), EXIT_GRACE_MS).unref();
+}
+
+main(process.argv.slice(2)).then(exitWith, (error: unknown) => {
+  process.stderr.write(`pgswarm: ${errorMessage(error)}\n`);
+  exitWith(1);
+});

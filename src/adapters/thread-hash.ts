@@ -38,7 +38,7 @@ class HashThread {
       this.#waiting.shift()?.resolve(answer);
       if (this.#waiting.length === 0) this.#worker.unref();
     });
-    this.#worker.on('error', (error) => this.#end(error));
+    this.#worker.on('error', (error) => this.#end(error)).unref();
   }
 
   get hasEnded(): boolean {

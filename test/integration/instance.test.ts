@@ -12,6 +12,8 @@ import { findBinDirectory, InstanceProcess, runAs } from './support/instance-pro
 import { listOpenFiles } from './support/open-files';
 import { isFollowing, isPrimary, isStreaming } from './support/reports';
 import { settingsWith } from './support/assignments';
+import { connect } from 'node:net';
+import { once } from 'node:events';
 
 const CLUSTER = 'orders';
 const SETTINGS = settingsWith({ archive: { compression: 'zstd', timeoutMs: 300_000 } });
@@ -322,10 +324,15 @@ describe('an instance manager with PostgreSQL', () => {
   });
 
   it('stops PostgreSQL cleanly on SIGTERM and restarts a standby without an assignment', async () => {
+    // This peer has sent only the first byte of a TLS handshake.
+    const peer = connect(pg2.peerPort, '127.0.0.1');
+    await once(peer, 'connect');
+    peer.write(Buffer.of(22));
     const beganAtMs = performance.now();
     pg2.signal('SIGTERM');
     pg2.signal('SIGTERM');
     expect(await pg2.ended()).to.equal(0);
+    peer.destroy();
     note('SIGTERM until exit', performance.now() - beganAtMs);
     expect(leader.last('pg2')?.postgres.state).to.equal('stopped');
     expect(await pg2.controlData()).to.match(/cluster state: +shut down in recovery/);
