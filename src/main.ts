@@ -47,8 +47,9 @@ const EXIT_GRACE_MS = 2000;
  */
 function exitWith(code: number): void {
   process.exitCode = code;
-  if (SERVICES.includes(process.argv[2] ?? ''))
+  if (SERVICES.includes(process.argv[2] ?? '')) {
     setTimeout(() => process.exit(), EXIT_GRACE_MS).unref();
+  }
 }
 
 main(process.argv.slice(2)).then(exitWith, (error: unknown) => {

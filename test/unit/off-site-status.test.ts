@@ -177,6 +177,14 @@ describe('the off-site status', () => {
     });
   }
 
+  it('names a recent error as the cause of an unverified copy', () => {
+    const problem = { reason: 'RemoteRefused', message: 'access denied', forMs: 1000 };
+    const view = viewWith({ workers: [], remote: { ...COUNTS, problem } });
+    expect(findOffSiteProblem(view)?.because).to.equal(
+      'pg2 has not verified the contents of the off-site store yet: access denied',
+    );
+  });
+
   it('reports an old recovery point even if no file is waiting', () => {
     const view = viewWith(listed({ restorableUntil: '2026-11-21T11:58:00.000Z' }));
     expect(findOffSiteProblem(view)?.reason).to.equal('FarBehind');

@@ -75,6 +75,6 @@ export class PrivateKeyAgent extends BaseAgent<string> {
       typeof options === 'function' ? [undefined, options] : [options.hash, callback];
     this.decrypt()
       .then(({ type, pem }) => done?.(null, sign(hash ?? HASHES[type], data, pem)))
-      .catch((error: Error) => done?.(error));
+      .catch((error: unknown) => done?.(error as Error));
   }
 }

@@ -179,7 +179,7 @@ const withRecentError = (
   found: OffSiteProblem | null,
   { problem }: OffSiteReport,
 ): OffSiteProblem | null =>
-  found?.isUnknown === true && problem !== null && !found.because.includes(problem.message)
+  found?.isUnknown === true && problem !== null
     ? { ...found, because: `${found.because}: ${problem.message}` }
     : found;
 
