@@ -15,6 +15,7 @@ import {
   CLUSTER_HEADER,
   NONCE_HEADER,
   SIGNATURE_HEADER,
+  signResponse,
   signRequest,
 } from '../../src/adapters/control/signing';
 import { OperatingError } from '../../src/core/errors';
@@ -66,6 +67,8 @@ describe("the operator's control API", () => {
   let isLeading: boolean;
   /** Whether the keys are available without a store lookup. */
   let isKnown: boolean;
+  /** Simulates an attacker who makes every TLS handshake fail. */
+  let isTlsBlocked: boolean;
   let reports: Report[];
   let watch: { server: string; digest: string; signal: AbortSignal } | null;
   let change: (news?: HeartbeatResponse) => void;
@@ -74,11 +77,15 @@ describe("the operator's control API", () => {
   beforeEach(async () => {
     isLeading = true;
     isKnown = true;
+    isTlsBlocked = false;
     reports = [];
     watch = null;
     server = createControlServer({
-      keyOf: (cluster) => Promise.resolve(KEYS[cluster] ?? null),
-      knownKeyOf: (cluster) => (isKnown ? (KEYS[cluster] ?? null) : null),
+      keyOf: (cluster) => {
+        isKnown = true;
+        return Promise.resolve(KEYS[cluster] ?? null);
+      },
+      knownKeyOf: (cluster) => (isKnown && !isTlsBlocked ? (KEYS[cluster] ?? null) : null),
       onReport: (each) => {
         reports.push(each);
         return isLeading ? (assignment as never) : elsewhere;
@@ -274,58 +281,65 @@ describe("the operator's control API", () => {
       expect(reports).to.deep.equal([]);
     });
 
-    it('is used once both sides have the key, with no immediate fallback to plaintext', async () => {
+    it('is used even if the server has to load the key first', async () => {
       isKnown = false;
-      const exchange = as('orders', ordersKey);
-      expect((await tell(exchange)).status).to.equal(200);
-      expect(line.heard()).to.include('pg1');
-      isKnown = true;
-      const other = as('orders', ordersKey);
-      expect((await tell(other)).status).to.equal(200);
-      line.end();
-      isKnown = false;
-      const refused = await tell(other).catch((error: unknown) => error);
-      expect(refused).to.be.an('error');
-      expect(reports).to.have.length(2);
+      expect((await tell(as('orders', ordersKey))).status).to.equal(200);
+      expect(reports).to.have.length(1);
+      expect(line.heard()).not.to.match(/pg1|term/);
     });
 
-    it('starts soon after the server obtains the key, even with frequent requests', async () => {
-      const clock = useFakeTimers({ toFake: ['performance'] });
-      try {
-        isKnown = false;
-        const exchange = as('orders', ordersKey);
-        await tell(exchange);
-        isKnown = true;
-        for (let second = 0; second < 11; second += 1) {
-          clock.tick(1000);
-          await tell(exchange);
-        }
-        const before = line.heard().length;
-        await tell(exchange);
-        expect(line.heard().slice(before)).not.to.match(/pg1|HTTP|term/);
-      } finally {
-        clock.restore();
+    it('cannot be avoided by blocking TLS', async () => {
+      isTlsBlocked = true;
+      const exchange = as('orders', ordersKey);
+      for (const _ of ['first', 'second']) {
+        expect(await tell(exchange).catch((error: unknown) => error)).to.be.an('error');
       }
+      expect(reports).to.deep.equal([]);
+      expect(line.heard()).not.to.match(/pg1|term/);
     });
 
-    it('falls back to plaintext for an older server', async () => {
-      const old = createServer((incoming, response) => {
-        incoming.resume();
-        response.writeHead(200).end('{}');
+    describe('with a server that has no TLS', () => {
+      let old: Server;
+      let paths: string[];
+      let key: Buffer;
+      const tellOld = async (exchange: SignedHttpClient): Promise<number> => {
+        const at = { host: '127.0.0.1', port: (old.address() as AddressInfo).port };
+        return (await exchange.request(at, ask('/v1/heartbeat', report))).status;
+      };
+
+      beforeEach(async () => {
+        [paths, key] = [[], ordersKey];
+        old = createServer(({ url = '', headers }, response) => {
+          paths.push(url);
+          const status = url === '/v1/heartbeat' ? 200 : 404;
+          const signature = signResponse(key, String(headers[NONCE_HEADER]), status, '{}');
+          response.writeHead(status, { [SIGNATURE_HEADER]: signature }).end('{}');
+        }).listen(0, '127.0.0.1');
+        await once(old, 'listening');
       });
-      old.listen(0, '127.0.0.1');
-      await once(old, 'listening');
-      const { port } = old.address() as AddressInfo;
-      const exchange = as('orders', ordersKey);
-      const at = { host: '127.0.0.1', port };
-      const answer = await exchange
-        .request(at, ask('/v1/heartbeat', report))
-        .catch((error: unknown) => error);
-      // The signature error proves that a response arrived, since this server does not sign
-      // responses.
-      expect(answer).to.have.property('code', 'SignatureInvalid');
-      old.close();
-      old.closeAllConnections();
+      afterEach(() => old.close().closeAllConnections());
+
+      it('falls back to plaintext, and asks again after ten seconds', async () => {
+        const clock = useFakeTimers({ toFake: ['performance'] });
+        try {
+          const exchange = as('orders', ordersKey);
+          for (const ms of [0, 6000, 6000]) {
+            clock.tick(ms);
+            expect(await tellOld(exchange)).to.equal(200);
+          }
+          const [query, request] = ['/v1/plaintext', '/v1/heartbeat'];
+          expect(paths).to.eql([query, request, request, query, request]);
+        } finally {
+          clock.restore();
+        }
+      });
+
+      it('sends nothing to a server that lacks the key', async () => {
+        key = invoicesKey;
+        const error = await tellOld(as('orders', ordersKey)).catch((each: unknown) => each);
+        expect(error).to.have.property('code', 'SignatureInvalid');
+        expect(paths).to.eql(['/v1/plaintext']);
+      });
     });
   });
 

@@ -17,6 +17,12 @@ import { toKeyList, type SigningKeys } from './signing';
 const CIPHERS = 'TLS_AES_128_GCM_SHA256:PSK-AES128-GCM-SHA256';
 /** The first byte of a TLS handshake; no HTTP request begins with it. */
 const HANDSHAKE = 0x16;
+/**
+ * A client asks at this path, in plaintext, before it sends anything else without TLS. The response is
+ * signed, so blocking TLS cannot make a server look like an older one.
+ */
+export const PLAINTEXT_QUERY_PATH = '/v1/plaintext';
+export const UPGRADE_REQUIRED = 426;
 const FIRST_BYTE_MS = 10_000;
 const FINGERPRINT_DIGITS = 16;
 
@@ -84,6 +90,8 @@ export const pskAgentOptions = (name: string, key: Buffer): AgentOptions => ({
   ciphers: CIPHERS,
   minVersion: 'TLSv1.3',
   pskCallback: () => ({ psk: sessionKey(key), identity: pskIdentity(name, key) }),
+  // Trust no certificate, so that only a server with the pre-shared key is accepted.
+  ca: [],
   // Skip the host name check, because the pre-shared key already authenticates the server.
   checkServerIdentity: () => undefined,
   keepAlive: true,

@@ -5,7 +5,12 @@ import { Agent as EncryptedAgent, request as requestEncrypted } from 'node:https
 import { type Readable } from 'node:stream';
 import { OperatingError } from '../../core/errors';
 import { createClearableTimeoutSignal, runWithTimeout } from '../timeout';
-import { pskAgentOptions, isTlsHandshakeError } from './encryption';
+import {
+  pskAgentOptions,
+  isTlsHandshakeError,
+  PLAINTEXT_QUERY_PATH,
+  UPGRADE_REQUIRED,
+} from './encryption';
 import { type HostPort } from './operator-directory';
 import {
   toKeyList,
@@ -164,17 +169,40 @@ export class SignedHttpClient {
     const nonce = randomBytes(NONCE_BYTES).toString('hex');
     const name = `${endpoint.host}:${endpoint.port}`;
     const transports = this.#orderTransports(name);
-    for (const [index, way] of transports.entries()) {
+    const isKnownAsOld = transports.every(({ isEncrypted }) => !isEncrypted);
+    for (const [index, candidate] of transports.entries()) {
       try {
+        const way =
+          candidate.isEncrypted || isKnownAsOld
+            ? candidate
+            : await this.#confirmPlaintext(endpoint, candidate, signal);
         const response = await this.#send(endpoint, { path, body, nonce, signal }, way);
         const answer = await read(response, nonce, way.key);
         this.#rememberTransport(name, way);
         return answer;
       } catch (error) {
-        if (index === transports.length - 1 || !isTransportRejected(error, way)) throw error;
+        if (index === transports.length - 1 || !isTransportRejected(error, candidate)) throw error;
       }
     }
     throw new Error('could not sign the request: no key is available');
+  }
+
+  /**
+   * Returns `plain` only for a server before 0.4.0. A later server loads the key to answer the query, so
+   * TLS can then succeed.
+   */
+  async #confirmPlaintext(
+    endpoint: HostPort,
+    plain: Transport,
+    signal: AbortSignal,
+  ): Promise<Transport> {
+    const { key } = plain;
+    const nonce = randomBytes(NONCE_BYTES).toString('hex');
+    const query = { path: PLAINTEXT_QUERY_PATH, body: '{}', nonce, signal };
+    const response = await this.#send(endpoint, query, plain);
+    const body = await readBody(response);
+    const { status } = verifyResponse(response, { endpoint, nonce, body, key });
+    return status === UPGRADE_REQUIRED ? { key, isEncrypted: true } : plain;
   }
 
   #rememberTransport(name: string, transport: Transport): void {

@@ -5,7 +5,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type Log } from '../log';
 import { pipeline } from 'node:stream/promises';
-import { enablePskTls } from './encryption';
+import { enablePskTls, PLAINTEXT_QUERY_PATH, UPGRADE_REQUIRED } from './encryption';
 import { limitConnections, type ConnectionLimits } from './connection-limits';
 import {
   withErrorHandling,
@@ -151,6 +151,9 @@ async function handleAuthenticated(
   ports: SignedServerPorts,
   request: AuthenticatedRequest,
 ): Promise<JsonResponse | FileResponse> {
+  if (request.path === PLAINTEXT_QUERY_PATH) {
+    return errorResponse(UPGRADE_REQUIRED, 'TlsRequired', 'Send the request with TLS.');
+  }
   try {
     return await ports.handle(request);
   } catch (error) {
