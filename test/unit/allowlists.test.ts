@@ -28,15 +28,25 @@ describe('allowlists for cluster files from a repository', () => {
     ]);
   });
 
-  it('restrict shared storage only if --allow-sources has a path or driver pattern', () => {
+  it('let a cluster keep its shared storage, but not change it', () => {
+    const options = { type: 'nfs', device: ':/pg' };
+    const own = { cluster: 'orders', subnet: '', sharedStorage: { driver: 'local', options } };
+    const count = (sharedStorage: NonNullable<SpecDraft['sharedStorage']>): number =>
+      checkAllowlists({ sharedStorage }, parseAllowlists({}, []), own).length;
+    expect(count({ options: { device: ':/pg', type: 'nfs' } })).to.equal(0);
+    expect(count({ options: { device: '/etc', type: 'none' } })).to.equal(1);
+    expect(count({ path: '/etc' })).to.equal(1);
+  });
+
+  it('reject shared storage unless --allow-sources has a matching path or driver', () => {
     for (const [sharedStorage, pattern] of [
       [{ path: '/mnt/nfs/pg' }, 'path:/mnt/nfs/*'],
       [{ driver: 'rexray' }, 'driver:rexray'],
       [{ options: { type: 'nfs' } }, 'driver:local'],
     ] as const) {
-      expect(messages({ sharedStorage })).to.deep.equal([]);
+      expect(messages({ sharedStorage })).to.have.length(1);
       expect(messages({ sharedStorage }, '', pattern)).to.deep.equal([]);
-      expect(messages({ sharedStorage }, '', 'pgswarm.*.*.archive')).to.deep.equal([]);
+      expect(messages({ sharedStorage }, '', 'pgswarm.*.*.archive')).to.have.length(1);
       expect(messages({ sharedStorage }, '', 'x,path:/other')).to.have.length(1);
     }
     const sharedStorage = { path: '/mnt/nfs/../other' };

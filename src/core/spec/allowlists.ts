@@ -5,6 +5,7 @@
  * them.
  */
 import { type SpecDraft } from './draft';
+import { type ExistingCluster } from './existing-clusters';
 import { createFieldError, quoteForMessage, type ValidationFinding } from './findings';
 import { archiveVolumeName } from '../names';
 import { listDeclaredVolumes } from '../storage/checks';
@@ -15,8 +16,6 @@ export interface SpecAllowlists {
   readonly images: readonly string[] | null;
   /** Volumes that may be used as a bootstrap source or off-site destination. */
   readonly sources: readonly string[] | null;
-  /** The `path:` and `driver:` patterns for `sharedStorage`, which is unrestricted by default. */
-  readonly sharedStorage: readonly string[] | null;
   /**
    * Docker secrets that may be used for certificates and passwords. Anyone who controls both the
    * cluster file and the image can read these secrets.
@@ -53,9 +52,6 @@ export function parseAllowlists(
   return {
     images: listIn(images),
     sources: listIn(sources) ?? [ARCHIVES],
-    // Restrict shared storage only if the allowlist has a `path:` or `driver:` pattern. Allowlists
-    // written for earlier releases have neither, and must keep accepting the same cluster files.
-    sharedStorage: /(^|[\s,])(path|driver):/.test(sources ?? '') ? listIn(sources) : null,
     secrets: listIn(secrets) ?? [],
     networks: listIn(networks) ?? [],
     superuser: listIn(superuser) ?? [],
@@ -75,7 +71,8 @@ export function checkAllowlists(
     roles = [],
     subscriptions = [],
   }: SpecDraft,
-  { images, sources, secrets, ports, sharedStorage: sharedPatterns }: SpecAllowlists,
+  { images, sources, secrets, ports }: SpecAllowlists,
+  own?: ExistingCluster,
 ): ValidationFinding[] {
   const taken = (at: string, port: number | undefined): ValidationFinding[] =>
     port === undefined || !ports.includes(port)
@@ -90,7 +87,7 @@ export function checkAllowlists(
   return [
     ...checkAllowlist('spec.image', image, { patterns: images, option: '--allow-images' }),
     ...checkRestoreSource(bootstrap, sources),
-    ...checkSharedStorage(sharedStorage, sharedPatterns),
+    ...checkSharedStorage(sharedStorage, sources, own),
     ...checkAllowlist('spec.archive.remote.volume', archive?.remote?.volume, {
       patterns: sources,
       option: '--allow-sources',
@@ -163,11 +160,15 @@ function checkRestoreSource(
   ];
 }
 
+/** Shared storage can mount any directory or device. A cluster may keep the storage that it has. */
 function checkSharedStorage(
   storage: SpecDraft['sharedStorage'],
-  allowed: SpecAllowlists['sharedStorage'],
+  allowed: SpecAllowlists['sources'],
+  own: ExistingCluster | undefined,
 ): ValidationFinding[] {
   if (storage === undefined || allowed === null) return [];
+  if (own?.sharedStorage !== undefined && identify(own.sharedStorage) === identify(storage))
+    return [];
   const { path, driver = 'local' } = storage;
   const kind = path === undefined ? 'driver' : 'path';
   const at = `spec.sharedStorage.${kind}`;
@@ -179,6 +180,13 @@ function checkSharedStorage(
   const patterns = allowed.filter((pattern) => pattern.startsWith(`${kind}:`));
   return checkAllowlist(at, `${kind}:${path ?? driver}`, { patterns, option: '--allow-sources' });
 }
+
+const identify = ({
+  path,
+  driver = 'local',
+  options = {},
+}: NonNullable<SpecDraft['sharedStorage']>): string =>
+  JSON.stringify(path ?? [driver, Object.entries(options).toSorted()]);
 
 /**
  * Checks volume drivers against the allowlist. A driver can mount any device on the node, so it

@@ -84,7 +84,7 @@ export function checkSpec(
     ...(context.allowed === undefined
       ? []
       : [
-          ...checkAllowlists(spec, context.allowed),
+          ...checkAllowlists(spec, context.allowed, own),
           ...checkAccessAllowlists(spec, cluster ?? '', context.allowed),
         ]),
   ]);

@@ -1,7 +1,7 @@
 /** The existing clusters against which a document is validated. */
 import { type ClusterFileDraft } from './draft';
 import { type NodeChoice } from './generated';
-import { type ServerSpec } from './spec';
+import { type ServerSpec, type Spec } from './spec';
 
 /** The resources that an existing cluster uses. */
 export interface ExistingCluster {
@@ -12,7 +12,7 @@ export interface ExistingCluster {
   /** The servers that keep the data from before a major upgrade that can still be undone. */
   readonly oldDataHolders?: readonly string[];
   /** Present if the data is on shared storage instead of per-server volumes. */
-  readonly sharedStorage?: object;
+  readonly sharedStorage?: Spec['sharedStorage'];
   readonly servers?: readonly {
     readonly name: string;
     readonly node: ClusterFileDraft<NodeChoice>;
