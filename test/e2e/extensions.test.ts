@@ -10,10 +10,11 @@ import { Deployment, ROOT } from './deployment';
 const CLUSTER = 'orders';
 const IMAGE = 'pgswarm:dev-extensions';
 const PAIR = readFileSync(join(ROOT, 'examples/pair.yaml'), 'utf8');
-const PRELOAD = `shared_preload_libraries: timescaledb,pg_cron\n      cron.database_name: jobs
-      cron.use_background_workers: on\n      timescaledb.telemetry_level: 'off'\n      max_worker_processes: 16`;
+const PARAMETERS = `cron.use_background_workers: on\n      timescaledb.telemetry_level: 'off'\n      max_worker_processes: 16`;
 
-const clusterFile = (timescale: string): string => `${PAIR.replace('max_connections: 100', PRELOAD)}
+const clusterFile = (
+  timescale: string,
+): string => `${PAIR.replace('max_connections: 100', PARAMETERS)}
   image: ${IMAGE}
   databases:
     - { name: app, extensions: [vector, postgis, ${timescale}] }

@@ -28,6 +28,7 @@ import type {
   Spec,
   UpdateSpec,
 } from './spec';
+import { withPreloadedExtensions } from './preloading';
 import { DEFAULT_DISK_TIMEOUT_MS } from '../servers/disk-health';
 
 /** A parameter value as written in `spec.postgres.parameters`. */
@@ -55,12 +56,15 @@ export function applySpecDefaults(
   const failover = { ...DEFAULTS.failover, ...spec.failover };
   const archive = { ...DEFAULTS.archive, ...spec.archive };
   const synchronous = spec.replication?.synchronous;
+  const declared = declaredObjects(spec, postgres.owner);
   return {
     cluster: metadata.name,
     image: spec.image ?? null,
     postgres: {
       version: postgres.version,
-      parameters: parametersAsText(postgres.parameters),
+      parameters: sortedByName(
+        withPreloadedExtensions(parametersAsText(postgres.parameters), declared.databases),
+      ),
       hba: [...postgres.hba],
       ...(postgres.allowMd5Passwords === true ? { allowMd5Passwords: true as const } : {}),
       database: postgres.database,
@@ -99,7 +103,7 @@ export function applySpecDefaults(
     },
     update: updateOf(spec.update),
     ...sharedStorageOf(spec.sharedStorage),
-    ...declaredObjects(spec, postgres.owner),
+    ...declared,
     ...replicatedTables(spec, postgres.database),
     ...(spec.tls === undefined ? {} : { tls: { ...DEFAULTS.tls, ...spec.tls } }),
     ...(spec.endpoint === undefined ? {} : { endpoint: endpointOf(spec.endpoint) }),
@@ -356,7 +360,7 @@ export function formatParameterValue(value: ParameterValue): string {
 
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 
-const sortedByName = (values: Readonly<Record<string, number>>): Record<string, number> =>
+const sortedByName = <Value>(values: Readonly<Record<string, Value>>): Record<string, Value> =>
   Object.fromEntries(Object.entries(values).sort(([a], [b]) => compare(a, b)));
 
 function parametersAsText(
