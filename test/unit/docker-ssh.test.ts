@@ -1,13 +1,16 @@
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { tmpdir } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { delimiter, join } from 'node:path';
+import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { DockerExec } from '../../src/cli/operator/docker-exec';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { buildSshArguments } from '../../src/adapters/swarm/ssh';
+import { PACKAGE_DIRECTORY } from '../../src/adapters/version';
 import { failureOf } from '../support/failure';
 
 describe('Docker over SSH', () => {
@@ -63,9 +66,23 @@ describe('Docker over SSH', () => {
     expect(answer['url']).to.match(/^\/v1\.41\/configs\/create/);
     expect(answer['body']).to.equal(JSON.stringify({ sent }));
     expect(answer['long']).to.have.length(300_000);
-    expect(readFileSync(log, 'utf8').trim().split('\n')).to.deep.equal(
-      Array(2).fill('-o ConnectTimeout=30 -T -l ada -p 2222 -- manager docker system dial-stdio'),
-    );
+    await docker.get('/info');
+    expect(readFileSync(log, 'utf8').trim().split('\n')).to.deep.equal([
+      '-o ConnectTimeout=30 -T -l ada -p 2222 -- manager docker system dial-stdio',
+    ]);
+  });
+
+  it('lets the process exit while a connection is idle', async () => {
+    through(socket);
+    const script = `
+      const { Docker } = require('./src/adapters/swarm/docker');
+      const docker = new Docker({ address: 'ssh://manager', certificates: null });
+      docker.get('/info').then(() => docker.get('/nodes')).then(({ url }) => console.log(url));`;
+    const options = ['-r', './test/support/typescript.cjs', '-e', script];
+    const { stdout } = await promisify(execFile)(process.execPath, options, {
+      cwd: PACKAGE_DIRECTORY,
+    });
+    expect(stdout).to.match(/^\/v1\.41\/nodes/);
   });
 
   it('supports the hijacked connections of docker exec', async () => {

@@ -5,16 +5,17 @@
  */
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { Agent } from 'node:http';
+import { type Socket } from 'node:net';
 import { Duplex, type Readable, type Writable } from 'node:stream';
 import { OperatingError, type ErrorKind } from '../../core/errors';
 
-/** An HTTP agent that starts a new `ssh` process for each request. */
+/** An HTTP agent whose connections are `ssh` processes. An idle one is reused. */
 export class SshHttpAgent extends Agent {
   readonly #address: string;
   readonly #options: readonly string[];
 
   constructor(address: string) {
-    super({ keepAlive: false });
+    super({ keepAlive: true });
     this.#address = address;
     this.#options = buildSshArguments(address);
   }
@@ -95,7 +96,21 @@ function dial(address: string, options: readonly string[]): Duplex {
       );
     }
   });
-  return connection;
+  return Object.assign(connection, socketControls(program));
+}
+
+/**
+ * The methods that `Agent` calls on an idle socket. An idle connection must not keep the CLI running;
+ * `ssh` exits when the CLI's end of its input closes.
+ */
+function socketControls(program: Program): object {
+  const pipes = [program.stdin, program.stdout, program.stderr] as unknown as readonly Socket[];
+  return {
+    ref: () => [program, ...pipes].forEach((handle) => handle.ref()),
+    unref: () => [program, ...pipes].forEach((handle) => handle.unref()),
+    setKeepAlive: () => undefined,
+    setTimeout: () => undefined,
+  };
 }
 
 const STDERR_LENGTH_MAX = 2_000;
