@@ -1,5 +1,6 @@
 # Each alert indicates a problem that requires human action.
-# The `for` period allows time for automatic recovery. Runbook paths are relative to docs/.
+# The `for` period allows time for automatic recovery. Runbook paths follow the external label
+# pgswarm_docs, if prometheus.yml sets it.
 #
 # Only the operator leader exports cluster metrics, and leadership can move. Expressions therefore
 # aggregate across operators first, as in `max by (cluster) (…)`. `keep_firing_for` bridges the gap
@@ -16,7 +17,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'pgswarm: there is no operator leader, so reconciliation and failover are unavailable'
-          runbook_url: docs/runbooks/OperatorLeader.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/OperatorLeader.md'
 
       - alert: PgswarmNotMeasured
         expr: up{job="pgswarm"} == 0
@@ -24,7 +25,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }}: Prometheus could not scrape this target'
-          runbook_url: docs/runbooks/NotMeasured.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/NotMeasured.md'
 
       - alert: PgswarmNoPrimary
         expr: |
@@ -35,7 +36,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.cluster }}: no primary accepts writes'
-          runbook_url: docs/runbooks/Ready.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/Ready.md'
 
       - alert: PgswarmNotRedundant
         expr: |
@@ -46,7 +47,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: a standby is unavailable or is not replicating'
-          runbook_url: docs/runbooks/ServersReady.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/ServersReady.md'
 
       - alert: PgswarmNotSynchronous
         expr: min by (cluster) (pgswarm_cluster_condition{type="Synchronous"}) == 0
@@ -55,7 +56,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: there are fewer synchronous standbys than configured'
-          runbook_url: docs/runbooks/Synchronous.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/Synchronous.md'
 
       - alert: PgswarmEndpointDown
         expr: min by (cluster) (pgswarm_cluster_condition{type="EndpointReady"}) == 0
@@ -64,7 +65,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: an endpoint is not accepting connections'
-          runbook_url: docs/runbooks/EndpointReady.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/EndpointReady.md'
 
       - alert: PgswarmClientsWaiting
         expr: max by (cluster) (pgswarm_endpoint_wait_seconds) > 5
@@ -73,7 +74,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: clients are waiting for a server connection'
-          runbook_url: docs/runbooks/ClientsWaiting.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/ClientsWaiting.md'
 
       - alert: PgswarmClientsBlocked
         expr: |
@@ -84,7 +85,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.cluster }}: applications cannot log in or write'
-          runbook_url: docs/runbooks/ClientsServed.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/ClientsServed.md'
 
       - alert: PgswarmTransactionAge
         expr: |
@@ -95,7 +96,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: transaction IDs are approaching wraparound, or a prepared transaction is still open'
-          runbook_url: docs/runbooks/TransactionAge.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/TransactionAge.md'
 
       - alert: PgswarmDataCorrupt
         expr: |
@@ -106,7 +107,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.cluster }}: a server has damaged pages'
-          runbook_url: docs/runbooks/DataIntact.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/DataIntact.md'
 
       - alert: PgswarmDatabasesDiffer
         expr: min by (cluster) (pgswarm_cluster_condition{type="DatabasesReady"}) == 0
@@ -115,7 +116,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: a role, database or extension differs from the spec, or a subscription is stalled'
-          runbook_url: docs/runbooks/DatabasesReady.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/DatabasesReady.md'
 
       - alert: PgswarmOffSiteCopyBehind
         expr: min by (cluster) (pgswarm_cluster_condition{type="OffSiteCopy"}) == 0
@@ -124,7 +125,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: off-site uploads are failing or lagging, or the off-site copy cannot be restored'
-          runbook_url: docs/runbooks/OffSiteCopy.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/OffSiteCopy.md'
 
       # Delayed standbys are excluded because their lag is intentional.
       - alert: PgswarmReplicationLag
@@ -136,7 +137,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: {{ $labels.server }} is {{ $value | humanize1024 }}B behind'
-          runbook_url: docs/runbooks/ReplicationLag.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/ReplicationLag.md'
 
       # The alert stays active for 24 hours so that it is not missed overnight.
       - alert: PgswarmDataLost
@@ -153,7 +154,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.cluster }}: {{ if eq $labels.loss "unknown" }}a recent failover may have lost data{{ else if $labels.loss }}a recent failover lost data{{ else }}the last change of primary lost {{ $value | humanize1024 }}B of WAL{{ end }}'
-          runbook_url: docs/runbooks/DataLost.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/DataLost.md'
 
       - alert: PgswarmLeaseLost
         expr: sum by (cluster, server) (increase(pgswarm_instance_fences_total[15m])) > 0
@@ -161,7 +162,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: {{ $labels.server }} fenced itself because its lease expired'
-          runbook_url: docs/runbooks/LeaseLost.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/LeaseLost.md'
 
       - alert: PgswarmPostgresCrashes
         expr: |
@@ -171,7 +172,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: PostgreSQL on {{ $labels.server }} has crashed more than once'
-          runbook_url: docs/runbooks/PostgresCrashes.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/PostgresCrashes.md'
 
       - alert: PgswarmArchiveFailing
         expr: |
@@ -182,7 +183,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.cluster }}: WAL is not being archived'
-          runbook_url: docs/runbooks/WalArchived.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/WalArchived.md'
 
       - alert: PgswarmRecoveryWindowGap
         expr: |
@@ -193,7 +194,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: the recovery window has a gap, so some points in time cannot be restored'
-          runbook_url: docs/runbooks/RecoveryWindow.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/RecoveryWindow.md'
 
       - alert: PgswarmBackupNotRecent
         expr: min by (cluster) (pgswarm_cluster_condition{type="BackupRecent"}) == 0
@@ -202,7 +203,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: the last backup failed, or a scheduled backup is overdue'
-          runbook_url: docs/runbooks/BackupRecent.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/BackupRecent.md'
 
       # This alert applies even if no backups are scheduled. Adjust the threshold to your needs.
       - alert: PgswarmBackupTooOld
@@ -214,7 +215,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: no base backup has completed in the last 8 days'
-          runbook_url: docs/runbooks/BackupRecent.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/BackupRecent.md'
 
       - alert: PgswarmDrillFailed
         expr: min by (cluster) (pgswarm_cluster_condition{type="RestoreDrill"}) == 0
@@ -223,7 +224,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: the last restore drill failed'
-          runbook_url: docs/runbooks/RestoreDrill.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/RestoreDrill.md'
 
       # This alert applies only to clusters that have run at least one restore drill.
       - alert: PgswarmDrillTooOld
@@ -233,7 +234,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: '{{ $labels.cluster }}: no restore drill has run in the last 35 days'
-          runbook_url: docs/runbooks/RestoreDrill.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/RestoreDrill.md'
 
       - alert: PgswarmDataDiskFault
         expr: min by (cluster, server) (pgswarm_server_data_disk_healthy) == 0
@@ -242,7 +243,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.cluster }}: the data disk of {{ $labels.server }} hangs or returns I/O errors'
-          runbook_url: docs/runbooks/DataDisk.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/DataDisk.md'
 
       - alert: PgswarmDataVolumeFilling
         expr: |
@@ -254,7 +255,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.cluster }}: a data volume is running out of disk space'
-          runbook_url: docs/runbooks/DataVolume.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/DataVolume.md'
 
       - alert: PgswarmArchiveVolumeFilling
         expr: |
@@ -266,7 +267,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: an archive volume is running out of disk space'
-          runbook_url: docs/runbooks/ArchiveVolume.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/ArchiveVolume.md'
 
       - alert: PgswarmPrimaryNotAsDeclared
         expr: min by (cluster) (pgswarm_cluster_condition{type="PrimaryAsDeclared"}) == 0
@@ -275,7 +276,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: '{{ $labels.cluster }}: the current primary differs from the declared primary'
-          runbook_url: docs/runbooks/PrimaryAsDeclared.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/PrimaryAsDeclared.md'
 
       - alert: PgswarmSpecRefused
         expr: min by (cluster) (pgswarm_cluster_condition{type="SpecValid"}) == 0
@@ -284,7 +285,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: the cluster file was rejected; the last valid spec remains in effect'
-          runbook_url: docs/runbooks/SpecValid.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/SpecValid.md'
 
       - alert: PgswarmCollationsDiffer
         expr: |
@@ -295,7 +296,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: indexes or stored values come from a different collation library or major version'
-          runbook_url: docs/runbooks/Collations.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/Collations.md'
 
       - alert: PgswarmNotUpToDate
         expr: |
@@ -306,7 +307,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: some servers are not running the declared settings or image'
-          runbook_url: docs/runbooks/UpToDate.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/UpToDate.md'
 
       - alert: PgswarmCertificateExpiring
         expr: |
@@ -317,7 +318,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: the TLS certificate expires within 14 days or is unusable'
-          runbook_url: docs/runbooks/CertificateValid.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/CertificateValid.md'
 
       - alert: PgswarmWorkerFailing
         expr: |
@@ -328,7 +329,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: a background worker is failing or stalled'
-          runbook_url: docs/runbooks/WorkersHealthy.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/WorkersHealthy.md'
 
       - alert: PgswarmSourceNotFollowed
         expr: min by (cluster) (pgswarm_cluster_condition{type="SourceFollowed"}) == 0
@@ -337,7 +338,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: changes in the Git repository are not being applied'
-          runbook_url: docs/runbooks/SourceFollowed.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/SourceFollowed.md'
 
       - alert: PgswarmObjectsNotReady
         expr: min by (cluster) (pgswarm_cluster_condition{type="ObjectsReady"}) == 0
@@ -346,7 +347,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.cluster }}: the Docker network, secrets or services differ from the spec'
-          runbook_url: docs/runbooks/ObjectsReady.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/ObjectsReady.md'
 
       - alert: PgswarmPaused
         expr: max by (cluster) (pgswarm_cluster_paused) == 1
@@ -355,4 +356,4 @@ groups:
         labels: { severity: info }
         annotations:
           summary: '{{ $labels.cluster }}: the cluster has been paused for over 4 hours, so automatic failover is disabled'
-          runbook_url: docs/runbooks/Paused.md
+          runbook_url: '{{ $externalLabels.pgswarm_docs }}docs/runbooks/Paused.md'

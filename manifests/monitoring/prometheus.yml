@@ -4,6 +4,8 @@
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
+  # The address of your copy of pgswarm's repository, which makes the alerts link to their runbooks.
+  # external_labels: { pgswarm_docs: 'https://git.example.com/pgswarm/blob/main/' }
 
 rule_files:
   - alerts.yml

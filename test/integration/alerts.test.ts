@@ -412,6 +412,8 @@ function backup(atSeconds: number, count: number): World {
   };
 }
 
+const DOCS = 'https://git.example.com/pgswarm/';
+
 describe('the alerts', () => {
   const programs = findPrometheus() ?? '';
   let folder: string;
@@ -443,6 +445,7 @@ describe('the alerts', () => {
         }) => ({
           name: `${alert} ${name ?? ''}`,
           interval: '15s',
+          external_labels: { pgswarm_docs: DOCS },
           input_series: Object.entries(world).map(([series, values]) => ({ series, values })),
           alert_rule_test: [
             {
@@ -453,7 +456,10 @@ describe('the alerts', () => {
                   : [
                       {
                         exp_labels: { ...labels, ...severityAnd },
-                        exp_annotations: { ...annotations, summary: says },
+                        exp_annotations: {
+                          runbook_url: DOCS + annotations.runbook_url,
+                          summary: says,
+                        },
                       },
                     ],
             },

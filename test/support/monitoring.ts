@@ -16,8 +16,10 @@ export const MONITORING = join(__dirname, '../../manifests/monitoring');
 export const readMonitoring = (file: string): string =>
   readFileSync(join(MONITORING, file), 'utf8');
 
+/** The runbook paths are given as Prometheus expands them without the label `pgswarm_docs`. */
 export function alertRules(): readonly AlertRule[] {
-  const { groups } = load(readMonitoring('alerts.yml')) as {
+  const text = readMonitoring('alerts.yml').replaceAll('{{ $externalLabels.pgswarm_docs }}', '');
+  const { groups } = load(text) as {
     groups: readonly { rules: readonly AlertRule[] }[];
   };
   return groups.flatMap(({ rules }) => rules);
