@@ -304,6 +304,7 @@ function maintenanceCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Com
     createCommandWithHelp('restart')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('[SERVER]', 'restart only this server')
+      .option('--switchover', 'restart the primary as a standby, and wait as a rolling update does')
       .option('--cancel', 'cancel the requested restart')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)
       .action(async (cluster: string, server: string | undefined, options: RestartOptions) => {

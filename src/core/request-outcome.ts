@@ -23,6 +23,7 @@ export interface RequestStates {
 function listLaterEvents(
   { pending, current }: RequestStates,
   rules: readonly string[],
+  lastTerm = pending.term,
 ): readonly ClusterEvent[] {
   if (hasCancelledPendingWork(pending, current)) return [];
   const isRelevant = ({ rule }: ClusterEvent): boolean => rules.includes(rule);
@@ -34,7 +35,7 @@ function listLaterEvents(
   // A major upgrade and its undo both start a new term.
   return current.events
     .slice(position + 1)
-    .filter((event) => isRelevant(event) && event.term === pending.term);
+    .filter((event) => isRelevant(event) && event.term >= pending.term && event.term <= lastTerm);
 }
 
 /** Returns the result of the backup that was pending, or null if the state does not contain it. */
@@ -65,7 +66,9 @@ export function findScratchRestoreResult(states: RequestStates): ScratchRestoreR
 
 /** Whether the rolling restart that was pending has reached all of its remaining servers. */
 export function hasRestartCompleted(states: RequestStates): boolean {
-  const events = listLaterEvents(states, ['restart', 'restart-next']);
-  const remaining = states.pending.restart?.servers ?? [];
+  const { term, restart } = states.pending;
+  const lastTerm = restart?.rollout?.primary === 'relieved' ? term + 1 : term;
+  const events = listLaterEvents(states, ['restart', 'restart-next'], lastTerm);
+  const remaining = restart?.servers ?? [];
   return remaining.every((_, index) => events[index]?.rule === 'restart-next');
 }

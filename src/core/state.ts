@@ -329,6 +329,8 @@ export interface Rollout {
    * - `last`: in place after the standbys, because none of them can take over.
    */
   readonly primary: 'first' | 'relieved' | 'last';
+  /** Set if a user started it with `pgswarm restart --switchover`. */
+  readonly isRequested?: true;
 }
 
 export interface RolloutCounter {

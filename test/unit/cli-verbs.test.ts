@@ -13,7 +13,7 @@ import { type RecoveryProblem } from '../../src/core/restore/recovery';
 import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { type ClusterState, type RoleChange } from '../../src/core/state';
-import { portsOf, recordingOutput, world, type World } from '../support/cli-ports';
+import { acts, portsOf, recordingOutput, world, type World } from '../support/cli-ports';
 import { type MemoryStore } from '../support/memory-store';
 import { running, spec, withDurability, withReport, withSpec, withState } from '../support/world';
 
@@ -716,6 +716,31 @@ describe('commands', () => {
       });
       expect(seen[0]).to.deep.equal(['pg2', 'pg4', 'pg1']);
       expect(ran.text).to.include('PostgreSQL has been restarted on pg2, pg4, pg1.');
+    });
+
+    it('restarts the primary as a standby with --switchover, and switches back', async () => {
+      const ran = await type('restart orders --switchover', pair, { acts });
+      expect(ran.text).to.include('PostgreSQL has been restarted on pg2, pg1.');
+      expect(ran.state).to.include({ primary: 'pg1', term: pair.state!.term + 2, restart: null });
+    });
+
+    it('refuses --switchover without a candidate', async () => {
+      const ran = await type('restart orders --switchover', withState(pair, { fenced: ['pg2'] }));
+      expect([ran.code, ran.state.restart]).to.eql([1, null]);
+      expect(ran.text).to.include('omit --switchover');
+    });
+
+    it('cancels a requested switchover restart, but not an automatic update', async () => {
+      const rollout = { because: 'test', primary: 'relieved' } as const;
+      for (const isRequested of [true, false]) {
+        const restart = {
+          id: 'r',
+          servers: ['pg1'],
+          rollout: { ...rollout, ...(isRequested ? { isRequested } : {}) },
+        };
+        const ran = await type('restart orders --cancel', withState(pair, { restart }));
+        expect(ran.state.restart).to.eql(isRequested ? null : restart);
+      }
     });
 
     it('restarts only the given server', async () => {

@@ -5,7 +5,9 @@ import { type ClusterView } from '../../core/situation';
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState, type RollingRestart } from '../../core/state';
 import { recordRestartRequest } from '../../core/transitions/maintenance';
-import { readActiveSpec, type LoadedCluster } from '../cluster';
+import { isSwitchoverDeclared } from '../../core/membership/succession';
+import { promotableStandbys } from '../../core/restarts/rollout';
+import { loadCluster, readActiveSpec, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { assertHasPrimary, submitRequest } from '../submit-request';
@@ -22,6 +24,7 @@ import { cancelOperations, cancelSuperseded } from '../../core/transitions/cance
 export interface RestartOptions {
   readonly wait: number;
   readonly cancel?: boolean;
+  readonly switchover?: boolean;
 }
 
 export async function run(
@@ -33,6 +36,7 @@ export async function run(
   const spec = await readActiveSpec(ports.connect().store, cluster);
   if (options.cancel === true) return await cancel(ports, cluster);
   if (server !== undefined) requireServer(spec, server);
+  const rollout = options.switchover === true ? await planSwitchover(ports, cluster, server) : {};
   const id = `${ports.now().toISOString()} ${randomUUID().slice(0, 8)}`;
   const { after } = await submitRequest(ports, cluster, {
     verb: 'restart',
@@ -45,7 +49,7 @@ export async function run(
         throw createCommandError('Fenced', 'Cannot restart PostgreSQL: all servers are fenced.');
       }
       const idle = cancelSuperseded(state, 'restart', 'a newer restart request replaced it');
-      return recordRestartRequest(idle, { id, servers });
+      return recordRestartRequest(idle, { id, servers, ...rollout });
     },
   });
   const servers = after.restart?.servers ?? [];
@@ -55,11 +59,31 @@ export async function run(
   return EXIT_SUCCESS;
 }
 
+/** Makes the restart a rolling update, in which the primary hands over its role first. */
+async function planSwitchover(
+  ports: CliPorts,
+  cluster: string,
+  server: string | undefined,
+): Promise<Pick<RollingRestart, 'rollout'>> {
+  const { view } = await loadCluster(ports, cluster);
+  const isPrimaryIncluded = server === undefined || server === view.state.primary;
+  if (isPrimaryIncluded && promotableStandbys(view).length === 0) {
+    const text = `Cannot switch over, because ${cluster} has no standby that may be promoted. To restart the primary in place, omit --switchover.`;
+    throw createCommandError('NoCandidate', text);
+  }
+  return {
+    rollout: { because: `${ports.user} requested it`, primary: 'relieved', isRequested: true },
+  };
+}
+
 async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'restart',
     message: `${ports.user} cancelled the restart`,
-    grant: (state) => cancelOperations(state, ['restart'], `${ports.user} cancelled it`),
+    grant: (state) => {
+      const kind = state.restart?.rollout?.isRequested === true ? 'update' : 'restart';
+      return cancelOperations(state, [kind], `${ports.user} cancelled it`);
+    },
   });
   ports.output.print(
     before === after
@@ -116,14 +140,21 @@ async function waitUntilDone(
     submitted,
     goalDescription: `${servers.join(', ')} to restart`,
     isPending: ({ restart }) => restart?.id === id,
-    isReached: ({ view }) => view.state.restart === null && findSettingsRollback(view, id) === null,
+    isReached: ({ view }) =>
+      view.state.restart === null &&
+      findSettingsRollback(view, id) === null &&
+      (submitted.restart?.rollout === undefined || !isSwitchingBack(view)),
     refused,
   });
   if (hasRestartCompleted(ended)) return;
+  const kind = submitted.restart?.rollout === undefined ? 'restart' : 'update';
   const remaining = ended.pending.restart?.servers ?? servers;
-  const text = `Could not confirm the restart of ${remaining.join(', ')}. ${describeDiscardedRequest(ended.current, 'restart', id)}`;
+  const text = `Could not confirm the restart of ${remaining.join(', ')}. ${describeDiscardedRequest(ended.current, kind, id)}`;
   throw createCommandError('RestartDiscarded', text);
 }
+
+const isSwitchingBack = (view: ClusterView): boolean =>
+  view.state.change !== null || isSwitchoverDeclared(view);
 
 /** Detects a server that rolled back to its previous settings during this restart. */
 function findSettingsRollback({ servers }: ClusterView, id: string): BlockingProblem | null {

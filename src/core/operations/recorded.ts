@@ -98,7 +98,10 @@ const findRestart: Finder = ({ cluster, restart }) => {
       id,
       description: `${rollout === undefined ? 'a restart' : 'a rolling update'} of ${servers.join(', ')}`,
       servers,
-      cancel: rollout === undefined ? cancelWith(`restart ${cluster} --cancel`) : REVERT_UPDATE,
+      cancel:
+        rollout === undefined || rollout.isRequested === true
+          ? cancelWith(`restart ${cluster} --cancel`)
+          : REVERT_UPDATE,
     },
   ];
 };
