@@ -23,6 +23,8 @@ import { findCancellation } from '../core/transitions/cancellation';
 export interface ClusterWaitOptions {
   readonly cluster: string;
   readonly seconds: number;
+  /** Whether the limit starts again for as long as a server copies data without an error. */
+  readonly waitsForCopies?: boolean;
   /**
    * Describes the goal, for example `orders to become ready`. This text follows "waiting for" in
    * the timeout message.
@@ -52,7 +54,7 @@ export async function waitForCluster(
   ports: CliPorts,
   goal: ClusterWaitOptions,
 ): Promise<LoadedCluster> {
-  const startedMs = ports.clock.monotonicMs();
+  let startedMs = ports.clock.monotonicMs();
   const show = createProgressPrinter(ports);
   for (;;) {
     const poll = await pollCluster(ports, goal);
@@ -64,6 +66,8 @@ export async function waitForCluster(
     if (refused !== null) {
       throw createCommandError(refused.reason, `${goal.cluster}: ${refused.message}`);
     }
+    if (goal.waitsForCopies === true && isCopying(poll.known))
+      startedMs = ports.clock.monotonicMs();
     if (ports.clock.monotonicMs() - startedMs >= goal.seconds * 1000) {
       const text = `Timed out after ${goal.seconds} s waiting for ${goal.goalDescription}: ${poll.sentence}`;
       throw createCommandError('NotReachedInTime', text);
@@ -73,6 +77,13 @@ export async function waitForCluster(
     }
   }
 }
+
+/** Whether a clone, rewind, restore or import is running. A failed attempt is reported as a problem. */
+const isCopying = (known: LoadedCluster | null): boolean =>
+  known?.view.servers.some(
+    ({ report }) =>
+      report?.problem === null && (report.busy !== null || report.import?.state === 'working'),
+  ) === true;
 
 export interface RequestWaitOptions extends ClusterWaitOptions {
   /** The state that the command wrote. */
@@ -150,7 +161,7 @@ const findProgress = ({ situation }: LoadedCluster, id?: string): RuleFinding | 
 
 // ── ready ────────────────────────────────────────────────────────────────────────────────────
 
-export interface ReadinessWaitOptions {
+export interface ReadinessWaitOptions extends Pick<ClusterWaitOptions, 'waitsForCopies'> {
   readonly cluster: string;
   /** The spec generation to wait for. */
   readonly generation: number;
@@ -170,13 +181,14 @@ export async function waitUntilReady(
   ports: CliPorts,
   wait: ReadinessWaitOptions,
 ): Promise<ExitCode> {
-  const { cluster, generation, seconds, hasNewSettings } = wait;
+  const { cluster, generation, seconds, hasNewSettings, waitsForCopies = false } = wait;
   const afterGracePeriod = createGracePeriodFilter(ports);
   const isStable = createStabilityCheck(ports, hasNewSettings ? SETTINGS_PROPAGATION_MS : 0);
   try {
     const { status } = await waitForCluster(ports, {
       cluster,
       seconds,
+      waitsForCopies,
       goalDescription: `${cluster} to become ready`,
       isReached: (known) => isStable(isReady(withoutCutoverWait(known.status), generation)),
       refused: ({ status }) => {

@@ -44,10 +44,7 @@ export interface ApplyOptions {
   readonly watch?: boolean;
 }
 
-/**
- * The default timeout for `--wait`. It is long enough to create a small cluster and clone its
- * standbys.
- */
+/** The default timeout for `--wait`. It does not apply while data is being copied. */
 const WAIT_SECONDS = 300;
 
 /** Polling interval for a watched file. */
@@ -177,7 +174,8 @@ async function waitIfRequested(
     const sentence = `The spec for ${applied.cluster} was saved, but the cluster cannot be created because pgswarm is not installed in this Swarm. Run: pgswarm install`;
     throw createCommandError('NotInstalled', sentence);
   }
-  return waitUntilReady(ports, { ...applied, seconds: wait === true ? WAIT_SECONDS : wait });
+  const limit = wait === true ? { seconds: WAIT_SECONDS, waitsForCopies: true } : { seconds: wait };
+  return waitUntilReady(ports, { ...applied, ...limit });
 }
 
 /**
