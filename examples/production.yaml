@@ -1,7 +1,9 @@
 # yaml-language-server: $schema=../crds/postgrescluster.schema.json
 #
-# Before going live, consider off-site backups (archive.remote), mandatory TLS (tls.mode)
-# and client access rules (postgres.hba).
+# Before going live, consider:
+# - off-site backups (archive.remote)
+# - mandatory TLS (tls.mode)
+# - client access rules (postgres.hba)
 apiVersion: pgswarm.dev/v1
 kind: PostgresCluster
 metadata:

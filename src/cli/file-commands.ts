@@ -12,6 +12,7 @@ import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
 import { type ApplyOptions } from './commands/apply';
 import { type DoctorOptions } from './commands/doctor';
+import { type InitOptions } from './commands/init';
 import { type PlanOptions } from './commands/plan';
 import { type ValidateOptions } from './commands/validate';
 
@@ -27,8 +28,13 @@ export function createClusterFileCommands(
       }),
     createCommandWithHelp('init')
       .argument('<NAME>', 'name of the new cluster')
-      .action(async (name: string) => {
-        setExitCode(await lazyCommands.init().run(ports, name));
+      .option(
+        '--off-site <URL>',
+        'add off-site copies: s3://BUCKET/PREFIX, azure://ACCOUNT/CONTAINER, sftp://USER@HOST/PATH or volume://NAME, with other fields as query parameters',
+      )
+      .option('--require-tls', 'reject unencrypted connections')
+      .action(async (name: string, options: InitOptions) => {
+        setExitCode(await lazyCommands.init().run(ports, name, options));
       }),
     createFileCommand('validate')
       .addOption(createOutputFormatOption('json', 'yaml'))
@@ -45,7 +51,7 @@ export function createClusterFileCommands(
     createFileCommand('apply')
       .option(
         '--wait [SECONDS]',
-        'wait until the cluster is ready; default 300 s',
+        'wait until the cluster is ready; default 300 s, not counting the time in which data is copied',
         parseSecondsOption,
       )
       .option('--dry-run', 'validate the file without applying it')

@@ -79,7 +79,7 @@ export const createInstallationCommands = (
     .action(async (options: RootKeyOptions) => {
       setExitCode(await lazyCommands.rootKey().run(ports, options));
     }),
-  createCommandWithHelp('upgrade')
+  addBuildOptions(createCommandWithHelp('upgrade'))
     .argument('[CLUSTER]', 'cluster whose servers to upgrade; omit to upgrade the operators')
     .option('--image <NAME>', 'image to upgrade to')
     .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)
@@ -114,7 +114,7 @@ const createMajorUpgradeCommand = (ports: CliPorts, setExitCode: ExitCodeHandler
 
 const createInstallCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Command =>
   addKeyAccessOptions(
-    addInstallOptions(createCommandWithHelp('install')).option(
+    addInstallOptions(addBuildOptions(createCommandWithHelp('install'))).option(
       '--recovery-file <FILE>',
       'restore the keys, cluster identities and options in this recovery file',
     ),
@@ -152,6 +152,14 @@ const createRecoveryFileCommand = (ports: CliPorts, setExitCode: ExitCodeHandler
         );
       },
     );
+
+const addBuildOptions = (command: Command): Command =>
+  command
+    .option(
+      '--build',
+      "build the operators' image if it is missing, and copy it to the other nodes",
+    )
+    .option('--to <HOSTS>', 'with --build: the other nodes, as for image load', collectNameList);
 
 const addKeyAccessOptions = (command: Command): Command =>
   command
@@ -235,6 +243,6 @@ const addInstallOptions = (install: Command): Command =>
     )
     .option(
       '--mtu <BYTES>',
-      'MTU of the network between the nodes, if less than 1500',
+      'MTU of the network between the nodes, if less than 1500; detected when run on a node',
       parseCountOption,
     );

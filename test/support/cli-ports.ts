@@ -143,7 +143,7 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
       createdAt: '',
       layers: [],
       architecture: 'amd64',
-      wasPulled: false,
+      digests: [],
       environment: environment ?? [],
     };
     return Promise.resolve(environment === undefined ? null : seen);

@@ -22,11 +22,21 @@ export const image = (layer: string, ...Env: readonly string[]): Image => ({
   Config: { Env },
 });
 
+const digestOf = (name: string, { RootFS }: Image): string =>
+  `${name}@sha256:${RootFS.Layers.join()}`;
+
 export class DockerImages {
   images: Record<string, Image> = {};
   /** The images that are available in registries. */
-  registry: Record<string, Image> = { 'debian:trixie-slim': image('debian') };
+  registry: Record<string, Image> = {
+    'debian:trixie-slim': image('debian'),
+    'node:22-slim': image('node'),
+  };
   architecture = 'amd64';
+  isManager = true;
+  /** The images of the clusters' services or, on a worker, of their containers. */
+  used: readonly string[] = [];
+  #builds = 0;
   /** The layer of the next image that is built. */
   builtLayer = 'built';
   /** The names of the Swarm's nodes. This daemon is the first node. */
@@ -37,6 +47,8 @@ export class DockerImages {
   readonly requests: { readonly call: string; readonly auth: unknown }[] = [];
   /** The files in the last build context, with their contents. */
   context: Record<string, string> = {};
+  /** A registry keeps the digests that its tags have had. */
+  readonly #published: string[] = [];
   #port = 0;
   readonly #server = createServer((request, response) => void this.#answer(request, response));
 
@@ -87,7 +99,8 @@ export class DockerImages {
     if (path === '/images/create' && from !== null) {
       const found = this.registry[from];
       if (found === undefined) return [{ error: `pull access denied for ${from}` }];
-      this.images[from] = { ...found, RepoDigests: [`${from}@sha256:1`] };
+      this.images[from] = { ...found, RepoDigests: [digestOf(from, found)] };
+      this.#published.push(digestOf(from, found));
       return [{ status: 'Downloading', id: 'a', progressDetail: { current: 5e6, total: 9e6 } }];
     }
     if (path === '/images/load') {
@@ -102,7 +115,9 @@ export class DockerImages {
     }
     if (path === '/build') {
       this.context = unpacked(body);
-      this.images[query.get('t') ?? ''] = image(this.builtLayer);
+      this.#builds += 1;
+      const Created = new Date(Date.UTC(2026, 1, this.#builds)).toISOString();
+      this.images[query.get('t') ?? ''] = { ...image(this.builtLayer), Created };
       return [{ stream: 'Step 1/2 : FROM somewhere\n' }, ...this.says];
     }
     return path.endsWith('/push') ? [{ status: 'Pushed', id: 'a' }, ...this.says] : null;
@@ -110,7 +125,13 @@ export class DockerImages {
 
   #value(path: string): unknown {
     if (path === '/version') return { MinAPIVersion: '1.24', Arch: this.architecture };
-    if (path === '/info') return { Swarm: { NodeID: 'id-n1' } };
+    if (path === '/info') return { Swarm: { NodeID: 'id-n1', ControlAvailable: this.isManager } };
+    const users = this.used.map((Image) => ({ Image }));
+    if (path === '/containers/json') return users;
+    if (path === '/services' && this.isManager) {
+      return users.map((ContainerSpec) => ({ Spec: { TaskTemplate: { ContainerSpec } } }));
+    }
+    if (this.#published.some((digest) => path === `/distribution/${digest}/json`)) return {};
     if (path === '/nodes') {
       return this.nodes.map((name) => ({ ID: `id-${name}`, Description: { Hostname: name } }));
     }

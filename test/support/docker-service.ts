@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import { type AddressInfo } from 'node:net';
+import { type DockerReader } from '../../src/adapters/swarm/diagnostics';
 import { type ServiceSpec } from '../../src/core/installation/service-spec';
 
 export interface Request {
@@ -22,6 +23,22 @@ export type Fate = (spec: ServiceSpec) => {
   readonly tasks: readonly Task[];
   readonly update?: string;
 };
+
+const manager = (number: number): unknown => ({
+  ID: `id-n${number}`,
+  Spec: { Role: 'manager', Availability: 'active' },
+  Description: { Hostname: `n${number}`, Platform: {}, Engine: { EngineVersion: '27.3.1' } },
+  Status: { State: 'ready', Addr: `192.0.2.${number}` },
+  ManagerStatus: { Reachability: 'reachable', Addr: `192.0.2.${number}:2377` },
+});
+
+/** Answers the queries of `pgswarm doctor` for a healthy Swarm without services. */
+export function emptySwarm(managers = 3): DockerReader {
+  const Swarm = { NodeID: 'id-n1', LocalNodeState: 'active', ControlAvailable: true };
+  const nodes = [1, 2, 3].slice(0, managers).map(manager);
+  const answers: Record<string, unknown> = { '/info': { Name: 'n1', Swarm }, '/nodes': nodes };
+  return { get: (path) => Promise.resolve(answers[path] ?? []) };
+}
 
 export class DockerService {
   spec: ServiceSpec | null = null;

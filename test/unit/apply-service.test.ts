@@ -11,6 +11,7 @@ import { type DesiredServiceSpec } from '../../src/core/steps';
 import { failureOf } from '../support/failure';
 import { serviceSpec } from '../support/swarm-objects';
 
+const MTU = 'com.docker.network.driver.mtu';
 const ROTATED = { Name: 'json-file', Options: { 'max-size': '20m', 'max-file': '5' } };
 
 describe('creating and updating a service', () => {
@@ -37,7 +38,8 @@ describe('creating and updating a service', () => {
           written = JSON.parse(body) as DesiredServiceSpec;
           answer({ ID: 's' });
         });
-      } else if (path.startsWith('/networks')) answer([{ Id: named(url), Name: named(url) }]);
+      } else if (path.startsWith('/networks'))
+        answer([{ Id: named(url), Name: named(url), Options: { [MTU]: '1420' } }]);
       else if (path.startsWith('/secrets')) {
         const name = named(url);
         answer(name === 'nothing' ? [] : [{ ID: 'id', Spec: { Name: name } }]);
@@ -65,6 +67,17 @@ describe('creating and updating a service', () => {
       authFor,
     );
   };
+
+  it("gives a network the installation's MTU, unless the cluster file sets one", async () => {
+    for (const [options, expected] of [
+      [{}, '1420'],
+      [{ [MTU]: '1300' }, '1300'],
+    ] as const) {
+      const network = { name: 'pgswarm-orders', cluster: 'orders', options };
+      await applySwarmStep(docker, { kind: 'create-network', network }, () => null, authFor);
+      expect(written).to.deep.include({ Options: { [MTU]: expected } });
+    }
+  });
 
   it('fails if a referenced secret does not exist', async () => {
     const spec = serviceSpec();

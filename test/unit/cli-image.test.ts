@@ -8,6 +8,7 @@ import { Docker } from '../../src/adapters/swarm/docker';
 import { ImageClient } from '../../src/adapters/swarm/images';
 import { PACKAGE_DIRECTORY, version } from '../../src/adapters/version';
 import { runImageBuild, type ImageBuildOptions } from '../../src/cli/commands/image-build';
+import { NODE_IMAGE } from '../../src/core/building/build-config';
 import { runCli } from '../../src/cli/main';
 import { type CliOutput } from '../../src/cli/text/output';
 import { type CliPorts, type SwarmConnection } from '../../src/cli/ports';
@@ -159,6 +160,42 @@ describe('pgswarm image', () => {
       expect(docker.images['team/postgres:17'].RootFS.Layers).to.eql(['private']);
     });
 
+    it('recognizes a local build that has a digest, as in the containerd store', async () => {
+      const RepoDigests = ['team/postgres@sha256:local'];
+      docker.images['team/postgres:17'] = { ...image('private', 'PG_MAJOR=17'), RepoDigests };
+      docker.registry['team/postgres:17'] = image('public', 'PG_MAJOR=17');
+      await build({ from: 'team/postgres:17' });
+      expect(docker.images['team/postgres:17'].RootFS.Layers).to.eql(['private']);
+    });
+
+    it('refreshes Node.js in a build from another image', async () => {
+      docker.registry['postgres:17'] = image('official', 'PG_MAJOR=17');
+      await build({ from: 'postgres:17' });
+      docker.registry[NODE_IMAGE] = image('patched');
+      await build({ from: 'postgres:17' });
+      expect(docker.images[NODE_IMAGE]!.RootFS.Layers).to.eql(['patched']);
+      expect(docker.context['Dockerfile']).to.include(`FROM ${NODE_IMAGE} AS node`);
+    });
+
+    it('shows the warning about outdated extensions', async () => {
+      docker.says = [{ stream: 'Reading package lists...\nwarning: PGDG is unavailable.\n' }];
+      expect(await build({ extensions: ['pgvector'] })).to.include('warning: PGDG is unavailable.');
+    });
+
+    it('keeps the name that a cluster uses, and distributes a rebuild under its own', async () => {
+      const layersOf = (name: string): readonly unknown[] =>
+        [docker, ...Object.values(others)].map(({ images }) => images[name]?.RootFS.Layers[0]);
+      docker.builtLayer = '17.5';
+      await build({});
+      await pgswarm('image load');
+      docker.used = [BUILT];
+      docker.builtLayer = '17.6';
+      const unique = /unique name: (\S+)/.exec(await build({}))![1]!;
+      expect(await pgswarm('image load')).to.match(/^0: /);
+      expect(layersOf(BUILT)).to.eql(['17.5', '17.5', '17.5']);
+      expect(layersOf(unique)).to.eql(['17.6', '17.6', '17.6']);
+    });
+
     it('gives different contents different names, and keeps the usual name', async () => {
       const buildWith = async (layer: string): Promise<string> => {
         docker.builtLayer = layer;
@@ -269,6 +306,16 @@ describe('pgswarm image', () => {
     }
     expect(others['n2']!.requests.filter(({ call }) => call.includes('/load'))).to.eql([]);
   });
+
+  for (const isManager of [true, false]) {
+    it(`does not replace the image of a cluster on a ${isManager ? 'manager' : 'worker'}`, async () => {
+      docker.images = { [BUILT]: image('new') };
+      Object.assign(others['n2']!, { images: { [BUILT]: image('old') }, used: [BUILT], isManager });
+      expect(await pgswarm('image load --to n2')).to.match(/^0: /);
+      const unique = `${BUILT}-b${createHash('sha256').update('new').digest('hex').slice(0, 8)}`;
+      expect(others['n2']!.images).to.eql({ [BUILT]: image('old'), [unique]: image('new') });
+    });
+  }
 
   it('does not load an image on a node with a different CPU architecture', async () => {
     docker.images = { [BUILT]: image('new') };

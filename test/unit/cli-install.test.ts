@@ -12,7 +12,7 @@ import { formatLocalImageName } from '../../src/core/swarm/image-name';
 import { type ServiceSpec } from '../../src/core/installation/service-spec';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
-import { DockerService } from '../support/docker-service';
+import { DockerService, emptySwarm } from '../support/docker-service';
 import { running, withState } from '../support/world';
 import { type GitPollStatus } from '../../src/core/git/poll';
 
@@ -47,7 +47,7 @@ describe('pgswarm install and upgrade', () => {
     cluster: ClusterSnapshot | null = null,
   ): Promise<string> => {
     const output = recordingOutput();
-    const ports = portsOf(await world(cluster), output);
+    const ports = portsOf({ ...(await world(cluster)), docker: emptySwarm() }, output);
     const connection = new Docker({ address: docker.address, certificates: null });
     const installation = new InstallationClient(connection, isPrivate);
     const connect = (): SwarmConnection => ({

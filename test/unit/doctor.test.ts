@@ -234,8 +234,7 @@ describe('doctor', () => {
         that: 'has a reduced MTU',
         seen: { machine: { link: { name: 'eth0', mtu: 1450 }, disk: null } },
         says: ['warning: Interface eth0 on n1 has an MTU of 1450'],
-        remedy:
-          '`pgswarm install --mtu 1450` for the operator network, and set `network: { mtu: 1450 }`',
+        remedy: '`pgswarm install --mtu 1450`; new clusters inherit that value',
       },
     ]);
   });

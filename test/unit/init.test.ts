@@ -234,7 +234,7 @@ describe('pgswarm init', () => {
       ],
     };
 
-    async function init(name: string, changes: object = {}) {
+    async function init(name: string, changes: object = {}, ...options: readonly string[]) {
       const responses: Record<string, unknown> = { ...RESPONSES, ...changes };
       const get = (path: string): Promise<unknown> =>
         responses[path] === undefined
@@ -244,7 +244,7 @@ describe('pgswarm init', () => {
       const swarm = { ...(await world(running(spec()))), docker: { get }, images };
       const [stdout, stderr] = [recordingOutput(), recordingOutput()];
       const output = { ...stdout, note: (text: string) => stderr.note(text) };
-      const code = await runCli(['init', name], portsOf(swarm, output));
+      const code = await runCli(['init', name, ...options], portsOf(swarm, output));
       return { code, stdout: stdout.text(), stderr: stderr.text() };
     }
 
@@ -263,6 +263,52 @@ describe('pgswarm init', () => {
       const schemaUrl = new URL(/\$schema=(.*)/.exec(stdout)![1]!);
       expect(readFileSync(schemaUrl, 'utf8')).to.include('PostgresCluster');
     });
+
+    const hostKey =
+      'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIP+/7kZq0Zr3m0tG9oTnq0o8m0x1c2V3b4N5m6L7k8J9';
+    for (const [url, store] of [
+      ['s3://backups', { s3: { bucket: 'backups', region: 'us-east-1' } }],
+      [
+        's3://007/a/b/?endpoint=https://minio:9000&region=eu',
+        { s3: { bucket: '007', prefix: 'a/b', endpoint: 'https://minio:9000', region: 'eu' } },
+      ],
+      [
+        'azure://shop/backups/eu',
+        { azure: { account: 'shop', container: 'backups', prefix: 'eu' } },
+      ],
+      [
+        `sftp://ada@vault:23/srv/pg?hostKey=${hostKey}`,
+        { sftp: { host: 'vault', port: 23, user: 'ada', path: '/srv/pg', hostKey } },
+      ],
+      ['volume://Backups', { volume: 'Backups' }],
+    ] as const) {
+      it(`adds required TLS and the store ${url.slice(0, 20)}`, async () => {
+        const { stdout, stderr } = await init('payments', {}, '--require-tls', '--off-site', url);
+        const { spec: generated } = validateDocument(parseDocument(stdout, 'init').document);
+        expect(generated?.tls?.mode).to.equal('required');
+        expect(generated?.archive.remote).to.containSubset({
+          secret: 'payments-off-site',
+          ...store,
+        });
+        expect(stderr).to.include('docker secret create payments-off-site');
+      });
+    }
+
+    for (const [url, cause] of [
+      ['backups', 'use the form'],
+      ['ftp://host/a', 'is unknown'],
+      ['s3://key:hunter2@backups', 'credentials belong in a Docker secret'],
+      ['s3://backups?regoin=eu', 'regoin'],
+      ['s3://backups/100%', '%25'],
+      ['sftp://ada@vault/srv', 'hostKey'],
+      ['azure://shop', 'container'],
+    ] as const) {
+      it(`refuses the store ${url}`, async () => {
+        const result = await init('payments', {}, '--off-site', url);
+        expect(result).to.include({ code: 1, stdout: '' });
+        expect(result.stderr).to.include(cause).and.not.include('hunter2');
+      });
+    }
 
     for (const [title, name, changes, cause] of [
       ['the cluster exists', 'orders', {}, 'cluster orders already exists.'],

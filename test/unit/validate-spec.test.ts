@@ -7,7 +7,7 @@ import { parseAllowlists } from '../../src/core/spec/allowlists';
 
 describe('a file from Git or the watched directory', () => {
   async function messagesFor(environment: readonly string[] | null): Promise<readonly string[]> {
-    const info = { createdAt: '', layers: [], architecture: '', wasPulled: false };
+    const info = { createdAt: '', layers: [], architecture: '', digests: [] };
     const { spec, findings } = await validateSubmittedDocument(document({ image: 'mine:1' }), {
       store: new MemoryStore(),
       swarm: { observe: () => Promise.resolve(running().observation.swarm!) },

@@ -5,6 +5,7 @@
  */
 import { diffServiceSpec } from '../../core/swarm/diff';
 import { OperatingError } from '../../core/errors';
+import { NETWORK_MTU_OPTION } from '../../core/installation/initial-service';
 import { imageRegistry } from '../../core/swarm/image-name';
 import {
   MANAGED_SETTINGS_LABEL,
@@ -24,6 +25,7 @@ import { ANONYMOUS_REGISTRY_AUTH } from '../registry-credentials';
 import { type RegistryAuthLookup } from '../registry-secrets';
 import { type Docker } from './docker';
 import { hasErrorCode } from './errors';
+import { readControlNetwork } from './networks';
 import { removeVolumes } from './volumes';
 
 /** Returns the value of a cluster secret, or null if it cannot be derived yet. */
@@ -59,6 +61,8 @@ export async function applySwarmStep(
 }
 
 async function createNetwork(docker: Docker, network: DesiredNetwork): Promise<void> {
+  const mtu = (await readControlNetwork(docker))?.mtu ?? null;
+  const inherited = mtu === null ? {} : { [NETWORK_MTU_OPTION]: String(mtu) };
   await docker.post('/networks/create', {
     body: {
       Name: network.name,
@@ -66,7 +70,7 @@ async function createNetwork(docker: Docker, network: DesiredNetwork): Promise<v
       Driver: 'overlay',
       Attachable: network.isAttachable ?? true,
       ...(network.subnet === undefined ? {} : { IPAM: { Config: [{ Subnet: network.subnet }] } }),
-      Options: network.options ?? {},
+      Options: { ...inherited, ...network.options },
       Labels: { [CLUSTER_LABEL]: network.cluster },
     },
   });

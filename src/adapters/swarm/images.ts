@@ -1,9 +1,14 @@
 /** Builds, pulls and pushes images, and copies them between Docker daemons. */
 import { Readable } from 'node:stream';
 import { type DockerProgressMessage } from '../../core/building/progress';
+import { CLUSTER_LABEL } from '../../core/names';
+import { withDefaultImageTag } from '../../core/swarm/image-name';
 import { ANONYMOUS_REGISTRY_AUTH } from '../registry-credentials';
 import { type Docker } from './docker';
 import { classifyDockerError, hasErrorCode } from './errors';
+
+/** The timeout for registry queries, which go through the daemon. */
+export const REGISTRY_TIMEOUT_MS = 15_000;
 
 export interface ImageInfo {
   /**
@@ -14,8 +19,8 @@ export interface ImageInfo {
   readonly layers: readonly string[];
   /** The CPU architecture, such as `amd64`, or an empty string if unknown. */
   readonly architecture: string;
-  /** Whether the image has a registry digest. */
-  readonly wasPulled: boolean;
+  /** The image's references by digest. Docker's containerd store also gives one to a local build. */
+  readonly digests: readonly string[];
   /** The image's environment variables. */
   readonly environment: readonly string[];
 }
@@ -59,13 +64,32 @@ export class ImageClient {
         createdAt,
         layers: files?.Layers ?? [],
         architecture: response.Architecture ?? '',
-        wasPulled: (response.RepoDigests ?? []).length > 0,
+        digests: response.RepoDigests ?? [],
         environment: config?.Env ?? [],
       };
     } catch (error) {
       if (hasErrorCode(error, 'NotFound')) return null;
       throw error;
     }
+  }
+
+  /** Throws unless the registry has the image. Nothing is downloaded. */
+  async assertPublished(reference: string, registryAuth: string | null): Promise<void> {
+    const options = { registryAuth, timeoutMs: REGISTRY_TIMEOUT_MS };
+    await this.#docker.get(`/distribution/${reference}/json`, options);
+  }
+
+  /** A manager knows all clusters. Any other daemon knows only the containers that it runs. */
+  async isUsedByCluster(name: string): Promise<boolean> {
+    const query = { filters: { label: [CLUSTER_LABEL] } };
+    const { Swarm: swarm } = (await this.#docker.get('/info')) as InfoResponse;
+    const used =
+      swarm?.ControlAvailable === true
+        ? ((await this.#docker.get('/services', { query })) as readonly ServiceResponse[]).map(
+            ({ Spec: spec }) => spec.TaskTemplate.ContainerSpec,
+          )
+        : ((await this.#docker.get('/containers/json', { query })) as readonly ImageUser[]);
+    return used.some(({ Image }) => withDefaultImageTag(Image) === withDefaultImageTag(name));
   }
 
   /** `name` must have a tag or digest. Otherwise Docker pulls every tag of the repository. */
@@ -128,7 +152,7 @@ export class ImageClient {
   /** Returns the Swarm's nodes and this daemon's node ID. Throws if the daemon is not a manager. */
   async nodes(): Promise<{ readonly own: string; readonly all: readonly SwarmNodeRef[] }> {
     const [info, nodes] = await Promise.all([
-      this.#docker.get('/info') as Promise<{ readonly Swarm?: { readonly NodeID?: string } }>,
+      this.#docker.get('/info') as Promise<InfoResponse>,
       this.#docker.get('/nodes') as Promise<readonly NodeResponse[]>,
     ]);
     const all = nodes.map(({ ID: id, Description: { Hostname: name } }) => ({ id, name }));
@@ -191,6 +215,18 @@ interface ImageResponse {
   readonly RepoDigests?: readonly string[] | null;
   readonly RootFS?: { readonly Layers?: readonly string[] };
   readonly Config?: { readonly Env?: readonly string[] | null } | null;
+}
+
+interface InfoResponse {
+  readonly Swarm?: { readonly NodeID?: string; readonly ControlAvailable?: boolean };
+}
+
+interface ImageUser {
+  readonly Image: string;
+}
+
+interface ServiceResponse {
+  readonly Spec: { readonly TaskTemplate: { readonly ContainerSpec: ImageUser } };
 }
 
 interface NodeResponse {

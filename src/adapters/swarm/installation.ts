@@ -4,7 +4,7 @@ import { isLocalImage, withDefaultImageTag } from '../../core/swarm/image-name';
 import { type ResolvedImage } from '../../core/installation/options';
 import {
   controlNetworkSpec,
-  NETWORK_MTU_OPTION,
+  DEFAULT_MTU,
   STACK_LABELS,
 } from '../../core/installation/initial-service';
 import { type SecretIdsByName } from '../../core/installation/secret-files';
@@ -20,10 +20,10 @@ import {
 import { type RegistrySecret } from '../registry-secrets';
 import { requireSwarmManager, type Docker } from './docker';
 import { hasErrorCode } from './errors';
+import { REGISTRY_TIMEOUT_MS } from './images';
+import { readControlNetwork } from './networks';
 import { ensureRootKey, findRootKeyFingerprint, importRootKey } from './root-key';
 
-/** Timeout for registry queries, which go through the manager. */
-const REGISTRY_TIMEOUT_MS = 15_000;
 /**
  * The timeout for creating or updating the operator service. It matches the timeout for cluster
  * services.
@@ -93,8 +93,7 @@ export class InstallationClient {
 
   /** Returns the MTU of the control network, or null if none was specified. */
   async networkMtu(): Promise<number | null> {
-    const mtu = (await this.#findNetwork())?.Options?.[NETWORK_MTU_OPTION];
-    return mtu === undefined ? null : Number(mtu);
+    return (await readControlNetwork(this.#docker))?.mtu ?? null;
   }
 
   /** Returns the images used by the services of all clusters. */
@@ -132,9 +131,9 @@ export class InstallationClient {
    * network's MTU cannot be changed.
    */
   async ensureNetwork(mtu?: number): Promise<void> {
-    const network = await this.#findNetwork();
-    if (network !== undefined) {
-      requireSameMtu(mtu, network.Options?.[NETWORK_MTU_OPTION] ?? '1500');
+    const network = await readControlNetwork(this.#docker);
+    if (network !== null) {
+      requireSameMtu(mtu, network.mtu ?? DEFAULT_MTU);
       return;
     }
     try {
@@ -142,13 +141,6 @@ export class InstallationClient {
     } catch (error) {
       if (!hasErrorCode(error, 'AlreadyExists')) throw error;
     }
-  }
-
-  async #findNetwork(): Promise<NetworkResponse | undefined> {
-    const query = { filters: { name: [CONTROL_NETWORK], scope: ['swarm'] } };
-    const found = (await this.#docker.get('/networks', { query })) as readonly NetworkResponse[];
-    // Look for an exact match, because Docker's name filter also matches substrings.
-    return found.find(({ Name: name }) => name === CONTROL_NETWORK);
   }
 
   async create(spec: ServiceSpec, registryAuth: string | null): Promise<void> {
@@ -238,11 +230,6 @@ interface ServiceResponse {
   readonly UpdateStatus?: { readonly State?: string; readonly Message?: string } | null;
 }
 
-interface NetworkResponse {
-  readonly Name: string;
-  readonly Options?: Readonly<Record<string, string>> | null;
-}
-
 interface SecretResponse {
   readonly ID: string;
   readonly Spec: { readonly Name: string };
@@ -265,8 +252,8 @@ interface DistributionResponse {
   readonly Platforms?: readonly { readonly architecture: string; readonly os: string }[] | null;
 }
 
-function requireSameMtu(mtu: number | undefined, present: string): void {
-  if (mtu === undefined || String(mtu) === present) return;
+function requireSameMtu(mtu: number | undefined, present: number): void {
+  if (mtu === undefined || mtu === present) return;
   const text = `The network ${CONTROL_NETWORK} has an MTU of ${present}, and Docker cannot change the MTU of an existing network. Remove the operators and all servers, then run: docker network rm ${CONTROL_NETWORK}`;
   throw new OperatingError('refused', 'NetworkDiffers', text);
 }

@@ -35,7 +35,7 @@ export async function run(ports: CliPorts, options: DoctorOptions): Promise<Exit
   return findings.some(({ severity }) => severity === 'error') ? EXIT_FAILURE : EXIT_SUCCESS;
 }
 
-async function collectDiagnostics(access: SwarmConnection): Promise<DiagnosticResults> {
+export async function collectDiagnostics(access: SwarmConnection): Promise<DiagnosticResults> {
   const swarm = await access.collectDiagnostics();
   // If the Swarm could not be queried, the store and the operator are unreachable too.
   if ('unknown' in swarm.nodes) {
@@ -87,7 +87,10 @@ function wrapPreservingCommands(text: string): string {
   return wrapText(joined, 2).replaceAll('\u00a0', ' ');
 }
 
-function formatDoctorFindings(findings: readonly DoctorFinding[], { paint }: CliOutput): string {
+export function formatDoctorFindings(
+  findings: readonly DoctorFinding[],
+  { paint }: CliOutput,
+): string {
   const isHealthy = findings.every(({ severity }) => severity === 'note');
   const blocks = findings.map(({ severity, what, why, remedy }) =>
     [

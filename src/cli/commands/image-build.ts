@@ -12,6 +12,7 @@ import {
   DEFAULT_BASE_IMAGE,
   FALLBACK_BASE_IMAGE,
   getDockerBuildArguments,
+  NODE_IMAGE,
   POSTGRES_VERSIONS,
   type ImageBuildConfig,
 } from '../../core/building/build-config';
@@ -19,13 +20,14 @@ import { isValidExtensionName, normalizeExtensionNames } from '../../core/buildi
 import { errorMessage } from '../../core/errors';
 import {
   formatLocalImageName,
+  formatRebuildName,
   isLocalImage,
   DEFAULT_POSTGRES_VERSION,
   withDefaultImageTag,
 } from '../../core/swarm/image-name';
 import { showDockerProgress } from '../operator/docker-progress';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
-import { addBuildName } from '../image-build-name';
+import { addBuildName, isNameInUse } from '../image-build-name';
 import { type CliPorts } from '../ports';
 
 export interface ImageBuildOptions {
@@ -61,16 +63,18 @@ export async function runImageBuild(
   const program = installed();
   const tag = options.tag ?? defaultTag(recipe);
   output.note(`Building ${tag} on the Docker daemon at ${images.address}.`);
+  const target = (await isNameInUse(images, tag)) ? formatRebuildName(tag) : tag;
   const messages = images.build({
-    name: tag,
+    name: target,
     context: packBuildContext(listBuildContext(program, recipe)),
     values: { ...getDockerBuildArguments(recipe), ...proxies(options.network) },
     usesCache: options.cache === true,
     ...(options.network === undefined ? {} : { network: options.network }),
   });
   await showDockerProgress(ports, messages, `build ${tag}`);
-  output.print(`Built ${tag} with PostgreSQL ${recipe.postgres}.`);
-  const buildName = await addBuildName(images, tag);
+  output.print(`Built ${target} with PostgreSQL ${recipe.postgres}.`);
+  if (target !== tag) output.note(`${tag} keeps its contents, because a cluster uses that name.`);
+  const buildName = await addBuildName(images, tag, target);
   if (buildName !== null) {
     output.print(`To upgrade to this build, use its unique name: ${buildName}`);
   }
@@ -132,7 +136,9 @@ async function recipeFor(
       `Image ${from} contains PostgreSQL ${found}, not ${postgres}.`,
     );
   }
-  return { kind: 'image', postgres: requireSupportedVersion(found), from };
+  requireSupportedVersion(found);
+  await fetchBaseImage(ports, images, NODE_IMAGE, cache);
+  return { kind: 'image', postgres: found, from };
 }
 
 function requireSupportedVersion(postgres: number): number {
@@ -168,9 +174,12 @@ async function fetchBaseImage(
   usesCache: boolean,
 ): Promise<ImageInfo> {
   const local = await images.find(name);
-  // An image that was built locally must not be replaced by a public image of the same name.
-  if (local !== null && (usesCache || !local.wasPulled)) return local;
+  if (local !== null && (usesCache || local.digests.length === 0)) return local;
   try {
+    // An image that was built locally must not be replaced by a public image of the same name.
+    const [digest] = local?.digests ?? [];
+    if (digest !== undefined)
+      await images.assertPublished(digest, await resolveRegistryAuth(digest));
     return await pullImage(ports, images, name);
   } catch (error) {
     if (local === null || ports.signal.aborted) throw error;

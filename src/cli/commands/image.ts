@@ -4,10 +4,15 @@ import { type ImageClient, type ImageInfo } from '../../adapters/swarm/images';
 import { version } from '../../adapters/version';
 import { resolveDockerHost } from '../../core/building/hosts';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { formatLocalImageName, isLocalImage } from '../../core/swarm/image-name';
+import {
+  formatLocalImageName,
+  isLocalImage,
+  withDefaultImageTag,
+  withoutBuildSuffix,
+} from '../../core/swarm/image-name';
 import { showDockerProgress } from '../operator/docker-progress';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
-import { addBuildName } from '../image-build-name';
+import { addBuildName, findLaterBuild, isNameInUse } from '../image-build-name';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';
 import { runImageBuild, type ImageBuildOptions } from './image-build';
@@ -49,19 +54,21 @@ async function found(images: ImageClient, name: string): Promise<ImageInfo> {
 export async function runImageLoad(
   ports: CliPorts,
   name: string | undefined,
-  { to }: ImageOptions,
+  { to }: Pick<ImageOptions, 'to'>,
 ): Promise<ExitCode> {
   const { output, connect, signal } = ports;
   const image = name ?? defaultImageName();
   const from = connect().images(signal);
-  const seen = await found(from, image);
+  await found(from, image);
+  // A unique name denotes one build. The usual name also denotes a rebuild that could not move it.
+  const isUsualName = withoutBuildSuffix(image) === withDefaultImageTag(image);
+  const later = isUsualName ? await findLaterBuild(from, image) : null;
   const failed: string[] = [];
   for (const host of to ?? (await otherNodes(from))) {
     try {
       const node = connect().images(signal, resolveDockerHost(host, from.address));
-      const isNew = await copyImageToNode(ports, { image, seen, from, node, host });
-      await addBuildName(node, image);
-      output.print(`${host}: ${isNew ? 'loaded' : 'already has'} ${image}`);
+      await copyImageToNode(ports, { image, from, node, host });
+      if (later !== null) await copyImageToNode(ports, { image: later, from, node, host });
     } catch (error) {
       // A failure on one node must not prevent loading the image on the others.
       if (!(error instanceof OperatingError) || signal.aborted) throw error;
@@ -71,7 +78,7 @@ export async function runImageLoad(
   }
   const [first] = failed;
   if (first === undefined) return EXIT_SUCCESS;
-  const text = `Could not load ${image} on ${failed.join(', ')}. Specify an SSH destination for each node (for example, --to ada@${first}), or copy the image manually: docker save ${image} | ssh ${first} docker load`;
+  const text = `Could not load ${later ?? image} on ${failed.join(', ')}. Specify an SSH destination for each node (for example, --to ada@${first}), or copy the image manually: docker save ${later ?? image} | ssh ${first} docker load`;
   throw createCommandError('NotEverywhere', text);
 }
 
@@ -82,18 +89,34 @@ async function otherNodes(images: ImageClient): Promise<readonly string[]> {
 
 interface ImageTransfer {
   readonly image: string;
-  readonly seen: ImageInfo;
   readonly from: ImageClient;
   readonly node: ImageClient;
   readonly host: string;
 }
 
-/** Copies the image to a node. Returns false if the node already has it. */
-async function copyImageToNode(ports: CliPorts, transfer: ImageTransfer): Promise<boolean> {
-  const { image, seen, from, node, host } = transfer;
-  const isSame = (there: ImageInfo | null): boolean =>
-    there?.createdAt === seen.createdAt && there.layers.join() === seen.layers.join();
-  if (isSame(await node.find(image))) return false;
+async function copyImageToNode(ports: CliPorts, transfer: ImageTransfer): Promise<void> {
+  const { image, from, node, host } = transfer;
+  const seen = await found(from, image);
+  const there = await node.find(image);
+  const isSame = there?.createdAt === seen.createdAt && there.layers.join() === seen.layers.join();
+  if (!isSame) {
+    const unique = (await isNameInUse(node, image)) ? await addBuildName(from, image) : null;
+    if (unique !== null && unique !== image) {
+      ports.output.note(`${host}: ${image} keeps its contents, because a cluster uses that name.`);
+      await copyImageToNode(ports, { ...transfer, image: unique });
+      return;
+    }
+    await sendImage(ports, transfer, seen);
+  }
+  await addBuildName(node, image);
+  ports.output.print(`${host}: ${isSame ? 'already has' : 'loaded'} ${image}`);
+}
+
+async function sendImage(
+  ports: CliPorts,
+  { image, from, node, host }: ImageTransfer,
+  seen: ImageInfo,
+): Promise<void> {
   const architecture = await node.architecture();
   if (![architecture, seen.architecture].includes('') && architecture !== seen.architecture) {
     const text = `the image is for ${seen.architecture}, but the node is ${architecture}. Run pgswarm image build on that node.`;
@@ -104,7 +127,6 @@ async function copyImageToNode(ports: CliPorts, transfer: ImageTransfer): Promis
     show(`${host}: ${Math.round(bytes / 1e6)} MB`),
   );
   await showDockerProgress(ports, messages, `load ${image} on ${host}`);
-  return true;
 }
 
 export const IMAGE_SUBCOMMANDS = { build: runImageBuild, push: runImagePush, load: runImageLoad };

@@ -1,9 +1,11 @@
 /** `pgswarm init`: inspects the Swarm and prints a cluster file for production use. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { parseDocument, validateDocument } from '../../adapters/files/documents';
 import { checkSwarmMembership } from '../../core/doctor/engine';
 import { type DiagnosticResult } from '../../core/doctor/diagnostics';
-import { renderClusterFile } from '../../core/init/cluster-file';
+import { offSiteSecretName, renderClusterFile } from '../../core/init/cluster-file';
+import { parseOffSiteUrl } from '../../core/init/off-site';
 import {
   assertValidClusterName,
   createInitError,
@@ -19,15 +21,41 @@ import { wrapText } from '../text/output';
 /** The path to the cluster schema. It resolves correctly from both `src` and `dist`. */
 const SCHEMA_PATH = join(__dirname, '../../../crds/postgrescluster.schema.json');
 
-export async function run(ports: CliPorts, cluster: string): Promise<ExitCode> {
+export interface InitOptions {
+  readonly offSite?: string;
+  readonly requireTls?: boolean;
+}
+
+export async function run(
+  ports: CliPorts,
+  cluster: string,
+  { offSite, requireTls = false }: InitOptions,
+): Promise<ExitCode> {
   const { output } = ports;
   assertValidClusterName(cluster);
+  const store = offSite === undefined ? {} : { offSite: parseOffSiteUrl(offSite) };
   const plan = planNewCluster(cluster, await collectInventory(ports));
-  output.print(renderClusterFile(plan, pathToFileURL(SCHEMA_PATH).href));
+  const schema = pathToFileURL(SCHEMA_PATH).href;
+  const text = renderClusterFile(plan, schema, { ...store, requiresTls: requireTls });
+  if (offSite !== undefined) assertValidStore(text);
+  output.print(text);
   for (const warning of plan.warnings) {
     output.note(wrapText(`${output.paint('warn', 'warning:')} ${warning}`, 0));
   }
+  if (offSite !== undefined) {
+    output.note(
+      `Before you apply the file, store the encryption key and the credentials: docker secret create ${offSiteSecretName(cluster)} off-site.conf`,
+    );
+  }
   return EXIT_SUCCESS;
+}
+
+function assertValidStore(text: string): void {
+  const { findings } = validateDocument(parseDocument(text, 'init').document);
+  const errors = findings.filter(({ severity }) => severity === 'error');
+  if (errors.length === 0) return;
+  const causes = errors.map(({ path, message }) => `${path}: ${message}`).join('; ');
+  throw createInitError('InvalidOffSite', `invalid --off-site URL: ${causes}.`);
 }
 
 async function collectInventory(ports: CliPorts): Promise<SwarmInventory> {

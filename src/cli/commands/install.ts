@@ -5,13 +5,13 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import {
   formatLocalImageName,
   imageForVersion,
-  isLocalImage,
   imageRegistry,
   stripImageDigest,
 } from '../../core/swarm/image-name';
 import {
   summarizeInstallationOptions,
   applyInstallationOptions,
+  readInstallationOptions,
   type InstallationOptions,
   type ResolvedImage,
 } from '../../core/installation/options';
@@ -31,39 +31,49 @@ import { findRegistryLogins } from '../operator/registry-logins';
 import { version } from '../../adapters/version';
 import { awaitOperatorReplacement } from '../operator/conflicts';
 import { reportFirstGitPoll } from '../operator/git-poll';
+import { runDoctorChecks } from '../../core/doctor/diagnose';
+import { type DiagnosticResults } from '../../core/doctor/diagnostics';
+import {
+  canMoveSwarmLead,
+  findManagerAddress,
+  findRequiredMtu,
+  selectInstallationProblems,
+} from '../../core/installation/advice';
+import { findLaterBuild } from '../image-build-name';
+import { provideLocalImage, type MissingImageOptions } from '../missing-image';
+import { collectDiagnostics, formatDoctorFindings } from './doctor';
 
-export interface InstallOptions extends Omit<InstallationOptions, 'image'> {
+export interface InstallOptions extends Omit<InstallationOptions, 'image'>, MissingImageOptions {
   readonly image?: string;
   readonly mtu?: number;
   readonly wait: number;
 }
 
-export interface UpgradeOptions {
+export interface UpgradeOptions extends MissingImageOptions {
   readonly image?: string;
   readonly wait: number;
 }
 
-export async function runInstall(
-  ports: CliPorts,
-  { image, mtu, wait, ...choices }: InstallOptions,
-): Promise<ExitCode> {
+export async function runInstall(ports: CliPorts, options: InstallOptions): Promise<ExitCode> {
+  const { image, mtu: chosenMtu, wait, build: _build, to: _to, ...choices } = options;
   const { output } = ports;
-  const { before, after } = await deployOperators(ports, {
+  const isFirst = (await ports.connect().installation().service()) === null;
+  const swarm = await collectDiagnostics(ports.connect());
+  const mtu = chosenMtu ?? findRequiredMtu(swarm) ?? undefined;
+  const problems = selectInstallationProblems(runDoctorChecks(swarm), mtu !== undefined);
+  if (problems.length > 0) output.note(`${formatDoctorFindings(problems, output)}\n`);
+  if (mtu !== chosenMtu) output.note(`Using the MTU of this node's network interface, ${mtu}.`);
+  if (options.build === true || (isFirst && image === undefined)) {
+    await provideLocalImage(ports, image ?? formatLocalImageName(version()), options);
+  }
+  const deployed = await deployOperators(ports, {
     name: image ?? null,
     choices,
     wait,
     ...(mtu === undefined ? {} : { mtu }),
   });
-  const earlier = new Map(before === null ? [] : summarizeInstallationOptions(before));
-  const all = summarizeInstallationOptions(after);
-  const width = Math.max(...all.map(([what]) => what.length));
-  for (const [what, is] of all) {
-    const was = earlier.get(what) ?? is;
-    output.print(`  ${what.padEnd(width)}  ${was === is ? is : `${was} → ${is}`}`);
-  }
-  if (choices.page !== undefined && choices.page !== false) {
-    output.print('To get the login link for the web UI, run: pgswarm page');
-  }
+  printOptions(ports, deployed);
+  printAdvice(ports, swarm, deployed, choices);
   const hasGitOption = Object.entries(choices).some(
     ([name, value]) => name.startsWith('git') && value !== false,
   );
@@ -71,21 +81,62 @@ export async function runInstall(
   return EXIT_SUCCESS;
 }
 
-export async function runUpgrade(
-  ports: CliPorts,
-  { image, wait }: UpgradeOptions,
-): Promise<ExitCode> {
-  const present = await ports.connect().installation().service();
+function printOptions({ output }: CliPorts, { before, after }: DeploymentResult): void {
+  const earlier = new Map(before === null ? [] : summarizeInstallationOptions(before));
+  const all = summarizeInstallationOptions(after);
+  const width = Math.max(...all.map(([what]) => what.length));
+  for (const [what, is] of all) {
+    const was = earlier.get(what) ?? is;
+    output.print(`  ${what.padEnd(width)}  ${was === is ? is : `${was} → ${is}`}`);
+  }
+}
+
+function printAdvice(
+  { output }: CliPorts,
+  swarm: DiagnosticResults,
+  { before, after }: DeploymentResult,
+  choices: DeploymentRequest['choices'],
+): void {
+  const {
+    page,
+    git,
+    watch,
+    moveSwarmLead = choices.moveSwarmLead,
+  } = readInstallationOptions(after);
+  if (choices.page !== undefined && typeof page === 'number') {
+    const address = findManagerAddress(swarm);
+    if (address !== null) output.print(`The web UI is at http://${address}:${page}/`);
+    output.print('To get the login link for the web UI, run: pgswarm page');
+  }
+  if (before !== null) return;
+  if (moveSwarmLead === undefined && canMoveSwarmLead(swarm)) {
+    output.note(
+      "A failover takes 10 to 20 s longer if the primary runs on the Swarm leader's node. To prevent this, run: pgswarm install --move-swarm-lead",
+    );
+  }
+  // Only the installation of a recovery file sets the salt, and it prints its own next step.
+  if ((git ?? watch ?? choices.pageSalt) === undefined) {
+    output.note('To create a cluster file, run: pgswarm init orders > orders.yaml');
+  }
+}
+
+export async function runUpgrade(ports: CliPorts, options: UpgradeOptions): Promise<ExitCode> {
+  const { connect, signal } = ports;
+  const present = await connect().installation().service();
   if (present === null) {
     throw createCommandError(
       'NotInstalled',
       'pgswarm is not installed in this Swarm. Run: pgswarm install',
     );
   }
+  const { image, wait, build = false } = options;
   const before = serviceImage(present.spec);
-  const name = image ?? imageForVersion(before, version());
-  if (image === undefined && name !== before) await assertLocalOnlyImageExists(ports, name);
-  await deployOperators(ports, { name, choices: {}, wait, isUpgrade: true });
+  const chosen = image ?? imageForVersion(before, version());
+  if (build || (image === undefined && chosen !== before)) {
+    await provideLocalImage(ports, chosen, options);
+  }
+  const later = image === undefined ? await findLaterBuild(connect().images(signal), chosen) : null;
+  await deployOperators(ports, { name: later ?? chosen, choices: {}, wait, isUpgrade: true });
   return EXIT_SUCCESS;
 }
 
@@ -173,7 +224,6 @@ async function createOperatorService(
 ): Promise<DeploymentResult> {
   const installation = ports.connect().installation();
   const name = request.name ?? formatLocalImageName(version());
-  if (request.name === null) await assertLocalOnlyImageExists(ports, name);
   const logins = await findRegistryLogins(ports, name);
   const auth = logins.authFor(name);
   const image = await resolveImageDigest(ports, name, auth);
@@ -255,19 +305,6 @@ function describeRollout(before: ServiceSpec | null, after: ServiceSpec): string
 async function isOutdated(ports: CliPorts, spec: ServiceSpec): Promise<boolean> {
   const { Image: image } = spec.TaskTemplate.ContainerSpec;
   return !image.includes('@') && (await ports.connect().installation().isOutdated(image));
-}
-
-/**
- * Throws if a local-only image (one with no registry in its name) is missing on this manager,
- * because the manager would be unable to pull it.
- */
-export async function assertLocalOnlyImageExists(
-  { connect, signal }: CliPorts,
-  image: string,
-): Promise<void> {
-  if (!isLocalImage(image) || (await connect().images(signal).find(image)) !== null) return;
-  const text = `Image ${image} was not found on this manager. Build it (pgswarm image build) and copy it to the other nodes (pgswarm image load), or specify a different image with --image.`;
-  throw createCommandError('ImageMissing', text);
 }
 
 /**

@@ -14,8 +14,9 @@ import {
 } from '../../core/recovery/contents';
 import { identityRecordName, type ClusterIdentity } from '../../core/recovery/identity';
 import { type ClusterState } from '../../core/state';
-import { imageForVersion } from '../../core/swarm/image-name';
-import { assertLocalOnlyImageExists, runInstall, type InstallOptions } from '../commands/install';
+import { imageForVersion, isLocalImage, withoutBuildSuffix } from '../../core/swarm/image-name';
+import { runInstall, type InstallOptions } from '../commands/install';
+import { provideLocalImage } from '../missing-image';
 import { createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { readOperatorRootKey, requireSecureConnection, type KeyAccessOptions } from './key-access';
@@ -78,14 +79,19 @@ async function withSavedOptions(
 ): Promise<InstallOptions> {
   // Use the image that matches the CLI's version. The pgswarm version recorded in the recovery file
   // may be too old to read the data or to support `ClusterIdentity` records.
-  const image = imageForVersion(installation.image, version());
-  if (options.image === undefined) await assertLocalOnlyImageExists(ports, image);
-  const saved = Object.entries(installation).filter(
+  const saved = imageForVersion(installation.image, version());
+  // A new site usually has its own build of a local image.
+  const isMissing =
+    isLocalImage(saved) && (await ports.connect().images(ports.signal).find(saved)) === null;
+  const image = options.image ?? (isMissing ? withoutBuildSuffix(saved) : saved);
+  if (options.image === undefined || options.build === true)
+    await provideLocalImage(ports, image, options);
+  const kept = Object.entries(installation).filter(
     ([name]) => options.git !== false || !name.startsWith('git'),
   );
   // Generate a new salt. Reusing the old salt with the restored root key would make revoked web UI
   // links valid again.
-  return { ...Object.fromEntries(saved), image, pageSalt: randomUUID(), ...options };
+  return { ...Object.fromEntries(kept), pageSalt: randomUUID(), ...options, image, build: false };
 }
 
 async function importIdentity(

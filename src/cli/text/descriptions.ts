@@ -18,7 +18,10 @@ export const COMMAND_DESCRIPTIONS = {
     description:
       'Inspects the Swarm and prints a cluster file for production use, with up to three nodes, free ports, an endpoint, nightly backups, a weekly restore drill and memory settings. With three nodes, replication is synchronous. Makes no changes.',
     summary: 'generate a cluster file for this Swarm',
-    examples: ['pgswarm init orders > orders.yaml'],
+    examples: [
+      'pgswarm init orders > orders.yaml',
+      "pgswarm init orders --require-tls --off-site 's3://backups?region=eu-central-1'",
+    ],
   },
   validate: {
     description:
@@ -243,9 +246,9 @@ export const COMMAND_DESCRIPTIONS = {
   },
   restart: {
     description:
-      'Restarts PostgreSQL on one server or on all servers. Standbys restart one at a time, followed by the primary. Writes are interrupted while the primary restarts.',
+      'Restarts PostgreSQL on one server or on all servers. Standbys restart one at a time, followed by the primary. Writes are interrupted while the primary restarts, or only during a switchover with --switchover.',
     summary: 'restart PostgreSQL',
-    examples: ['pgswarm restart orders', 'pgswarm restart orders pg2'],
+    examples: ['pgswarm restart orders --switchover', 'pgswarm restart orders pg2'],
   },
   resolve: {
     description:
@@ -274,7 +277,7 @@ export const COMMAND_DESCRIPTIONS = {
   },
   install: {
     description:
-      'Installs the operator on every Swarm manager and waits until all operators are running. If pgswarm is already installed, changes only the options that you specify.',
+      'Runs the checks of doctor, installs the operator on every Swarm manager, and waits until all operators are running. If pgswarm is already installed, changes only the options that you specify.',
     summary: 'install the operator, or change its options',
     examples: [
       'pgswarm install --page',

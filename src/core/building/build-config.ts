@@ -21,6 +21,9 @@ export type ImageBuildConfig = {
 /** The base image of a build from packages: Debian 13 with a maintained Node.js release. */
 export const DEFAULT_BASE_IMAGE = 'node:24-trixie-slim';
 
+/** The image from which image.Dockerfile copies Node.js. */
+export const NODE_IMAGE = 'node:22-slim';
+
 /** The base image if the default is unavailable. The build then installs Debian's Node.js. */
 export const FALLBACK_BASE_IMAGE = 'debian:trixie-slim';
 

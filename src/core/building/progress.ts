@@ -17,12 +17,12 @@ export type LayerProgress = ReadonlyMap<string, { readonly done: number; readonl
 /** Matches the first line of a build step, such as `Step 3/17 : RUN apt-get update`. */
 const STEP = /^Step (\d+)\/(\d+) : (.*)/;
 const STEP_WIDTH = 60;
+/** The messages of the Dockerfiles that users should see even if the build succeeds. */
+const NOTICE = /^(?:A test upgrade from .* succeeded\.|warning: PGDG .*)/m;
 
 export function parseBuildStep({ stream = '' }: DockerProgressMessage): string | null {
-  // The result of upgrade.Dockerfile's test names both minor versions.
-  if (stream.startsWith('A test upgrade from') && stream.includes('succeeded')) {
-    return stream.trim();
-  }
+  const notice = NOTICE.exec(stream)?.[0];
+  if (notice !== undefined) return notice;
   const [, number, count, text = ''] = STEP.exec(stream) ?? [];
   if (number === undefined) return null;
   const instruction = text.replaceAll(/\s+/g, ' ').trim();

@@ -1,17 +1,29 @@
 /** Renders the commented cluster file that `pgswarm init` prints. */
+import { type OffSiteFields } from './off-site';
 import { type NewClusterPlan, type PlannedNode } from './plan';
+
+export interface InitChoices {
+  readonly offSite?: OffSiteFields;
+  readonly requiresTls?: boolean;
+}
 
 /**
  * Renders the cluster file. `schemaUrl` tells editors where to find the schema for completion and
  * validation.
  */
-export function renderClusterFile(plan: NewClusterPlan, schemaUrl: string): string {
+export function renderClusterFile(
+  plan: NewClusterPlan,
+  schemaUrl: string,
+  choices: InitChoices = {},
+): string {
   const { cluster, postgresVersion, nodes, serverPort, endpointPort } = plan;
   return [
     `# yaml-language-server: $schema=${schemaUrl}`,
     '#',
-    '# Before going live, consider off-site backups (archive.remote), mandatory TLS (tls.mode)',
-    '# and client access rules (postgres.hba).',
+    '# Before going live, consider:',
+    ...(choices.offSite === undefined ? ['# - off-site backups (archive.remote)'] : []),
+    ...(choices.requiresTls === true ? [] : ['# - mandatory TLS (tls.mode)']),
+    '# - client access rules (postgres.hba)',
     'apiVersion: pgswarm.dev/v1',
     'kind: PostgresCluster',
     'metadata:',
@@ -33,6 +45,8 @@ export function renderClusterFile(plan: NewClusterPlan, schemaUrl: string): stri
     `    port: ${endpointPort}`,
     '    # Pass connections through unchanged. Use transaction for pooling and error-free switchovers.',
     '    pooling: none',
+    ...(choices.requiresTls === true ? ['  tls: { mode: required }'] : []),
+    ...renderOffSite(cluster, choices),
     '  backup:',
     '    # Take a base backup every day at 02:00 UTC.',
     '    schedules:',
@@ -43,6 +57,31 @@ export function renderClusterFile(plan: NewClusterPlan, schemaUrl: string): stri
     "    drill: { schedule: '0 4 * * 0' }",
   ].join('\n');
 }
+
+export const offSiteSecretName = (cluster: string): string => `${cluster}-off-site`;
+
+function renderOffSite(cluster: string, { offSite }: InitChoices): readonly string[] {
+  if (offSite === undefined) return [];
+  return [
+    '  archive:',
+    '    remote:',
+    "      # The Docker secret with the encryption key and the store's credentials.",
+    `      secret: ${formatYamlName(offSiteSecretName(cluster))}`,
+    // JSON is valid YAML, and keeps each value a string.
+    ...Object.entries(offSite).flatMap(([store, fields]) =>
+      typeof fields === 'object' && fields !== null
+        ? [
+            `      ${store}:`,
+            ...Object.entries(fields).map(
+              ([name, value]) => `        ${formatKey(name)}: ${JSON.stringify(value ?? '')}`,
+            ),
+          ]
+        : [`      ${store}: ${JSON.stringify(fields)}`],
+    ),
+  ];
+}
+
+const formatKey = (name: string): string => (/^\w+$/.test(name) ? name : JSON.stringify(name));
 
 function renderMemorySettings({ memoryLimitMb }: NewClusterPlan): readonly string[] {
   if (memoryLimitMb === null) return [];

@@ -56,7 +56,9 @@ export const buildInitialOperatorService = (image: string): ServiceSpec => ({
   EndpointSpec: { Mode: 'dnsrr' },
 });
 
-/** The network option that sets the MTU in bytes. Docker's default is 1500. */
+/** The MTU that Docker assumes for the network between the nodes. */
+export const DEFAULT_MTU = 1500;
+/** The network option that sets the MTU in bytes. */
 export const NETWORK_MTU_OPTION = 'com.docker.network.driver.mtu';
 
 /**

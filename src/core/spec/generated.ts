@@ -281,7 +281,7 @@ export interface PostgresCluster {
        */
       subnet?: string;
       /**
-       * MTU of the network between the nodes. Set this field if the MTU is below 1500, as is common on VPNs and some cloud networks. If the value is too high, connections succeed but cloning a standby hangs. Docker subtracts its own overhead from this value. Applies only when the network is created.
+       * MTU of the network between the nodes. The default is the MTU of the installation. If the value is too high, connections succeed but cloning a standby hangs. Docker subtracts its own overhead from this value. Applies only when the network is created.
        */
       mtu?: number;
       /**

@@ -30,9 +30,15 @@ export const withDefaultImageTag = (image: string): string =>
 
 const BUILD_SUFFIX = /-b[\da-f]{8}$/;
 
+export const withoutBuildSuffix = (image: string): string =>
+  withDefaultImageTag(image).replace(BUILD_SUFFIX, '');
+
 /** Returns the name that identifies one build of an image. `digest` is a hash of its contents. */
 export const withBuildSuffix = (image: string, digest: string): string =>
-  `${withDefaultImageTag(image).replace(BUILD_SUFFIX, '')}-b${digest.slice(0, 8)}`;
+  `${withoutBuildSuffix(image)}-b${digest.slice(0, 8)}`;
+
+/** The name that a rebuild gets while clusters use the image's usual name. */
+export const formatRebuildName = (image: string): string => `${withoutBuildSuffix(image)}-next`;
 
 const VERSION = /^v?\d+\.\d+\.\d+/;
 /** Matches the tag suffix that starts with the PostgreSQL version, such as `-pg17`. */

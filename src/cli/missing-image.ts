@@ -1,0 +1,42 @@
+/** Provides the local image that the operators need. */
+import { version } from '../adapters/version';
+import { formatLocalImageName, isLocalImage } from '../core/swarm/image-name';
+import { createCommandError } from './exit';
+import { lazyCommands } from './lazy';
+import { type CliPorts } from './ports';
+
+export interface MissingImageOptions {
+  /** Build and distribute the default image without asking. */
+  readonly build?: boolean;
+  readonly to?: readonly string[];
+}
+
+/**
+ * Throws if a local image is missing on this manager, which cannot pull it. The default image is built
+ * and copied to the other nodes instead if the user agrees.
+ */
+export async function provideLocalImage(
+  ports: CliPorts,
+  image: string,
+  { build = false, to }: MissingImageOptions,
+): Promise<void> {
+  if (!isLocalImage(image)) return;
+  const isPresent = (await ports.connect().images(ports.signal).find(image)) !== null;
+  if (isPresent && !build) return;
+  const { IMAGE_SUBCOMMANDS: commands } = lazyCommands.image();
+  if (!isPresent) {
+    const isDefault = image === formatLocalImageName(version());
+    if (!isDefault || !(build || (await agreesToBuild(ports, image)))) {
+      const shortcut = isDefault ? ' To do both, add --build.' : '';
+      const text = `Image ${image} was not found on this manager. Build it (pgswarm image build) and copy it to the other nodes (pgswarm image load), or specify a different image with --image.${shortcut}`;
+      throw createCommandError('ImageMissing', text);
+    }
+    await commands.build(ports, undefined, {});
+  }
+  await commands.load(ports, image, to === undefined ? {} : { to });
+}
+
+async function agreesToBuild({ output }: CliPorts, image: string): Promise<boolean> {
+  const question = `Image ${image} is missing. Build it, and copy it to the other nodes? [y/N] `;
+  return /^y(es)?$/i.test((await output.prompt(question))?.trim() ?? '');
+}
