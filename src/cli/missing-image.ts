@@ -8,7 +8,7 @@ import { type CliPorts } from './ports';
 export interface MissingImageOptions {
   /** Build and distribute the default image without asking. */
   readonly build?: boolean;
-  readonly to?: readonly string[];
+  readonly to?: readonly string[] | undefined;
 }
 
 /**

@@ -66,8 +66,9 @@ export async function waitForCluster(
     if (refused !== null) {
       throw createCommandError(refused.reason, `${goal.cluster}: ${refused.message}`);
     }
-    if (goal.waitsForCopies === true && isCopying(poll.known))
+    if (goal.waitsForCopies === true && isCopying(poll.known)) {
       startedMs = ports.clock.monotonicMs();
+    }
     if (ports.clock.monotonicMs() - startedMs >= goal.seconds * 1000) {
       const text = `Timed out after ${goal.seconds} s waiting for ${goal.goalDescription}: ${poll.sentence}`;
       throw createCommandError('NotReachedInTime', text);

@@ -7,6 +7,7 @@ export const DIRECTORIES_WITHOUT_REASONS: readonly string[] = [
   'core/doctor/',
   'core/git/poll.ts',
   'core/init/',
+  'core/installation/advice.ts',
   'adapters/package/',
 ];
 
@@ -31,7 +32,7 @@ export const NON_REASONS: readonly string[] = [
   'NoLeader OperatorsUnknown NotLeading InternalError PathUnreadable BodyTooLarge BodyNotJson',
   'LeaderSilent OtherServer UnknownQuestion NotArchived FileUnknown QuestionIncomplete',
   'ForeignCluster NotSigned Unreadable WebhookFailed UnknownPath NotPosted WrongSignature',
-  'MetricsUnreadable NoEndpoint ReportNotUnderstood',
+  'TlsRequired MetricsUnreadable NoEndpoint ReportNotUnderstood',
   // Errors that are returned to the CLI.
   'DestinationUnusable',
   'DockerConfigBroken CredentialHelperFailed DockerAddressUnknown DockerContextMissing',

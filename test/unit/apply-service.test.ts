@@ -38,9 +38,9 @@ describe('creating and updating a service', () => {
           written = JSON.parse(body) as DesiredServiceSpec;
           answer({ ID: 's' });
         });
-      } else if (path.startsWith('/networks'))
+      } else if (path.startsWith('/networks')) {
         answer([{ Id: named(url), Name: named(url), Options: { [MTU]: '1420' } }]);
-      else if (path.startsWith('/secrets')) {
+      } else if (path.startsWith('/secrets')) {
         const name = named(url);
         answer(name === 'nothing' ? [] : [{ ID: 'id', Spec: { Name: name } }]);
       } else if (path.startsWith('/info')) answer({ LoggingDriver: driver });

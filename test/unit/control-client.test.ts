@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
+import { PLAINTEXT_QUERY_PATH } from '../../src/adapters/control/encryption';
 import { ControlClient } from '../../src/adapters/control/client';
 import {
   signatureMatches,
@@ -35,9 +36,9 @@ class FakeOperator {
       let body = '';
       request.on('data', (part: Buffer) => (body += part.toString()));
       request.on('end', () => {
-        this.asked += 1;
         const nonce = String(request.headers[NONCE_HEADER]);
         const path = request.url ?? '';
+        if (path !== PLAINTEXT_QUERY_PATH) this.asked += 1;
         const expected = signRequest(KEY, { method: 'POST', path, nonce, body });
         const isSigned = signatureMatches(expected, String(request.headers[SIGNATURE_HEADER]));
         const [status, answer] = isSigned ? this.#answer() : [401, ''];

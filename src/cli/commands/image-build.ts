@@ -178,8 +178,9 @@ async function fetchBaseImage(
   try {
     // An image that was built locally must not be replaced by a public image of the same name.
     const [digest] = local?.digests ?? [];
-    if (digest !== undefined)
+    if (digest !== undefined) {
       await images.assertPublished(digest, await resolveRegistryAuth(digest));
+    }
     return await pullImage(ports, images, name);
   } catch (error) {
     if (local === null || ports.signal.aborted) throw error;

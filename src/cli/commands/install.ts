@@ -55,7 +55,7 @@ export interface UpgradeOptions extends MissingImageOptions {
 }
 
 export async function runInstall(ports: CliPorts, options: InstallOptions): Promise<ExitCode> {
-  const { image, mtu: chosenMtu, wait, build: _build, to: _to, ...choices } = options;
+  const { image, mtu: chosenMtu, wait, build = false, to, ...choices } = options;
   const { output } = ports;
   const isFirst = (await ports.connect().installation().service()) === null;
   const swarm = await collectDiagnostics(ports.connect());
@@ -63,8 +63,8 @@ export async function runInstall(ports: CliPorts, options: InstallOptions): Prom
   const problems = selectInstallationProblems(runDoctorChecks(swarm), mtu !== undefined);
   if (problems.length > 0) output.note(`${formatDoctorFindings(problems, output)}\n`);
   if (mtu !== chosenMtu) output.note(`Using the MTU of this node's network interface, ${mtu}.`);
-  if (options.build === true || (isFirst && image === undefined)) {
-    await provideLocalImage(ports, image ?? formatLocalImageName(version()), options);
+  if (build || (isFirst && image === undefined)) {
+    await provideLocalImage(ports, image ?? formatLocalImageName(version()), { build, to });
   }
   const deployed = await deployOperators(ports, {
     name: image ?? null,

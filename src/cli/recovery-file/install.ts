@@ -84,8 +84,9 @@ async function withSavedOptions(
   const isMissing =
     isLocalImage(saved) && (await ports.connect().images(ports.signal).find(saved)) === null;
   const image = options.image ?? (isMissing ? withoutBuildSuffix(saved) : saved);
-  if (options.image === undefined || options.build === true)
+  if (options.image === undefined || options.build === true) {
     await provideLocalImage(ports, image, options);
+  }
   const kept = Object.entries(installation).filter(
     ([name]) => options.git !== false || !name.startsWith('git'),
   );

@@ -167,8 +167,9 @@ function checkSharedStorage(
   own: ExistingCluster | undefined,
 ): ValidationFinding[] {
   if (storage === undefined || allowed === null) return [];
-  if (own?.sharedStorage !== undefined && identify(own.sharedStorage) === identify(storage))
+  if (own?.sharedStorage !== undefined && identify(own.sharedStorage) === identify(storage)) {
     return [];
+  }
   const { path, driver = 'local' } = storage;
   const kind = path === undefined ? 'driver' : 'path';
   const at = `spec.sharedStorage.${kind}`;
