@@ -94,6 +94,7 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm unfence orders pg2',
     'pgswarm restart orders pg2',
     'pgswarm restart orders',
+    'pgswarm restart orders --switchover',
     'pgswarm reclone orders pg2',
     'pgswarm reclone orders pg2 --replace-data',
     'pgswarm reclone orders pg2 --cancel',
@@ -151,6 +152,8 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm apply -f examples/pair.yaml --wait',
     'pgswarm delete orders --volumes --yes',
     'pgswarm init orders > orders.yaml',
+    "pgswarm init orders --require-tls --off-site 's3://backups?region=eu-central-1'",
+    "pgswarm init orders --require-tls --off-site 's3://orders-backups?region=eu-central-1' > orders.yaml",
   ],
 };
 /** The expected row count of `marks` after each restore. `Terminal` inserts two rows beforehand. */
@@ -162,7 +165,7 @@ const ROWS_AFTER: Readonly<Record<string, string>> = {
 };
 /** These commands need a registry, a bucket, an external repository or SSH access to the nodes. */
 const NEEDS_EXTERNAL_RESOURCES =
-  /^pgswarm image |-b[\da-f]{8}\b|registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file|--include-secret|--site-is-lost/;
+  /^pgswarm image | --build\b|-b[\da-f]{8}\b|registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file|--include-secret|--site-is-lost/;
 
 /** The tests of imports, major upgrades and notifications run these, which need their own setup. */
 const IN_OWN_TEST =
