@@ -18,6 +18,7 @@ import { type ClusterState } from '../../src/core/state';
 import { buildClusterStatus } from '../../src/core/status';
 import { buildClusterView } from '../../src/core/situation';
 import { type BackupTask } from '../../src/core/backup/task';
+import { BACKUP } from '../support/healthy';
 import {
   afterRecord,
   running,
@@ -328,6 +329,27 @@ describe('scheduled backups', () => {
     const paused = withState(at(followed, '2026-11-21T02:00:00.000Z'), { paused: pause });
     expect(decide(paused).steps).to.deep.equal([]);
     expect(decide(withState(paused, { paused: null })).rule).to.equal('schedule-due');
+  });
+
+  it('start a new chain every week, unless another schedule takes full backups', () => {
+    const isIncremental = (fullAt: string, ...others: readonly ScheduleSpec[]): unknown => {
+      const full = { ...BACKUP, startedAt: fullAt };
+      const child = {
+        ...BACKUP,
+        id: 'child',
+        parent: full.id,
+        startedAt: '2026-11-20T02:00:00.000Z',
+      };
+      const declared = afterRecord(at(following(NIGHTLY, ...others), '2026-11-20T12:00:00.000Z'));
+      const due = withReport(at(declared, '2026-11-21T02:00:00.000Z'), 'pg2', {
+        backups: [full, child],
+      });
+      return stateOf(afterRecord(due)).backup?.request.incremental;
+    };
+    const monthly = { ...NIGHTLY, name: 'monthly', schedule: '0 3 1 * *', incremental: false };
+    expect(isIncremental('2026-11-15T02:00:05.000Z')).to.equal(true);
+    expect(isIncremental('2026-11-14T02:00:05.000Z')).to.equal(false);
+    expect(isIncremental('2026-11-01T03:00:00.000Z', monthly)).to.equal(true);
   });
 
   it('wait for a running backup and then run in spec order', () => {

@@ -81,7 +81,11 @@ export const backupScheduleRules: readonly Rule[] = [
         },
       };
       return buildStateUpdateSteps(
-        recordScheduledBackupRequest(view.state, requestOf(spec, now), next),
+        recordScheduledBackupRequest(
+          view.state,
+          requestOf(needsNewChain(spec, view) ? { ...spec, incremental: false } : spec, now),
+          next,
+        ),
         {
           summary: `request a ${spec.method} backup for schedule ${spec.name}`,
           message: `schedule ${spec.name} requested a ${spec.method} backup: ${describeDueRuns(due, since)}`,
@@ -98,6 +102,23 @@ export const backupScheduleRules: readonly Rule[] = [
       `a backup for schedule ${spec.name} has been due since ${since} and is waiting ${describeTaskWait(view, 'backup', spec)}`,
   }),
 ];
+
+/** A little less than a week, so that a daily schedule starts its chains on the same weekday. */
+const MAX_CHAIN_AGE_MS = (7 * 24 - 1) * 60 * 60_000;
+
+/** Without full backups, a chain of incremental ones would grow forever and never expire. */
+function needsNewChain({ incremental }: ScheduleSpec, view: ClusterView): boolean {
+  const hasFullSchedule = view.spec.backup.schedules.some(
+    (each) => each.method === 'base' && !each.incremental && !each.suspend,
+  );
+  if (!incremental || hasFullSchedule) return false;
+  const startTimes = view.servers
+    .flatMap(({ lastReport }) => lastReport?.backups ?? [])
+    .filter(({ method, parent }) => method === 'base' && parent === null)
+    .map(({ startedAt }) => Date.parse(startedAt));
+  const limitMs = Date.parse(view.situation.now) - MAX_CHAIN_AGE_MS;
+  return startTimes.length > 0 && startTimes.every((ms) => ms < limitMs);
+}
 
 /** Returns the recorded backup failures for the schedules that are still in the spec. */
 const declaredScheduleFailures = ({ spec, state }: ClusterView): readonly ScheduleFailure[] =>
