@@ -47,6 +47,7 @@ describe('the identity of a deleted cluster', () => {
     const state = await recreate(false, false);
     expect(state).to.include({ uid: 'first', incarnation: 'second' });
     expect(state.predecessor?.logins).to.deep.equal(logins);
+    expect(state.predecessor?.lastVolumes?.map(({ name }) => name)).to.eql(['pg1', 'pg2']);
   });
 
   it('is discarded with the volumes', async () => {

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { validateDocument } from '../../src/adapters/files/documents';
 import { runCli } from '../../src/cli/main';
 import { assertOperatorSupports } from '../../src/cli/operator-support';
-import { decide } from '../../src/core/decide';
+import { decide, type Decision } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { simulateStep } from '../../src/core/model';
 import { specRecordName, stateRecordName } from '../../src/core/names';
@@ -11,7 +11,8 @@ import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation
 import { parseAllowlists } from '../../src/core/spec/allowlists';
 import { EMPTY_VALIDATION_CONTEXT } from '../../src/core/spec/free-subnet';
 import { type Spec } from '../../src/core/spec/spec';
-import { type ClusterState } from '../../src/core/state';
+import { deletedClusterIdentity, withIdentity } from '../../src/core/recovery/identity';
+import { createInitialClusterState, type ClusterState } from '../../src/core/state';
 import { type DesiredServiceSpec } from '../../src/core/steps';
 import { withRecordedStorage } from '../../src/core/storage/active';
 import { volumeSource, type ServerStorage } from '../../src/core/storage/location';
@@ -19,10 +20,12 @@ import { mergeUserSettings } from '../../src/core/swarm/user-settings';
 import { listExistingClusters } from '../../src/operator/accept-spec';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { document, server } from '../support/documents';
+import { BACKUP } from '../support/healthy';
 import {
   running,
   settle,
   spec,
+  stoppedReport,
   withReport,
   withSpec,
   withState,
@@ -245,6 +248,38 @@ describe('storage locations', () => {
       );
       expect(sourcesOf(after)).to.deep.equal([DEFAULT[0], ON_DISK[1]]);
       expect(after.state!.volumes).to.deep.equal(pair.state!.volumes);
+    });
+
+    it('waits for copies of the files that only the old archive has, and then warns', async () => {
+      const only = withReport(withSpec(pair, placed({ archive: DISK })), 'pg2', {
+        backups: [BACKUP],
+      });
+      const { text, after } = await reclone(only, 'pg2');
+      expect(text).to.include(`backup ${BACKUP.id} has not been copied`);
+      expect(sourcesOf(settled(after))[1]).to.equal(ON_DISK[1]);
+      const copied = withReport(only, 'pg1', { backups: [BACKUP] });
+      expect((await reclone(copied, 'pg2')).text).not.to.include('warning');
+    });
+
+    it('does not recreate a cluster from the location that a server has left', async () => {
+      const moved = settled((await reclone(edited, 'pg2')).after);
+      const identity = deletedClusterIdentity(moved.state!);
+      /** The servers of `disks` are stopped, and report the volumes that they had there. */
+      const recreate = (disks: ClusterSnapshot, declared: Partial<Spec>) => {
+        const state = withIdentity(createInitialClusterState('orders', 'second', 1), identity);
+        const stopped = withReport(withSpec({ ...disks, state }, declared), 'pg1', {
+          postgres: stoppedReport('shut down'),
+        });
+        const situation = withReport(stopped, 'pg2', {
+          postgres: stoppedReport('shut down in recovery'),
+        });
+        const decisions: Decision[] = [];
+        settle(situation, (_, decision) => decisions.push(decision));
+        return decisions.find(({ rule }) => rule.includes('kept-volumes'));
+      };
+      expect(recreate(pair, spec())?.because).to.include(`pg2 used ${ON_DISK[0]!}`);
+      expect(recreate(moved, placed(BOTH))?.rule).to.equal('adopt-kept-volumes');
+      expect(recreate(moved, spec())?.rule, 'files copied by hand').to.equal('adopt-kept-volumes');
     });
 
     it('never accepts or promotes existing data in the new location, and can cancel', async () => {

@@ -8,6 +8,9 @@ import {
   volumeSource,
 } from '../../core/storage/location';
 import { beginStorageMove } from '../../core/transitions/storage';
+import { findUncopiedFiles } from '../../core/membership/removal';
+import { type LoadedCluster } from '../cluster';
+import { waitForCluster } from '../wait';
 import { requireConfirmation } from '../confirm';
 import { createCommandError } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
@@ -46,6 +49,7 @@ export async function requestStorageMove(ports: CliPorts, options: MoveOptions):
   assertCanMove(state, name);
   await assertOperatorSupports(ports, spec);
   await assertServersReady(ports, cluster, name);
+  if (kinds.includes('archive')) await awaitArchiveCopies(ports, cluster, name);
   if (options.yes !== true) {
     const blocked = explainBlockedCommits(state, spec, name);
     const warning = `${name} will be stopped to move ${change}. The contents will be copied from the other servers.${blocked === null ? '' : ` ${blocked} until ${name} is streaming again.`}`;
@@ -64,6 +68,30 @@ export async function requestStorageMove(ports: CliPorts, options: MoveOptions):
   ports.output.print(`Moving ${change}. Check progress with: pgswarm status ${cluster}`);
   ports.output.print(`The old files remain in ${kept} until you remove them.`);
   return true;
+}
+
+const COPY_WAIT_MS = 120_000;
+
+/** The new archive is filled from the other servers. A failing disk must still be replaceable. */
+async function awaitArchiveCopies(ports: CliPorts, cluster: string, name: string): Promise<void> {
+  const findUncopied = ({ view: { servers } }: LoadedCluster): string | null => {
+    const own = servers.find((each) => each.name === name);
+    const others = servers.filter((each) => each !== own);
+    return own === undefined ? null : findUncopiedFiles(own, others);
+  };
+  const deadlineMs = ports.clock.monotonicMs() + COPY_WAIT_MS;
+  const last = await waitForCluster(ports, {
+    cluster,
+    seconds: (2 * COPY_WAIT_MS) / 1000,
+    goalDescription: `the other servers to copy the archive of ${name}`,
+    isReached: (known) => findUncopied(known) === null || ports.clock.monotonicMs() >= deadlineMs,
+    refused: () => null,
+  });
+  const uncopied = findUncopied(last);
+  if (uncopied === null) return;
+  ports.output.note(
+    `warning: ${name} has the only copy of some files: ${uncopied}. Keep its old archive.`,
+  );
 }
 
 const movePendingError = (cluster: string, server: string): Error =>

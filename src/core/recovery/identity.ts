@@ -5,9 +5,12 @@
  * and therefore derives the same passwords and CA.
  */
 import { type LoginRotations } from '../postgres/logins';
+import { type VolumeTag } from '../protocol';
 import { describeBootstrapRestore } from '../restore/bootstrap';
 import { type Spec, type SpecRecord } from '../spec/spec';
 import { type ClusterState } from '../state';
+import { recordedStorage } from '../storage/active';
+import { volumeSource, type ServerWithStorage } from '../storage/location';
 
 export const identityRecordName = (cluster: string): string => `pgswarm.${cluster}.identity`;
 
@@ -33,6 +36,8 @@ export interface ClusterIdentity extends UpgradeMemory {
   readonly uid: string;
   readonly systemIdentifier: string | null;
   readonly logins?: LoginRotations;
+  /** The data volumes at the time of the deletion. A recovery file omits them, because it gets old. */
+  readonly lastVolumes?: readonly (ServerWithStorage & { readonly volumeId: string })[];
   /**
    * Present if the identity was imported from a recovery file. In that case, the cluster is never
    * initialized with an empty database.
@@ -55,6 +60,31 @@ export function clusterIdentity(state: ClusterState): ClusterIdentity {
     ...(logins === undefined ? {} : { logins }),
     ...selectUpgradeMemory(state),
   };
+}
+
+export const deletedClusterIdentity = (state: ClusterState): ClusterIdentity => ({
+  ...clusterIdentity(state),
+  lastVolumes: Object.entries(state.volumes).map(([name, { volumeId }]) => {
+    const storage = recordedStorage(state, name);
+    return { name, volumeId, ...(storage === undefined ? {} : { storage }) };
+  }),
+});
+
+/**
+ * Explains that a server has found the data that it left behind in a move, or returns null. Files that a
+ * user has copied to a different location keep their volume ID, and are accepted.
+ */
+export function describeAbandonedLocation(
+  { cluster, predecessor }: ClusterState,
+  server: ServerWithStorage,
+  tag: VolumeTag,
+): string | null {
+  const last = predecessor?.lastVolumes?.find(({ name }) => name === server.name);
+  if (last === undefined || last.volumeId === tag.volumeId) return null;
+  const [declared, current] = [server, last].map((each) => volumeSource(cluster, each, 'data'));
+  return declared === current
+    ? null
+    : `${declared} has outdated data, because ${server.name} used ${current} when the cluster was deleted; declare that location in its storage field`;
 }
 
 /**

@@ -5,6 +5,7 @@
 import { highestReceivedLsn } from '../failover/candidates';
 import { initialLeaseContract } from '../failover/contract';
 import { MIN_PROTOCOL_FOR_RESTORE_ROLLBACK, type Report, type VolumeTag } from '../protocol';
+import { describeAbandonedLocation } from '../recovery/identity';
 import { withInheritedPasswords } from '../recovery/passwords';
 import { describeBootstrapRestore, RESTORE_REFUSALS } from '../restore/bootstrap';
 import {
@@ -74,7 +75,20 @@ function findExistingVolumes(view: ClusterView): ExistingVolumes | null {
 }
 
 function adoptionObstacle(view: ClusterView, tags: readonly VolumeTag[]): string | null {
-  return strayVolume(view) ?? differentClusters(tags) ?? checkNewestData(view, tags);
+  return (
+    strayVolume(view) ??
+    findAbandonedLocation(view) ??
+    differentClusters(tags) ??
+    checkNewestData(view, tags)
+  );
+}
+
+function findAbandonedLocation({ state, servers }: ClusterView): string | null {
+  const problems = servers.flatMap((server) => {
+    const tag = getServerVolumeTag(server);
+    return tag === null ? [] : (describeAbandonedLocation(state, server.spec, tag) ?? []);
+  });
+  return problems[0] ?? null;
 }
 
 /** Rejects a volume that is tagged for a different server or cluster. */

@@ -10,7 +10,7 @@ import { type Store, type StoredRecord } from '../../core/ports';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import {
-  clusterIdentity,
+  deletedClusterIdentity,
   shouldDiscardIdentity,
   identityRecordName,
   withIdentity,
@@ -125,7 +125,7 @@ export class ClusterRecords {
     if (spec !== null && shouldDiscardIdentity(spec.value, state)) {
       if (stored !== null) await store.remove(stored);
     } else if (state?.systemIdentifier != null) {
-      const identity = clusterIdentity(state);
+      const identity = deletedClusterIdentity(state);
       await (stored === null ? store.create(name, identity) : store.update(stored, identity));
     }
   }
