@@ -1,5 +1,5 @@
 /** Chooses what to bring back from the off-site store for a target that is older than the local archive. */
-import { sortByStopLsn, type BaseBackup } from '../archive/backups';
+import { describeTimelineMismatch, sortByStopLsn, type BaseBackup } from '../archive/backups';
 import { type RestoreRequest } from '../archive/choose-backup';
 import { containsSegment, type SegmentInventory } from '../archive/inventory';
 import {
@@ -8,6 +8,7 @@ import {
   segmentNumberAtLsn,
 } from '../archive/wal-files';
 import { compareLsn } from '../postgres/lsn';
+import { findTimelineHistory } from '../replication/timelines';
 import { type DownloadPlan } from './choose';
 import { getRemoteFileIndexKey } from './items';
 import { listAvailableBackups, type RemoteDatabaseArchive } from './stored-database';
@@ -20,7 +21,7 @@ export interface PresentFiles {
 }
 
 export function selectMissingFiles(
-  plan: Pick<DownloadPlan, 'backups' | 'segments'>,
+  plan: DownloadPlan,
   { target: { point } }: RestoreRequest,
   database: RemoteDatabaseArchive,
   present: PresentFiles,
@@ -30,7 +31,10 @@ export function selectMissingFiles(
     if (point.kind === 'lsn') return compareLsn(stopLsn, point.lsn) > 0;
     return point.kind !== 'latest' && plan.backups.every((planned) => planned < id);
   };
-  const next = sortByStopLsn(listAvailableBackups(database)).find(followsTarget);
+  const lineage = findTimelineHistory(plan.end.timeline, plan.histories);
+  const next = sortByStopLsn(listAvailableBackups(database))
+    .filter((each) => lineage !== null && describeTimelineMismatch(each, lineage) === null)
+    .find(followsTarget);
   const last =
     next === undefined || !present.stopsAtNextBackup
       ? Infinity

@@ -457,7 +457,7 @@ export class BackupManager {
     if (!isCurrent || sequence < this.#listings.published) return listing;
     this.#listings.published = sequence;
     this.#listed = listing.backups
-      .filter(({ id }) => !catalogue.isRecalled(id))
+      .filter(({ id }) => !catalogue.recalledIds.includes(id))
       .toSorted((a, b) => (a.startedAt < b.startedAt ? -1 : 1))
       .map((backup) => summarizeBackup(backup, this.#retentionNotes.get(backup.id) ?? null));
     return listing;

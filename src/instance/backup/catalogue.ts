@@ -303,8 +303,8 @@ export class BackupCatalogue {
     return await this.lease(id);
   }
 
-  isRecalled(id: string): boolean {
-    return this.#recalled.has(id);
+  get recalledIds(): readonly string[] {
+    return [...this.#recalled];
   }
 
   async recordVerification(id: string, verification: BackupVerification): Promise<void> {

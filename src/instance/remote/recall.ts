@@ -21,7 +21,7 @@ import { DRILL_RECOVERY_TARGET } from '../../core/restore/scratch-restore';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
 import { ArchiveStore } from '../archive/archive-store';
 import { BackupCatalogue, type BackupPin } from '../backup/catalogue';
-import { hasErrorCode } from '../restore/store-reader';
+import { planWithRecall, type RecallablePlan } from './plan-with-recall';
 import { downloadInThread } from './fetch-in-thread';
 import { checkWalSpaceReserve, whileSpaceLasts } from '../backup/disk-space';
 import { isBackupCorrupt } from '../../core/backup/damage';
@@ -69,44 +69,26 @@ export class RecalledFiles {
   }
 
   /** Runs `planLocally`, and again after a download if the local archive cannot reach the target. */
-  async plan<Plan extends { readonly backups: readonly string[] }>(
+  async plan<Plan extends RecallablePlan>(
     request: RestoreRequest,
     work: Work,
     planLocally: () => Promise<Plan>,
   ): Promise<Plan> {
-    const retry =
-      (stopsAtNextBackup: boolean) =>
-      async (error: unknown): Promise<Plan> => {
-        const codes = stopsAtNextBackup
-          ? ['TargetUnreachable']
-          : ['TargetUnreachable', 'TargetNotReached', 'WalMissing'];
-        if (this.#spec() === undefined || !hasErrorCode(error, ...codes)) throw error;
-        await this.#download(request, stopsAtNextBackup, work);
-        return await (stopsAtNextBackup ? planLocally().catch(retry(false)) : planLocally());
-      };
-    const plan = await planLocally()
-      .catch(retry(true))
-      .catch((error: unknown) => {
-        throw this.#withHint(error, request);
-      });
+    const plan = await (this.#spec() === undefined
+      ? planLocally()
+      : planWithRecall(request, {
+          planLocally,
+          download: (stopsAtNextBackup) => this.#download(request, stopsAtNextBackup, work),
+          listRecalled: async () => (await this.#options.catalogue()).recalledIds,
+        }));
     await this.#share(plan.backups[0] ?? '');
     return plan;
-  }
-
-  /** Searching the whole store for a mistyped name would download all of it. */
-  #withHint(error: unknown, { backup, target: { point } }: RestoreRequest): unknown {
-    const isSearch = backup === null && (point.kind === 'name' || point.kind === 'xid');
-    if (!isSearch || this.#spec() === undefined || !hasErrorCode(error, 'TargetNotReached')) {
-      return error;
-    }
-    const message = `${errorMessage(error)}. To search the off-site copy, specify an earlier backup with --backup`;
-    return new OperatingError('refused', 'TargetNotReached', message, error);
   }
 
   /** Keeps a backup that a different operation has recalled. */
   async #share(id: string): Promise<void> {
     const catalogue = await this.#options.catalogue();
-    if (catalogue.isRecalled(id) && !this.#pins.has(id)) {
+    if (catalogue.recalledIds.includes(id) && !this.#pins.has(id)) {
       this.#pins.set(id, await catalogue.lease(id));
     }
   }
