@@ -121,6 +121,7 @@ export class Uploader {
   confirmIntervalMs = Infinity;
   scrubIntervalMs = Infinity;
   keep: number | null = null;
+  offSiteKeep: number | null = null;
   primary: WalPositionAtTimestamp = { timeline: 1, lsn: lsnAt(1), at: new Date(0).toISOString() };
   #histories: TimelineHistoryFiles = {};
   #copies: OffSiteUploader | null = null;
@@ -252,6 +253,9 @@ export class Uploader {
         context: { clusterUid, primary, drill: this.drill },
         retentionContext: {
           rules: { keep, maxAgeMs: null },
+          ...(this.offSiteKeep === null
+            ? {}
+            : { offSiteRules: { keep: this.offSiteKeep, maxAgeMs: null } }),
           timeline: primary.timeline,
           replayedLsn: null,
           leaderMs: null,

@@ -147,6 +147,25 @@ describe('off-site retention', () => {
     expect(local.inventory).to.deep.equal([{ timeline: 1, from: 115, to: 120 }]);
   });
 
+  it("keeps the WAL between the store's window and a restored cluster's first backup", async () => {
+    const rules = { keep: 7, maxAgeMs: null };
+    const { local, nowMs } = await live(rules, Array<Step>(4).fill(DAILY));
+    const context = {
+      rules: LOCAL,
+      offSiteRules: mergeOffSiteRetention(LOCAL, rules)!,
+      leaderMs: nowMs,
+    };
+    const storedUpTo = (to: number) => ({
+      ids: ['earlier'],
+      inventory: [{ timeline: 1, from: 1, to }],
+    });
+    local.inventory = [{ timeline: 1, from: 5, to: 12 }];
+    await local.prune({ ...context, storedOffSite: storedUpTo(6) });
+    expect(local.inventory).to.eql([{ timeline: 1, from: 7, to: 12 }]);
+    await local.prune({ ...context, storedOffSite: storedUpTo(12) });
+    expect(local.inventory).to.eql([{ timeline: 1, from: 10, to: 12 }]);
+  });
+
   it('keeps the backups that a restore has abandoned for a day', async () => {
     const [abandoned, next] = (await live(LOCAL, [DAILY, DAILY])).all.map((each) =>
       summarizeBackup(each),

@@ -521,6 +521,49 @@ describe('off-site uploads', () => {
     });
   });
 
+  describe('what only the store retains', () => {
+    const OLD = /backups\/20200101T000002Z/;
+
+    beforeEach(async () => {
+      [server.keep, server.offSiteKeep] = [1, 3];
+      server.backUp(2, randomBytes(2.5 * UPLOAD_PART_SIZE_BYTES));
+      await server.completeSegment(2);
+      await server.completeSegment(3);
+      await server.until(({ backups }) => backups === 2);
+      server.backups.clear();
+      server.backUp(4);
+      await server.completeSegment(4);
+      await server.until(({ backups, waiting }) => backups === 3 && waiting === 0);
+      for (const { file } of [...server.archive.files()]) {
+        if (file.kind === 'segment' && !file.segment.endsWith('4'))
+          await server.archive.remove(file);
+      }
+    });
+
+    const untilWarned = (pattern: RegExp): Promise<unknown> =>
+      server.until(
+        ({ store: found }) => found?.warnings.some((each) => pattern.test(each)) === true,
+      );
+
+    for (const part of ['000001', '000002.end']) {
+      it(`is kept if part ${part} of a backup is missing, until the backup expires`, async () => {
+        store.expire(new RegExp(`${OLD.source}.*/${part}$`));
+        if (part === '000001') await untilWarned(/a part of backup 20200101T000002Z is missing/);
+        await server.untilListed();
+        await server.untilListed();
+        expect(store.names(OLD)).to.have.length(2);
+        server.offSiteKeep = 1;
+        await server.until(() => store.names(OLD).length === 0);
+      });
+    }
+
+    it('is reported if its WAL has a gap', async () => {
+      expect((await server.untilListed()).store?.warnings).to.eql([]);
+      store.expire(/\/wal\/.*0{7}3-/);
+      await untilWarned(/recovery from backup 20200101T000001Z ends early/);
+    });
+  });
+
   describe('key changes', () => {
     for (const version of ['this version', '0.2.0']) {
       it(`re-encrypts a copy written by ${version}, despite an interruption`, async () => {

@@ -1,6 +1,10 @@
 /** Combines the retention policy of the archive volumes with the longer one of the off-site store. */
 import { selectBaseBackups, sortByStopLsn, describeTimelineMismatch } from '../archive/backups';
-import { intersectSegmentInventories, subtractSegmentInventory } from '../archive/inventory';
+import {
+  intersectSegmentInventories,
+  subtractSegmentInventory,
+  type SegmentInventory,
+} from '../archive/inventory';
 import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import { segmentNumberAtLsn } from '../archive/wal-files';
 import { type BackupSummary } from '../backup/task';
@@ -16,6 +20,7 @@ import {
 } from './pruning';
 import { DAY_MS } from './tiers';
 import { type BackupRetentionDecision } from './backups';
+import { type WalRetentionDecision } from './wal';
 
 /** The store keeps at least what the volumes keep. Returns undefined if it has no policy of its own. */
 export function mergeOffSiteRetention(
@@ -57,12 +62,7 @@ export function listBackupsOwedToStore(
 ): readonly BackupRetentionDecision[] {
   const { segmentBytes, backups } = archive;
   const lineage = newestTimelineHistory(archive.histories);
-  // WAL of an abandoned timeline is not copied to the uploader, so waiting for it would never end.
-  const current = intersectSegmentInventories(
-    archive.inventory,
-    filterSegmentsByTimelineHistory(lineage, segmentBytes),
-  );
-  const unsent = subtractSegmentInventory(current, stored.inventory);
+  const unsent = listUnsentSegments(archive, stored);
   const newest = sortByStopLsn(selectBaseBackups(backups)).findLast(
     (each) => describeTimelineMismatch(each, lineage) === null,
   );
@@ -82,6 +82,37 @@ export function listBackupsOwedToStore(
       );
     })
     .map((each) => ({ ...each, because: 'until the off-site store has the backup and its WAL' }));
+}
+
+/** WAL of an abandoned timeline is not copied to the uploader, so waiting for it would never end. */
+function listUnsentSegments(
+  { inventory, histories, segmentBytes }: PrunableArchive,
+  stored: StoredOffSite,
+): SegmentInventory {
+  const lineage = filterSegmentsByTimelineHistory(newestTimelineHistory(histories), segmentBytes);
+  return subtractSegmentInventory(
+    intersectSegmentInventories(inventory, lineage),
+    stored.inventory,
+  );
+}
+
+/**
+ * Keeps the WAL that continues the store's recovery window, even if no local backup needs it. After a
+ * restore from the store, this is the WAL before the cluster's first backup.
+ */
+export function withWalOwedToStore(
+  cutoffs: readonly WalRetentionDecision[],
+  archive: PrunableArchive,
+  stored: StoredOffSite | undefined,
+): readonly WalRetentionDecision[] {
+  if (stored === undefined || stored.ids.length === 0) return cutoffs;
+  const oldestStored = Math.min(...stored.inventory.map(({ from }) => from));
+  const owed = listUnsentSegments(archive, stored).filter(({ from }) => from >= oldestStored);
+  const because = 'the off-site store does not have later WAL yet';
+  return cutoffs.map((each) => {
+    const below = owed.find(({ timeline }) => timeline === each.timeline)?.from ?? Infinity;
+    return below < each.below ? { ...each, below, because } : each;
+  });
 }
 
 const MAX_REPORTED_BACKUPS = { ownPolicy: 500, localPolicy: 50 };

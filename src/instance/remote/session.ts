@@ -49,7 +49,12 @@ import { OpenSegmentRepairer } from './open-repair';
 import { OpenSegmentUploader } from './open-upload';
 import { assertSameWalHistory } from './ownership';
 import { LongRunningTransfer, yieldPeriodically, type TransferRunContext } from './pacing';
-import { applyOffSiteRetention, listUnreadableBackups } from './store-retention';
+import { NO_RETAINED_DAMAGE } from '../../core/remote/retained-damage';
+import {
+  applyOffSiteRetention,
+  inspectRetainedObjects,
+  listUnreadableBackups,
+} from './store-retention';
 import { WalUploader } from './wal-upload';
 import { summarizeBackup } from '../../core/backup/task';
 import { summarizeStoredBackups } from '../../core/retention/off-site';
@@ -120,6 +125,7 @@ export class OffSiteSession {
   #facts: OffSiteClusterContext;
   #timeline: number | null = null;
   #samples: readonly WalPositionAtTimestamp[] = [];
+  #inspected = { listing: null as StoreListingStats | null, damage: NO_RETAINED_DAMAGE };
   #summaries = { key: '', backups: [] as OffSiteCatalogue['backups'] };
   #isOwner = false;
   #retained: StoreListingStats | null = null;
@@ -324,6 +330,12 @@ export class OffSiteSession {
         `some files cannot be decrypted, such as ${example} (${unreadable.size} in total)`,
       );
     }
+    const { damagedIds, gap } = this.#inspected.damage;
+    if (gap !== null) warnings.push(gap);
+    const [incomplete] = damagedIds;
+    if (incomplete !== undefined) {
+      warnings.push(`retention is suspended because a part of backup ${incomplete} is missing`);
+    }
     const [backup] = listUnreadableBackups(this.location);
     if (backup !== undefined) {
       warnings.push(`retention is suspended because backup ${backup} is unreadable`);
@@ -401,21 +413,26 @@ export class OffSiteSession {
     const { listing } = location;
     const { retentionContext } = this.#facts;
     const deletions = this.#expiry;
-    if (listing === this.#retained || deletions.isSuspended || retentionContext.timeline === null) {
-      return;
-    }
+    if (listing === this.#retained || retentionContext.timeline === null) return;
     const archive = await this.#currentArchive();
     const localIds = this.#localIds;
+    if (listing !== this.#inspected.listing) {
+      const damage = inspectRetainedObjects({ location, archive, localIds, retentionContext });
+      this.#inspected = { listing, damage };
+    }
+    if (deletions.isSuspended) return;
+    const { incompleteIds, damagedIds } = this.#inspected.damage;
     await applyOffSiteRetention({
       location,
       deletions,
       archive,
       localIds,
+      damagedIds,
       retentionContext,
       log: this.#options.log,
       work,
     });
-    const wanted = this.#localIds.concat(this.#options.backups.growing?.id ?? []);
+    const wanted = this.#localIds.concat(this.#options.backups.growing?.id ?? [], incompleteIds);
     await deletions.remove(findAbandonedBackupUploads(this.#contents(), wanted), work);
     this.#retained = listing;
   }

@@ -1,13 +1,20 @@
 /** Applies the store's own retention policy to it, or else that of the local archive. */
 import { type Log } from '../../adapters/log';
 import { parseWalSegmentName, parseWalFileName } from '../../core/archive/wal-files';
+import { mergeSegmentInventories } from '../../core/archive/inventory';
+import { summarizeBackup } from '../../core/backup/task';
 import { OperatingError } from '../../core/errors';
 import {
   BACKUP_METADATA_PREFIX,
   BACKUPS_PREFIX,
   OPEN_SEGMENT_PREFIX,
 } from '../../core/remote/items';
-import { isUploadComplete } from '../../core/remote/store-index';
+import {
+  findRetainedDamage,
+  NO_RETAINED_DAMAGE,
+  type RetainedDamage,
+} from '../../core/remote/retained-damage';
+import { isUploadComplete, type FileUpload } from '../../core/remote/store-index';
 import { type WalRetentionDecision } from '../../core/retention/wal';
 import { type WalArchiveReader } from '../archive/archive';
 import {
@@ -25,6 +32,8 @@ export interface OffSiteRetentionContext {
   readonly deletions: OffSiteObjectDeleter;
   readonly archive: WalArchiveReader;
   readonly localIds: readonly string[];
+  /** The retained backups that have lost a part. */
+  readonly damagedIds: readonly string[];
   readonly retentionContext: RetentionContext;
   readonly log: Log;
   readonly work: TransferRunContext;
@@ -56,21 +65,49 @@ export function listUnreadableBackups({ index, backups }: OffSiteLocation): read
     .filter((id) => !readable.has(id) && index.runs(BACKUPS_PREFIX + id).some(isUploadComplete));
 }
 
+/** Without a policy of its own, the store holds nothing that the servers could not upload again. */
+export function inspectRetainedObjects({
+  location: { index, described, segmentBytes },
+  archive,
+  localIds,
+  retentionContext: { offSiteRules: rules },
+}: Pick<
+  OffSiteRetentionContext,
+  'location' | 'archive' | 'localIds' | 'retentionContext'
+>): RetainedDamage {
+  if (rules === undefined) return NO_RETAINED_DAMAGE;
+  const runsOf = (id: string): readonly FileUpload[] => index.runs(BACKUPS_PREFIX + id);
+  const backups = described
+    .filter(({ id }) => runsOf(id).length > 0)
+    .map((each) => summarizeBackup(each));
+  const incomplete = backups
+    .filter(({ id }) => !localIds.includes(id) && !runsOf(id).some(isUploadComplete))
+    .map(({ id }) => ({ id, hasFinalPart: runsOf(id).some(({ last }) => last !== null) }));
+  // WAL in the local archive is about to be uploaded.
+  const inventory = mergeSegmentInventories(index.inventory, archive.inventory);
+  const store = { segmentBytes, inventory, backups, histories: archive.histories() };
+  return findRetainedDamage(store, incomplete, { rules, nowMs: Date.now() });
+}
+
 function createRetentionCatalogue({
   location,
   deletions,
   archive,
   localIds,
+  damagedIds,
   work,
 }: OffSiteRetentionContext): RetentionCatalogue {
-  const problem = 'the off-site copy cannot be decrypted or has invalid metadata';
+  const problem = 'the off-site copy is incomplete, cannot be decrypted or has invalid metadata';
   return {
     systemIdentifier: archive.systemIdentifier,
     inUse: localIds,
     list: async () =>
       await Promise.resolve({
         backups: location.backups,
-        broken: listUnreadableBackups(location).map((id) => ({ id, problem })),
+        broken: [...listUnreadableBackups(location), ...damagedIds].map((id) => ({
+          id,
+          problem,
+        })),
       }),
     remove: async (id) => {
       if (location.backups.some(({ parent }) => parent === id)) {

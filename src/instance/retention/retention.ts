@@ -22,7 +22,7 @@ import { type BackupCatalogue, type BackupListing } from '../backup/catalogue';
 import { type WorkerRunContext } from '../workers/worker';
 import { type OffSiteRetentionSpec } from '../../core/remote/spec';
 import { type StoredOffSite } from '../../core/remote/report';
-import { listBackupsOwedToStore } from '../../core/retention/off-site';
+import { listBackupsOwedToStore, withWalOwedToStore } from '../../core/retention/off-site';
 
 /**
  * The latest retention policy from the operator leader, together with the state of the local
@@ -296,11 +296,14 @@ export class RetentionEnforcer {
       ...here,
       backups: backups.filter(({ id }) => !withoutWal.has(id)).map((each) => summarizeBackup(each)),
     };
-    const { replayedLsn = null } = this.#context ?? {};
+    const { replayedLsn = null, offSiteRules, storedOffSite } = this.#context ?? {};
+    const stored = offSiteRules === undefined ? undefined : storedOffSite;
+    const cutoffsOf = (archive: PrunableArchive): readonly WalRetentionDecision[] =>
+      withWalOwedToStore(computeWalCutoffs(archive, replayedLsn), archive, stored);
     const everywhere = { ...left, inventory: here.clusterInventory };
-    wal.setRetentionCutoffs(this.hasRules ? computeWalCutoffs(everywhere, replayedLsn) : []);
+    wal.setRetentionCutoffs(this.hasRules ? cutoffsOf(everywhere) : []);
     if (!mayDelete || !this.hasRules || broken.length > 0) return;
-    const floors = computeWalCutoffs(left, replayedLsn);
+    const floors = cutoffsOf(left);
     const files = await wal.discard(here, floors, signal, progress);
     if (files === 0) return;
     const because = floors.map((each) => each.because);
