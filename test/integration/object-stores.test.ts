@@ -14,6 +14,7 @@ import { type S3Location } from '../../src/core/remote/spec';
 import { BUCKET, BUCKET_KEYS, needsBucket, openBucket, type Bucket } from '../support/bucket';
 import { failureOf } from '../support/failure';
 import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { AzureStore } from '../../src/adapters/remote/azure-store';
@@ -126,6 +127,18 @@ describe('object store: SFTP', () => {
         expect(failure.code).to.equal(code);
       }
     }
+  });
+
+  it('lists a large directory in small pages', async () => {
+    const path = await mkdtemp(join(directory, 'large-'));
+    const names = Array.from({ length: 2000 }, (_, index) => String(index));
+    for (const name of names) writeFileSync(join(path, name), '');
+    const pages: string[][] = [];
+    for await (const page of open({ path }).listPages('', signal)) {
+      pages.push(page.map(({ name }) => name));
+    }
+    expect(pages.flat().toSorted()).to.eql(names.toSorted());
+    expect(Math.max(...pages.map(({ length }) => length))).to.be.below(500);
   });
 
   it('leaves nothing behind on a full disk', async () => {

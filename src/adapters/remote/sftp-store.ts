@@ -19,11 +19,13 @@ import { SftpConnection, type SftpLogin } from './sftp-connection';
 import { PrivateKeyAgent } from './sftp-key';
 
 /** Status codes of version 3 of the protocol, which reports a full disk only as `failure`. */
-const STATUS = { missing: 2, denied: 3, failure: 4, unsupported: 8 };
+const STATUS = { end: 1, missing: 2, denied: 3, failure: 4, unsupported: 8 };
 /** Every server accepts this size. The requests for one object are sent without waiting. */
 const CHUNK_BYTES = 32_000;
 const MAX_OBJECT_BYTES = 32 * 1024 ** 2;
 const DIRECTORIES_PER_PAGE = 64;
+/** OpenSSH returns up to 100 entries per read. */
+const READS_PER_PAGE = 3;
 const WRITE_ATTEMPTS = 5;
 
 const statusOf = (error: unknown): unknown => (error as { readonly code?: unknown }).code;
@@ -34,6 +36,21 @@ const nullIf =
     if (expected.some((name) => STATUS[name] === statusOf(error))) return null;
     throw error;
   };
+
+interface DirectoryCursor {
+  readonly path: string;
+  /** Set while the directory is partly read. */
+  readonly open?: { readonly sftp: SftpConnection; readonly handle: Buffer };
+}
+
+interface DirectoryBatch {
+  readonly entries: { readonly name: string; readonly attrs: Stats }[];
+  readonly rest?: DirectoryCursor;
+}
+
+async function closeDirectory({ open }: DirectoryCursor): Promise<void> {
+  await open?.sftp.request((s, done) => s.close(open.handle, done));
+}
 
 export class SftpStore implements ObjectStore {
   readonly #location: SftpLocation;
@@ -62,21 +79,31 @@ export class SftpStore implements ObjectStore {
     prefix: string,
     signal: AbortSignal,
   ): AsyncGenerator<readonly ObjectListingEntry[]> {
-    const pending = [prefix.slice(0, prefix.lastIndexOf('/') + 1)];
-    while (pending.length > 0) {
-      const directories = pending.splice(-DIRECTORIES_PER_PAGE);
-      const entries = await this.#run(`list "${prefix}"`, signal, async (sftp) => {
-        const found = await Promise.all(directories.map((each) => this.#readDirectory(sftp, each)));
-        await this.#requireRoot(sftp);
-        return found.flat().filter(({ name }) => name.startsWith(prefix) && name !== 'lost+found');
-      });
-      const page: ObjectListingEntry[] = [];
-      for (const { name, attrs } of entries) {
-        if (attrs.isDirectory()) pending.push(`${name}/`);
-        else if (!TEMPORARY.test(name)) page.push({ name, bytes: attrs.size });
-        else if (Date.now() - attrs.mtime * 1000 > ABANDONED_AFTER_MS) this.#abandoned.add(name);
+    const pending: DirectoryCursor[] = [{ path: prefix.slice(0, prefix.lastIndexOf('/') + 1) }];
+    try {
+      while (pending.length > 0) {
+        const cursors = pending.splice(-DIRECTORIES_PER_PAGE);
+        const batches = await this.#run(`list "${prefix}"`, signal, async (sftp) => {
+          const found = await Promise.all(cursors.map((each) => this.#readDirectory(sftp, each)));
+          await this.#requireRoot(sftp);
+          return found;
+        });
+        const entries = batches
+          .flatMap((batch) => batch.entries)
+          .filter(({ name }) => name.startsWith(prefix) && name !== 'lost+found');
+        const page: ObjectListingEntry[] = [];
+        for (const { name, attrs } of entries) {
+          if (attrs.isDirectory()) pending.push({ path: `${name}/` });
+          else if (!TEMPORARY.test(name)) page.push({ name, bytes: attrs.size });
+          else if (Date.now() - attrs.mtime * 1000 > ABANDONED_AFTER_MS) this.#abandoned.add(name);
+        }
+        // Unfinished directories come next, which limits the number of open handles.
+        pending.push(...batches.flatMap(({ rest }) => rest ?? []));
+        yield page;
       }
-      yield page;
+    } finally {
+      // A handle that cannot be closed has ended with its connection.
+      await Promise.allSettled(pending.map(closeDirectory));
     }
   }
 
@@ -121,11 +148,34 @@ export class SftpStore implements ObjectStore {
     });
   }
 
-  async #readDirectory(sftp: SftpConnection, directory: string) {
-    const entries = await sftp
-      .request<FileEntryWithStats[]>((s, done) => s.readdir(this.#path(directory), done))
-      .catch(nullIf('missing'));
-    return (entries ?? []).map(({ filename, attrs }) => ({ name: directory + filename, attrs }));
+  /** Reads a few hundred entries, because a backup's directory can have half a million. */
+  async #readDirectory(
+    sftp: SftpConnection,
+    { path, open }: DirectoryCursor,
+  ): Promise<DirectoryBatch> {
+    if (open !== undefined && open.sftp !== sftp) throw new Error('the connection was lost');
+    const handle =
+      open?.handle ??
+      (await sftp
+        .request<Buffer>((s, done) => s.opendir(this.#path(path), done))
+        .catch(nullIf('missing')));
+    const entries: DirectoryBatch['entries'] = [];
+    if (handle === null) return { entries };
+    const cursor = { path, open: { sftp, handle } };
+    let isUnfinished = false;
+    try {
+      for (let reads = 0; reads < READS_PER_PAGE; reads += 1) {
+        const found = await sftp
+          .request<FileEntryWithStats[]>((s, done) => s.readdir(handle, done))
+          .catch(nullIf('end', 'missing'));
+        if (found === null) return { entries };
+        entries.push(...found.map(({ filename, attrs }) => ({ name: path + filename, attrs })));
+      }
+      isUnfinished = true;
+      return { entries, rest: cursor };
+    } finally {
+      if (!isUnfinished) await closeDirectory(cursor);
+    }
   }
 
   /** A missing directory must not be mistaken for an empty store. */
