@@ -51,7 +51,7 @@ export function createClusterFileCommands(
     createFileCommand('apply')
       .option(
         '--wait [SECONDS]',
-        'wait until the cluster is ready; default 300 s, not counting the time in which data is copied',
+        'wait until the cluster is ready; default 300 s, not counting a clone, restore or import that runs without an error',
         parseSecondsOption,
       )
       .option('--dry-run', 'validate the file without applying it')

@@ -81,10 +81,8 @@ export async function waitForCluster(
 
 /** Whether a clone, rewind, restore or import is running. A failed attempt is reported as a problem. */
 const isCopying = (known: LoadedCluster | null): boolean =>
-  known?.view.servers.some(
-    ({ report }) =>
-      report?.problem === null && (report.busy !== null || report.import?.state === 'working'),
-  ) === true;
+  known?.view.servers.some(({ report }) => report?.problem === null && report.busy !== null) ===
+  true;
 
 export interface RequestWaitOptions extends ClusterWaitOptions {
   /** The state that the command wrote. */

@@ -122,8 +122,9 @@ describe('the first installation', () => {
         signal,
       );
       const unique = await addBuildName(images, DEFAULT, name);
-      expect(await pgswarm('upgrade')).to.match(/^0: /);
+      expect(await pgswarm('upgrade --build')).to.match(/^0: /);
       expect(deployed()).to.equal(unique);
+      expect(other.images).to.have.property(unique!);
     }
     expect(await pgswarm('upgrade')).to.include('No changes were made');
   });

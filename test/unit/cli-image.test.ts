@@ -313,7 +313,11 @@ describe('pgswarm image', () => {
       Object.assign(others['n2']!, { images: { [BUILT]: image('old') }, used: [BUILT], isManager });
       expect(await pgswarm('image load --to n2')).to.match(/^0: /);
       const unique = `${BUILT}-b${createHash('sha256').update('new').digest('hex').slice(0, 8)}`;
-      expect(others['n2']!.images).to.eql({ [BUILT]: image('old'), [unique]: image('new') });
+      expect(others['n2']!.images).to.eql({
+        [BUILT]: image('old'),
+        [unique]: image('new'),
+        [`${BUILT}-next`]: image('new'),
+      });
     });
   }
 

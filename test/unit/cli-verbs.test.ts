@@ -724,6 +724,16 @@ describe('commands', () => {
       expect(ran.state).to.include({ primary: 'pg1', term: pair.state!.term + 2, restart: null });
     });
 
+    it('restarts a former primary with --switchover', async () => {
+      const { state } = await type('restart orders --switchover', pair, { acts });
+      let last = withState(pair, state);
+      const ran = await type('restart orders pg2 --switchover', last, {
+        acts: (situation) => (last = acts(situation)),
+      });
+      expect([ran.code, ran.state.term]).to.eql([0, state.term]);
+      expect(last.observation.reports['pg2']?.report.restartedFor).to.be.a('string');
+    });
+
     it('refuses --switchover without a candidate', async () => {
       const ran = await type('restart orders --switchover', withState(pair, { fenced: ['pg2'] }));
       expect([ran.code, ran.state.restart]).to.eql([1, null]);

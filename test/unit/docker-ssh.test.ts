@@ -1,7 +1,8 @@
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer, type Server } from 'node:http';
+import { createServer, get, type IncomingMessage, type Server } from 'node:http';
+import { type Duplex } from 'node:stream';
 import { tmpdir } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { delimiter, join } from 'node:path';
@@ -9,7 +10,7 @@ import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { DockerExec } from '../../src/cli/operator/docker-exec';
 import { Docker } from '../../src/adapters/swarm/docker';
-import { buildSshArguments } from '../../src/adapters/swarm/ssh';
+import { buildSshArguments, SshHttpAgent } from '../../src/adapters/swarm/ssh';
 import { PACKAGE_DIRECTORY } from '../../src/adapters/version';
 import { failureOf } from '../support/failure';
 
@@ -31,6 +32,7 @@ describe('Docker over SSH', () => {
       require('fs').appendFileSync(${JSON.stringify(log)}, process.argv.slice(2).join(' ') + '\\n');
       const peer = require('net').connect(${JSON.stringify(address)});
       process.stdin.pipe(peer).pipe(process.stdout);
+      peer.on('close', () => process.stdin.destroy());
     `);
   const failing = (words: string, code = 255): void =>
     ssh(`
@@ -70,6 +72,22 @@ describe('Docker over SSH', () => {
     expect(readFileSync(log, 'utf8').trim().split('\n')).to.deep.equal([
       '-o ConnectTimeout=30 -T -l ada -p 2222 -- manager docker system dial-stdio',
     ]);
+  });
+
+  it('opens a new connection after the daemon has closed an idle one', async () => {
+    through(socket);
+    const agent = new SshHttpAgent('ssh://manager');
+    const ask = async (): Promise<string> => {
+      const [response] = (await once(get('http://docker/version', { agent }), 'response')) as [
+        IncomingMessage,
+      ];
+      return await text(response);
+    };
+    const [, [idle]] = (await Promise.all([ask(), once(agent, 'free')])) as [string, [Duplex]];
+    server.closeAllConnections();
+    await once(idle, 'close');
+    expect(await ask()).to.include('MinAPIVersion');
+    agent.destroy();
   });
 
   it('lets the process exit while a connection is idle', async () => {

@@ -20,7 +20,7 @@ import { mergeUserSettings } from '../../src/core/swarm/user-settings';
 import { listExistingClusters } from '../../src/operator/accept-spec';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { document, server } from '../support/documents';
-import { BACKUP } from '../support/healthy';
+import { ARCHIVE, BACKUP } from '../support/healthy';
 import {
   running,
   settle,
@@ -257,7 +257,12 @@ describe('storage locations', () => {
       const { text, after } = await reclone(only, 'pg2');
       expect(text).to.include(`backup ${BACKUP.id} has not been copied`);
       expect(sourcesOf(settled(after))[1]).to.equal(ON_DISK[1]);
-      const copied = withReport(only, 'pg1', { backups: [BACKUP] });
+      const silent = withReport(withSpec(pair, placed({ archive: DISK })), 'pg2', null);
+      expect((await reclone(silent, 'pg2')).text).to.include('could not be checked');
+      const copied = withReport(withReport(only, 'pg2', { archive: ARCHIVE }), 'pg1', {
+        backups: [BACKUP],
+        archive: ARCHIVE,
+      });
       expect((await reclone(copied, 'pg2')).text).not.to.include('warning');
     });
 

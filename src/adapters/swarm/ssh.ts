@@ -72,6 +72,8 @@ function dial(address: string, options: readonly string[]): Duplex {
       done(error);
     },
   });
+  // Otherwise, the agent would reuse an idle connection that the daemon has closed.
+  connection.once('end', () => connection.destroy());
   program.stdout.on('data', (chunk: Buffer) => {
     if (!connection.push(chunk)) program.stdout.pause();
   });

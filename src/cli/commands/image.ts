@@ -6,9 +6,9 @@ import { resolveDockerHost } from '../../core/building/hosts';
 import { errorMessage, OperatingError } from '../../core/errors';
 import {
   formatLocalImageName,
+  formatRebuildName,
   isLocalImage,
-  withDefaultImageTag,
-  withoutBuildSuffix,
+  hasBuildSuffix,
 } from '../../core/swarm/image-name';
 import { showDockerProgress } from '../operator/docker-progress';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
@@ -61,14 +61,14 @@ export async function runImageLoad(
   const from = connect().images(signal);
   await found(from, image);
   // A unique name denotes one build. The usual name also denotes a rebuild that could not move it.
-  const isUsualName = withoutBuildSuffix(image) === withDefaultImageTag(image);
+  const isUsualName = !hasBuildSuffix(image);
   const later = isUsualName ? await findLaterBuild(from, image) : null;
   const failed: string[] = [];
   for (const host of to ?? (await otherNodes(from))) {
     try {
       const node = connect().images(signal, resolveDockerHost(host, from.address));
       await copyImageToNode(ports, { image, from, node, host });
-      if (later !== null) await copyImageToNode(ports, { image: later, from, node, host });
+      if (later !== null) await copyRebuildToNode(ports, { image: later, from, node, host });
     } catch (error) {
       // A failure on one node must not prevent loading the image on the others.
       if (!(error instanceof OperatingError) || signal.aborted) throw error;
@@ -103,13 +103,19 @@ async function copyImageToNode(ports: CliPorts, transfer: ImageTransfer): Promis
     const unique = (await isNameInUse(node, image)) ? await addBuildName(from, image) : null;
     if (unique !== null && unique !== image) {
       ports.output.note(`${host}: ${image} keeps its contents, because a cluster uses that name.`);
-      await copyImageToNode(ports, { ...transfer, image: unique });
+      await copyRebuildToNode(ports, { ...transfer, image: unique });
       return;
     }
     await sendImage(ports, transfer, seen);
   }
   await addBuildName(node, image);
   ports.output.print(`${host}: ${isSame ? 'already has' : 'loaded'} ${image}`);
+}
+
+/** The additional name lets `pgswarm upgrade` find the rebuild on that node. */
+async function copyRebuildToNode(ports: CliPorts, transfer: ImageTransfer): Promise<void> {
+  await copyImageToNode(ports, transfer);
+  await transfer.node.tag(transfer.image, formatRebuildName(transfer.image));
 }
 
 async function sendImage(

@@ -4,6 +4,7 @@ import { ANONYMOUS_REGISTRY_AUTH } from '../../adapters/registry-credentials';
 import { errorMessage, OperatingError } from '../../core/errors';
 import {
   formatLocalImageName,
+  hasBuildSuffix,
   imageForVersion,
   imageRegistry,
   stripImageDigest,
@@ -132,11 +133,11 @@ export async function runUpgrade(ports: CliPorts, options: UpgradeOptions): Prom
   const { image, wait, build = false } = options;
   const before = serviceImage(present.spec);
   const chosen = image ?? imageForVersion(before, version());
-  if (build || (image === undefined && chosen !== before)) {
-    await provideLocalImage(ports, chosen, options);
-  }
-  const later = image === undefined ? await findLaterBuild(connect().images(signal), chosen) : null;
-  await deployOperators(ports, { name: later ?? chosen, choices: {}, wait, isUpgrade: true });
+  const isExact = image !== undefined && hasBuildSuffix(image);
+  const name = (isExact ? null : await findLaterBuild(connect().images(signal), chosen)) ?? chosen;
+  if (build || (image === undefined && name !== before))
+    await provideLocalImage(ports, name, options);
+  await deployOperators(ports, { name, choices: {}, wait, isUpgrade: true });
   return EXIT_SUCCESS;
 }
 

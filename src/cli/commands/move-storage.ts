@@ -87,10 +87,11 @@ async function awaitArchiveCopies(ports: CliPorts, cluster: string, name: string
     isReached: (known) => findUncopied(known) === null || ports.clock.monotonicMs() >= deadlineMs,
     refused: () => null,
   });
-  const uncopied = findUncopied(last);
+  const isUnknown = last.view.servers.find((each) => each.name === name)?.report?.archive == null;
+  const uncopied = findUncopied(last) ?? (isUnknown ? 'its archive could not be checked' : null);
   if (uncopied === null) return;
   ports.output.note(
-    `warning: ${name} has the only copy of some files: ${uncopied}. Keep its old archive.`,
+    `warning: ${name} may have the only copy of some files: ${uncopied}. Keep its old archive.`,
   );
 }
 

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { hasRestartCompleted } from '../../core/request-outcome';
 import { type ClusterView } from '../../core/situation';
 import { type Spec } from '../../core/spec/spec';
-import { type ClusterState, type RollingRestart } from '../../core/state';
+import { type ClusterState, type RollingRestart, type Rollout } from '../../core/state';
 import { recordRestartRequest } from '../../core/transitions/maintenance';
 import { isSwitchoverDeclared } from '../../core/membership/succession';
 import { promotableStandbys } from '../../core/restarts/rollout';
@@ -36,7 +36,7 @@ export async function run(
   const spec = await readActiveSpec(ports.connect().store, cluster);
   if (options.cancel === true) return await cancel(ports, cluster);
   if (server !== undefined) requireServer(spec, server);
-  const rollout = options.switchover === true ? await planSwitchover(ports, cluster, server) : {};
+  if (options.switchover === true) await assertHasCandidate(ports, cluster, server);
   const id = `${ports.now().toISOString()} ${randomUUID().slice(0, 8)}`;
   const { after } = await submitRequest(ports, cluster, {
     verb: 'restart',
@@ -49,6 +49,8 @@ export async function run(
         throw createCommandError('Fenced', 'Cannot restart PostgreSQL: all servers are fenced.');
       }
       const idle = cancelSuperseded(state, 'restart', 'a newer restart request replaced it');
+      const rollout =
+        options.switchover === true ? { rollout: buildRollout(ports, state, servers) } : {};
       return recordRestartRequest(idle, { id, servers, ...rollout });
     },
   });
@@ -60,20 +62,27 @@ export async function run(
 }
 
 /** Makes the restart a rolling update, in which the primary hands over its role first. */
-async function planSwitchover(
+const buildRollout = (
+  { user }: CliPorts,
+  { primary }: ClusterState,
+  servers: readonly string[],
+): Rollout => ({
+  because: `${user} requested it`,
+  // A standby alone would otherwise count as restarted if it was the primary before the last switchover.
+  primary: servers.includes(primary ?? '') ? 'relieved' : 'last',
+  isRequested: true,
+});
+
+async function assertHasCandidate(
   ports: CliPorts,
   cluster: string,
   server: string | undefined,
-): Promise<Pick<RollingRestart, 'rollout'>> {
+): Promise<void> {
   const { view } = await loadCluster(ports, cluster);
   const isPrimaryIncluded = server === undefined || server === view.state.primary;
-  if (isPrimaryIncluded && promotableStandbys(view).length === 0) {
-    const text = `Cannot switch over, because ${cluster} has no standby that may be promoted. To restart the primary in place, omit --switchover.`;
-    throw createCommandError('NoCandidate', text);
-  }
-  return {
-    rollout: { because: `${ports.user} requested it`, primary: 'relieved', isRequested: true },
-  };
+  if (!isPrimaryIncluded || promotableStandbys(view).length > 0) return;
+  const text = `Cannot switch over, because ${cluster} has no standby that may be promoted. To restart the primary in place, omit --switchover.`;
+  throw createCommandError('NoCandidate', text);
 }
 
 async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {

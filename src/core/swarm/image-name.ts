@@ -30,6 +30,8 @@ export const withDefaultImageTag = (image: string): string =>
 
 const BUILD_SUFFIX = /-b[\da-f]{8}$/;
 
+export const hasBuildSuffix = (image: string): boolean => BUILD_SUFFIX.test(image);
+
 export const withoutBuildSuffix = (image: string): string =>
   withDefaultImageTag(image).replace(BUILD_SUFFIX, '');
 
