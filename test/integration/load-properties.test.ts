@@ -10,6 +10,7 @@ import {
   UNQUALIFIED_RESULT,
   UNQUALIFIED_SCHEMA,
 } from './support/unqualified-names';
+import { CLOSED_DATABASES_SQL } from '../../src/core/dump-file/closing';
 import { selectPreviousDatabases } from '../../src/core/dump-file/previous';
 
 const ORDER = "select string_agg(name, ' ' order by name) from fruit";
@@ -174,6 +175,58 @@ describe('a loaded database', function () {
       expect([await sql(ROWS), await sql(ORDER)]).to.deep.equal([expected, 'apple Banana cherry']);
       expect(await sql("select tgenabled from pg_trigger where tgname = 'stamp'")).to.equal('O');
     }
+  });
+
+  describe('that receives only data', () => {
+    const DATA = Buffer.from('insert into public.added values (1);');
+    const write = (): Promise<string> =>
+      sql('insert into added values (2) returning n', 'busy').catch(String);
+    const rows = (): Promise<string> =>
+      sql("select string_agg(n::text, ' ' order by n) from added", 'busy');
+    const load = (beforeSwap: () => Promise<void>, file = DATA): Promise<string> =>
+      loader.load(file, { database: 'busy', beforeSwap });
+
+    before(async () => {
+      await sql('create database busy');
+      await sql('create table added (n int)', 'busy');
+    });
+    beforeEach(async () => await sql('truncate added', 'busy'));
+    afterEach(async () => expect(await sql(CLOSED_DATABASES_SQL)).to.equal(''));
+
+    it('acknowledges no write that its copy would lack', async () => {
+      const result = await load(async () => {
+        expect(await write()).to.include('not currently accepting connections');
+      });
+      expect([result, await rows()]).to.eql(['busy', '1']);
+      await undoLoad([(await listPreviousDatabases(loader.runner)).at(-1)!], loader.options);
+      expect(await rows()).to.equal('');
+    });
+
+    it('is opened again after an error', async () => {
+      const wrong = Buffer.from('insert into public.missing values (1);');
+      expect(await load(() => Promise.resolve(), wrong)).to.include('does not exist');
+      await write();
+      expect(await rows()).to.equal('2');
+    });
+
+    it('is not replaced if it was opened in the meantime', async () => {
+      const result = await load(async () => {
+        await sql('alter database busy allow_connections true');
+        await write();
+      });
+      expect(result).to.include('was opened during the load');
+      expect(await rows()).to.equal('2');
+    });
+  });
+
+  it('gets a search path for a constraint that reads a later table', async () => {
+    const script = `select pg_catalog.set_config('search_path', '', false); set check_function_bodies = false;
+      create schema s; create function s.known(v int) returns bool language sql stable
+        as 'select exists (select from codes where code = v)';
+      create table s.a (v int check (s.known(v))); create table s.codes (code int);
+      insert into s.codes values (1); insert into s.a values (1);`;
+    expect(await loader.load(Buffer.from(script), { database: 'later' })).to.equal('later');
+    expect(await sql('table s.a', 'later')).to.equal('1');
   });
 
   it('can be exchanged for the previous one, and back', async () => {

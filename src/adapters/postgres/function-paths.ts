@@ -72,8 +72,13 @@ grant usage on schema ${SCHEMA} to public;
 create function ${SCHEMA}.set_paths(step text) returns void language plpgsql security definer
   set search_path = pg_catalog, pg_temp set jit = off as $$
 declare
-  examined constant text := concat_ws(' ', step, (select max(oid) from pg_proc),
-    (select count(*) from pg_depend where refclassid = 'pg_proc'::regclass and classid = 'pg_constraint'::regclass));
+  constraints constant bigint := (select count(*) from pg_depend
+    where refclassid = 'pg_proc'::regclass and classid = 'pg_constraint'::regclass);
+  -- The function of a constraint can read a table that is created later.
+  examined constant text := concat_ws(' ', step, (select max(oid) from pg_proc), constraints,
+    (select max(c.oid) from pg_class c where constraints > 0 and c.oid >= 16384 and relkind in ('r', 'p')
+        and exists (select from pg_proc p join pg_depend on (refclassid, refobjid) = ('pg_proc'::regclass, p.oid)
+                     where classid = 'pg_constraint'::regclass and strpos(lower(prosrc), relname) > 0)));
   missing record;
 begin
   if examined = current_setting('pgswarm.examined_functions', true) then return; end if;

@@ -34,7 +34,9 @@ export async function copyForData(
       `it has only data, and database ${database} has no tables; load the schema first`,
     );
   }
-  note(`The file has only data, which is added to a copy of database ${database}.`);
+  note(
+    `The file has only data, which is added to a copy of database ${database}. It refuses connections until the load ends.`,
+  );
   return await staging.copy(existing);
 }
 

@@ -12,6 +12,7 @@ import {
   PREVIOUS_DATABASES_SQL,
   type PreviousDatabase,
 } from '../../core/dump-file/previous';
+import { buildReopenSql, CLOSED_DATABASES_SQL } from '../../core/dump-file/closing';
 import { STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
 import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { type ActivityFinding, type PostgresReport } from '../../core/protocol';
@@ -76,14 +77,22 @@ export class LoadCleaner implements Worker {
       if (chosen !== null) await drop(chosen.name, chosen.because);
       const kept = all.filter(({ name }) => name !== chosen?.name);
       this.#findings = describePreviousDatabases(kept);
-      const unused = (await connection.query<{ name: string }>(UNUSED_SQL, QUERY)).map(
-        ({ name }) => name,
-      );
+      const listNames = async (sql: string): Promise<readonly string[]> =>
+        (await connection.query<{ name: string }>(sql, QUERY)).map(({ name }) => name);
+      const [unused, awaited] = [
+        await listNames(UNUSED_SQL),
+        await listNames(CLOSED_DATABASES_SQL),
+      ];
       // A database must be abandoned in two runs, because the assignment may lag behind a new load.
       const before = this.#abandoned;
-      this.#abandoned = listAbandonedDatabases(unused, state.values.assignment?.fileLoads ?? []);
+      const loads = state.values.assignment?.fileLoads ?? [];
+      this.#abandoned = listAbandonedDatabases([...new Set([...awaited, ...unused])], loads);
       for (const name of this.#abandoned.filter((each) => before.includes(each))) {
-        await drop(name, 'its load has ended without a result');
+        if (awaited.includes(name)) {
+          log.warn('Opening the database that a load has left closed', { copy: name });
+          await connection.query(buildReopenSql(name), QUERY);
+        }
+        if (unused.includes(name)) await drop(name, 'its load has ended without a result');
       }
     } finally {
       connection.close();

@@ -29,7 +29,7 @@ export async function loadWithStaging(
     if (!staging.hasSwapBegun) note('The existing databases were not changed.');
     await staging.cleanUp().catch((error: unknown) => {
       note(
-        `Could not drop the temporary databases, whose names start with pgswarm_load_: ${errorMessage(error)}`,
+        `The primary will clean up after this load within a few minutes, because the command could not: ${errorMessage(error)}`,
       );
     });
   }

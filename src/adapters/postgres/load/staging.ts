@@ -38,6 +38,11 @@ import {
   PREVIOUS_DATABASE_PREFIX,
   type PreviousDatabase,
 } from '../../../core/dump-file/previous';
+import {
+  buildCloseSql,
+  buildReopenSql,
+  buildStillClosedCheck,
+} from '../../../core/dump-file/closing';
 import { errorMessage, OperatingError } from '../../../core/errors';
 import { type SourceDatabase, type SourceSetting } from '../../../core/import/source';
 import { quoteSqlIdentifier, quoteSqlLiteral } from '../../../core/postgres/declared';
@@ -98,6 +103,8 @@ export class Staging {
   readonly #options: StagingOptions;
   readonly #facts: ServerFacts;
   readonly #names: string[] = [];
+  /** The temporary databases that are copies, each with a summary of the original's contents. */
+  readonly #copies = new Map<string, string>();
   readonly #createdRoles: string[] = [];
   #hasSwapBegun = false;
   /** The databases that one load replaces share this time, so that they can be undone together. */
@@ -192,9 +199,11 @@ export class Staging {
     return name;
   }
 
-  /** Creates a temporary copy of a database. PostgreSQL allows no session in it meanwhile. */
+  /** Creates a temporary copy of a database. The database stays closed until the load ends. */
   async copy(model: SourceDatabase): Promise<string> {
     const name = this.reserve();
+    this.#copies.set(name, await this.#summarize(model.name));
+    await this.#run(buildCloseSql(model.name, name));
     const sql = `select pg_terminate_backend(pid) from pg_stat_activity where datname = ${quoteSqlLiteral(model.name)};
       create database ${name} owner ${quoteSqlIdentifier(model.owner)} template ${quoteSqlIdentifier(model.name)}`;
     for (let attempt = 1; ; attempt += 1) {
@@ -346,7 +355,8 @@ export class Staging {
     if (isOpen && (await this.isEmpty(name))) {
       return { staging, name, replaced: this.reserve(), statements: [] };
     }
-    const before = isOpen ? await this.#summarize(name) : 'closed to connections';
+    const original = this.#copies.get(staging);
+    const before = original ?? (isOpen ? await this.#summarize(name) : 'closed to connections');
     note(`Replacing database ${name} (${before}) with ${await this.#summarize(staging)}.`);
     this.#replacedAtMs ??= nowMs;
     const replaced = `${PREVIOUS_DATABASE_PREFIX}${this.#replacedAtMs}_${index}`;
@@ -355,7 +365,8 @@ export class Staging {
       formerName: name,
       connectionLimit,
     });
-    return { staging, name, replaced, statements };
+    const checks = original === undefined ? [] : [buildStillClosedCheck(replaced)];
+    return { staging, name, replaced, statements: [...checks, ...statements] };
   }
 
   async #summarize(database: string): Promise<string> {
@@ -377,7 +388,7 @@ export class Staging {
       await this.#run(buildSwapSql(swaps, this.#facts.startedAt));
       if (kept.length === 0) return;
       this.#options.note(
-        `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run: pgswarm load CLUSTER --undo ${kept[0] ?? ''}`,
+        `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run pgswarm load with --undo ${kept[0] ?? ''}`,
       );
     } catch (error) {
       if (kept.length === 0) throw error;
@@ -394,7 +405,8 @@ export class Staging {
     const roles = this.#createdRoles.map(
       (name) => `drop role if exists ${quoteSqlIdentifier(name)};`,
     );
-    await this.#run([...this.#names.map(buildDropDatabaseSql), ...roles].join('\n'));
+    const reopenings = [...this.#copies.keys()].map(buildReopenSql);
+    await this.#run([...reopenings, ...this.#names.map(buildDropDatabaseSql), ...roles].join('\n'));
   }
 
   async #run(sql: string): Promise<void> {
