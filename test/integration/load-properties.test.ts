@@ -202,6 +202,42 @@ describe('a loaded database', function () {
       expect(await rows()).to.equal('');
     });
 
+    for (const format of ['plain', 'custom']) {
+      it(`keeps its sequences ahead, and checks circular keys at the end: ${format}`, async () => {
+        const database = `circular_${format}`;
+        const schema = `create table a (id serial primary key, b int); create sequence down increment -1;
+          create table b (id serial primary key, a int references a); create sequence behind;
+          alter table a add constraint loop foreign key (b) references b; comment on constraint loop on a is 'it''s'`;
+        for (const server of [loader.source, loader.target]) {
+          await server.sql(`create database ${database}`);
+          await server.sql(schema, database);
+        }
+        const values = "select nextval('a_id_seq'), nextval('down'), nextval('behind')";
+        await loader.source.sql(
+          `insert into a default values; insert into b (a) values (1); update a set b = 1;
+           select nextval('down'), setval('behind', 70)`,
+          database,
+        );
+        await sql(
+          `insert into a values (setval('a_id_seq', 50)); select setval('down', -9), nextval('behind')`,
+          database,
+        );
+        const dump = (options = ''): Buffer =>
+          loader.dump(`pg_dump -a --format=${format} ${options} ${database} 2> /dev/null`);
+        expect(await loader.load(dump('-t a'), { database })).to.include(
+          'violates foreign key constraint "loop"',
+        );
+        expect(await loader.load(dump(), { database })).to.equal(database);
+        expect(await sql(values, database)).to.equal('51|-10|71');
+        expect(await sql("select string_agg(a::text, ' ' order by id) from a", database)).to.equal(
+          '(1,1) (50,)',
+        );
+        const key =
+          "select convalidated, obj_description(oid) from pg_constraint where conname = 'loop'";
+        expect(await sql(key, database)).to.equal("t|it's");
+      });
+    }
+
     it('is opened again after an error', async () => {
       const wrong = Buffer.from('insert into public.missing values (1);');
       expect(await load(() => Promise.resolve(), wrong)).to.include('does not exist');

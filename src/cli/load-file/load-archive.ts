@@ -23,7 +23,8 @@ import {
   type ArchiveInput,
 } from './archive-contents';
 import { type Bytes } from './streams';
-import { copyForData, noteSortOrder, type LoadFileOptions, withoutTriggers } from './target';
+import { addDumpedRows } from './dumped-rows';
+import { copyForData, noteSortOrder, type LoadFileOptions } from './target';
 
 /** A manager needs free space for Swarm's Raft log. */
 const MANAGER_RESERVE_BYTES = 1024 ** 3;
@@ -66,7 +67,7 @@ export async function loadArchive(
     yield* contents.bytes;
   }
   const restore = (): Promise<void> => staging.restore(staged, script, listAndArchive());
-  await (isDataOnly ? withoutTriggers(staged, options, restore) : restore());
+  await (isDataOnly ? addDumpedRows(staged, options, restore) : restore());
   await staging.copyProperties(staged, database);
   if (!isDataOnly) await applyStatements(contents, staged, staging, options);
   return staged;

@@ -6,6 +6,7 @@ import { type Staging } from '../../adapters/postgres/load/staging';
 import { listStatements } from '../../core/dump-file/sql-scanner';
 import { isDataOnly } from '../../core/dump-file/statements';
 import { quoteSqlIdentifier } from '../../core/postgres/declared';
+import { addDumpedRows } from './dumped-rows';
 import { type DumpInput } from './input';
 import { loadArchive } from './load-archive';
 import { peek, type Bytes } from './streams';
@@ -15,7 +16,6 @@ import {
   noteUnreadableTables,
   type LoadFileOptions,
   adoptTableOwner,
-  withoutTriggers,
 } from './target';
 
 /** The first statement with contents is expected within this many bytes. */
@@ -57,7 +57,7 @@ async function loadScript(
   // A script that a person wrote may rely on triggers.
   const isDump = head.includes('-- PostgreSQL database dump');
   const { databases, sorted, notes } = await (hasOnlyData && isDump
-    ? withoutTriggers(initial, options, run)
+    ? addDumpedRows(initial, options, run)
     : run());
   for (const text of notes) note(text);
   const targets = await chooseTargets(databases, initial, staging, options);

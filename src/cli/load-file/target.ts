@@ -8,7 +8,7 @@ import {
 } from '../../adapters/postgres/load/staging';
 import { UNREADABLE_TABLES_SQL } from '../../core/dump-file/sql';
 import { type SourceDatabase } from '../../core/import/source';
-import { quoteSqlIdentifier, quoteSqlLiteral } from '../../core/postgres/declared';
+import { quoteSqlIdentifier } from '../../core/postgres/declared';
 
 export interface LoadFileOptions extends StagingOptions {
   /** Receives the contents for which the file names no database. */
@@ -38,32 +38,6 @@ export async function copyForData(
     `The file has only data, which is added to a copy of database ${database}. It refuses connections until the load ends.`,
   );
   return await staging.copy(existing);
-}
-
-/**
- * A dump's rows already show the effects of its triggers. Foreign keys are still checked. ALTER TABLE
- * would fire event triggers, and TimescaleDB refuses it for some tables.
- */
-export async function withoutTriggers<T>(
-  staged: string,
-  { runner }: LoadFileOptions,
-  load: () => Promise<T>,
-): Promise<T> {
-  const enabled = "not tgisinternal and tgenabled in ('O', 'A')";
-  const triggers = await queryRows(
-    runner,
-    staged,
-    `select oid as id, tgenabled as mode from pg_trigger where ${enabled}`,
-  );
-  await runSql(runner, staged, `update pg_trigger set tgenabled = 'D' where ${enabled}`);
-  const result = await load();
-  const before = `json_to_recordset(${quoteSqlLiteral(JSON.stringify(triggers))}) as saved (id oid, mode "char")`;
-  await runSql(
-    runner,
-    staged,
-    `update pg_trigger set tgenabled = mode from ${before} where oid = id`,
-  );
-  return result;
 }
 
 const describeLocale = ({ provider, locale, collate, encoding }: SourceDatabase): string =>

@@ -1,0 +1,50 @@
+/** Adds the rows of a data-only dump to the copy of a database. */
+import { queryRows, runSql } from '../../adapters/postgres/load/client';
+import { type LoadFileOptions } from './target';
+
+/**
+ * A dump's rows already show the effects of its triggers. ALTER TABLE would fire event triggers, and
+ * TimescaleDB refuses it for some tables.
+ */
+const TRIGGERS = `
+select format('update pg_trigger set tgenabled = %L where oid = %s', 'D', oid) as before,
+       format('update pg_trigger set tgenabled = %L where oid = %s', tgenabled, oid) as after
+  from pg_trigger where not tgisinternal and tgenabled in ('O', 'A')`;
+
+/** No order of the tables satisfies a cycle of foreign keys, so those keys are checked at the end. */
+const CIRCULAR_KEYS = `
+with recursive link as (select conrelid as child, confrelid as parent from pg_constraint where contype = 'f'),
+  reach as (select * from link union select reach.child, link.parent from reach join link on link.child = reach.parent)
+select format('alter table %s drop constraint %I', conrelid::regclass, conname) as before,
+       format('alter table %1$s add constraint %2$I %3$s; comment on constraint %2$I on %1$s is %4$L',
+         conrelid::regclass, conname, pg_get_constraintdef(oid), obj_description(oid, 'pg_constraint')) as after
+  from pg_constraint
+ where contype = 'f' and conparentid = 0 and convalidated and (confrelid, conrelid) in (select * from reach)`;
+
+/** The dump's `setval` must not move a sequence back among the values that existing rows use. */
+const SEQUENCES = `
+select '' as before,
+       format('select setval(%L, %s) from %s where last_value %s %2$s or last_value = %2$s and not is_called',
+         name, last_value, name, case when increment_by > 0 then '<' else '>' end) as after
+  from pg_sequences, format('%I.%I', schemaname, sequencename) name
+ where last_value is not null and not cycle`;
+
+/** The database's own event triggers must not see these statements. */
+const UNNOTICED = 'set session_replication_role = replica';
+
+export async function addDumpedRows<T>(
+  staged: string,
+  { runner }: LoadFileOptions,
+  load: () => Promise<T>,
+): Promise<T> {
+  const steps: { readonly before: string; readonly after: string }[] = [];
+  for (const sql of [TRIGGERS, CIRCULAR_KEYS, SEQUENCES]) {
+    steps.push(...(await queryRows<(typeof steps)[number]>(runner, staged, sql)));
+  }
+  const run = (when: 'before' | 'after'): Promise<string> =>
+    runSql(runner, staged, [UNNOTICED, ...steps.map((step) => step[when])].join(';\n'));
+  await run('before');
+  const result = await load();
+  await run('after');
+  return result;
+}
