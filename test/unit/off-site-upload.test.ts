@@ -535,8 +535,9 @@ describe('off-site uploads', () => {
       await server.completeSegment(4);
       await server.until(({ backups, waiting }) => backups === 3 && waiting === 0);
       for (const { file } of [...server.archive.files()]) {
-        if (file.kind === 'segment' && !file.segment.endsWith('4'))
+        if (file.kind === 'segment' && !file.segment.endsWith('4')) {
           await server.archive.remove(file);
+        }
       }
     });
 

@@ -135,8 +135,9 @@ export async function runUpgrade(ports: CliPorts, options: UpgradeOptions): Prom
   const chosen = image ?? imageForVersion(before, version());
   const isExact = image !== undefined && hasBuildSuffix(image);
   const name = (isExact ? null : await findLaterBuild(connect().images(signal), chosen)) ?? chosen;
-  if (build || (image === undefined && name !== before))
+  if (build || (image === undefined && name !== before)) {
     await provideLocalImage(ports, name, options);
+  }
   await deployOperators(ports, { name, choices: {}, wait, isUpgrade: true });
   return EXIT_SUCCESS;
 }
