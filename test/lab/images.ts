@@ -83,10 +83,10 @@ export async function buildImage(
     { env },
   );
   // Remove the previous build so that dangling images do not accumulate. Docker keeps the image if
-  // it is still in use.
-  if (before !== null && before !== (await imageId(daemon, tag))) {
-    await tryDocker(daemon, ['image', 'rm', before]);
-  }
+  // it is still in use. An identical build for a different lab may have its own tag.
+  if (before === null) return;
+  const tags = await tryDocker(daemon, ['image', 'inspect', '--format', '{{.RepoTags}}', before]);
+  if (tags.stdout.trim() === '[]') await tryDocker(daemon, ['image', 'rm', before]);
 }
 
 async function imageId(daemon: Docker, image: string): Promise<string | null> {
