@@ -226,7 +226,12 @@ export class ScratchRestoreRunner {
       }, abort.signal);
     }
     const { binDirectory } = this.#options;
-    const completeUntilMs = (await this.#walSwitcher?.archive()) ?? null;
+    // On a busy machine, the last segment can take longer than one wait to be archived.
+    const archiveWal = async (): Promise<number | null> => {
+      abort.signal.throwIfAborted();
+      return (await this.#walSwitcher?.archive()) ?? null;
+    };
+    const completeUntilMs = (await archiveWal()) ?? (await archiveWal());
     return await withWalReader(
       { archive: source.archive, scratch: source.root, binDirectory },
       async (records) => await planRestore(order, { ...source, records, completeUntilMs }),
