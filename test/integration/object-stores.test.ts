@@ -14,7 +14,7 @@ import { type S3Location } from '../../src/core/remote/spec';
 import { BUCKET, BUCKET_KEYS, needsBucket, openBucket, type Bucket } from '../support/bucket';
 import { failureOf } from '../support/failure';
 import { execFileSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { AzureStore } from '../../src/adapters/remote/azure-store';
@@ -130,7 +130,8 @@ describe('object store: SFTP', () => {
   });
 
   it('lists a large directory in small pages', async () => {
-    const path = await mkdtemp(join(directory, 'large-'));
+    const path = join(directory, 'large');
+    mkdirSync(path, { mode: 0o755 });
     const names = Array.from({ length: 2000 }, (_, index) => String(index));
     for (const name of names) writeFileSync(join(path, name), '');
     const pages: string[][] = [];
