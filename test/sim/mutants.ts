@@ -11,7 +11,7 @@ import * as lossProofModule from '../../src/core/failover/loss-proof';
 import * as ruleOutModule from '../../src/core/failover/fencing-quorum';
 import * as endingsModule from '../../src/core/memory/container-exits';
 import * as promiseModule from '../../src/core/failover/lease-extension';
-import * as protocolModule from '../../src/core/protocol';
+import * as protocolModule from '../../src/core/protocol/versions';
 import * as situationModule from '../../src/core/situation';
 import * as sharedStorageModule from '../../src/core/shared-storage/shared-storage';
 import * as confirmedModule from '../../src/core/replication/confirmed';
