@@ -174,7 +174,7 @@ function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
       );
 }
 
-/** An error that is too recent to be reported by itself is the likely cause of an unknown state. */
+/** A recent error is not reported separately yet, but is the likely cause of an unknown state. */
 const withRecentError = (
   found: OffSiteProblem | null,
   { problem }: OffSiteReport,
