@@ -238,6 +238,28 @@ describe('a loaded database', function () {
       });
     }
 
+    it('accepts rows that violate NOT VALID constraints, and populates materialized views', async () => {
+      await loader.source.sql('create database unchecked');
+      await loader.source.sql(
+        `create table parent (id int primary key); create table item (n int); create table part () inherits (item);
+         insert into item values (-1), (2); insert into part values (-3);
+         alter table item add check (n > 0) not valid, add foreign key (n) references parent not valid;
+         create materialized view total as select sum(n) from item;
+         create materialized view doubled as select 2 * sum as twice from total`,
+        'unchecked',
+      );
+      const database = 'unchecked';
+      for (const part of ['--schema-only', '--data-only']) {
+        const file = loader.dump(`pg_dump ${part} unchecked`);
+        expect(await loader.load(file, { database })).to.equal(database);
+      }
+      const state = `select (select twice from doubled), string_agg(conrelid::regclass || ' ' || conname, ', '
+        order by conrelid::regclass::text, conname) from pg_constraint where not convalidated`;
+      expect(await sql(state, database)).to.equal(
+        '-4|item item_n_check, item item_n_fkey, part item_n_check',
+      );
+    });
+
     it('is opened again after an error', async () => {
       const wrong = Buffer.from('insert into public.missing values (1);');
       expect(await load(() => Promise.resolve(), wrong)).to.include('does not exist');

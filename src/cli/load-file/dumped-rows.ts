@@ -1,5 +1,6 @@
 /** Adds the rows of a data-only dump to the copy of a database. */
 import { queryRows, runSql } from '../../adapters/postgres/load/client';
+import { errorMessage } from '../../core/errors';
 import { type LoadFileOptions } from './target';
 
 /**
@@ -11,15 +12,19 @@ select format('update pg_trigger set tgenabled = %L where oid = %s', 'D', oid) a
        format('update pg_trigger set tgenabled = %L where oid = %s', tgenabled, oid) as after
   from pg_trigger where not tgisinternal and tgenabled in ('O', 'A')`;
 
-/** No order of the tables satisfies a cycle of foreign keys, so those keys are checked at the end. */
-const CIRCULAR_KEYS = `
+/**
+ * No order of the tables satisfies a cycle of foreign keys, so those keys are checked at the end. A dump
+ * may contain old rows that violate a NOT VALID constraint.
+ */
+const CONSTRAINTS = `
 with recursive link as (select conrelid as child, confrelid as parent from pg_constraint where contype = 'f'),
   reach as (select * from link union select reach.child, link.parent from reach join link on link.child = reach.parent)
 select format('alter table %s drop constraint %I', conrelid::regclass, conname) as before,
        format('alter table %1$s add constraint %2$I %3$s; comment on constraint %2$I on %1$s is %4$L',
          conrelid::regclass, conname, pg_get_constraintdef(oid), obj_description(oid, 'pg_constraint')) as after
   from pg_constraint
- where contype = 'f' and conparentid = 0 and convalidated and (confrelid, conrelid) in (select * from reach)`;
+ where contype in ('c', 'f') and conrelid <> 0 and conparentid = 0 and coninhcount = 0
+   and (not convalidated or (confrelid, conrelid) in (select * from reach))`;
 
 /** The dump's `setval` must not move a sequence back among the values that existing rows use. */
 const SEQUENCES = `
@@ -29,16 +34,20 @@ select '' as before,
   from pg_sequences, format('%I.%I', schemaname, sequencename) name
  where last_value is not null and not cycle`;
 
+const EMPTY_VIEWS =
+  "select oid::regclass::text as name from pg_class where relkind = 'm' and not relispopulated order by oid";
+
 /** The database's own event triggers must not see these statements. */
 const UNNOTICED = 'set session_replication_role = replica';
 
 export async function addDumpedRows<T>(
   staged: string,
-  { runner }: LoadFileOptions,
+  options: LoadFileOptions,
   load: () => Promise<T>,
 ): Promise<T> {
+  const { runner } = options;
   const steps: { readonly before: string; readonly after: string }[] = [];
-  for (const sql of [TRIGGERS, CIRCULAR_KEYS, SEQUENCES]) {
+  for (const sql of [TRIGGERS, CONSTRAINTS, SEQUENCES]) {
     steps.push(...(await queryRows<(typeof steps)[number]>(runner, staged, sql)));
   }
   const run = (when: 'before' | 'after'): Promise<string> =>
@@ -46,5 +55,16 @@ export async function addDumpedRows<T>(
   await run('before');
   const result = await load();
   await run('after');
+  await populateViews(staged, options);
   return result;
+}
+
+/** Neither a schema-only nor a data-only dump refreshes materialized views. */
+async function populateViews(staged: string, { runner, note }: LoadFileOptions): Promise<void> {
+  for (const { name } of await queryRows<{ name: string }>(runner, staged, EMPTY_VIEWS)) {
+    const sql = `${UNNOTICED}; reset search_path; refresh materialized view ${name}`;
+    await runSql(runner, staged, sql).catch((error: unknown) =>
+      note(`Materialized view ${name} remains unpopulated: ${errorMessage(error)}`),
+    );
+  }
 }
