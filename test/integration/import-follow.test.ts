@@ -336,6 +336,24 @@ describe('a followed import', function () {
     }
   });
 
+  it('follows a table that forces row-level security, and omits the objects of another import', async () => {
+    await source.sql(
+      `create role tenant; create table secured (id int primary key); alter table secured owner to tenant;
+       alter table secured enable row level security, force row level security;
+       create schema pgswarm_import_other; create table pgswarm_import_other.marker (id int primary key);
+       create publication pgswarm_import_other for table secured`,
+      'shop',
+    );
+    await copyAndFollow('admin');
+    await source.sql('insert into secured values (1), (2)', 'shop');
+    const count = 'select count(*) from secured';
+    await eventually(async () => expect(await server.sql(count)).to.equal('2'));
+    expect(await cutOver()).to.include({ state: 'drained' });
+    await server.order({ kind: 'finish' }, ['complete']);
+    expect(await server.sql(`set role tenant; ${count}`)).to.equal('0');
+    expect(await server.sql(OWN_OBJECTS)).to.equal('0');
+  });
+
   describe('of large tables without a key', () => {
     const IDENTITIES = `select string_agg(relname || ' ' || relreplident::text, ', ' order by relname)
       from pg_class where relname in ('coded', 'plain', 'shapes', 'small')`;

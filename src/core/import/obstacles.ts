@@ -116,14 +116,15 @@ export interface FollowedVersions {
 
 /**
  * Whether logical replication carries a table's changes without breaking its updates. The other tables
- * are copied during the cutover. An apply worker cannot write to a table that forces row-level
- * security, and before PostgreSQL 16, it would call the owner's functions as a superuser.
+ * are copied during the cutover. Following suspends forced row-level security, which would reveal
+ * rows to the owner's materialized views. Before PostgreSQL 16, an apply worker would call the owner's
+ * functions as a superuser.
  */
 export const canFollow = (table: SourceTable, { source, target }: FollowedVersions): boolean =>
   table.hasReplicaIdentity &&
   !table.isUnlogged &&
   !table.hasIncomparableIdentity &&
-  !table.forcesRowSecurity &&
+  !(table.forcesRowSecurity && table.hasOwnerWithViews) &&
   !(table.hasGeneratedIdentity && source >= 180_000) &&
   !(table.callsUserFunctions && target < 16);
 

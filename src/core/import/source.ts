@@ -79,6 +79,8 @@ export interface SourceTable {
   /** As of the last VACUUM or ANALYZE, unless the table has no replica identity. */
   readonly bytes: number;
   readonly forcesRowSecurity: boolean;
+  /** Whether the table's owner also owns a materialized view. */
+  readonly hasOwnerWithViews: boolean;
   readonly isReadable: boolean;
   readonly isOwned: boolean;
   readonly isUnlogged: boolean;

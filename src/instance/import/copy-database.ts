@@ -18,8 +18,10 @@ import {
   createMarker,
   createPublication,
   createSlot,
+  dropOtherImports,
   dropPublication,
 } from '../../adapters/postgres/import/replication';
+import { liftForcedRowSecurity } from '../../adapters/postgres/import/row-security';
 import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import { runProgram } from '../../adapters/postgres/programs';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -162,6 +164,7 @@ async function copy(
   await removeLargeTree(directory);
 
   await verifyCopy(context, sessions, copied, { hash, expected });
+  await dropOtherImports(target, replicationName);
   if (replicationName !== null) {
     await subscribe(target, replicationName, access.conninfo(database.name));
   }
@@ -327,4 +330,5 @@ async function subscribe(target: SqlSession, name: string, conninfo: string): Pr
     `create subscription ${name} connection ${quoteSqlLiteral(conninfo)} publication ${name}
        with (create_slot = false, slot_name = ${name}, copy_data = false, enabled = false, streaming = off)`,
   );
+  await liftForcedRowSecurity(target, name);
 }

@@ -45,6 +45,17 @@ export async function dropPublication(session: SqlSession, name: string): Promis
   await session.query(`drop schema if exists ${name} cascade`);
 }
 
+/** Removes from a copy the objects of other imports that follow the same source. */
+export async function dropOtherImports(target: SqlSession, own: string | null): Promise<void> {
+  const statements = await target.query<{ sql: string }>(
+    `select format('drop publication if exists %1$I; drop schema %1$I cascade', nspname) as sql
+       from pg_namespace where starts_with(nspname, $1) and nspname is distinct from $2
+        and to_regclass(format('%I.marker', nspname)) is not null`,
+    [IMPORT_OBJECT_PREFIX, own],
+  );
+  for (const { sql } of statements) await target.query(sql);
+}
+
 /** Creates the slot, and returns a snapshot that is valid until the session's next command. */
 export async function createSlot(replication: SqlSession, name: string): Promise<string> {
   const row = await replication.one<{ snapshot_name: string }>(

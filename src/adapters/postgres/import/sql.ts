@@ -186,6 +186,7 @@ select format('%I.%I', nspname, relname) as name, ${listColumns(IS_NOT_GENERATED
        case when ${HAS_REPLICA_IDENTITY} then relpages::int8 * current_setting('block_size')::int
             else coalesce(pg_table_size(c.oid), 0) end as bytes,
        relrowsecurity and relforcerowsecurity as "forcesRowSecurity",
+       c.relowner in (select relowner from pg_class where relkind = 'm') as "hasOwnerWithViews",
        has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')
          and not row_security_active(c.oid) as "isReadable",
        pg_has_role(relowner, 'usage') as "isOwned", relpersistence = 'u' as "isUnlogged",
