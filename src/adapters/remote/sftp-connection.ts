@@ -20,6 +20,8 @@ export class SftpConnection {
   readonly #session: Promise<SFTPWrapper>;
   readonly #pending = new Set<(error: Error) => void>();
   #failure: OperatingError | null = null;
+  /** Runs while requests are pending. The server's keepalives hide a stuck session from the socket. */
+  #replyTimer: NodeJS.Timeout | undefined;
 
   constructor({ host, port, user, hostKey }: SftpLocation, { password, agent }: SftpLogin) {
     const client = new SshClient();
@@ -73,6 +75,10 @@ export class SftpConnection {
     if (this.#failure !== null) throw this.#failure;
     let fail: (error: Error) => void = () => undefined;
     this.#socket.ref();
+    this.#replyTimer ??= setTimeout(
+      () => this.#fail(new Error(`the server has not replied for ${SILENCE_MS / 1000} s`)),
+      SILENCE_MS,
+    );
     try {
       return await new Promise<T>((resolve, reject) => {
         this.#pending.add((fail = reject));
@@ -82,7 +88,12 @@ export class SftpConnection {
       });
     } finally {
       this.#pending.delete(fail);
-      if (this.#pending.size === 0) this.#socket.unref();
+      if (this.#pending.size > 0) this.#replyTimer.refresh();
+      else {
+        clearTimeout(this.#replyTimer);
+        this.#replyTimer = undefined;
+        this.#socket.unref();
+      }
     }
   }
 
