@@ -10,7 +10,7 @@ import { deriveEndpointKey } from '../adapters/keys';
 import { createLog, type Log } from '../adapters/log';
 import { preloadStoreClient } from '../adapters/remote/client-loader';
 import { openOffSiteRepository } from '../adapters/remote/off-site-repository';
-import { selectBaseBackups } from '../core/archive/backups';
+import { selectVerifiedBackups } from '../core/archive/backups';
 import { getReportedWalEndPosition } from '../core/archive/archive-lag';
 import { type Upstream, type VolumeReport } from '../core/protocol';
 import { type ServerEnvironment } from '../core/postgres/settings';
@@ -184,7 +184,7 @@ async function openArchives({
     walDirectory: join(dataDirectory(dataVolume), 'pg_wal'),
     spoolDirectory: spoolDirectoryPath(dataVolume),
     peers,
-    backups: () => selectBaseBackups(backups.listed),
+    backups: () => selectVerifiedBackups(backups.listed),
     meter: metrics,
     log,
   });

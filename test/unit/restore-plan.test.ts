@@ -105,6 +105,18 @@ describe('restore planning', () => {
       plan: [['c'], 1, 21],
     },
     {
+      name: 'prefers a verified backup to a newer one that is unverified',
+      target: { latest: true },
+      backups: [stored('a', 1), stored('b', 4, { isUnverified: true })],
+      plan: [['a'], 1, 21],
+    },
+    {
+      name: 'tries an unverified backup if there is no other',
+      target: { latest: true },
+      backups: [stored('b', 4, { isUnverified: true })],
+      plan: [['b'], 1, 21],
+    },
+    {
       name: 'rejects a target before the first backup',
       target: { time: hour(1.25) },
       plan: 'is before the end of the oldest usable backup. The recovery window on timeline 1 starts at 0/1800000',

@@ -9,6 +9,7 @@ import { expect } from 'chai';
 import { pack } from 'tar-stream';
 import { runProgram } from '../../src/adapters/postgres/programs';
 import { renderManifestChecksum, renderManifestFile } from '../../src/core/backup/manifest';
+import { inspectTarBackup } from '../../src/instance/backup/verify-contents';
 import type { TarInspection } from '../../src/instance/backup/verify-tar-program';
 
 type Files = Readonly<Record<string, Buffer>>;
@@ -78,6 +79,16 @@ describe('verifying a tar backup', function () {
       expect((await inspect(await damage(await archiveOf(FILES)))).problem).to.include(problem);
     });
   }
+
+  it('reports a truncated WAL archive', async () => {
+    await inspect(gzipSync(await archiveOf(FILES)));
+    const wal = await archiveOf({ '000000010000000000000001': randomBytes(200_000) });
+    writeFileSync(join(root, 'data/pg_wal.tar'), wal.subarray(0, 100_000));
+    mkdirSync(join(root, 'work'));
+    const options = { binDirectory: '', signal: new AbortController().signal };
+    const { problem } = await inspectTarBackup(join(root, 'data'), join(root, 'work'), options);
+    expect(problem).to.equal('could not extract pg_wal.tar: Unexpected EOF in archive');
+  });
 
   it('reports a changed manifest', async () => {
     const { problem } = await inspect(

@@ -53,6 +53,10 @@ export const selectBaseBackups = (
     return [{ id, parent, ...wal, startedAtMs, stoppedAtMs, hasOwnWal: true }];
   });
 
+/** Like `selectBaseBackups`, but also omits the backups whose verification has not finished. */
+export const selectVerifiedBackups: typeof selectBaseBackups = (backups) =>
+  selectBaseBackups(backups.filter(({ isUnverified }) => isUnverified !== true));
+
 /** The contents of one archive, or of all archives combined. */
 export interface ArchiveContents {
   readonly segmentBytes: number;

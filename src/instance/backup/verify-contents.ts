@@ -29,6 +29,10 @@ const IGNORE_ARGUMENTS = [TABLESPACE_MAP_FILE, TABLESPACE_LOCATIONS_FILE].map(
   (name) => `--ignore=${name}`,
 );
 
+/** Other errors of tar, such as a full disk, say nothing about the backup. */
+const TAR_DAMAGE =
+  /Unexpected EOF in archive|does not look like a tar archive|Skipping to next header/;
+
 /** Checks a data directory. Returns the errors from pg_verifybackup or pg_waldump, or null. */
 export const compareWithManifest = (
   directory: string,
@@ -60,7 +64,13 @@ export async function inspectTarBackup(
   if (inspection.problem !== null) return inspection;
   const wal = (await readdir(data)).find((name) => name.startsWith('pg_wal.tar'));
   if (wal === undefined) return { problem: 'pg_wal.tar is missing', archives: [] };
-  await createTarExtractor({ signal })(join(data, wal), work);
+  try {
+    await createTarExtractor({ signal })(join(data, wal), work);
+  } catch (error) {
+    const [damage] = TAR_DAMAGE.exec(errorMessage(error)) ?? [];
+    if (damage === undefined || signal.aborted) throw error;
+    return { ...inspection, problem: `could not extract ${wal}: ${damage}` };
+  }
   const problem = await describeProgramErrors(signal, async () => {
     for (const range of await readManifestWalRanges(data)) {
       await readWal(work, range, { binDirectory, signal });
@@ -68,6 +78,14 @@ export async function inspectTarBackup(
   });
   return { ...inspection, problem };
 }
+
+/** Returns pg_waldump's errors for the WAL in a data directory, or null. */
+export const findWalDamage = (
+  directory: string,
+  range: BackupWalRange,
+  options: Options,
+): Promise<string | null> =>
+  describeProgramErrors(options.signal, () => readWal(directory, range, options));
 
 async function describeProgramErrors(
   signal: AbortSignal,

@@ -2,7 +2,7 @@
  * Plans how to reach a recovery target, or explains why it is unreachable, before anything is
  * changed.
  */
-import { selectBaseBackups } from '../../core/archive/backups';
+import { selectBaseBackups, selectVerifiedBackups } from '../../core/archive/backups';
 import {
   chooseBackup,
   describeUnreachableRecoveryTarget,
@@ -85,8 +85,16 @@ export async function planRestore(
   }
   const evidence = [...(contents.evidence ?? []), ...walPositionsFromBackups(backups)];
   const restorable = { ...contents, backups: selectBaseBackups(backups), evidence };
+  const verified = selectVerifiedBackups(backups);
   try {
-    return await planWithin(restorable, request, sources);
+    return await planWithin({ ...restorable, backups: verified }, request, sources).catch(
+      (error: unknown) => {
+        // An unverified backup is the last resort. It is compared with its manifest when it is unpacked.
+        const isRefusal = error instanceof OperatingError && error.kind === 'refused';
+        if (!isRefusal || verified.length === restorable.backups.length) throw error;
+        return planWithin(restorable, request, sources);
+      },
+    );
   } catch (error) {
     if (!(error instanceof OperatingError) || error.kind !== 'refused') throw error;
     // Fetch the list of damaged segments after planning, because the search for the target may have
