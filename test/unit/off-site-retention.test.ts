@@ -160,6 +160,8 @@ describe('off-site retention', () => {
       inventory: [{ timeline: 1, from: 1, to }],
     });
     local.inventory = [{ timeline: 1, from: 5, to: 12 }];
+    await local.prune(context);
+    expect(local.inventory).to.eql([{ timeline: 1, from: 5, to: 12 }]);
     await local.prune({ ...context, storedOffSite: storedUpTo(6) });
     expect(local.inventory).to.eql([{ timeline: 1, from: 7, to: 12 }]);
     await local.prune({ ...context, storedOffSite: storedUpTo(12) });

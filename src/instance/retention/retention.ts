@@ -5,6 +5,7 @@
  * timeline for the current one.
  */
 import { type Log } from '../../adapters/log';
+import { selectVerifiedBackups } from '../../core/archive/backups';
 import { type SegmentInventory } from '../../core/archive/inventory';
 import { type BackupRetentionDecision } from '../../core/retention/backups';
 import { type WalRetentionDecision } from '../../core/retention/wal';
@@ -164,7 +165,7 @@ export class RetentionEnforcer {
       return await this.apply(catalogue, offered, run);
     }
     if (obstacle === null) await this.#remove(catalogue, expired, run);
-    await this.#pruneWal(catalogue, verdicts, obstacle === null, run);
+    await this.#pruneWal(catalogue, verdicts, obstacle === null && !this.#mayOweWal(verdicts), run);
     return {
       wouldRetain: (id) => retained.some((each) => each.id === id),
       reasons: new Map([
@@ -227,6 +228,17 @@ export class RetentionEnforcer {
       (each) => !isKept(each) && !retained.some(({ id }) => id === each.id),
     );
     return { localWal, listing, retained, expired };
+  }
+
+  /**
+   * While the store's contents are unknown, it may lack WAL that precedes every local backup. That WAL
+   * has left the store's recovery window once a backup expires.
+   */
+  #mayOweWal({ listing, expired }: Verdicts): boolean {
+    const { offSiteRules, storedOffSite } = this.#context ?? {};
+    if (offSiteRules === undefined || storedOffSite !== undefined) return false;
+    const counted = selectVerifiedBackups(listing.backups);
+    return !expired.some(({ id }) => counted.some((each) => each.id === id));
   }
 
   /** Why deletion is currently suspended, or null if it is allowed. */
