@@ -1,5 +1,13 @@
 /** Tests the backup catalogue on a real file system, using minimal backups. */
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -141,6 +149,17 @@ describe('the backup catalogue', () => {
     expect((await failureOf(catalogue.get('b'))).code).to.equal('BackupBroken');
     await catalogue.remove('b');
     expect((await catalogue.list()).broken).to.have.length(3);
+  });
+
+  it('keeps a downloaded backup that replaces a damaged parent', async () => {
+    await put('a');
+    await put('b', 'a');
+    cpSync(at('backups/a'), at('downloaded'), { recursive: true });
+    await catalogue.markDamaged('a', 'a byte is wrong');
+    await catalogue.addRecalled(at('downloaded'), 'a');
+    catalogue = await BackupCatalogue.open({ volume, systemIdentifier: SYSTEM });
+    expect(await listed()).to.deep.equal(['a', 'b']);
+    expect(await catalogue.get('a')).to.deep.include({ verification: null });
   });
 
   it('refuses to remove a backup that is in use or has dependent backups', async () => {

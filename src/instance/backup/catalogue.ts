@@ -208,15 +208,15 @@ export class BackupCatalogue {
 
   /**
    * Removes a backup, even if it is invalid. Throws if the backup is leased or an incremental
-   * backup depends on it.
+   * backup depends on it and no other copy replaces it.
    */
-  async remove(id: string): Promise<void> {
+  async remove(id: string, isReplaced = false): Promise<void> {
     if (!(await this.#has(id))) return;
     const children = (await this.list()).backups.filter(({ parent }) => parent === id);
     const refuse = (code: string, because: string): never => {
       throw new OperatingError('refused', code, `could not remove backup ${id}: ${because}`);
     };
-    if (children.length > 0) {
+    if (children.length > 0 && !isReplaced) {
       const names = children.map((each) => each.id).join(', ');
       refuse(
         'BackupNeeded',
@@ -295,8 +295,17 @@ export class BackupCatalogue {
     return { ...backup, verification: null };
   }
 
-  /** Adds a downloaded backup until it is removed or the catalogue is opened again. */
-  async addRecalled(directory: string, id: string): Promise<BackupPin> {
+  /**
+   * Adds a downloaded backup until it is removed or the catalogue is opened again. One that replaces a
+   * damaged copy stays, and has no lease.
+   */
+  async addRecalled(directory: string, id: string): Promise<BackupPin | null> {
+    if (await this.#has(id)) {
+      await this.remove(id, true);
+      await rename(directory, this.folderOf(id));
+      await this.#syncDirectories();
+      return null;
+    }
     await writeFileDurably(join(directory, RECALLED), '');
     await rename(directory, this.folderOf(id));
     this.#recalled.add(id);

@@ -143,8 +143,8 @@ export class RecalledFiles {
       const fetched = BackupCatalogue.view({ volume: directory, systemIdentifier });
       for (const id of await fetched.ids()) {
         if ((await listIntact()).includes(id)) continue;
-        await catalogue.remove(id);
-        this.#pins.set(id, await catalogue.addRecalled(fetched.folderOf(id), id));
+        const pin = await catalogue.addRecalled(fetched.folderOf(id), id);
+        if (pin !== null) this.#pins.set(id, pin);
         log.info('Downloaded a backup from the off-site store', { id });
       }
       work.onProgress('adding the downloaded WAL to the archive');
