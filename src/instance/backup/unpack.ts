@@ -218,6 +218,17 @@ export async function estimateBackupChainBytes(chain: BackupChain): Promise<numb
   return each.reduce((sum, bytes) => sum + bytes, 0);
 }
 
+/** Throws `NoRoom` unless `scratch` can hold the tar backups of an incremental chain. */
+export async function requireScratchSpace(chain: BackupChain, scratch: string): Promise<void> {
+  if (chain.length < 2) return;
+  await requireDiskSpace(scratch, {
+    errorPrefix: `could not combine the ${chain.length} backups of an incremental chain`,
+    volumeLabel: 'the volume on which they are extracted',
+    bytes: await estimateBackupChainBytes(chain.filter(({ backup }) => backup.format !== 'plain')),
+    hint: `Free up disk space for ${scratch}, or restore from a full backup`,
+  });
+}
+
 /**
  * Combines a backup chain with pg_combinebackup, which accepts only plain-format backups and syncs
  * its own output (see its manual page).
@@ -227,6 +238,7 @@ async function combine(
   directory: string,
   options: UnpackBackupOptions,
 ): Promise<void> {
+  await requireScratchSpace(chain, options.scratch);
   const inputs: string[] = [];
   for (const stored of chain) {
     inputs.push(await directoryOf(stored, join(options.scratch, stored.backup.id), options));

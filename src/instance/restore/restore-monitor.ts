@@ -19,7 +19,7 @@ import {
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { requireDiskSpace } from '../backup/disk-space';
-import { estimateBackupChainBytes, unpackBackupChain } from '../backup/unpack';
+import { estimateBackupChainBytes, requireScratchSpace, unpackBackupChain } from '../backup/unpack';
 import { planRestore, type RestorePlan } from './plan';
 import { type WalSegmentSwitcher } from './wal-switcher';
 import { detectIncompleteReplay } from './replay-end';
@@ -276,6 +276,7 @@ export class RestoreMonitor implements Worker {
         bytes: await estimateBackupChainBytes(chain),
         hint: 'Nothing was written. Free up disk space on the volume, or restore the backup into a new cluster',
       });
+      await requireScratchSpace(chain, catalogue.directory);
     } finally {
       release();
     }
