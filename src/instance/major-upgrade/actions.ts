@@ -45,7 +45,13 @@ import { readLocalWalState } from '../rejoin/compare';
 import { measureWalEnd } from '../rollback/measure-wal';
 import { bundlePath, packBundle } from './bundle';
 import { linkStandbyFiles, assertStandbyCanLink, type LinkOrder } from './link-standby';
-import { completeUndoCopy, hasUndoCopyFor, measureRelations, removeUndoCopy } from './undo-copy';
+import {
+  completeUndoCopy,
+  findUndoWalDamage,
+  hasUndoCopyFor,
+  measureRelations,
+  removeUndoCopy,
+} from './undo-copy';
 import {
   moveTablespacesIntoDataDirectory,
   rejectExternalTablespaces,
@@ -63,7 +69,7 @@ export async function performUpgradeStep(
 ): Promise<void> {
   try {
     if (order.step === 'replace') await replace(context, order.from, signal);
-    else if (order.step === 'revert') await revert(context);
+    else if (order.step === 'revert') await revert(context, signal);
     else await runAttemptStep(context, order, signal);
   } finally {
     context.state.set({ busy: null });
@@ -275,9 +281,14 @@ async function measureKeptData(context: ActionContext, signal: AbortSignal): Pro
   }
 }
 
-async function revert(context: ActionContext): Promise<void> {
+async function revert(context: ActionContext, signal: AbortSignal): Promise<void> {
   const { environment, state } = context;
   state.set({ busy: 'returning to the data from before the major upgrade' });
+  const damage = await findUndoWalDamage(context, signal);
+  if (damage !== null) {
+    const message = `could not return to the data from before the major upgrade: its WAL is damaged (${damage})`;
+    throw new OperatingError('refused', 'OldDataUnusable', message);
+  }
   if (state.values.markers.keptData?.hasRun === true) await archiveLastWal(context);
   await changeDataDirectory(context, async () => {
     await revertToKeptData(environment.dataVolume);

@@ -1,7 +1,8 @@
 /** Notices that the old data is incomplete, for example because a user needed its disk space. */
 import { type MajorUpgradeReport } from '../../core/major-upgrade/protocol';
 import { type ActionDependencies } from '../action-context';
-import { type Worker } from '../workers/worker';
+import { type Worker, type WorkerRunContext } from '../workers/worker';
+import { findUndoWalDamage } from './undo-copy';
 import { canRevertToKeptData } from './volume';
 
 const MIN_INTERVAL_MS = 1000;
@@ -11,10 +12,12 @@ const PAUSE_FACTOR = 50;
 export class KeptDataMonitor implements Worker {
   readonly name = 'upgrade-kept-data';
   intervalMs = MIN_INTERVAL_MS;
-  readonly #dependencies: ActionDependencies<'environment' | 'state'>;
+  /** pg_waldump reports no progress. */
+  readonly stallAfterMs = 3_600_000;
+  readonly #dependencies: ActionDependencies<'environment' | 'programs' | 'state'>;
   #isIncomplete = false;
 
-  constructor(dependencies: ActionDependencies<'environment' | 'state'>) {
+  constructor(dependencies: ActionDependencies<'environment' | 'programs' | 'state'>) {
     this.#dependencies = dependencies;
   }
 
@@ -31,9 +34,11 @@ export class KeptDataMonitor implements Worker {
     return markers.keptData?.canRevert === true && busy === null;
   }
 
-  async run(): Promise<void> {
+  async run({ signal }: WorkerRunContext): Promise<void> {
     const startedMs = performance.now();
-    const canRevert = await canRevertToKeptData(this.#dependencies.environment.dataVolume);
+    const canRevert =
+      (await canRevertToKeptData(this.#dependencies.environment.dataVolume)) &&
+      (await findUndoWalDamage(this.#dependencies, signal)) === null;
     if (this.isEnabled()) this.#isIncomplete = !canRevert;
     this.intervalMs = Math.max(MIN_INTERVAL_MS, PAUSE_FACTOR * (performance.now() - startedMs));
   }

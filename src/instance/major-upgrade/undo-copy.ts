@@ -27,15 +27,19 @@ import {
   formatSegmentName,
   parseWalSegmentName,
   segmentNumberBeforeLsn,
+  segmentStartLsn,
 } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
-import { UPGRADE_FILE_NAMES } from '../../core/major-upgrade/journal';
+import { needsUndoCopy, UPGRADE_FILE_NAMES } from '../../core/major-upgrade/journal';
 import { COPY_GROWTH } from '../../core/major-upgrade/readiness';
 import { type WalPosition } from '../../core/replication/timelines';
 import { type ActionDependencies } from '../action-context';
+import { checkDataVolumeReserve } from '../backup/disk-space';
+import { findWalDamage } from '../backup/verify-contents';
 import { writeStandbySignal } from '../postgres/data-directory';
 import { measureDirectorySize, requireDataVolumeSpace } from '../rejoin/disk-space';
 import { dataDirectory } from '../volume/volume';
+import { readUpgradeJournal } from './volume';
 
 type Dependencies = ActionDependencies<'archive' | 'environment' | 'machine'>;
 
@@ -105,7 +109,7 @@ async function openWal(volume: string, segmentBytes: number) {
     await rename(temporary, join(directory, name));
     await syncDirectory(directory);
   };
-  return { directory, first, last, fileOf, write };
+  return { directory, segments, first, last, fileOf, write };
 }
 
 const incomplete = (because: string): OperatingError =>
@@ -122,6 +126,9 @@ export async function extendUndoCopy(
   if (stored.locate(fileOf(last.number + 1)) === null) return;
   for (let { number } = last; stored.locate(fileOf(number)) !== null; number += 1) {
     signal.throwIfAborted();
+    // The operator cannot abandon the upgrade while it is paused or unreachable.
+    const shortage = await checkDataVolumeReserve(environment.dataVolume, 'could not add WAL');
+    if (shortage !== null) throw shortage;
     const file = fileOf(number);
     await write(file.segment, (path) => archive.fetchFile(file, path));
   }
@@ -158,4 +165,25 @@ export async function completeUndoCopy(
     throw incomplete(`the server's latest checkpoint does not end at ${end.lsn}`);
   }
   return (final - first.number) * layout.segmentBytes;
+}
+
+/** Returns null if an undo needs no WAL, or if it is intact. Recovery would silently end at damage. */
+export async function findUndoWalDamage(
+  { environment: { dataVolume }, programs }: ActionDependencies<'environment' | 'programs'>,
+  signal: AbortSignal,
+): Promise<string | null> {
+  const journal = await readUpgradeJournal(dataVolume);
+  if (journal?.end === undefined || journal.phase !== 'swapped' || !needsUndoCopy(journal))
+    return null;
+  const directory = directoryIn(dataVolume);
+  const version = Number(await readTextFileIfExists(join(directory, 'PG_VERSION')));
+  if (!programs.versions.includes(version)) return null;
+  const binDirectory = programs.directoryOf(version);
+  const segmentBytes = Number((await readControlFields(directory, binDirectory)).segmentBytes);
+  const { segments, last } = await openWal(dataVolume, segmentBytes);
+  const { timeline, lsn: stopLsn } = journal.end;
+  // WAL of an earlier timeline precedes the copy's consistent point, where recovery cannot end.
+  const { number } = segments.find((each) => each.timeline === timeline) ?? last;
+  const range = { timeline, startLsn: segmentStartLsn(number, segmentBytes), stopLsn };
+  return await findWalDamage(directory, range, { binDirectory, signal });
 }

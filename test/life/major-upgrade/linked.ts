@@ -53,6 +53,21 @@ async function expectIntact(life: UpgradeLife): Promise<void> {
   await life.type('backup', CLUSTER, '--server', primary, ...WAIT);
 }
 
+/** Swapping bytes damages the undo copies' WAL, and swapping them again repairs it. */
+async function expectWalDamageNoticed(life: UpgradeLife): Promise<void> {
+  const script = `cd ${DATA}/pgdata.undo/pg_wal; for name in $(ls | grep -xE '[0-9A-F]{24}'); do
+    dd if=$name of=$name conv=swab,notrunc bs=1M count=1 status=none; done`;
+  for (const expected of ['cannot be undone at present', 'To return to version 17']) {
+    for (const server of life.wanted.servers) {
+      await life.place.swarm.container(server).run('sh', '-ec', script);
+    }
+    await life.until(
+      expected,
+      ({ majorUpgrade }) => majorUpgrade?.message.includes(expected) === true,
+    );
+  }
+}
+
 async function linkedStandbys(life: UpgradeLife): Promise<void> {
   const { place, wanted } = life;
   for (const server of wanted.servers) {
@@ -89,6 +104,7 @@ async function linkedStandbys(life: UpgradeLife): Promise<void> {
   await life.sql('app', 'insert into cache default values');
   await expectIntact(life);
 
+  await expectWalDamageNoticed(life);
   await undo(life);
   await life.expectData(17);
   await expectIntact(life);

@@ -223,10 +223,35 @@ async function crashes(life: UpgradeLife): Promise<void> {
   const restart = await life.place.swarm.takeDown(life.primary);
   await life.until('a failover', (status) => status.primary === standby);
   await life.until('the promotion', ({ phase }) => phase !== 'Failover');
-  await undo(life);
-  restart();
+  await killDuring(life, standby, undo(life).finally(restart));
   await life.apply({});
   await life.expectData(17);
+
+  await life.majorUpgrade();
+  await life.expectData(18);
+  await killDuring(life, life.primary, life.majorUpgrade('--accept'));
+  await life.apply({});
+  await life.expectData(18);
+  await untilTrue('the old data to be deleted', () =>
+    life.wanted.servers.every((each) => !life.hasFile(each, 'upgrade.json')),
+  );
+}
+
+/** Kills a server as soon as an undo or an acceptance has begun to delete its linked old directory. */
+async function killDuring(
+  life: UpgradeLife,
+  server: string,
+  command: Promise<unknown>,
+): Promise<void> {
+  const kill = async (): Promise<void> => {
+    await untilTrue(
+      'the deletion',
+      () => !life.hasFile(server, 'pgdata.before-upgrade/base/1/1259'),
+    );
+    life.say(`killing ${server}`);
+    (await life.place.swarm.takeDown(server))();
+  };
+  await Promise.all([command, kill()]);
 }
 
 async function lostPrimary(life: UpgradeLife): Promise<void> {
