@@ -9,9 +9,13 @@ import { type MajorUpgradeReport } from '../../src/core/major-upgrade/protocol';
 import {
   chooseUndoTarget,
   findAcceptanceBlocker,
+  findUpgradeBlocker,
   hasPhysicalBackup,
 } from '../../src/core/major-upgrade/readiness';
 import { buildInitdbOptions } from '../../src/core/major-upgrade/settings';
+import { findRefusal } from '../../src/core/operations/conflicts';
+import { listRecordedOperations } from '../../src/core/operations/recorded';
+import { selectUpgradeMemory } from '../../src/core/recovery/identity';
 import { type Assignment, type Report } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
@@ -166,6 +170,15 @@ describe('a declared major upgrade', () => {
     );
   });
 
+  it('does not begin while older backups are waiting for their upload', () => {
+    const situation = rehearsed(WINDOW);
+    const remote = { waiting: 2, waitingBackups: 2, behindMs: null, backups: 1, problem: null };
+    const view = viewOf(withReport(situation, 'pg2', { remote }));
+    expect(findUpgradeBlocker(view, situation.state!.majorUpgrade!)?.because).to.equal(
+      'backups or older WAL are still being uploaded to the off-site store',
+    );
+  });
+
   it('is not abandoned for a backup that is requested during the preparation', () => {
     const preparing = afterRecord(rehearsed(WINDOW));
     const requested = withState(preparing, requestUpgradeBackup(preparing.state!, null, ''));
@@ -209,6 +222,16 @@ describe('the conversion of the primary', () => {
     expect(state).to.include({ systemIdentifier: NEW, term: before.state!.term + 1, timeline: 1 });
     expect(state.majorUpgrade!.original!.holders).to.deep.equal(['pg2']);
     expect(state.sync).to.deep.include({ wanted: { number: 1, names: ['pg2'] }, guaranteed: null });
+  });
+
+  it('refuses a deletion, and is remembered by a later one', () => {
+    const operations = listRecordedOperations(converting().state!);
+    expect(findRefusal({ kind: 'deletion' }, operations)).to.not.equal(null);
+    const { majorUpgrade } = selectUpgradeMemory(started().state!);
+    expect([majorUpgrade?.phase, majorUpgrade?.original?.systemIdentifier]).to.eql([
+      'upgraded',
+      OLD,
+    ]);
   });
 
   it('is reverted if no standby has the last WAL', () => {
@@ -516,9 +539,21 @@ describe('undoing an upgrade', () => {
 });
 
 describe('the expiry of a retired archive', () => {
+  it('needs a new backup after an undo', () => {
+    const situation = declared();
+    const backup = { ...situation.record.spec.backup, retention: { keep: 1, maxAgeMs: null } };
+    const expiredIfUndoneAfter = (ms: number): unknown => {
+      const at = new Date(Date.parse(BACKUP.stoppedAt) + ms).toISOString();
+      const retiredSystems = [{ systemIdentifier: NEW, at, hasDumps: false }];
+      const undone = withState(withSpec(situation, { backup }), { retiredSystems });
+      return assignmentOf(undone, 'pg1').upgradeFollowUp?.expired;
+    };
+    expect([1000, -1000].map(expiredIfUndoneAfter)).to.deep.equal([undefined, [NEW]]);
+  });
+
   const DAY = 86_400_000;
   const retired = { systemIdentifier: OLD, at: '2026-01-01T00:00:00.000Z', hasDumps: false };
-  const base = (id: string) => ({ id, method: 'base' }) as const;
+  const base = (id: string) => ({ id, method: 'base', stoppedAt: retired.at }) as const;
   const cases = [
     ['no rule', null, null, [base('a')], false, false],
     ['enough backups', 2, null, [base('a'), base('b')], false, true],

@@ -2,7 +2,7 @@
 import { listUsableBackups } from '../conditions/recovery';
 import { type AssignedTask, type Assignment, type Upstream } from '../protocol';
 import { type ClusterView, type ServerView } from '../situation';
-import { hasRetiredArchiveExpired } from './expiry';
+import { hasRetiredArchiveExpired, isUndoneSystem } from './expiry';
 import { type MajorUpgradeOrder, type UpgradeFollowUp } from './protocol';
 import { chooseDataRepair, hasSupersededData, hasUncommittedConversion } from './superseded-data';
 import { isRetiredSystem, isMajorUpgradeActive } from './task';
@@ -148,9 +148,8 @@ function buildFollowUp(
 function describeHistory({ state }: ClusterView): UpgradeFollowUp {
   const changes = listSystemChanges(state);
   if (changes.length === 0) return {};
-  // A system identifier begins with the time of its creation, so an undo leads to a lower one.
   const isUpgraded = changes.some(
-    ({ from, to }) => to === state.systemIdentifier && BigInt(from) < BigInt(to),
+    ({ from, to }) => to === state.systemIdentifier && !isUndoneSystem(from, to),
   );
   return { changes, ...(isUpgraded ? { unrecordedFrom: Math.min(...POSTGRES_VERSIONS) } : {}) };
 }
@@ -163,7 +162,10 @@ function listExpiredArchives(view: ClusterView, includesOffSite: boolean): Upgra
   // While an upgrade can be undone, the current system's backups may yet become obsolete.
   if (state.retiredSystems === undefined || state.majorUpgrade?.original !== undefined) return {};
   const backups = listUsableBackups(view);
-  const { retiredSystems } = state;
+  const retiredSystems = state.retiredSystems.map((each) => ({
+    ...each,
+    isUndone: isUndoneSystem(each.systemIdentifier, state.systemIdentifier),
+  }));
   const listExpired = (current: typeof backups, rules: RetentionSpec): readonly string[] =>
     retiredSystems
       .filter((each) => hasRetiredArchiveExpired(each, current, rules, situation.now))

@@ -51,7 +51,8 @@ export function findUpgradeBlocker(
     findMissingVersion(view, task) ?? findUnsupportedFeature(view) ?? findSpaceShortage(view, task);
   if (permanent !== null) return { because: permanent, isPermanent: true };
   // Until the first backup of the new version is uploaded, a lost site needs the old version's copy.
-  const offSite = task.rehearsal === undefined ? null : describeOffSiteProblem(view);
+  const offSite =
+    task.rehearsal === undefined ? null : (describeOffSiteProblem(view) ?? describeBacklog(view));
   const because = findLinkingDelay(view) ?? offSite;
   return because === null ? null : { because, isPermanent: false };
 }
@@ -59,6 +60,17 @@ export function findUpgradeBlocker(
 /** Unlike the `OffSiteCopy` condition, this includes an error that has only just occurred. */
 export const describeOffSiteProblem = (view: ClusterView): string | null =>
   findOffSiteProblem(view)?.because ?? buildOffSiteStatus(view).offSite?.problem ?? null;
+
+const MAX_UPLOAD_DELAY_MS = 120_000;
+
+/** After the upgrade, only the old version's last WAL is uploaded. */
+function describeBacklog({ servers }: ClusterView): string | null {
+  const isBehind = servers.some(({ report }) => {
+    const { waitingBackups = 0, behindMs = null } = report?.remote ?? {};
+    return waitingBackups > 0 || (behindMs ?? 0) > MAX_UPLOAD_DELAY_MS;
+  });
+  return isBehind ? 'backups or older WAL are still being uploaded to the off-site store' : null;
+}
 
 /** Every server needs space for a second copy, which is an undo copy or a clone. */
 function findSpaceShortage(

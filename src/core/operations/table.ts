@@ -211,7 +211,8 @@ export const CONFLICTS: Readonly<Record<RequestKind, Row>> = {
     cutover: queued(NO_WRITER),
     ...cells(cancel('the servers are removed'), 'failover', 'switchover', 'update', 'restart'),
     ...cells(cancel('the servers are removed'), 'reclone', 'backup', 'drill', 'load', 'fileLoad'),
-    ...cells(cancel('the servers are removed'), 'restore', 'upgrade', 'undecidedUpgrade'),
+    ...cells(cancel('the servers are removed'), 'restore', 'undecidedUpgrade'),
+    upgrade: except(cancel('the servers are removed'), PRIMARY_STOPPED, DATA_CHANGING),
     ...cells(ALLOW, 'deletion', 'rollback'),
   },
   fence: {

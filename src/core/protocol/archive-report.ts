@@ -40,6 +40,8 @@ export interface ArchiveReport {
 export interface OffSiteReport {
   /** The number of WAL files and backups awaiting upload; null if not known yet. */
   readonly waiting: number | null;
+  /** The number of backups among them. Absent if there are none, and before version 0.4.0. */
+  readonly waitingBackups?: number;
   /** Time since the oldest WAL awaiting upload was archived; null if all WAL is uploaded. */
   readonly behindMs: number | null;
   /** The number of backups stored off-site. */

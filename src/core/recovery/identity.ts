@@ -29,7 +29,9 @@ export const selectUpgradeMemory = ({
   ...(retiredSystems === undefined ? {} : { retiredSystems }),
   ...(systemChanges === undefined ? {} : { systemChanges }),
   ...(recomputedSystem === undefined ? {} : { recomputedSystem }),
-  ...(majorUpgrade?.phase === 'upgraded' ? { majorUpgrade } : {}),
+  ...(majorUpgrade?.phase === 'upgraded' || majorUpgrade?.phase === 'starting'
+    ? { majorUpgrade: { ...majorUpgrade, phase: 'upgraded' } }
+    : {}),
 });
 
 export interface ClusterIdentity extends UpgradeMemory {

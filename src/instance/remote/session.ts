@@ -259,9 +259,11 @@ export class OffSiteSession {
     if (listing === null || !this.#isOwner) return null;
     const { waiting } = this.wal;
     const { progress } = this.#backups;
+    const waitingBackups = this.#backups.missing.length;
     const since = [this.wal, this.#open].flatMap(({ waitingSinceMs }) => waitingSinceMs ?? []);
     return {
-      waiting: waiting === null ? null : waiting + this.#backups.missing.length,
+      waiting: waiting === null ? null : waiting + waitingBackups,
+      ...(waitingBackups === 0 ? {} : { waitingBackups }),
       behindMs:
         since.length === 0 ? null : Math.max(0, Math.round(Date.now() - Math.min(...since))),
       backups: backups.length,
