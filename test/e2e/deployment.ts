@@ -199,7 +199,8 @@ export class Deployment {
     const { code, stdout, stderr } = INSPECTION_COMMANDS.includes(args[0] ?? '')
       ? await waitFor('an operator leader', 30_000, async () => {
           const result = await this.pgswarm(...args);
-          return NO_LEADER.test(result.stderr) ? undefined : result;
+          // A command that waited for a leader and then succeeded prints the same message.
+          return result.code !== 0 && NO_LEADER.test(result.stderr) ? undefined : result;
         })
       : await this.pgswarm(...args);
     if (code !== 0) {
