@@ -298,6 +298,7 @@ describe('a followed import', function () {
        create unlogged table cache (id int primary key);
        create table secured (id int primary key);
        alter table secured enable row level security, force row level security;
+       create policy own on secured using (id > 1); create materialized view visible as table secured;
        create function is_ordinary() returns bool language sql as $$ select current_user = 'shop' $$;
        create table guarded (n int check (is_ordinary())); create table counter as select 0 as n;
        create materialized view later as select count(*) from keyless with no data;
@@ -307,7 +308,7 @@ describe('a followed import', function () {
     );
     await copyAndFollow('admin');
     await source.sql(
-      `insert into secured values (1); set role shop;
+      `insert into secured values (1), (2); set role shop;
        update keyless set "A b" = E'a\\tb\\n\\\\.ü' where n = 2; update incomparable set a = '[]';
        insert into cache values (1); insert into guarded values (1), (1); refresh materialized view later;
        select lo_put(7, 9000000, 'x'), lo_unlink(8), lo_from_bytea(10, 'new'); grant select on large object 9 to public`,
@@ -324,6 +325,7 @@ describe('a followed import', function () {
     await writing;
     await server.order({ kind: 'finish' }, ['complete']);
     await source.sql('alter database shop allow_connections true', 'template1');
+    expect(await server.sql('table visible')).to.equal('2');
     for (const query of [
       ...tables.map(
         (table) =>

@@ -166,14 +166,34 @@ describe('a loaded database', function () {
   it('receives a dump that has only data', async () => {
     const expected = await loader.source.sql(ROWS, 'shop');
     await sql(`create function stamp() returns trigger language plpgsql as 'begin new.note = 0; return new; end';
-      create trigger stamp before insert on item for each row execute function stamp()`);
-    for (const options of ['', '--inserts', '-Fc']) {
+      create trigger stamp before insert on item for each row execute function stamp();
+      create trigger unused before insert on item for each row execute function stamp();
+      alter table item disable trigger unused`);
+    for (const options of ['', '--inserts', '-Fc', '--disable-triggers']) {
       const file = loader.dump(`pg_dump --data-only -t item ${options} shop`);
       expect(await loader.load(file, { database: 'missing' })).to.include('load the schema first');
       await sql('truncate item');
       expect(await loader.load(file)).to.equal('app');
       expect([await sql(ROWS), await sql(ORDER)]).to.deep.equal([expected, 'apple Banana cherry']);
-      expect(await sql("select tgenabled from pg_trigger where tgname = 'stamp'")).to.equal('O');
+      const states = "select string_agg(tgenabled::text, '' order by tgname) from pg_trigger";
+      expect(await sql(`${states} where tgname in ('stamp', 'unused')`)).to.equal('OD');
+    }
+  });
+
+  it("refreshes a materialized view under its owner's policies", async () => {
+    await loader.source.sql('create database secured');
+    for (const server of [loader.source, loader.target]) await server.sql('create role tenant');
+    await loader.source.sql(
+      `create table invoice as select generate_series(1, 5) as n; create policy own on invoice using (n < 3);
+       create materialized view counted as select count(*) from invoice;
+       alter table invoice enable row level security, force row level security, owner to tenant;
+       alter materialized view counted owner to tenant`,
+      'secured',
+    );
+    for (const database of ['plain', 'custom']) {
+      const file = loader.dump(`pg_dump --format=${database} secured`);
+      expect(await loader.load(file, { database })).to.equal(database);
+      expect(await sql('select count(*), (table counted) from invoice', database)).to.equal('5|2');
     }
   });
 

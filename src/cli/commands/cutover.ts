@@ -157,7 +157,8 @@ async function abort(ports: CliPorts, cluster: string): Promise<ExitCode> {
       if (state.import?.cutover !== undefined) {
         return { ...state, import: setImportPhase(state.import, 'following', at, problem) };
       }
-      const text = `No cutover of ${cluster} is in progress. See: pgswarm status ${cluster}`;
+      const late = isClosedForImport(state) ? '' : ', and a finished one cannot be aborted';
+      const text = `No cutover of ${cluster} is in progress${late}. See: pgswarm status ${cluster}`;
       throw createCommandError('NoCutover', text);
     },
   });

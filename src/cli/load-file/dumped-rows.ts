@@ -5,12 +5,12 @@ import { type LoadFileOptions } from './target';
 
 /**
  * A dump's rows already show the effects of its triggers. ALTER TABLE would fire event triggers, and
- * TimescaleDB refuses it for some tables.
+ * TimescaleDB refuses it for some tables. A dump with `--disable-triggers` ends by enabling all triggers.
  */
 const TRIGGERS = `
 select format('update pg_trigger set tgenabled = %L where oid = %s', 'D', oid) as before,
        format('update pg_trigger set tgenabled = %L where oid = %s', tgenabled, oid) as after
-  from pg_trigger where not tgisinternal and tgenabled in ('O', 'A')`;
+  from pg_trigger where not tgisinternal`;
 
 /**
  * No order of the tables satisfies a cycle of foreign keys, so those keys are checked at the end. A dump
@@ -63,8 +63,10 @@ export async function addDumpedRows<T>(
 async function populateViews(staged: string, { runner, note }: LoadFileOptions): Promise<void> {
   for (const { name } of await queryRows<{ name: string }>(runner, staged, EMPTY_VIEWS)) {
     const sql = `${UNNOTICED}; reset search_path; refresh materialized view ${name}`;
-    await runSql(runner, staged, sql).catch((error: unknown) =>
-      note(`Materialized view ${name} remains unpopulated: ${errorMessage(error)}`),
+    await runSql(runner, staged, sql).then(
+      () => note(`Materialized view ${name} was unpopulated, and has been refreshed.`),
+      (error: unknown) =>
+        note(`Materialized view ${name} remains unpopulated: ${errorMessage(error)}`),
     );
   }
 }

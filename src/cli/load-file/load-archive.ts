@@ -109,7 +109,7 @@ function buildRestoreScript(
   { majorVersion }: Staging,
   { keepsOwners }: LoadFileOptions,
 ): string {
-  const program = `pg_restore --use-list="$d/list" --exit-on-error --no-tablespaces --no-subscriptions${keepsOwners ? '' : ' --no-owner --no-acl'}`;
+  const program = `pg_restore --use-list="$d/list" --exit-on-error --enable-row-security --no-tablespaces --no-subscriptions${keepsOwners ? '' : ' --no-owner --no-acl'}`;
   const isServerOlder =
     majorVersion < TRANSACTION_TIMEOUT_VERSION &&
     contents.restoreMajorVersion >= TRANSACTION_TIMEOUT_VERSION;

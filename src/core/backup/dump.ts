@@ -102,6 +102,8 @@ export const buildPgRestoreArguments = (
   ...(create ? ['--create'] : []),
   `--use-list=${list}`,
   ...(continuesOnError === true ? [] : ['--exit-on-error']),
+  // A materialized view is refreshed as its owner, to whom policies may apply.
+  '--enable-row-security',
   ...(omitsTablespaces === true ? ['--no-tablespaces'] : []),
   ...(omitsOwners === true ? ['--no-owner'] : []),
   `--jobs=${jobs ?? DUMP_PARALLEL_JOBS}`,

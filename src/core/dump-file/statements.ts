@@ -94,6 +94,8 @@ const CREATE_CRON = pattern(String.raw`create extension (if not exists )?"?pg_cr
 export function adaptStatement(text: string): string {
   if (CREATE_PUBLIC_SCHEMA.test(text)) return 'create schema if not exists public;';
   if (PUBLIC_SCHEMA_TO_SUPERUSER.test(text)) return '';
+  // A materialized view is refreshed as its owner, to whom policies may apply.
+  if (text === 'SET row_security = off;') return 'SET row_security = on;';
   return text.replace(STATISTICS_FUNCTION_PRIVILEGE, '$1');
 }
 

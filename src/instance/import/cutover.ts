@@ -17,6 +17,7 @@ import { readRoles, readServer } from '../../adapters/postgres/import/inspect';
 import { assertPrimary, waitUntilApplied } from '../../adapters/postgres/import/replication';
 import { type SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import {
+  buildRefreshSql,
   DATABASES_SQL,
   MATERIALIZED_VIEWS_SQL,
   PUBLISHED_TABLES_SQL,
@@ -139,7 +140,7 @@ async function refreshViews(
   );
   for (const { name, isPopulated } of await list(target)) {
     if (wanted.has(name) && (includesPopulated || !isPopulated)) {
-      await target.query(`refresh materialized view ${name}`);
+      await target.query(buildRefreshSql(name));
     }
   }
 }

@@ -1,7 +1,7 @@
 /** Prepares a copy for clients although its source is lost. Following can still resume afterwards. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type SqlSession } from '../../adapters/postgres/import/session';
-import { MATERIALIZED_VIEWS_SQL } from '../../adapters/postgres/import/sql';
+import { buildRefreshSql, MATERIALIZED_VIEWS_SQL } from '../../adapters/postgres/import/sql';
 import { waitForStandbys } from '../../adapters/postgres/import/standbys';
 import { GUARD_OWNER_FUNCTIONS_SQL } from '../../adapters/postgres/owner-functions';
 import { OperatingError } from '../../core/errors';
@@ -114,7 +114,7 @@ async function advanceSequences(target: SqlSession): Promise<readonly string[]> 
 async function refreshPopulatedViews(target: SqlSession): Promise<void> {
   const views = await target.query<{ name: string; isPopulated: boolean }>(MATERIALIZED_VIEWS_SQL);
   for (const { name, isPopulated } of views) {
-    if (isPopulated) await target.query(`refresh materialized view ${name}`);
+    if (isPopulated) await target.query(buildRefreshSql(name));
   }
 }
 

@@ -219,6 +219,10 @@ select c.oid::regclass::text as name from pg_class c where relkind = 'S' and rel
 export const PUBLISHED_TABLES_SQL = `
 select format('%I.%I', schemaname, tablename) as name from pg_publication_tables where pubname = $1`;
 
+/** A view is refreshed as its owner, to whom policies may apply. */
+export const buildRefreshSql = (view: string): string =>
+  `set local row_security = on; refresh materialized view ${view}`;
+
 /** A restore creates materialized views in dependency order, so their OIDs have that order too. */
 export const MATERIALIZED_VIEWS_SQL = `
 select oid::regclass::text as name, relispopulated as "isPopulated" from pg_class where relkind = 'm' order by oid`;
