@@ -634,6 +634,19 @@ const CASES: readonly Case[] = [
     because: /^could not restore$/,
   },
   {
+    name: 'a wrong image in a container that is being replaced',
+    situation: withReport(
+      withSpec(withState(heard, { initialising: 'pg1' }), {
+        bootstrap: {
+          restore: { volume: '', remoteOf: 'old', target: DRILL_RECOVERY_TARGET, backup: null },
+        },
+      }),
+      'pg1',
+      { problem: { reason: 'VersionMismatch', message: 'wrong image' }, isLeaving: true },
+    ),
+    rule: 'await-initialise',
+  },
+  {
     name: 'a restore under way',
     situation: withReport(withState(heard, { initialising: 'pg1' }), 'pg1', {
       busy: 'restoring: 40%',

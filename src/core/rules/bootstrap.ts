@@ -14,6 +14,7 @@ import {
   type ClusterView,
   getServerVolumeTag,
 } from '../situation';
+import { hasServiceDrifted, isContainerBeingReplaced } from '../swarm/drift';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterState } from '../state';
 import { beginInitialization, recordInitialPrimary } from '../transitions/roles';
@@ -182,11 +183,14 @@ function findImportFailure({ name, report }: ServerView, { spec }: ClusterView):
 }
 
 function findRestoreRefusal(view: ClusterView): string | null {
-  const report = view.servers.find(({ name }) => name === view.state.initialising)?.report;
-  if (!isNew(view) || view.spec.bootstrap?.restore === undefined || report?.busy !== null) {
+  const server = view.servers.find(({ name }) => name === view.state.initialising);
+  if (!isNew(view) || view.spec.bootstrap?.restore === undefined || server?.report?.busy !== null) {
     return null;
   }
-  const { problem } = report;
+  const { problem } = server.report;
+  // The user may have corrected the image, which the reporting container does not run yet.
+  const isOutdated = hasServiceDrifted(server, view) || isContainerBeingReplaced(server, view);
+  if (problem?.reason === 'VersionMismatch' && isOutdated) return null;
   return problem !== null && RESTORE_REFUSALS.includes(problem.reason) ? problem.message : null;
 }
 
