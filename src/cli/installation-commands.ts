@@ -102,7 +102,7 @@ const createMajorUpgradeCommand = (ports: CliPorts, setExitCode: ExitCodeHandler
     .addOption(
       new Option(
         '--recomputed',
-        'confirm that the tsvector columns have been recomputed',
+        'confirm that the outdated columns have been recomputed',
       ).conflicts(['rehearse', 'accept', 'undo']),
     )
     .option('--primary-is-dead', 'with --undo: confirm that an unreachable primary is down')

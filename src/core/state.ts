@@ -183,7 +183,7 @@ export interface ClusterState {
   readonly retiredSystems?: readonly RetiredSystem[];
   /** The major upgrades and undos, oldest first. */
   readonly systemChanges?: readonly SystemChange[];
-  /** The system whose tsvector columns a user has recomputed after its major upgrade. */
+  /** The system whose outdated columns a user has recomputed after its major upgrade. */
   readonly recomputedSystem?: string;
   /** The requested or running in-place restore. */
   readonly restore: RestoreTask | null;

@@ -1,6 +1,7 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { findOutdatedObjects } from '../../src/adapters/postgres/outdated-objects';
 import { errorMessage } from '../../src/core/errors';
 import { rejectUnsupportedObjects } from '../../src/instance/major-upgrade/databases';
 import { BareServer } from './support/bare-server';
@@ -45,6 +46,35 @@ describe('the check before a major upgrade', () => {
     await server?.quiet();
     await server?.gone();
     server?.remove();
+  });
+
+  it('finds the indexes and columns whose values a new version may compute differently', async () => {
+    server!.sql('create database texts');
+    server!.sql(
+      `create extension citext; create extension pgcrypto; create extension unaccent;
+       create function words(text) returns text[] immutable language plpgsql
+         as 'begin return tsvector_to_array(to_tsvector(''german'', $1)); end';
+       create table t (n int, body text, mail citext, span int4range, saved tsquery,
+         stems text[] generated always as (words(body)) stored, twice int generated always as (n * 2) stored);
+       create index wrapped on t using gin (words(body)); create index lowered on t (md5(lower(body)));
+       create index partial on t (n) where body ilike 'a%'; create index mail on t (mail);
+       create index plain on t (body, lower(span), length(body), digest(body, 'md5'))`,
+      'texts',
+    );
+    const files = server!.sql(
+      'select relfilenode from pg_class where relnamespace = 2200',
+      'texts',
+    );
+    const fileNumbers = files.trim().split('\n').map(Number);
+    const find = async (from: number): Promise<readonly string[]> => {
+      const carried = { from, to: from + 1, fileNumbers, nextOid: 0 };
+      const { indexes, columns } = await findOutdatedObjects(server!.address, carried);
+      return [...indexes.names, ...columns.names].map((name) => name.replace('texts: public.', ''));
+    };
+    expect(await find(17)).to.eql(['lowered', 'mail', 'partial', 'wrapped', 't.saved', 't.stems']);
+    expect(await find(16)).to.eql(['wrapped', 't.saved', 't.stems']);
+    server!.sql('drop extension unaccent', 'texts');
+    expect(await find(16)).to.eql([]);
   });
 
   for (const [name, create, drop] of OBSTACLES) {

@@ -41,8 +41,10 @@ describe('the files of an upgraded standby', () => {
 
 describe('the steps of the release notes', () => {
   it('include those of every version after the old one', () => {
-    expect(listChangedFeatures(15, 17)).to.deep.equal([]);
-    expect(listChangedFeatures(15, 18)).to.deep.equal(['text-search', 'pg_trgm', 'ltree']);
+    expect(listChangedFeatures(15, 17)).to.deep.equal(['unaccent']);
+    expect(listChangedFeatures(15, 18).join()).to.equal(
+      'unaccent,unicode,citext,text-search,pg_trgm,ltree',
+    );
     expect(listChangedFeatures(18, 19)).to.include.members(['text-search', 'fuzzystrmatch']);
     expect(listChangedFeatures(18, 18)).to.deep.equal([]);
   });

@@ -12,22 +12,39 @@ import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 /** The largest value that a timer accepts. */
 const NO_TIMEOUT_MS = 2 ** 31 - 1;
 
+/** Built-in functions whose results depend on the version of Unicode. */
+const UNICODE_FUNCTION = `'text'::regtype = any (proargtypes) and proname ~
+  '^(lower|upper|initcap|casefold|normalize|is_normalized|unicode_assigned)$|regex|icn?like'`;
+
 /**
- * An index on a stored tsvector column agrees with that column, so only the column is outdated. The
- * query takes no lock, so it does not wait for a migration. An expression tree names its types by
- * OID, which is 3614 for tsvector. `leftovers` are those of an interrupted REINDEX CONCURRENTLY.
+ * Whether an expression tree may now have a different result. The body of a user's function is unknown,
+ * so it may use any changed feature. A tree names types by OID: 3614 is tsvector, and 3615 tsquery.
+ */
+const mayDiffer = (tree: string, changedFunction = 'false'): string => `(table searches) and (
+  ${tree} ~ ':funcresulttype 361[45] ' or exists (
+    select from regexp_matches(${tree}, ':(?:op)?funcid (\\d+) ', 'g') called join pg_proc p on p.oid = called[1]::oid
+     where case when p.oid < 16384 then ${changedFunction} else not exists (
+       select from pg_depend where classid = 'pg_proc'::regclass and objid = p.oid and deptype = 'e') end))`;
+
+/**
+ * An index on a stored column agrees with that column, so only the column is outdated. The query takes
+ * no lock, so it does not wait for a migration. `leftovers` are those of an interrupted REINDEX
+ * CONCURRENTLY.
  */
 const OUTDATED_OBJECTS = `
-with carried as (select unnest($2::oid[]) as file), dependent as (
+with carried as (select unnest($2::oid[]) as file), searches as (
+  select 'text-search' = any ($1::text[])
+      or 'unaccent' = any ($1) and exists (select from pg_extension where extname = 'unaccent')
+), dependent as (
   select used.objid from pg_depend used
     join pg_depend member on (member.classid, member.objid) = (used.refclassid, used.refobjid)
     join pg_extension e on e.oid = member.refobjid and member.deptype = 'e'
-   where used.classid = 'pg_class'::regclass and extname = any ($1::text[])
+   where used.classid = 'pg_class'::regclass and extname = any ($1)
 ), affected as (
   select c.oid, relname, relfilenode, indrelid, indisvalid, indisexclusion, indclass, indkey
     from pg_index join pg_class c on c.oid = indexrelid
    where relkind = 'i' and (c.oid in (select objid from dependent)
-      or 'text-search' = any ($1) and concat(indexprs, indpred) ~ ':funcresulttype 3614 ')
+      or ${mayDiffer('concat(indexprs, indpred)', `'unicode' = any ($1) and ${UNICODE_FUNCTION}`)})
 )
 select 'index' as kind, oid::regclass::text as name, indisexclusion as "isExclusion",
        to_json(array(
@@ -39,7 +56,9 @@ select 'index' as kind, oid::regclass::text as name, indisexclusion as "isExclus
 union all
 select 'column', c.oid::regclass || '.' || quote_ident(attname), false, '[]'
   from pg_attribute join pg_class c on c.oid = attrelid join pg_type t on t.oid = atttypid
- where 'text-search' = any ($1) and 'tsvector'::regtype in (t.oid, typbasetype, typelem)
+  left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum) and attgenerated = 's'
+ where ((table searches) and array[t.oid, typbasetype, typelem] && array[3614, 3615]::oid[]
+        or adbin is not null and ${mayDiffer('adbin::text')})
    and relkind in ('r', 'm') and relpersistence <> 't'
    and (c.oid < $3::oid or relfilenode in (select file from carried))
 order by 1, 2`;

@@ -224,14 +224,14 @@ async function confirmRecomputed(invocation: Invocation, view: ClusterView): Pro
   if (recomputedSystem === null || findOutdated(view, 'columns') === null) {
     throw createCommandError(
       'NoMajorUpgrade',
-      `The primary of ${cluster} reports no tsvector columns from before a major upgrade.`,
+      `The primary of ${cluster} reports no outdated columns from before a major upgrade.`,
     );
   }
-  await submit(invocation, 'confirmed that the tsvector columns have been recomputed', (state) => ({
+  await submit(invocation, 'confirmed that the outdated columns have been recomputed', (state) => ({
     ...state,
     recomputedSystem,
   }));
-  ports.output.print(`The tsvector columns of ${cluster} now count as current.`);
+  ports.output.print(`The outdated columns of ${cluster} now count as current.`);
 }
 
 async function undo(invocation: Invocation, view: ClusterView): Promise<void> {

@@ -172,7 +172,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
     fallback: 'collation versions do not match',
     reasons: {
       IndexesOutdated: 'indexes are being rebuilt after a major upgrade',
-      ColumnsOutdated: 'tsvector columns must be recomputed',
+      ColumnsOutdated: 'stored columns must be recomputed',
     },
   },
   UpToDate: {

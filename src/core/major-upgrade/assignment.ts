@@ -139,6 +139,7 @@ function buildFollowUp(
   const kept = report.majorUpgrade?.kept?.systemIdentifier;
   return {
     ...(isUnfinished && name === state.primary ? { finish: systemIdentifier } : {}),
+    ...(task?.phase === 'starting' ? { defersRebuild: true } : {}),
     ...(kept !== undefined && isRetiredSystem(state, kept) ? { release: kept } : {}),
     ...describeHistory(view),
     ...listExpiredArchives(view, copiesOffSite === true && isOffSiteCopyComplete(report)),

@@ -34,6 +34,8 @@ export interface UpgradeFollowUp {
   readonly unrecordedFrom?: number;
   /** Update the extensions and statistics of this system. */
   readonly finish?: string;
+  /** Set until `finish` is sent, because REINDEX CONCURRENTLY can deadlock with ANALYZE. */
+  readonly defersRebuild?: true;
   /** Delete the kept data directory of this system. */
   readonly release?: string;
   /** Delete the local archives of these systems. */

@@ -6,17 +6,19 @@
 import { formatNameList, type OutdatedObjects } from '../postgres/contents';
 import { type PostgresVersion } from '../spec/spec';
 
-/** `text-search` is built in. The other features are extensions. */
-export type ChangedFeature = 'text-search' | 'pg_trgm' | 'ltree' | 'fuzzystrmatch';
+/** `text-search` and `unicode` are built in. The other features are extensions. */
+export type ChangedFeature =
+  'text-search' | 'unicode' | 'unaccent' | 'citext' | 'pg_trgm' | 'ltree' | 'fuzzystrmatch';
 
+/** Every version updates the rules of unaccent. The builtin locale provider exists since version 17. */
 const CHANGED_FEATURES: Readonly<Record<PostgresVersion, readonly ChangedFeature[]>> = {
   15: [],
-  16: [],
-  17: [],
+  16: ['unaccent'],
+  17: ['unaccent'],
   // Case is folded by the database's locale provider (for ltree, since 18.2), and stems have changed.
-  18: ['text-search', 'pg_trgm', 'ltree'],
+  18: ['unaccent', 'unicode', 'citext', 'text-search', 'pg_trgm', 'ltree'],
   // The Dutch stemmer is new, and characters are classified by the database's locale provider.
-  19: ['text-search', 'pg_trgm', 'ltree', 'fuzzystrmatch'],
+  19: ['unaccent', 'unicode', 'citext', 'text-search', 'pg_trgm', 'ltree', 'fuzzystrmatch'],
 };
 
 export const listChangedFeatures = (from: number, to: number): readonly ChangedFeature[] => [
@@ -48,6 +50,6 @@ export const describeRehearsedObjects = ({
   ...(columns.count === 0
     ? []
     : [
-        `searches in these tsvector columns can miss rows until you recompute them after the upgrade: ${formatNameList(columns)}`,
+        `searches in these columns can miss rows until you recompute them after the upgrade: ${formatNameList(columns)}`,
       ]),
 ];

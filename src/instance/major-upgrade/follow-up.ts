@@ -127,10 +127,8 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     const { postgres, state } = this.#dependencies;
     const { assignment, contents } = state.values;
     const isPrimary = postgres.report.state === 'primary' && assignment?.task.kind === 'primary';
-    // REINDEX CONCURRENTLY can deadlock with ANALYZE.
-    return (
-      isPrimary && this.#unfinishedSystem === null && (contents?.outdated?.indexes.count ?? 0) > 0
-    );
+    const isAnalyzed = this.#order.defersRebuild !== true && this.#unfinishedSystem === null;
+    return isPrimary && isAnalyzed && (contents?.outdated?.indexes.count ?? 0) > 0;
   }
 
   get #isReleaseDue(): boolean {
