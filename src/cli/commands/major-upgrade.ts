@@ -189,7 +189,7 @@ async function accept(invocation: Invocation, initial: ClusterView): Promise<voi
     ({ phase, warnings }, current) =>
       phase !== 'upgraded' ||
       findAcceptanceBlocker(current) === null ||
-      current.primary?.asPrimary == null ||
+      current.primary?.report?.postgres.state === 'stopped' ||
       (warnings !== undefined &&
         current.state.backup === null &&
         current.state.lastBackup?.problem != null),
