@@ -190,6 +190,12 @@ describe('the off-site status', () => {
     expect(findOffSiteProblem(view)?.reason).to.equal('FarBehind');
   });
 
+  it('reports a lost recovery point, and does not release the old key meanwhile', () => {
+    const view = viewWith(listed({ loss: 'backup a is damaged', oldKeyItems: 0 }));
+    expect(findOffSiteProblem(view)?.reason).to.equal('RecoveryPointLost');
+    expect(buildOffSiteStatus(view).offSite?.oldKeysNeeded).to.not.equal(false);
+  });
+
   it('needs the old key until every server has the new secret', () => {
     const remote = { ...archive.remote, secret: 'new-keys' };
     const view = viewWith(

@@ -562,6 +562,7 @@ describe('off-site uploads', () => {
       expect((await server.untilListed()).store?.warnings).to.eql([]);
       store.expire(/\/wal\/.*0{7}3-/);
       await untilWarned(/recovery from backup 20200101T000001Z ends early/);
+      expect((await server.untilListed()).store?.loss).to.include('ends early');
     });
   });
 

@@ -58,8 +58,13 @@ export function findUpgradeBlocker(
 }
 
 /** Unlike the `OffSiteCopy` condition, this includes an error that has only just occurred. */
-export const describeOffSiteProblem = (view: ClusterView): string | null =>
-  findOffSiteProblem(view)?.because ?? buildOffSiteStatus(view).offSite?.problem ?? null;
+export function describeOffSiteProblem(view: ClusterView): string | null {
+  const found = findOffSiteProblem(view);
+  if (found !== null && found.reason !== 'RecoveryPointLost') return found.because;
+  // Older recovery points do not affect the upgrade.
+  const problem = buildOffSiteStatus(view).offSite?.problem ?? null;
+  return problem === found?.because ? null : problem;
+}
 
 const MAX_UPLOAD_DELAY_MS = 120_000;
 

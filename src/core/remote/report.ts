@@ -64,6 +64,8 @@ export interface OffSiteStoreReport {
   /** Absent if `oldKeyItems` covers only the current system identifier, as in version 0.3.0. */
   readonly countsAllSystems?: true;
   readonly warnings: readonly string[];
+  /** Describes damage to an older recovery point that the store retains and no server can replace. */
+  readonly loss?: string;
   /** The ID of the last off-site restore drill whose results the uploader has checked. */
   readonly checkedDrill?: string | undefined;
   /** Absent before 0.4.0. */

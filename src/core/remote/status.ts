@@ -98,14 +98,14 @@ function contentsOf(
 
 function areOldKeysNeeded(
   view: ClusterView,
-  { oldKeyItems, countsAllSystems, obstacle }: OffSiteStoreReport,
+  { oldKeyItems, countsAllSystems, obstacle, loss }: OffSiteStoreReport,
 ): boolean | null {
   if (oldKeyItems === null) return null;
   // A server that is still running with the previous secret could become the uploader and encrypt
   // new objects with the old key.
   if (oldKeyItems > 0 || view.servers.some((each) => hasServiceDrifted(each, view))) return true;
-  // After a change of store, the previous one has the only backups.
-  if (obstacle?.reason === 'NoBackup') return null;
+  // After a change of store, the previous one has the only backups. A damaged one may yet be repaired.
+  if (obstacle?.reason === 'NoBackup' || loss !== undefined) return null;
   const { retiredSystems, majorUpgrade } = view.state;
   const hasOtherSystems = (retiredSystems ?? majorUpgrade?.original) !== undefined;
   return hasOtherSystems && countsAllSystems !== true ? null : false;
@@ -215,7 +215,10 @@ function findStoreProblem(
     return unknown('NotVerified', 'the off-site copy has not caught up with the primary yet');
   }
   const behindMs = Date.parse(situation.now) - Date.parse(restorableUntil);
-  if (behindMs < MAX_UPLOAD_LAG_MS) return null;
+  if (behindMs < MAX_UPLOAD_LAG_MS) {
+    const because = `the off-site store has lost an older recovery point: ${store.loss ?? ''}`;
+    return store.loss === undefined ? null : { reason: 'RecoveryPointLost', because };
+  }
   const because = `the off-site copy may be missing commits from the last ${duration(behindMs)}`;
   return { reason: 'FarBehind', because };
 }

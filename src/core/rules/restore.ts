@@ -248,7 +248,7 @@ function progressText(found: RestoreAttempt, view: ClusterView): string {
   if (progress === null) return `${server.name} is about to be restored to ${point}`;
   const command = `pgswarm restore ${view.spec.cluster}`;
   const commit = progress.lastCommitAt === null ? '' : `, last commit at ${progress.lastCommitAt}`;
-  const where = `at ${progress.lsn ?? '?'}${commit}`;
+  const where = `at ${progress.lsn ?? 'the start of the backup'}${commit}`;
   if (progress.state === 'replaying') {
     return `${server.name} is replaying WAL up to ${point}: ${where}`;
   }

@@ -278,6 +278,7 @@ export class OffSiteSession {
         oldKeyItems: this.#rotation.oldKeyItems,
         countsAllSystems: true,
         warnings: this.#warnings(),
+        ...this.#describeLoss(),
         checkedDrill: listing.checkedDrill,
         catalogue: this.#catalogue(),
       },
@@ -317,6 +318,17 @@ export class OffSiteSession {
       backups: this.#summaries.backups,
       inventory: inventory.slice(-MAX_REPORTED_RANGES),
     };
+  }
+
+  #describeLoss(): { readonly loss?: string } {
+    if (this.#facts.retentionContext.offSiteRules === undefined) return {};
+    const { damagedIds, gap } = this.#inspected.damage;
+    const localIds = this.#localIds;
+    const id = [...damagedIds, ...listUnreadableBackups(this.location)].find(
+      (each) => !localIds.includes(each),
+    );
+    const loss = id === undefined ? gap : `backup ${id} is damaged or cannot be decrypted`;
+    return loss === null ? {} : { loss };
   }
 
   #warnings(): readonly string[] {
