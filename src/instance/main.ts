@@ -409,7 +409,7 @@ function assemble(
     ...(environment.sharedFolder === null
       ? []
       : [createIdleArchiveWorker({ ...dependencies, state })]),
-    new DatabaseInspector({ state, postgres, address: machine, directory, binDirectory }),
+    new DatabaseInspector({ state, postgres, address: machine, directory, binDirectory, log }),
     new ParameterLimitsMonitor({ state, machine, directory, binDirectory }),
     new DeclaredObjectsReconciler({ machine, secrets, secretsDirectory, state, postgres, log }),
     new LogicalReplicationReconciler({

@@ -58,7 +58,11 @@ describe('the check before a major upgrade', () => {
          stems text[] generated always as (words(body)) stored, twice int generated always as (n * 2) stored);
        create index wrapped on t using gin (words(body)); create index lowered on t (md5(lower(body)));
        create index partial on t (n) where body ilike 'a%'; create index mail on t (mail);
-       create index plain on t (body, lower(span), length(body), digest(body, 'md5'))`,
+       create index pattern on t (substring(body from '\\w+')); create index lexed on t (ts_lexize('simple', body));
+       create table list (mails citext[] constraint listed unique); create materialized view bare as select unaccent(body) from t;
+       create materialized view summed as select sum(n), max(body) from t;
+       create table parted (body text check (words(body) <> '{}'), code text check (code ~ '^a')) partition by hash (upper(body));
+       create index plain on t (substring(body, 2), body, lower(span), length(body), digest(body, 'md5'))`,
       'texts',
     );
     const files = server!.sql(
@@ -67,14 +71,29 @@ describe('the check before a major upgrade', () => {
     );
     const fileNumbers = files.trim().split('\n').map(Number);
     const find = async (from: number): Promise<readonly string[]> => {
-      const carried = { from, to: from + 1, fileNumbers, nextOid: 0 };
-      const { indexes, columns } = await findOutdatedObjects(server!.address, carried);
-      return [...indexes.names, ...columns.names].map((name) => name.replace('texts: public.', ''));
+      const carried = { from, to: from + 1, fileNumbers, nextOid: 2 ** 31 };
+      let all: readonly string[] = [];
+      const { indexes } = await findOutdatedObjects(
+        server!.address,
+        carried,
+        undefined,
+        (names) => (all = names),
+      );
+      return [
+        `${indexes.count} indexes`,
+        ...all.map((name) => name.replace(/texts: |public\./g, '')),
+      ];
     };
-    expect(await find(17)).to.eql(['lowered', 'mail', 'partial', 'wrapped', 't.saved', 't.stems']);
-    expect(await find(16)).to.eql(['wrapped', 't.saved', 't.stems']);
-    server!.sql('drop extension unaccent', 'texts');
-    expect(await find(16)).to.eql([]);
+    const stored = [
+      'constraint parted_body_check of parted',
+      'materialized view bare',
+      't.saved',
+      't.stems',
+    ];
+    expect(await find(17)).to.have.members(['7 indexes', ...stored, 'the partition key of parted']);
+    expect(await find(16)).to.have.members(['2 indexes', ...stored]);
+    server!.sql('drop extension unaccent cascade', 'texts');
+    expect(await find(16)).to.eql(['0 indexes']);
   });
 
   for (const [name, create, drop] of OBSTACLES) {

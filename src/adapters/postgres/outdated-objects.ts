@@ -6,62 +6,12 @@ import {
   type TruncatedNameList,
   type OutdatedObjects,
 } from '../../core/postgres/contents';
+import { OUTDATED_OBJECTS_SQL } from './outdated-objects-sql';
 import { queryEachDatabase } from './contents';
 import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 
 /** The largest value that a timer accepts. */
 const NO_TIMEOUT_MS = 2 ** 31 - 1;
-
-/** Built-in functions whose results depend on the version of Unicode. */
-const UNICODE_FUNCTION = `'text'::regtype = any (proargtypes) and proname ~
-  '^(lower|upper|initcap|casefold|normalize|is_normalized|unicode_assigned)$|regex|icn?like'`;
-
-/**
- * Whether an expression tree may now have a different result. The body of a user's function is unknown,
- * so it may use any changed feature. A tree names types by OID: 3614 is tsvector, and 3615 tsquery.
- */
-const mayDiffer = (tree: string, changedFunction = 'false'): string => `(table searches) and (
-  ${tree} ~ ':funcresulttype 361[45] ' or exists (
-    select from regexp_matches(${tree}, ':(?:op)?funcid (\\d+) ', 'g') called join pg_proc p on p.oid = called[1]::oid
-     where case when p.oid < 16384 then ${changedFunction} else not exists (
-       select from pg_depend where classid = 'pg_proc'::regclass and objid = p.oid and deptype = 'e') end))`;
-
-/**
- * An index on a stored column agrees with that column, so only the column is outdated. The query takes
- * no lock, so it does not wait for a migration. `leftovers` are those of an interrupted REINDEX
- * CONCURRENTLY.
- */
-const OUTDATED_OBJECTS = `
-with carried as (select unnest($2::oid[]) as file), searches as (
-  select 'text-search' = any ($1::text[])
-      or 'unaccent' = any ($1) and exists (select from pg_extension where extname = 'unaccent')
-), dependent as (
-  select used.objid from pg_depend used
-    join pg_depend member on (member.classid, member.objid) = (used.refclassid, used.refobjid)
-    join pg_extension e on e.oid = member.refobjid and member.deptype = 'e'
-   where used.classid = 'pg_class'::regclass and extname = any ($1)
-), affected as (
-  select c.oid, relname, relfilenode, indrelid, indisvalid, indisexclusion, indclass, indkey
-    from pg_index join pg_class c on c.oid = indexrelid
-   where relkind = 'i' and (c.oid in (select objid from dependent)
-      or ${mayDiffer('concat(indexprs, indpred)', `'unicode' = any ($1) and ${UNICODE_FUNCTION}`)})
-)
-select 'index' as kind, oid::regclass::text as name, indisexclusion as "isExclusion",
-       to_json(array(
-         select other.oid::regclass::text from affected other
-          where other.indrelid = own.indrelid and not other.indisvalid and other.relname ~ '_ccnew\\d*$'
-            and (other.indclass, other.indkey::text) = (own.indclass, own.indkey::text)
-            and own.indrelid not in (select relid from pg_stat_progress_create_index))) as leftovers
-  from affected own where indisvalid and relfilenode in (select file from carried)
-union all
-select 'column', c.oid::regclass || '.' || quote_ident(attname), false, '[]'
-  from pg_attribute join pg_class c on c.oid = attrelid join pg_type t on t.oid = atttypid
-  left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum) and attgenerated = 's'
- where ((table searches) and array[t.oid, typbasetype, typelem] && array[3614, 3615]::oid[]
-        or adbin is not null and ${mayDiffer('adbin::text')})
-   and relkind in ('r', 'm') and relpersistence <> 't'
-   and (c.oid < $3::oid or relfilenode in (select file from carried))
-order by 1, 2`;
 
 interface OutdatedObject {
   readonly database: string;
@@ -81,7 +31,7 @@ async function listOutdatedObjects(
   const values = [features, fileNumbers, nextOid];
   const found = await queryEachDatabase<Omit<OutdatedObject, 'database'>>(
     address,
-    OUTDATED_OBJECTS,
+    OUTDATED_OBJECTS_SQL,
     values,
     onDatabase,
   );
@@ -92,12 +42,14 @@ export async function findOutdatedObjects(
   address: LocalPostgresAddress,
   carried: CarriedRelations,
   onDatabase?: () => void,
+  onColumns?: (all: readonly string[]) => void,
 ): Promise<OutdatedObjects> {
   const objects = await listOutdatedObjects(address, carried, onDatabase);
   const listOf = (wanted: OutdatedObject['kind']): TruncatedNameList => {
     const names = objects.flatMap(({ kind, database, name }) =>
       kind === wanted ? `${database}: ${name}` : [],
     );
+    if (wanted === 'column') onColumns?.(names);
     return { count: names.length, names: names.slice(0, MAX_LISTED_NAMES) };
   };
   return { indexes: listOf('index'), columns: listOf('column') };

@@ -50,6 +50,6 @@ export const describeRehearsedObjects = ({
   ...(columns.count === 0
     ? []
     : [
-        `searches in these columns can miss rows until you recompute them after the upgrade: ${formatNameList(columns)}`,
+        `searches in these computed values can miss rows until you recompute them after the upgrade: ${formatNameList(columns)}`,
       ]),
 ];

@@ -86,7 +86,7 @@ export const collationRules: readonly Rule[] = [
         ? null
         : findOutdated(view, 'columns'),
     because: (columns, { spec }) =>
-      `searches in computed columns from before the major upgrade can miss rows (${formatNameList(columns)}). Recompute their values, and then run: pgswarm major-upgrade ${spec.cluster} --recomputed`,
+      `searches in computed values from before the major upgrade can miss rows (${formatNameList(columns)}). Recompute their values, and then run: pgswarm major-upgrade ${spec.cluster} --recomputed`,
     condition: { type: 'Collations', reason: 'ColumnsOutdated' },
   }),
 ];

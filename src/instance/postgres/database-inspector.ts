@@ -2,6 +2,7 @@
  * Inspects the databases periodically and after a role change. They are also inspected after each
  * start, because the image may have changed, and after a change of the spec, which may name a new one.
  */
+import { type Log } from '../../adapters/log';
 import { inspectDatabases } from '../../adapters/postgres/contents';
 import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
 import { type PostgresReport } from '../../core/protocol';
@@ -31,6 +32,7 @@ export interface DatabaseInspectorOptions extends UpgradeCluster {
   readonly state: LocalState;
   readonly postgres: { readonly report: PostgresReport };
   readonly address: LocalPostgresAddress;
+  readonly log?: Pick<Log, 'info'>;
 }
 
 export class DatabaseInspector implements Worker {
@@ -41,6 +43,7 @@ export class DatabaseInspector implements Worker {
   readonly #schedule: RoleSchedule;
   /** The spec generation at the last inspection. */
   #generation: number | undefined;
+  #loggedColumns = '';
 
   constructor(options: DatabaseInspectorOptions) {
     this.#options = options;
@@ -63,12 +66,21 @@ export class DatabaseInspector implements Worker {
     const carried = await this.#findCarriedRelations(signal);
     const contents = await inspectDatabases(address, progress);
     const outdated =
-      carried === null ? null : await findOutdatedObjects(address, carried, progress);
+      carried === null
+        ? null
+        : await findOutdatedObjects(address, carried, progress, (all) => this.#logColumns(all));
     state.set({ contents: outdated === null ? contents : { ...contents, outdated } });
     if (role !== this.#schedule.role) return;
     const problems = contents.collations.length + (outdated?.indexes.count ?? 0);
     const everyMs = problems > 0 ? PROBLEM_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS;
     this.#schedule.dueIn(Math.max(everyMs, PAUSE_FACTOR * (performance.now() - beganAtMs)));
+  }
+
+  /** A report names only the first few. */
+  #logColumns(columns: readonly string[]): void {
+    if (columns.join() === this.#loggedColumns) return;
+    this.#loggedColumns = columns.join();
+    this.#options.log?.info('Found stored values from before the major upgrade', { columns });
   }
 
   /** Version 0.3.0 recorded nothing at an upgrade, so every relation counts as carried over. */
