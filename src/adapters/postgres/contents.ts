@@ -8,7 +8,8 @@ import {
 } from '../../core/postgres/contents';
 import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 
-const TIMEOUT_MS = 30_000;
+/** The queries visit every relation, and a database can have hundreds of thousands. */
+const TIMEOUT_MS = 100_000;
 const UNKNOWN_DATABASE = '3D000';
 
 const OPEN_DATABASES = `

@@ -173,8 +173,9 @@ export async function findUndoWalDamage(
   signal: AbortSignal,
 ): Promise<string | null> {
   const journal = await readUpgradeJournal(dataVolume);
-  if (journal?.end === undefined || journal.phase !== 'swapped' || !needsUndoCopy(journal))
+  if (journal?.end === undefined || journal.phase !== 'swapped' || !needsUndoCopy(journal)) {
     return null;
+  }
   const directory = directoryIn(dataVolume);
   const version = Number(await readTextFileIfExists(join(directory, 'PG_VERSION')));
   if (!programs.versions.includes(version)) return null;
