@@ -1,9 +1,11 @@
 /** Monitors the subscriptions of a followed import, and removes them when the import ends. */
+import { forEachConcurrently } from '../../adapters/concurrently';
 import {
   isSourceOpen,
   lockFence,
   reopenSource,
   terminateCutoverSession,
+  type FollowedDatabase,
 } from '../../adapters/postgres/import/fence';
 import { revertReplicaIdentities } from '../../adapters/postgres/import/replica-identity';
 import {
@@ -129,16 +131,20 @@ async function detachSubscriptions({ sessions, machine, followed }: TargetContex
 export async function removeSubscriptions(context: TargetContext): Promise<void> {
   const { sessions, machine, followed } = context;
   const admin = await sessions.openTarget(machine, 'template1');
-  for (const { database, name } of followed.databases) {
-    if ((await readSubscription(admin, name)) === undefined) continue;
+  const subscribed: FollowedDatabase[] = [];
+  for (const each of followed.databases) {
+    if ((await readSubscription(admin, each.name)) !== undefined) subscribed.push(each);
+  }
+  admin.close();
+  // Clients are waiting, so several databases are handled at once.
+  await forEachConcurrently(subscribed, async ({ database, name }) => {
     const target = await sessions.openTarget(machine, database);
     await detachSubscription(target, name);
     await revertReplicaIdentities(target, name);
     await restoreForcedRowSecurity(target, name);
     await target.query(`drop schema if exists ${name} cascade; drop subscription ${name}`);
     target.close();
-  }
-  admin.close();
+  });
 }
 
 export async function dropSlots(control: SqlSession, { followed }: TargetContext): Promise<void> {
