@@ -60,6 +60,8 @@ describe('the check before a major upgrade', () => {
        create index partial on t (n) where body ilike 'a%'; create index mail on t (mail);
        create index pattern on t (substring(body from '\\w+')); create index lexed on t (ts_lexize('simple', body));
        create table list (mails citext[] constraint listed unique); create materialized view bare as select unaccent(body) from t;
+       create view inside as select unaccent(body) from t; create view outside as table inside;
+       create materialized view nested as table outside; create domain worded as text check (words(value) <> '{}');
        create materialized view summed as select sum(n), max(body) from t;
        create table parted (body text check (words(body) <> '{}'), code text check (code ~ '^a')) partition by hash (upper(body));
        create index plain on t (substring(body, 2), body, lower(span), length(body), digest(body, 'md5'))`,
@@ -86,7 +88,9 @@ describe('the check before a major upgrade', () => {
     };
     const stored = [
       'constraint parted_body_check of parted',
+      'constraint worded_check of domain worded',
       'materialized view bare',
+      'materialized view nested',
       't.saved',
       't.stems',
     ];

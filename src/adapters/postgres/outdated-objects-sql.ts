@@ -44,6 +44,11 @@ carried as (select unnest($2::oid[]) as file), searches as (
 ), old as (
   select * from pg_class where relkind in ('r', 'm', 'p') and relpersistence <> 't' and oid >= 16384
      and (oid < $3::oid or relfilenode in (select file from carried))
+), read_rule (view, rule) as (
+  select ev_class, r.oid from pg_rewrite r join old on old.oid = ev_class where relkind = 'm'
+  union select view, r.oid from read_rule
+    join pg_depend on (classid, objid, refclassid) = ('pg_rewrite'::regclass, rule, 'pg_class'::regclass)
+    join pg_rewrite r on ev_class = refobjid and rulename = '_RETURN'
 ), affected as (
   select c.oid, relname, relfilenode, indrelid, indisvalid, indisexclusion, indclass, indkey
     from pg_index join pg_class c on c.oid = indexrelid
@@ -72,14 +77,19 @@ select c.oid::regclass || '.' || quote_ident(attname) from old c join pg_attribu
   left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum) and attgenerated = 's'
  where relkind <> 'p' and (atttypid in (select type from changed where family = 'search') or ${mayDiffer('adbin::text')})
 union all
-select 'materialized view ' || c.oid::regclass from old c join pg_rewrite on ev_class = c.oid
- where relkind = 'm' and relfilenode in (select file from carried) and ${mayDiffer('ev_action::text')}
+select distinct 'materialized view ' || c.oid::regclass from old c
+  join read_rule on view = c.oid join pg_rewrite r on r.oid = rule
+ where relfilenode in (select file from carried) and ${mayDiffer('ev_action::text')}
 union all
 select 'the partition key of ' || c.oid::regclass from old c join pg_partitioned_table on partrelid = c.oid
  where ${hasType('c.oid', 'attnum = any (partattrs)', 'extension')} or ${mayDiffer('partexprs::text')}
 union all
 select format('constraint %I of %s', conname, c.oid::regclass) from old c join pg_constraint on conrelid = c.oid
- where contype = 'c' and coninhcount = 0 and ${mayDiffer('conbin::text', 'false')}`;
+ where contype = 'c' and coninhcount = 0 and ${mayDiffer('conbin::text', 'false')}
+union all
+select format('constraint %I of domain %s', conname, contypid::regtype) from pg_constraint
+ where contypid >= 16384 and oid < $3::oid and ${mayDiffer('conbin::text', 'false')}
+   and contypid not in (select objid from member)`;
 
 export const OUTDATED_OBJECTS_SQL = `with recursive ${COMMON_TABLES} ${INDEXES}
 union all select 'column', name, false, '[]' from (${STORED_VALUES}) stored (name)
