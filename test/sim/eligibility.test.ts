@@ -103,6 +103,15 @@ async function isolateWithStandby(world: World): Promise<void> {
   await world.scheduler.runFor(30_000);
 }
 
+async function exitWhileStandbyIsSilent(world: World): Promise<void> {
+  world.node('n3').freezeContainer();
+  await world.scheduler.runFor(10_000);
+  world.node('n1').container!.kill();
+  // Let the operator see the connection close, but not the replacement container.
+  await world.scheduler.runFor(100);
+  cut(world, ['control'], 'n1', null);
+}
+
 const SCENARIOS: readonly Scenario[] = [
   {
     title: 'a new operator leader rejects a standby beyond maxLag',
@@ -195,16 +204,16 @@ const SCENARIOS: readonly Scenario[] = [
     writable: null,
   },
   {
-    title: 'one answer suffices if the container of a reachable primary exits',
+    title:
+      'a reported exit does not replace an asynchronous primary that a silent peer may support',
     spec: TRIO,
-    play: async (world) => {
-      world.node('n3').freezeContainer();
-      await world.scheduler.runFor(10_000);
-      world.node('n1').container!.kill();
-      // Let the operator see the connection close, but not the replacement container.
-      await world.scheduler.runFor(100);
-      cut(world, ['control'], 'n1', null);
-    },
+    play: exitWhileStandbyIsSilent,
+    writable: null,
+  },
+  {
+    title: 'one answer suffices if the container of a reachable synchronous primary exits',
+    spec: { ...TRIO, ...PREFERRED },
+    play: exitWhileStandbyIsSilent,
     writable: 'pg2',
   },
   {

@@ -234,6 +234,13 @@ const CASES: readonly Case[] = [
   {
     name: "expired lease and an unreachable peer, but the primary's container has exited",
     situation: withReport(withSwarm(lost, { tasks: [task('failed')] }), 'pg3', null),
+    rule: 'failover-in-doubt',
+  },
+  {
+    name: "expired lease and an unreachable peer, but a synchronous primary's container has exited",
+    situation: withState(withReport(withSwarm(lost, { tasks: [task('failed')] }), 'pg3', null), {
+      sync: { ...sync, guaranteed: { number: 1, names: ['pg2'] } },
+    }),
     rule: 'failover-begin',
   },
   {
@@ -431,7 +438,8 @@ const CASES: readonly Case[] = [
   {
     name: "a standby is unreachable, but the primary's container has exited",
     situation: withSwarm(later(withReport(answered, 'pg3', null)), { tasks: [task('failed')] }),
-    rule: 'failover-promote',
+    rule: 'failover-await',
+    because: /may still be accepting writes.*requires a response from pg3/,
   },
   {
     name: 'a standby is unreachable, but a user confirms that the primary is dead',

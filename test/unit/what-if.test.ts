@@ -124,8 +124,8 @@ const rows: readonly Row[] = [
     name: 'the primary and standby containers, with the exit confirmed by Swarm',
     in: withTask(trio),
     lose: 'pg1,pg2',
-    outcome: 'promoted',
-    successor: 'pg3',
+    outcome: 'waits',
+    because: /requires a response from pg2/,
   },
   {
     name: 'the primary, a standby and quorum',

@@ -69,13 +69,16 @@ export function haveActiveLeaseHoldersExited(view: ClusterView): boolean {
  * primary may skip a peer, an unreachable peer could have later commits or still be extending the
  * lease. If an asynchronous primary may renew its own lease, it could have kept committing while it
  * was unreachable.
+ *
+ * Nor is any exit sufficient while an asynchronous primary could do without all reporting peers. If
+ * Swarm were wrong, the primary would accept writes for as long as it reaches a silent one.
  */
 export function haveAllLeaseHoldersExited(view: ClusterView): boolean {
   const { grants } = view.situation.observation;
   const { contract, sync } = view.state;
-  const mayBeAhead =
-    maxUnreachablePeers(contract) > 0 ||
-    (isSelfRenewalPossible(contract) && sync.guaranteed === null);
+  const maySkipPeer = maxUnreachablePeers(contract) > 0;
+  if (maySkipPeer && sync.guaranteed === null && !isFencingQuorumReachable(view)) return false;
+  const mayBeAhead = maySkipPeer || (isSelfRenewalPossible(contract) && sync.guaranteed === null);
   if (mayBeAhead && grants.some(({ isExitLate }) => isExitLate === true)) return false;
   const isGone = ({ taskId, isConnected }: LeaseGrant): boolean =>
     isConnected !== true && isTaskTerminated(view.swarm, taskId);
