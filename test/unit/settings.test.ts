@@ -146,6 +146,11 @@ primary_slot_name = 'pgswarm_pg1'
 `);
   });
 
+  it('requires channel binding from an upstream that offers TLS', () => {
+    const text = renderUpstreamConfig({ ...upstream, isEncrypted: true }, machine());
+    expect(text).to.include(' sslmode=require channel_binding=require ');
+  });
+
   it('parses the upstream from its file', () => {
     const systemIdentifier = '7';
     const before = { ...upstream, server: 'pg2', systemIdentifier };

@@ -93,7 +93,7 @@ const ALLOW_ALL_RULES = translateHbaForPgBouncer('host all all all scram-sha-256
  * password. PostgreSQL cannot enforce them, because it sees the endpoint's address instead of the
  * client's.
  */
-function clientHbaRules(lines: readonly string[]): readonly string[] | null {
+export function clientHbaRules(lines: readonly string[]): readonly string[] | null {
   const rules = lines.flatMap((line) => translateHbaForPgBouncer(line).rules);
   return rules.join('\n') === ALLOW_ALL_RULES ? null : rules;
 }

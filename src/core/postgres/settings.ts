@@ -520,9 +520,11 @@ export function renderServerConninfo(
     user: REPLICATION_ROLE,
     passfile: machine.passfile,
     application_name: applicationName,
-    // TLS prevents only passive eavesdropping here, because the certificate is not verified and
-    // channel binding is not required. See docs/manual/security.md.
-    sslmode: upstream.isEncrypted === true ? 'require' : 'prefer',
+    // Channel binding proves that the TLS peer knows the password's verifier. Unlike a check of the
+    // certificate, it also works with a user's certificate and during a root key rotation.
+    ...(upstream.isEncrypted === true
+      ? { sslmode: 'require', channel_binding: 'require' }
+      : { sslmode: 'prefer' }),
     // Require SCRAM, so that a server impersonating the upstream cannot ask for the cleartext
     // password.
     ...(machine.majorVersion >= REQUIRE_AUTH_SINCE ? { require_auth: 'scram-sha-256' } : {}),
