@@ -8,7 +8,7 @@ import { type BootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { isActionSuperseded } from '../../src/instance/next-action/action';
 import { surroundings, spec as plainSpec } from '../support/swarm-objects';
-import { afterRecord, empty, settle, withSpec, withState } from '../support/world';
+import { afterRecord, empty, settle, withReport, withSpec, withState } from '../support/world';
 
 const TARGET = { time: '2026-11-21T17:14:59Z' };
 const ORDER: BootstrapRestoreConfig = {
@@ -163,10 +163,16 @@ describe('a cluster with spec.bootstrap.restore', () => {
       settle(withSpec(situation, changes), (_, { rule }) => rules.push(rule));
       expect(rules).to.not.include('service-update');
     }
-    const withoutIt = { ...situation.record.spec };
-    delete (withoutIt as { bootstrap?: unknown }).bootstrap;
-    const record = { ...situation.record, spec: withoutIt };
-    expect(decide({ ...situation, record }).rule).to.not.equal('service-update');
+  });
+
+  it('unmounts the source archive when bootstrap is removed, unless the server is older', () => {
+    const { situation } = settle(empty({ bootstrap }));
+    const { bootstrap: _, ...spec } = situation.record.spec;
+    const edited = { ...situation, record: { ...situation.record, spec } };
+    const mountCounts = (from: typeof edited): unknown =>
+      settle(from).situation.observation.swarm?.services.map((each) => mountsOf(each).length);
+    expect(mountCounts(edited)).to.deep.equal([3, 3]);
+    expect(decide(withReport(edited, 'pg1', { protocol: 17 })).rule).to.equal('steady');
   });
 
   it('unmounts the source archive at the next service update', () => {

@@ -31,6 +31,8 @@ export const MIN_PROTOCOL_FOR_EXTENDED_OFF_SITE = 18;
 export const MIN_PROTOCOL_FOR_ACTIVITY = 18;
 /** First protocol version that can cancel the load of a backup. */
 export const MIN_PROTOCOL_FOR_LOAD_CANCELLATION = 18;
+/** An earlier server is not restarted merely to unmount the archive that it was restored from. */
+export const MIN_PROTOCOL_FOR_UNMOUNT = 18;
 /** First protocol version that supports recloning a standby that still has data. */
 export const MIN_PROTOCOL_FOR_RECLONE = 3;
 /** First protocol version that supports off-site uploads. */

@@ -410,8 +410,7 @@ function sharedStorageEnv(
 
 /**
  * Returns the mount for the archive from which the cluster is bootstrapped. Only the first server
- * needs this mount, and only during initialization. Afterwards, the mount remains until the next
- * service update, because removing it is not worth a restart.
+ * needs this mount, and only during initialization. See `isKeptSourceMount`.
  */
 function bootstrapSourceMounts(
   { bootstrap }: Spec,

@@ -1,5 +1,6 @@
 /** Detects Swarm services that have drifted from the spec or are being updated. */
 import { IMPORT_SECRET_FILE } from '../names';
+import { MIN_PROTOCOL_FOR_UNMOUNT } from '../protocol';
 import { type DesiredService } from '../steps';
 import { RESTORE_SOURCE_MOUNT_PATH } from './desired';
 import {
@@ -20,11 +21,16 @@ export interface ServiceDrift {
 }
 
 /**
- * The difference that `diffServiceSpec` reports if a service still mounts the archive from which
- * the cluster was bootstrapped. It is ignored to avoid a restart, and the next service update
- * removes the mount.
+ * The archive from which the cluster was bootstrapped stays mounted until `bootstrap` is removed, so
+ * that a restore does not end with a restart. Earlier versions keep it until their update.
  */
-const LEFTOVER_SOURCE_MOUNT = describeUnexpectedMount(RESTORE_SOURCE_MOUNT_PATH);
+const isKeptSourceMount = (
+  path: string,
+  { lastReport }: ServerView,
+  { spec }: ClusterView,
+): boolean =>
+  path === describeUnexpectedMount(RESTORE_SOURCE_MOUNT_PATH) &&
+  (spec.bootstrap?.restore !== undefined || (lastReport?.protocol ?? 1) < MIN_PROTOCOL_FOR_UNMOUNT);
 
 /**
  * Detaching the primary from an import's source takes a switchover, which would empty the unlogged
@@ -56,7 +62,7 @@ function driftOf(server: ServerView, view: ClusterView): ServiceDrift | null {
   if (server.isRemoved && !mustUpdateRemovedServer(server, view)) return null;
   const paths = differencesOf(desired, server.service, view.swarm?.networks ?? []);
   const isSame = paths.every(
-    (path) => path === LEFTOVER_SOURCE_MOUNT || isPostponedDetachment(path, server, view),
+    (path) => isKeptSourceMount(path, server, view) || isPostponedDetachment(path, server, view),
   );
   return isSame ? null : { server, observed: server.service, desired, paths };
 }
