@@ -256,6 +256,25 @@ describe('dumps', function () {
     expect(server.sql(kept)).to.equal('0');
   });
 
+  it('are loaded after their roles were dropped, and do not bring a login back', async () => {
+    server.sql(
+      "create role former login password 'x'; create role guest; create role unrelated login",
+    );
+    server.sql('create database left_behind owner former');
+    server.sql(
+      'create table t as select 7; alter table t owner to former; grant select on t to guest',
+      'left_behind',
+    );
+    const { id } = await dump();
+    server.sql('drop database left_behind');
+    server.sql('drop role former, guest, unrelated');
+    await backups.run({ kind: 'load', id, database: 'left_behind', replace: false });
+    expect(server.sql('set role guest; table t', 'left_behind')).to.match(/^(SET\n)?7$/);
+    const roles = `select string_agg(rolname || rolcanlogin, ' ' order by rolname) from pg_roles
+      where rolname in ('former', 'guest', 'unrelated')`;
+    expect(server.sql(roles)).to.equal('formerfalse guestfalse');
+  });
+
   it('contain unlogged rows on the primary, and record their omission on a standby', async () => {
     server.sql('create database cache');
     server.sql(

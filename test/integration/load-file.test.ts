@@ -80,6 +80,13 @@ describe('loading a file', function () {
     expect(await load(sql, { replace: false, keepsOwners: false })).to.include('use --replace');
   });
 
+  it('refuses a used database before it runs the script', async () => {
+    for (const start of ['', 'create database app;\n\\connect app\n', '\\connect app\n']) {
+      const file = dump(`printf %s '${start}create table t as select 1 / 0;'`);
+      expect(await load(file, { replace: false }), start).to.include('use --replace');
+    }
+  });
+
   it('reads every format', async () => {
     const sql = dump('pg_dump shop');
     dump('pg_dump -Fd -f directory shop');

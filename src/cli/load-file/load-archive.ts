@@ -56,7 +56,7 @@ export async function loadArchive(
     ? await copyForData(staging, options)
     : await createDatabase(contents, staging, options);
   if (hasEntry(contents, /^EXTENSION - pg_cron\b/)) await staging.createCronExtension(staged);
-  if (!options.keepsOwners) await staging.createPolicyRoles(contents.policyRoles);
+  if (!options.keepsOwners) await staging.createMissingRoles(contents.policyRoles, 'a policy');
   if (input.format !== 'custom') {
     await requireTemporarySpace(runner, 'size' in input ? input.size : 0);
   }

@@ -4,7 +4,7 @@ import { ScriptLoader } from '../../adapters/postgres/load/script';
 import { loadWithStaging } from '../../adapters/postgres/load/staged-load';
 import { type Staging } from '../../adapters/postgres/load/staging';
 import { listStatements } from '../../core/dump-file/sql-scanner';
-import { isDataOnly } from '../../core/dump-file/statements';
+import { isDataOnly, namesNoDatabase } from '../../core/dump-file/statements';
 import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { addDumpedRows } from './dumped-rows';
 import { type DumpInput } from './input';
@@ -28,7 +28,7 @@ export async function loadFile(
 ): Promise<readonly string[]> {
   const { database } = options;
   return await loadWithStaging(options, async (staging) => {
-    // A script may name its own databases, so its targets are known only at the end.
+    // A script may name its own databases.
     if (input.format !== 'sql' || options.isDatabaseChosen) await staging.checkTarget(database);
     const targets =
       input.format === 'sql'
@@ -50,10 +50,12 @@ async function loadScript(
   const hasOnlyData = isDataOnly(statements);
   // Such a database can hold any bytes, so there is no encoding to convert from.
   const isUnencoded = statements.includes("SET client_encoding = 'SQL_ASCII';");
+  if (namesNoDatabase(statements)) await staging.checkTarget(database);
   const initial = hasOnlyData
     ? await copyForData(staging, options)
     : await createInitialDatabase(isUnencoded, staging, options);
-  const run = () => new ScriptLoader({ ...options, staging, initial }).run(bytes);
+  const keepsNames = !options.isDatabaseChosen;
+  const run = () => new ScriptLoader({ ...options, staging, initial, keepsNames }).run(bytes);
   // A script that a person wrote may rely on triggers.
   const isDump = head.includes('-- PostgreSQL database dump');
   const { databases, sorted, notes } = await (hasOnlyData && isDump

@@ -121,6 +121,12 @@ export function isDataOnly(statements: readonly string[]): boolean {
   return first !== undefined && DATA.test(first);
 }
 
+/** Whether the first object in these statements is a table, a schema or the like. */
+export function namesNoDatabase(statements: readonly string[]): boolean {
+  const first = statements.find((text) => /^create\s/i.test(text));
+  return first !== undefined && classifyStatement(first).kind === 'other';
+}
+
 export const isSessionSetup = (text: string): boolean => SESSION_SETUP.test(text);
 
 const SESSION_SETUP = pattern(String.raw`(set\s|select pg_catalog\.set_config\()`);

@@ -1,7 +1,6 @@
 /**
  * Loads one database from a dump backup into the running primary, through a temporary database.
- * Roles are not restored, because their old passwords would replace the current ones, including the
- * replication password.
+ * Missing roles are created without a login, because they may have been dropped to revoke access.
  */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -23,10 +22,12 @@ import { subscriptionSlotName } from '../../adapters/postgres/subscriptions';
 import { isDatabaseTocEntry, parseTocEntry } from '../../core/backup/dump';
 import { describeDumpLoad, type DumpLoadInstruction } from '../../core/backup/load';
 import { buildDropDatabaseSql, STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
+import { listStatements } from '../../core/dump-file/sql-scanner';
+import { classifyStatement } from '../../core/dump-file/statements';
 import { OperatingError } from '../../core/errors';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { BACKUP_DATA_DIRECTORY, type BackupCatalogue } from './catalogue';
-import { DUMP_DATABASE_LIST_FILE, type DumpedDatabase } from './dump';
+import { DUMP_DATABASE_LIST_FILE, DUMP_GLOBALS_FILE, type DumpedDatabase } from './dump';
 import { explainBackupFailure } from './failures';
 import { dropRestoredSubscriptions } from './load-replication';
 import { restoreDatabase } from './restore-database';
@@ -43,6 +44,8 @@ export interface DumpLoadOptions {
 }
 
 interface LoadContext extends DumpLoadOptions {
+  readonly data: string;
+  /** The folder of the database within `data`. */
   readonly folder: string;
   readonly runner: ClientRunner;
 }
@@ -83,7 +86,7 @@ export async function loadDump(
     const beforeSwap = (): void => signal.throwIfAborted();
     await loadWithStaging(
       { runner, id, owner: 'postgres', replace: order.replace, note, beforeSwap },
-      async (staging) => await fill(staging, order, { ...options, folder, runner }),
+      async (staging) => await fill(staging, order, { ...options, data, folder, runner }),
     );
   } catch (error) {
     if (error === signal.reason) throw error;
@@ -122,6 +125,7 @@ async function fill(
   const { socketDirectory, port } = machine;
   const address = { socketDirectory, port };
   await dropInterruptedLoads(machine, binDirectory);
+  await staging.createMissingRoles(await listDumpedRoles(context.data), 'the dump');
   const database = await createDatabase(staging, target, context);
   if (await hasCronExtension(context)) await staging.createCronExtension(database);
   const backup = await catalogue.get(id);
@@ -150,8 +154,16 @@ async function fill(
   } finally {
     connection.close();
   }
+  await staging.dropUnusedRoles();
   onProgress('analyzing the tables');
   return new Map([[database, target]]);
+}
+
+async function listDumpedRoles(data: string): Promise<readonly string[]> {
+  const globals = (await readTextFileIfExists(join(data, DUMP_GLOBALS_FILE))) ?? '';
+  return listStatements(globals)
+    .map(classifyStatement)
+    .flatMap((each) => (each.kind === 'role' && each.isCreation ? each.name : []));
 }
 
 /** Drops the temporary databases of earlier loads of backups. No such load may be filling one. */

@@ -34,6 +34,8 @@ export interface ScriptOptions {
   readonly allowsSuperusers: boolean;
   /** Whether a database stays in the tablespace that the script names. */
   readonly keepsTablespaces?: boolean;
+  /** Whether the script's databases keep their names, so that each can be checked when it is named. */
+  readonly keepsNames?: boolean;
 }
 
 export interface ScriptResult {
@@ -165,10 +167,16 @@ export class ScriptLoader {
     if (name === 'postgres') return initial;
     const known = this.#databases.get(name);
     if (known !== undefined) return known;
+    await this.#checkTarget(name);
     const database = await staging.create(name);
     if (!RESERVED_DATABASES.includes(name)) await staging.copyProperties(database, name);
     this.#databases.set(name, database);
     return database;
+  }
+
+  async #checkTarget(name: string): Promise<void> {
+    const { staging, keepsNames } = this.#options;
+    if (keepsNames === true && !RESERVED_DATABASES.includes(name)) await staging.checkTarget(name);
   }
 
   #translatePart({ kind, text }: ScriptPart): string | Promise<string> {
@@ -234,7 +242,9 @@ export class ScriptLoader {
 
   async #translatePolicy(text: string): Promise<string> {
     const { staging, keepsOwners } = this.#options;
-    if (!keepsOwners) await staging.createPolicyRoles(listPolicyRoles(text).map(decode));
+    // A policy cannot be loaded without its roles, and omitting it would change who sees which rows.
+    const roles = keepsOwners ? [] : listPolicyRoles(text).map(decode);
+    await staging.createMissingRoles(roles, 'a policy');
     return text;
   }
 
@@ -248,6 +258,7 @@ export class ScriptLoader {
     const name = decode(statement.name);
     if (RESERVED_DATABASES.includes(name) || (isOwnership && !keepsOwners)) return '';
     if (!isCreation) return `${before}${this.#databases.get(name) ?? initial}${after}`;
+    await this.#checkTarget(name);
     const role = Buffer.from(quoteSqlIdentifier(owner)).toString('latin1');
     const options = parseDatabaseOptions(decode(after));
     if (options !== null && hasSortOrder(options)) {

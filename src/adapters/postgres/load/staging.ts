@@ -149,16 +149,26 @@ export class Staging {
     this.#createdRoles.push(name);
   }
 
-  /** A policy cannot be loaded without its roles, and omitting it would change who sees which rows. */
-  async createPolicyRoles(names: readonly string[]): Promise<void> {
+  /** Creates the missing roles without a login. `user` names what refers to them. */
+  async createMissingRoles(names: readonly string[], user: string): Promise<void> {
     for (const name of names) {
       if (this.hadRole(name) || this.hasAddedRole(name)) continue;
       this.addRole(name);
       await this.#run(`create role ${quoteSqlIdentifier(name)} nologin`);
-      this.#options.note(
-        `Role ${name} was created without a login, because a policy refers to it.`,
-      );
+      this.#options.note(`Role ${name} was created without a login, because ${user} refers to it.`);
     }
+  }
+
+  /** Drops the new roles that turned out not to own or be granted anything. */
+  async dropUnusedRoles(): Promise<void> {
+    const unused = await queryRows<{ name: string }>(
+      this.#options.runner,
+      ADMIN_DATABASE,
+      `select rolname as name from pg_roles r where not exists (
+         select from pg_shdepend where (refclassid, refobjid) = ('pg_authid'::regclass, r.oid))`,
+    );
+    const names = unused.map(({ name }) => name).filter((name) => this.hasAddedRole(name));
+    await this.#run(names.map((name) => `drop role ${quoteSqlIdentifier(name)};`).join('\n'));
   }
 
   /** Returns the name for a temporary database that the caller creates. */
