@@ -9,7 +9,11 @@ import { type BackupTimes } from './backup-process';
 import { atMost, median, spread, type Row, type SizeOptions } from './results';
 import { ensureDaemon } from '../../lab/host-docker';
 
-export async function* measureBackups({ factors, n }: SizeOptions): AsyncIterable<Row> {
+export async function* measureBackups({
+  factors,
+  n,
+  data: kinds,
+}: SizeOptions): AsyncIterable<Row> {
   const daemon = await ensureDaemon();
   await buildProductImage(daemon, { program: join(repository, 'dist') });
   await run(['bash', join(repository, 'test/object-stores.sh')]);
@@ -17,7 +21,7 @@ export async function* measureBackups({ factors, n }: SizeOptions): AsyncIterabl
   // The container's /tmp is in memory, so work in a directory on disk.
   const root = join(repository, '.build/bench-size');
   for (const [gigabytes, data] of factors.flatMap((size) =>
-    ['pgbench', 'mixed'].map((kind) => [size, kind] as const),
+    kinds.map((kind) => [size, kind] as const),
   )) {
     mkdirSync(root, { recursive: true });
     try {

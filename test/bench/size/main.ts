@@ -27,6 +27,8 @@ const CASES: Readonly<Record<string, Case>> = {
   soak: measureSoak,
 };
 
+const DATA_KINDS = ['pgbench', 'mixed'];
+
 const program = new Command('bench:size')
   .addOption(
     new Option('--only <cases...>', 'run only these cases')
@@ -50,6 +52,11 @@ const program = new Command('bench:size')
     new Option('--methods <names...>', 'backup methods for the files case')
       .choices(Object.keys(METHODS))
       .default(Object.keys(METHODS)),
+  )
+  .addOption(
+    new Option('--data <kinds...>', 'the databases for the backup case')
+      .choices(DATA_KINDS)
+      .default(DATA_KINDS),
   )
   .option('--crashes <count>', 'primary crashes per database size', Number, 10)
   .option(

@@ -2,6 +2,7 @@
 import { summarise } from '../statistics';
 
 export interface SizeOptions {
+  readonly data: readonly string[];
   readonly lab: string;
   readonly factors: readonly number[];
   readonly n: number;
