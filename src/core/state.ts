@@ -1,3 +1,4 @@
+import { type RecoveryFileExport } from './recovery/freshness';
 import { type LoginRotations } from './postgres/logins';
 import type { ArchivePausesByServer } from './archive/pause';
 import type { DumpLoadResult, DumpLoadTask, FileLoad } from './backup/load';
@@ -185,6 +186,8 @@ export interface ClusterState {
   readonly systemChanges?: readonly SystemChange[];
   /** The system whose outdated columns a user has recomputed after its major upgrade. */
   readonly recomputedSystem?: string;
+  /** The last export of a recovery file that includes this cluster. */
+  readonly recoveryFile?: RecoveryFileExport;
   /** The requested or running in-place restore. */
   readonly restore: RestoreTask | null;
   readonly lastRestore: RestoreResult | null;

@@ -72,6 +72,10 @@ export const FIXED_LIVES: readonly FixedLife[] = [
   ),
   majorUpgrade('aftermath', 'searches, old dumps and off-site restores work after a major upgrade'),
   majorUpgrade('twice', 'a cluster is upgraded to PostgreSQL 18 and 19, and both are restored'),
+  majorUpgrade(
+    'earlier-copy',
+    'a recovered cluster loads and expires the old version in the store',
+  ),
   majorUpgrade('both-policies', 'a restore, a preview and a load use what only the store has kept'),
   majorUpgrade(
     'abandoned-timeline',

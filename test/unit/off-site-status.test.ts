@@ -1,5 +1,14 @@
 /** Tests the status that the operator derives from the uploader's report. */
 import { expect } from 'chai';
+import { computeEncryptionKeyId } from '../../src/adapters/remote/encryption';
+import { verifyOffSiteKeys } from '../../src/cli/recovery-file/running-clusters';
+import { buildBackupStatuses } from '../../src/core/backup/status';
+import { type BackupSummary } from '../../src/core/backup/task';
+import { collectWarnings } from '../../src/core/conditions/warnings';
+import { decide } from '../../src/core/decide';
+import { summarizeForRecovery } from '../../src/core/recovery/freshness';
+import { type Spec } from '../../src/core/spec/spec';
+import { recordingOutput } from '../support/cli-ports';
 import { describeOffSiteProblem } from '../../src/core/major-upgrade/readiness';
 import { formatLsn } from '../../src/core/postgres/lsn';
 import { type Report } from '../../src/core/protocol';
@@ -14,7 +23,7 @@ import {
 } from '../../src/core/restore/scratch-restore';
 import { buildClusterView, type ClusterView } from '../../src/core/situation';
 import { recordScratchRestoreResult } from '../../src/core/transitions/backups';
-import { running, withReport, withSpec } from '../support/world';
+import { afterRecord, running, withReport, withSpec } from '../support/world';
 
 describe('the off-site status', () => {
   const archive = {
@@ -78,6 +87,88 @@ describe('the off-site status', () => {
       `; ${progress}; the off-site copy cannot be restored: no backup. A backup is being uploaded`,
     );
     expect(findOffSiteProblem(view)?.reason).to.equal('NoBackup');
+  });
+
+  it('names a failed upload instead of asking for a backup', () => {
+    const { remote } = listed({ obstacle: { reason: 'NoBackup', message: 'no backup' } });
+    const problem = { reason: 'RemoteFull', message: 'the store is full', forMs: 1000 };
+    expect(findOffSiteProblem(viewWith({ remote: { ...remote!, problem } }))?.because).to.equal(
+      'the off-site copy cannot be restored: no backup. The last upload failed: the store is full',
+    );
+  });
+
+  it('keeps a damaged backup in the list, but not as an off-site copy', () => {
+    const lost = { id: 'a', method: 'base', verification: null } as BackupSummary;
+    const [shown] = buildBackupStatuses(viewWith(listed({ lostBackups: [lost] })));
+    expect(shown).to.deep.include({ id: 'a', on: [] }).and.not.have.property('offSite');
+    expect(shown?.problem).to.match(/^off site: .*damaged/);
+  });
+
+  it('retires the systems that only the store knows to have been replaced', () => {
+    const to = cluster.state!.systemIdentifier!;
+    const retiredAfter = (...steps: (readonly [string, string])[]): unknown => {
+      const systemChanges = steps.map(([from, to], at) => ({
+        from,
+        to,
+        atMs: at + 1,
+        timeline: 1,
+      }));
+      const situation = withReport(cluster, 'pg2', listed({ systemChanges }));
+      if (decide(situation).rule !== 'record-earlier-upgrades') return null;
+      const next = afterRecord(situation);
+      expect(decide(next).rule).to.not.equal('record-earlier-upgrades');
+      return next.state?.retiredSystems?.map(({ systemIdentifier }) => systemIdentifier);
+    };
+    expect(retiredAfter(['1', '2'], ['2', to])).to.deep.equal(['1', '2']);
+    expect(retiredAfter([to, '2'], ['2', to])).to.deep.equal(['2']);
+    expect(retiredAfter(['1', to], [to, '2'])).to.equal(null);
+  });
+
+  describe('with a recovery file', () => {
+    const key = (digit: string): Buffer => Buffer.from(digit.repeat(64), 'hex');
+    const keyTags = ['1', '2'].map((digit) => computeEncryptionKeyId(key(digit)).slice(0, 8));
+    const verify = (store: Partial<OffSiteStoreReport>, ...digits: string[]): string => {
+      const text = digits.map((each) => `encryption-key = ${key(each).toString('base64')}`);
+      const output = recordingOutput();
+      verifyOffSiteKeys({ output }, viewWith(listed(store)), {
+        secrets: { keys: btoa(text.join('\n')) },
+      });
+      return output.text();
+    };
+
+    it('refuses a copy of the secret that lacks a needed key', () => {
+      expect(verify({ keyTags, oldKeyItems: 0 }, '1')).to.equal('');
+      expect(verify({ keyTags, oldKeyItems: 3 }, '2', '1')).to.equal('');
+      expect(() => verify({ keyTags, oldKeyItems: 0 }, '2')).to.throw('lacks an encryption key');
+      expect(() => verify({ keyTags, oldKeyItems: 3 }, '1')).to.throw('lacks an encryption key');
+      expect(verify({}, '1')).to.include('was not verified');
+    });
+
+    it('warns about the changes that the file lacks', () => {
+      const recoveryFile = { at: cluster.now, contents: summarizeForRecovery(viewWith({})) };
+      const warningAfter = (changes: Partial<Spec>): string | undefined =>
+        collectWarnings(
+          buildClusterView(withSpec(cluster, changes), { ...cluster.state!, recoveryFile }),
+        ).find(({ reason }) => reason === 'RecoveryFileOutdated')?.message;
+      const { servers, backup } = cluster.record.spec;
+      const remote = { volume: 'nfs', secret: 'keys', bytesPerSecondMax: 5 };
+      expect(
+        warningAfter({
+          primary: 'pg2',
+          servers: servers.toReversed(),
+          archive: { ...archive, remote },
+        }),
+      ).to.equal(undefined);
+      expect(
+        warningAfter({
+          servers: servers.slice(1),
+          backup: { ...backup, retention: { keep: 30, maxAgeMs: null } },
+          archive: { ...archive, remote: { volume: 'other', secret: 'new' } },
+        }),
+      ).to.include(
+        'the servers or their disks, the retention policy, the off-site location, the secrets.',
+      );
+    });
   });
 
   describe('after an off-site drill', () => {

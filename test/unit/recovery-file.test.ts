@@ -9,7 +9,7 @@ import { readInstallationOptions } from '../../src/core/installation/options';
 import { getEnvVariable } from '../../src/core/installation/service-spec';
 import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../src/core/names';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
-import { createInitialClusterState } from '../../src/core/state';
+import { createInitialClusterState, type ClusterState } from '../../src/core/state';
 import { DockerService } from '../support/docker-service';
 import { document } from '../support/documents';
 import { installationOn, readSecret, runOnSwarm } from '../support/fake-installation';
@@ -96,6 +96,8 @@ describe('the recovery file', function () {
     );
     expect(exported).to.deep.equal(stored);
     expect(statSync(path).mode & 0o777).to.equal(0o600);
+    const state = await store.read<ClusterState>('pgswarm.orders.state');
+    expect(state?.value.recoveryFile?.contents.secrets).to.equal('certificate,keys');
   });
 
   it('is not exported with unsafe arguments or during a root key rotation', async () => {

@@ -54,6 +54,11 @@ export class OffSiteRepository {
     this.#keyTags = keys.map((key) => computeEncryptionKeyId(key).slice(0, KEY_TAG_DIGITS));
   }
 
+  /** The tag of the current key comes first. The names of the objects contain these tags too. */
+  get keyTags(): readonly string[] {
+    return this.#keyTags;
+  }
+
   get hasOldKeys(): boolean {
     return this.#keys.length > 1;
   }

@@ -20,6 +20,11 @@ import {
   readLocalFile,
   readNewPassphrase,
 } from '../recovery-file/local-files';
+import {
+  loadRunningClusters,
+  recordExport,
+  verifyOffSiteKeys,
+} from '../recovery-file/running-clusters';
 import { serializeOutput } from '../text/output';
 
 export interface RecoveryFileOptions extends KeyAccessOptions {
@@ -35,9 +40,13 @@ async function runExport(
   options: RecoveryFileOptions,
 ): Promise<ExitCode> {
   requireSecureConnection(ports, options.allowInsecureConnection);
+  // The clusters are read first, so that a concurrent change counts as missing from the file.
+  const views = await loadRunningClusters(ports);
   const contents = await collectRecoveryContents(ports, options.includeSecret ?? []);
+  for (const view of views) verifyOffSiteKeys(ports, view, contents);
   const passphrase = await readNewPassphrase(ports, options.passphraseFile);
   await createLocalFile(file, encryptRecoveryFile(contents, passphrase));
+  for (const view of views) await recordExport(ports, view, contents.exportedAt);
   ports.output.print(`Created ${file}. Store the file and its passphrase outside this Swarm.`);
   printContents(ports, contents);
   return EXIT_SUCCESS;

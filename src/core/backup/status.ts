@@ -2,7 +2,7 @@
 import { checkBackupListStaleness } from '../conditions/evidence';
 import { type ClusterView } from '../situation';
 import { type BackupSummary, type ScheduleFailure } from './task';
-import { findOffSiteCatalogue } from '../remote/status';
+import { findOffSiteCatalogue, findOffSiteStore } from '../remote/status';
 
 export interface BackupStatus extends Omit<BackupSummary, 'verification'> {
   /** The servers whose archive volumes hold the backup, sorted by name. */
@@ -57,6 +57,11 @@ export function buildBackupStatuses(view: ClusterView): readonly BackupStatus[] 
       ...(local ?? { ...stored, on: [], verifiedAt: null, problem: null }),
       offSite: true,
     });
+  }
+  for (const { verification: _, ...lost } of findOffSiteStore(view)?.lostBackups ?? []) {
+    if (all.has(lost.id)) continue;
+    const problem = 'off site: a part is missing, damaged or cannot be decrypted';
+    all.set(lost.id, { ...lost, on: [], verifiedAt: null, problem });
   }
   return [...all.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1));
 }

@@ -6,6 +6,7 @@ import { listUsableBackups } from './recovery';
 import { currentLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
 import { describeDisabledSubscription } from '../restore/inherited-subscriptions';
+import { describeOutdatedRecoveryFile } from '../recovery/freshness';
 import { listEndpointWarnings } from '../endpoint/health';
 
 export interface ClusterWarning {
@@ -23,6 +24,7 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   const { state, situation, spec } = view;
   if (state.systemIdentifier === null || situation.record.deletion !== null) return [];
   const quorum = buildQuorumWarning(currentLayout(spec, state, view.swarm?.nodes ?? []));
+  const outdated = describeOutdatedRecoveryFile(view);
   return [
     ...checkDatabase(view),
     ...(spec.postgres.allowMd5Passwords === true ? [MD5_PASSWORDS] : []),
@@ -30,6 +32,7 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
     ...checkSubscriptions(view),
     ...checkBackups(view),
     ...checkDataDisks(view),
+    ...(outdated === null ? [] : [{ reason: 'RecoveryFileOutdated', message: outdated }]),
     ...listEndpointWarnings(view),
     ...(quorum === null ? [] : [{ reason: 'TooFewManagers', message: quorum.message }]),
   ];

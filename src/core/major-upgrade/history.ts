@@ -40,7 +40,7 @@ export function listSystemChanges(state: ClusterState): readonly SystemChange[] 
     .filter(({ from }) => from !== to);
 }
 
-const MAX_SYSTEM_CHANGES = 16;
+export const MAX_SYSTEM_CHANGES = 16;
 
 /** Returns the changes with one to the system `to` added. Their order survives a clock that went back. */
 export function addSystemChange(

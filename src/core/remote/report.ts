@@ -1,6 +1,7 @@
 /** The data that the operator and the uploading server exchange about the off-site copy. */
 import { type Lsn } from '../postgres/lsn';
 import { type BackupSummary } from '../backup/task';
+import { type SystemChange } from '../major-upgrade/history';
 import { type SegmentInventory } from '../archive/inventory';
 
 /** A WAL position that includes every commit acknowledged before the timestamp `at` (ISO 8601). */
@@ -63,11 +64,17 @@ export interface OffSiteStoreReport {
   readonly oldKeyItems: number | null;
   /** Absent if `oldKeyItems` covers only the current system identifier, as in version 0.3.0. */
   readonly countsAllSystems?: true;
+  /** Prefixes of the IDs of the secret's encryption keys, starting with the current key. */
+  readonly keyTags?: readonly string[];
   readonly warnings: readonly string[];
   /** Describes damage to an older recovery point that the store retains and no server can replace. */
   readonly loss?: string;
   /** The ID of the last off-site restore drill whose results the uploader has checked. */
   readonly checkedDrill?: string | undefined;
+  /** The backups that `loss` concerns, if their metadata is readable. */
+  readonly lostBackups?: readonly BackupSummary[];
+  /** The major upgrades and undos that led to this system. */
+  readonly systemChanges?: readonly SystemChange[];
   /** Absent before 0.4.0. */
   readonly catalogue?: OffSiteCatalogue;
 }

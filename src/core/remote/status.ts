@@ -161,7 +161,7 @@ function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
   }
   if (failure !== null) return failure;
   if (remote.store !== undefined) {
-    return withRecentError(findStoreProblem(view, remote.store, remote.progress), remote);
+    return withRecentError(findStoreProblem(view, remote.store, remote), remote);
   }
   return workers === undefined
     ? unknown(
@@ -190,9 +190,9 @@ function failureOf(server: string, { problem }: OffSiteReport): OffSiteProblem |
 }
 
 function findStoreProblem(
-  { spec, state, situation }: ClusterView,
+  view: ClusterView,
   store: OffSiteStoreReport,
-  progress: string | undefined,
+  remote: OffSiteReport,
 ): OffSiteProblem | null {
   const { obstacle, restorableUntil } = store;
   if (isStale(store)) {
@@ -201,26 +201,33 @@ function findStoreProblem(
   }
   if (obstacle !== null) {
     const { reason, message } = obstacle;
-    const advice =
-      state.backup === null
-        ? `. To take a backup, run: pgswarm backup ${spec.cluster}`
-        : '. A backup is in progress';
-    const remedy = progress === undefined ? advice : '. A backup is being uploaded';
-    const hint = reason === 'NoBackup' ? remedy : '';
-    const because = `the off-site copy cannot be restored: ${message}${hint}`;
-    const isTransient = reason === 'HistoryMissing' || reason === 'NotVerified';
-    return isTransient ? unknown(reason, because) : { reason, because };
+    if (reason === 'HistoryMissing' || reason === 'NotVerified') {
+      return unknown(reason, `the off-site copy does not have the current state yet: ${message}`);
+    }
+    const hint = reason === 'NoBackup' ? `. ${describeNextBackup(view, remote)}` : '';
+    return { reason, because: `the off-site copy cannot be restored: ${message}${hint}` };
   }
   if (restorableUntil === null) {
     return unknown('NotVerified', 'the off-site copy has not caught up with the primary yet');
   }
-  const behindMs = Date.parse(situation.now) - Date.parse(restorableUntil);
+  const behindMs = Date.parse(view.situation.now) - Date.parse(restorableUntil);
   if (behindMs < MAX_UPLOAD_LAG_MS) {
     const because = `the off-site store has lost an older recovery point: ${store.loss ?? ''}`;
     return store.loss === undefined ? null : { reason: 'RecoveryPointLost', because };
   }
   const because = `the off-site copy may be missing commits from the last ${duration(behindMs)}`;
   return { reason: 'FarBehind', because };
+}
+
+function describeNextBackup(
+  { spec, state }: ClusterView,
+  { problem, progress, waitingBackups }: OffSiteReport,
+): string {
+  if (problem !== null) return `The last upload failed: ${problem.message}`;
+  if (progress !== undefined || waitingBackups !== undefined) return 'A backup is being uploaded';
+  return state.backup === null
+    ? `To take a backup, run: pgswarm backup ${spec.cluster}`
+    : 'A backup is in progress';
 }
 
 /**
@@ -242,12 +249,15 @@ const unknown = (reason: string, because: string): OffSiteProblem => ({
 
 const duration = (ms: number): string => formatDuration(Math.round(ms / 1000) * 1000);
 
-/** Returns the contents of the store, or null unless they are known and recent. */
-export function findOffSiteCatalogue(view: ClusterView): OffSiteCatalogue | null {
+/** Returns the uploader's view of the store, or null unless it is known and recent. */
+export function findOffSiteStore(view: ClusterView): OffSiteStoreReport | null {
   if (view.spec.archive.remote === undefined) return null;
   const store = findUploader(view)?.report?.remote?.store;
-  return store === undefined || isStale(store) ? null : (store.catalogue ?? null);
+  return store === undefined || isStale(store) ? null : store;
 }
+
+export const findOffSiteCatalogue = (view: ClusterView): OffSiteCatalogue | null =>
+  findOffSiteStore(view)?.catalogue ?? null;
 
 export function describeStoredOffSite(view: ClusterView): {
   readonly storedOffSite?: StoredOffSite;

@@ -2,11 +2,14 @@
 import { findUpgradeBlocker, hasPhysicalBackup } from '../major-upgrade/readiness';
 import { describePendingUpgrade, type PendingUpgrade } from '../major-upgrade/status';
 import { isMajorUpgradeActive, type MajorUpgradeTask } from '../major-upgrade/task';
+import { findOffSiteStore } from '../remote/status';
 import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
 import { type ClusterView } from '../situation';
+import { type ClusterState } from '../state';
 import { isInUpdateWindow } from '../swarm/image';
 import { recordScratchRestoreRequest } from '../transitions/backups';
 import {
+  adoptSystemChanges,
   beginUpgradeAttempt,
   declareMajorUpgrade,
   endUpgradeAttempt,
@@ -63,6 +66,21 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
           message: `the cluster's data belongs to PostgreSQL ${postgresVersion}`,
         },
       ),
+  }),
+  rule<ClusterState>({
+    id: 'record-earlier-upgrades',
+    section: 'upgrade',
+    about: 'Records the major upgrades that only the off-site store knows, after a recovery.',
+    when: (view) => {
+      const stored = findOffSiteStore(view)?.systemChanges ?? [];
+      return adoptSystemChanges(view.state, stored, view.situation.now);
+    },
+    because: () => 'the off-site store records a major upgrade that the state record lacks',
+    steps: (next) =>
+      buildStateUpdateSteps(next, {
+        summary: 'record the earlier major upgrades',
+        message: 'the off-site archives from before a major upgrade are now subject to retention',
+      }),
   }),
   rule<MajorUpgradeTask>({
     id: 'major-upgrade-withdraw',

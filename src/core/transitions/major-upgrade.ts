@@ -12,7 +12,12 @@ import { truncate } from '../truncate';
 import { recordBackupRequest } from './backups';
 import { type OperationKind } from '../operations/kinds';
 import { cancelOperations, cancelSuperseded } from './cancellation';
-import { addSystemChange } from '../major-upgrade/history';
+import {
+  addSystemChange,
+  listSystemChanges,
+  MAX_SYSTEM_CHANGES,
+  type SystemChange,
+} from '../major-upgrade/history';
 import { RECONNECTION_MS } from '../backup/task';
 
 const MAX_RETIRED_SYSTEMS = 8;
@@ -173,6 +178,29 @@ export function adoptSystem(
     systemChanges: addSystemChange(state, kept.systemIdentifier, at),
     retiredSystems: [...known, ...added].slice(-MAX_RETIRED_SYSTEMS),
   };
+}
+
+/**
+ * Records the upgrades that only the off-site store knows, and retires the systems that they replaced.
+ * Returns null if there are none. They occur after a recovery with a file from before the upgrade.
+ */
+export function adoptSystemChanges(
+  state: ClusterState,
+  stored: readonly SystemChange[],
+  at: string,
+): ClusterState | null {
+  const known = listSystemChanges(state);
+  const lastKnownMs = known.at(-1)?.atMs ?? 0;
+  const missed = stored
+    .filter(({ atMs }) => atMs > lastKnownMs)
+    .filter(({ from, to }) => !known.some((each) => each.from === from && each.to === to))
+    .toSorted((a, b) => a.atMs - b.atMs);
+  if (missed.at(-1)?.to !== state.systemIdentifier || state.majorUpgrade !== undefined) return null;
+  const systemChanges = [...known, ...missed].slice(-MAX_SYSTEM_CHANGES);
+  return [...new Set(missed.map(({ from }) => from))]
+    .filter((id) => id !== state.systemIdentifier && !isRetiredSystem(state, id))
+    .map((systemIdentifier) => ({ systemIdentifier, at, hasDumps: true }))
+    .reduce(retire, { ...state, systemChanges });
 }
 
 export function acceptMajorUpgrade(state: ClusterState, at: string): ClusterState {

@@ -18,7 +18,7 @@ export interface DumpLoaderOptions {
   /** Returns the catalogue that has this backup. */
   readonly catalogue: (id: string) => Promise<BackupCatalogue>;
   readonly ensureIntact: (id: string, signal: AbortSignal) => Promise<boolean>;
-  readonly recall?: Pick<OffSiteRecall, 'begin'>;
+  readonly recall?: Pick<OffSiteRecall, 'withDump'>;
   readonly log: Log;
 }
 
@@ -83,38 +83,31 @@ export class DumpLoader {
   }
 
   async #execute(order: DumpLoadInstruction, signal: AbortSignal): Promise<void> {
-    const { machine, binDirectory, catalogue, log } = this.#options;
+    const { machine, binDirectory, recall, log } = this.#options;
     const { id, backup, database } = order;
     const setProgress = (state: DumpLoadProgress['state'], words: string): void => {
       this.#progress = { id, state, words: truncate(words) };
     };
     log.info('Loading a dump', { backup, database });
     setProgress('running', 'starting');
-    const recalled = this.#options.recall?.begin();
+    const work = { signal, onProgress: (words: string) => setProgress('running', words) };
+    const onNote = (text: string): void => void log.info(text, { backup, database });
+    const load = (catalogue: BackupCatalogue): Promise<void> =>
+      loadDump(order, { ...work, catalogue, machine, binDirectory, onNote });
     try {
       await this.#cleanUp;
-      if ((await (await catalogue(backup)).find(backup)) === null) {
-        await recalled?.addDump(backup, {
-          signal,
-          onProgress: (words) => setProgress('running', words),
-        });
+      const local = await this.#options.catalogue(backup);
+      const isMissing = (await local.find(backup)) === null;
+      if (!isMissing || (await recall?.withDump(backup, work, load)) !== true) {
+        setProgress('running', 'verifying checksums');
+        await this.#requireIntact(backup, signal);
+        await load(local);
       }
-      setProgress('running', 'verifying checksums');
-      await this.#requireIntact(backup, signal);
-      await loadDump(order, {
-        catalogue: await catalogue(backup),
-        machine,
-        binDirectory,
-        signal,
-        onNote: (text) => log.info(text, { backup, database }),
-        onProgress: (words) => setProgress('running', words),
-      });
       setProgress('done', 'loaded');
       log.info('Dump loaded', { backup, database });
     } catch (error) {
       setProgress('failed', errorMessage(error));
       log.error('Could not load the dump', { backup, database, error: errorMessage(error) });
     }
-    await recalled?.release();
   }
 }

@@ -131,7 +131,7 @@ async function fetchOnce(
     }
   };
   try {
-    const withDump = preferred.find(({ backups }) =>
+    const withDump = all.find(({ backups }) =>
       backups.some(({ id, method }) => id === order.backup && method === 'dump'),
     );
     const fetching =

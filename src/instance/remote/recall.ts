@@ -16,6 +16,7 @@ import {
   parseWalSegmentName,
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
+import { type PresentFiles } from '../../core/remote/recall';
 import { type RemoteArchiveSpec } from '../../core/remote/spec';
 import { DRILL_RECOVERY_TARGET } from '../../core/restore/scratch-restore';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
@@ -55,6 +56,55 @@ export class OffSiteRecall {
       this.spec?.retention === undefined ? undefined : this.spec,
     );
   }
+
+  /**
+   * Downloads a dump for the duration of `use`, which receives a catalogue that has it. The dump may
+   * belong to a system that a major upgrade has replaced. Returns false if there is no store.
+   */
+  async withDump(
+    backup: string,
+    work: Work,
+    use: (catalogue: BackupCatalogue) => Promise<void>,
+  ): Promise<boolean> {
+    const { spec } = this;
+    if (spec === undefined) return false;
+    const request = { backup, target: DRILL_RECOVERY_TARGET };
+    const present = { backups: [], inventory: [], stopsAtNextBackup: true };
+    await withDownload(this.#options, { spec, request, present, work }, (fetched) =>
+      use(fetched.catalogue),
+    );
+    return true;
+  }
+}
+
+interface Download {
+  readonly spec: RemoteArchiveSpec;
+  readonly request: RestoreRequest;
+  readonly present: PresentFiles;
+  readonly work: Work;
+}
+
+async function withDownload(
+  options: OffSiteRecallOptions,
+  { spec, request: { target, backup }, present, work }: Download,
+  use: (fetched: { directory: string; catalogue: BackupCatalogue }) => Promise<void>,
+): Promise<void> {
+  const { cluster, secretsDirectory, volume, log } = options;
+  const own = await options.catalogue();
+  const check = () =>
+    checkWalSpaceReserve(own.directory, 'could not download from the off-site store');
+  await own.withWorkDirectory('copy', randomUUID(), async (directory) => {
+    const request = {
+      order: { volume: '', remoteOf: cluster, target, backup },
+      repository: { spec, secretsDirectory, volume },
+      ...{ present, directory, preferredSystem: own.systemIdentifier },
+    };
+    const { systemIdentifier } = await whileSpaceLasts(check, work.signal, (signal) =>
+      downloadInThread(request, { ...work, signal, log }),
+    );
+    const catalogue = BackupCatalogue.view({ volume: directory, systemIdentifier });
+    await use({ directory, catalogue });
+  });
 }
 
 /** What one operation has recalled. */
@@ -93,10 +143,6 @@ export class RecalledFiles {
     }
   }
 
-  async addDump(id: string, work: Work): Promise<void> {
-    await this.#download({ backup: id, target: DRILL_RECOVERY_TARGET }, true, work);
-  }
-
   async release(): Promise<void> {
     const { catalogue, log } = this.#options;
     for (const [id, pin] of [...this.#pins].toReversed()) {
@@ -113,12 +159,8 @@ export class RecalledFiles {
     }
   }
 
-  async #download(
-    { target, backup }: RestoreRequest,
-    stopsAtNextBackup: boolean,
-    work: Work,
-  ): Promise<void> {
-    const { cluster, secretsDirectory, volume, archive, log } = this.#options;
+  async #download(request: RestoreRequest, stopsAtNextBackup: boolean, work: Work): Promise<void> {
+    const { archive, log } = this.#options;
     const [spec, catalogue, local] = [
       this.#spec(),
       await this.#options.catalogue(),
@@ -128,18 +170,9 @@ export class RecalledFiles {
     const { systemIdentifier, inventory } = local;
     const listIntact = async (): Promise<readonly string[]> =>
       (await catalogue.list()).backups.flatMap((each) => (isBackupCorrupt(each) ? [] : each.id));
-    const check = () =>
-      checkWalSpaceReserve(catalogue.directory, 'could not download from the off-site store');
-    await catalogue.withWorkDirectory('copy', randomUUID(), async (directory) => {
-      const request = {
-        order: { volume: '', remoteOf: cluster, target, backup },
-        repository: { spec, secretsDirectory, volume },
-        present: { backups: await listIntact(), inventory, stopsAtNextBackup },
-        ...{ directory, preferredSystem: systemIdentifier },
-      };
-      await whileSpaceLasts(check, work.signal, (signal) =>
-        downloadInThread(request, { ...work, signal, log }),
-      );
+    const present = { backups: await listIntact(), inventory, stopsAtNextBackup };
+    await withDownload(this.#options, { spec, request, present, work }, async ({ directory }) => {
+      // A dump of an earlier system is not added to the archive.
       const fetched = BackupCatalogue.view({ volume: directory, systemIdentifier });
       for (const id of await fetched.ids()) {
         if ((await listIntact()).includes(id)) continue;

@@ -13,6 +13,7 @@ import {
 import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { parseWalFileName, segmentNumberAtLsn } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
+import { parseSystemChanges } from '../../core/major-upgrade/history';
 import { type OffSiteReport } from '../../core/protocol';
 import {
   computeOffSiteCoverage,
@@ -21,7 +22,11 @@ import {
   type OffSiteStoreContents,
 } from '../../core/remote/coverage';
 import { describeCorruptObjects } from '../../core/remote/damage';
-import { OPEN_SEGMENT_PREFIX, OWNER_MARKER_PREFIX } from '../../core/remote/items';
+import {
+  OPEN_SEGMENT_PREFIX,
+  OWNER_MARKER_PREFIX,
+  SYSTEM_CHANGE_PREFIX,
+} from '../../core/remote/items';
 import {
   findAbandonedBackupUploads,
   findSupersededOpenSegments,
@@ -33,6 +38,7 @@ import {
   type DrillCorruptionReport,
   type WalPositionAtTimestamp,
   type OffSiteCatalogue,
+  type OffSiteStoreReport,
   type UploadContext,
 } from '../../core/remote/report';
 import { newestTimelineHistory } from '../../core/replication/timelines';
@@ -99,6 +105,7 @@ export interface OffSiteClusterContext {
 const OBJECTS_PER_INTERVAL = 50_000;
 const MAX_REPORTED_RANGES = 100;
 const MAX_REPORTED_IDS = 10_000;
+const MAX_REPORTED_LOSSES = 20;
 const INTERVALS_MAX = 12;
 const LISTING_GRACE_MS = 60_000;
 /**
@@ -277,8 +284,10 @@ export class OffSiteSession {
         obstacle: this.#coverage()?.obstacle ?? null,
         oldKeyItems: this.#rotation.oldKeyItems,
         countsAllSystems: true,
+        keyTags: this.location.remote.keyTags,
         warnings: this.#warnings(),
         ...this.#describeLoss(),
+        ...this.#listSystemChanges(),
         checkedDrill: listing.checkedDrill,
         catalogue: this.#catalogue(),
       },
@@ -320,15 +329,24 @@ export class OffSiteSession {
     };
   }
 
-  #describeLoss(): { readonly loss?: string } {
+  #describeLoss(): Pick<OffSiteStoreReport, 'loss' | 'lostBackups'> {
     if (this.#facts.retentionContext.offSiteRules === undefined) return {};
     const { damagedIds, gap } = this.#inspected.damage;
     const localIds = this.#localIds;
-    const id = [...damagedIds, ...listUnreadableBackups(this.location)].find(
-      (each) => !localIds.includes(each),
-    );
-    const loss = id === undefined ? gap : `backup ${id} is damaged or cannot be decrypted`;
-    return loss === null ? {} : { loss };
+    const ids = [...damagedIds, ...listUnreadableBackups(this.location)]
+      .filter((each) => !localIds.includes(each))
+      .slice(0, MAX_REPORTED_LOSSES);
+    if (ids[0] === undefined) return gap === null ? {} : { loss: gap };
+    const lost = this.location.described.filter(({ id }) => ids.includes(id));
+    return {
+      loss: `backup ${ids[0]} is damaged or cannot be decrypted`,
+      lostBackups: lost.map((each) => summarizeBackup(each)),
+    };
+  }
+
+  #listSystemChanges(): Pick<OffSiteStoreReport, 'systemChanges'> {
+    const systemChanges = parseSystemChanges(this.location.index.listIds(SYSTEM_CHANGE_PREFIX));
+    return systemChanges.length === 0 ? {} : { systemChanges };
   }
 
   #warnings(): readonly string[] {

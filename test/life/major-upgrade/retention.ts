@@ -182,6 +182,37 @@ async function abandonedTimeline(life: UpgradeLife): Promise<void> {
   }
 }
 
+/** Neither the servers nor the new site have the dump or the archive of the old version. */
+async function earlierCopy(life: UpgradeLife): Promise<void> {
+  const { place } = life;
+  const dump = await backUp(life, '--method', 'dump');
+  const rows = await life.sql('app', IDS);
+  await life.declare();
+  await life.majorUpgrade();
+  await life.until('a new backup in the store', ({ backups }) => backups[0]?.offSite === true);
+  await life.write();
+  await untilRestorable(life, Date.now());
+
+  const site = await Place.open(place.build, { objects: new Map(place.bucket.objects) });
+  const bootstrap = {
+    restore: { from: CLUSTER, remote: true, upload: true, target: { latest: true } },
+  };
+  const next = new UpgradeLife(site, { ...life.wanted, more: { ...life.wanted.more, bootstrap } });
+  try {
+    expect((await site.apply(document(next.wanted), ...WAIT)).code).to.equal(0);
+    await untilRestorable(next, Date.now());
+    await next.until('the backups', ({ backupUnderWay }) => backupUnderWay === null);
+    await next.type('load', CLUSTER, dump, '--replace', '--yes', ...WAIT);
+    expect(await next.sql('app', IDS)).to.deep.equal(rows);
+    expect(next.offSiteSystems()).to.have.length(2);
+    await next.apply({ more: { ...withRetention({ keep: 1 }), bootstrap } });
+    await next.type('backup', CLUSTER, '--method', 'dump', ...WAIT);
+    await patiently(() => expect(next.offSiteSystems()).to.have.length(1));
+  } finally {
+    await site.close(join(place.root, 'logs', 'site'));
+  }
+}
+
 export const RETENTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
   'both-policies': {
     wanted: { ...PAIR, keys: [1], more: withRetention({ keep: 2, monthly: 2 }) },
@@ -190,6 +221,10 @@ export const RETENTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
   'abandoned-timeline': {
     wanted: { ...PAIR, servers: ['pg1'], keys: [1], more: withRetention({ keep: 9 }) },
     run: abandonedTimeline,
+  },
+  'earlier-copy': {
+    wanted: { ...PAIR, servers: ['pg1'], keys: [1], more: withRetention({ keep: 9 }) },
+    run: earlierCopy,
   },
   successor: { wanted: { ...PAIR, servers: ['pg1'], keys: [1] }, run: successor },
 };

@@ -1,0 +1,63 @@
+/** Detects changes that the last exported recovery file lacks, and that a recovery would need. */
+import { type ClusterView } from '../situation';
+import { listRequiredSecrets } from './contents';
+
+/** The keys are stored in the state record. */
+const SUBJECTS = {
+  servers: 'the servers or their disks',
+  retention: 'the retention policy',
+  store: 'the off-site location',
+  secrets: 'the secrets',
+  version: 'the PostgreSQL version',
+  rootKey: 'the root key',
+} as const;
+
+type Subject = keyof typeof SUBJECTS;
+
+export interface RecoveryFileExport {
+  /** ISO 8601. */
+  readonly at: string;
+  /** A subject is absent if it was unknown. */
+  readonly contents: Readonly<Partial<Record<Subject, string>>>;
+}
+
+/** The order of the fields in a cluster file has no meaning. */
+const serialize = (value: unknown): string =>
+  JSON.stringify(value ?? null, (_, each: unknown) =>
+    each === null || typeof each !== 'object' || Array.isArray(each)
+      ? each
+      : Object.fromEntries(Object.entries(each).toSorted(([a], [b]) => (a < b ? -1 : 1))),
+  );
+
+export function summarizeForRecovery({
+  spec,
+  situation: { record, fingerprints },
+}: ClusterView): RecoveryFileExport['contents'] {
+  const { retention, ...remote } = spec.archive.remote ?? {};
+  const store = { ...remote, secret: undefined, bytesPerSecondMax: undefined };
+  const servers = record.spec.servers.map(({ name, storage }) => serialize([name, storage]));
+  return {
+    servers: servers.toSorted().join(),
+    retention: serialize([spec.backup.retention, retention]),
+    store: serialize(store),
+    secrets: listRequiredSecrets(spec)
+      .map(({ name }) => name)
+      .toSorted()
+      .join(),
+    version: String(record.spec.postgres.version),
+    ...(fingerprints === null ? {} : { rootKey: fingerprints.control }),
+  };
+}
+
+export function describeOutdatedRecoveryFile(view: ClusterView): string | null {
+  const { recoveryFile } = view.state;
+  if (recoveryFile === undefined) return null;
+  const current = summarizeForRecovery(view);
+  const changed = (Object.keys(SUBJECTS) as Subject[]).filter((subject) => {
+    const [before, now] = [recoveryFile.contents[subject], current[subject]];
+    return before !== undefined && now !== undefined && before !== now;
+  });
+  if (changed.length === 0) return null;
+  const subjects = changed.map((subject) => SUBJECTS[subject]).join(', ');
+  return `The recovery file of ${recoveryFile.at} lacks changes to ${subjects}. To replace it, run: pgswarm recovery-file export FILE`;
+}
