@@ -194,10 +194,12 @@ describe('dumps', function () {
     }
     sql("select pg_create_logical_replication_slot('reader', 'pgoutput')");
     sql('create table t as select 1 as n');
-    // The view is refreshed after the subscriptions are restored, and fails without the role.
-    sql("create role needed; create materialized view v as select 'needed'::text::regrole::text");
+    // The view is refreshed after the subscriptions are restored, and fails without the database.
+    sql('create database needed');
+    sql("create materialized view v as select has_database_privilege('needed', 'connect')");
     const { id } = await dump();
-    sql('insert into t values (2); drop role needed');
+    sql('insert into t values (2)');
+    sql('drop database needed');
     const load = (): Promise<string> =>
       backups
         .run({ kind: 'load', id, database: 'feed', replace: true })
@@ -208,10 +210,10 @@ describe('dumps', function () {
     for (const [hint] of refusal.matchAll(/DROP SUBSCRIPTION "\w+"|SELECT \w+\('\w+'\)/g)) {
       sql(hint);
     }
-    expect(await load()).to.include('role "needed" does not exist');
+    expect(await load()).to.include('database "needed" does not exist');
     expect(sql('select sum(n) from t')).to.equal('3');
 
-    sql('create role needed');
+    sql('create database needed');
     expect(await load()).to.equal('loaded');
     expect(sql('select sum(n) from t')).to.equal('1');
     expect(sql('select subname, subenabled from pg_subscription')).to.equal('manual|f');
@@ -222,6 +224,7 @@ describe('dumps', function () {
     ).to.match(/^(pgswarm_load_previous_ ?)+$/);
     sql('alter subscription manual set (slot_name = none); drop subscription manual');
     server.sql('drop database feed');
+    server.sql('drop database needed');
   });
 
   it('restore each database unchanged, including templates', async () => {

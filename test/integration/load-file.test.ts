@@ -85,6 +85,8 @@ describe('loading a file', function () {
       const file = dump(`printf %s '${start}create table t as select 1 / 0;'`);
       expect(await load(file, { replace: false }), start).to.include('use --replace');
     }
+    const elsewhere = dump("printf %s '\\connect side\ncreate table t as select 1 / 0;'");
+    expect(await load(elsewhere, { replace: false })).to.include('division by zero');
   });
 
   it('reads every format', async () => {

@@ -8,8 +8,6 @@ import {
   type DumpLoadResult,
 } from '../../core/backup/load';
 import { isBackupId } from '../../core/backup/names';
-import { listSystemChanges } from '../../core/major-upgrade/history';
-import { type ClusterView } from '../../core/situation';
 import { type Spec } from '../../core/spec/spec';
 import { type BackupStatus, type ClusterStatus } from '../../core/status';
 import { recordDumpLoadRequest } from '../../core/transitions/backups';
@@ -56,9 +54,7 @@ export async function run(
   if (options.owner === false) {
     throw createCommandError('MethodUnsuitable', '--no-owner applies only to files.');
   }
-  const dump = mayBeInEarlierCopy(view, status, backup)
-    ? { id: backup }
-    : requireDump(status, backup, describeUnlistedBackups(view));
+  const dump = requireDump(status, backup, describeUnlistedBackups(view));
   assertNoSubscriptions(spec, database);
   const replace = options.replace ?? false;
   const unloggedLoss = describeUnloggedDataLoss(dump, { database, replace });
@@ -86,17 +82,6 @@ export async function run(
   ports.output.print(`Loaded ${describeDumpLoad(request)} on ${server}.`);
   return EXIT_SUCCESS;
 }
-
-/** The status does not list what only the store has kept from before a major upgrade. */
-const mayBeInEarlierCopy = (
-  { spec, state }: ClusterView,
-  { backups, earlierBackups = [] }: ClusterStatus,
-  id: string,
-): boolean =>
-  isBackupId(id) &&
-  spec.archive.remote !== undefined &&
-  listSystemChanges(state).length > 0 &&
-  [...backups, ...earlierBackups].every((each) => each.id !== id);
 
 function requireDump(
   { cluster, backups, earlierBackups = [], primary }: ClusterStatus,

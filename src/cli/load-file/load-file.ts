@@ -4,7 +4,7 @@ import { ScriptLoader } from '../../adapters/postgres/load/script';
 import { loadWithStaging } from '../../adapters/postgres/load/staged-load';
 import { type Staging } from '../../adapters/postgres/load/staging';
 import { listStatements } from '../../core/dump-file/sql-scanner';
-import { isDataOnly, namesNoDatabase } from '../../core/dump-file/statements';
+import { fillsInitialDatabase, isDataOnly } from '../../core/dump-file/statements';
 import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { addDumpedRows } from './dumped-rows';
 import { type DumpInput } from './input';
@@ -50,7 +50,7 @@ async function loadScript(
   const hasOnlyData = isDataOnly(statements);
   // Such a database can hold any bytes, so there is no encoding to convert from.
   const isUnencoded = statements.includes("SET client_encoding = 'SQL_ASCII';");
-  if (namesNoDatabase(statements)) await staging.checkTarget(database);
+  if (fillsInitialDatabase(head.toString('latin1'))) await staging.checkTarget(database);
   const initial = hasOnlyData
     ? await copyForData(staging, options)
     : await createInitialDatabase(isUnencoded, staging, options);

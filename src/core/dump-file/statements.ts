@@ -121,10 +121,10 @@ export function isDataOnly(statements: readonly string[]): boolean {
   return first !== undefined && DATA.test(first);
 }
 
-/** Whether the first object in these statements is a table, a schema or the like. */
-export function namesNoDatabase(statements: readonly string[]): boolean {
-  const first = statements.find((text) => /^create\s/i.test(text));
-  return first !== undefined && classifyStatement(first).kind === 'other';
+/** Whether a script that begins with this text creates a table before it names a database. */
+export function fillsInitialDatabase(head: string): boolean {
+  const first = /^\s*(\\c|create\s+(database|table)\s)/im.exec(head);
+  return first?.[2]?.toLowerCase() === 'table';
 }
 
 export const isSessionSetup = (text: string): boolean => SESSION_SETUP.test(text);

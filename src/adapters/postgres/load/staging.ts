@@ -168,7 +168,10 @@ export class Staging {
          select from pg_shdepend where (refclassid, refobjid) = ('pg_authid'::regclass, r.oid))`,
     );
     const names = unused.map(({ name }) => name).filter((name) => this.hasAddedRole(name));
-    await this.#run(names.map((name) => `drop role ${quoteSqlIdentifier(name)};`).join('\n'));
+    for (const name of names) {
+      await this.#run(`drop role ${quoteSqlIdentifier(name)}`);
+      this.#options.note(`Role ${name} was dropped again, because the database does not use it.`);
+    }
   }
 
   /** Returns the name for a temporary database that the caller creates. */
