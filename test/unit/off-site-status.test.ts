@@ -6,6 +6,7 @@ import { buildBackupStatuses } from '../../src/core/backup/status';
 import { type BackupSummary } from '../../src/core/backup/task';
 import { collectWarnings } from '../../src/core/conditions/warnings';
 import { decide } from '../../src/core/decide';
+import { RESTORE_TO_LATEST_REQUEST } from '../../src/core/remote/listing';
 import { summarizeForRecovery } from '../../src/core/recovery/freshness';
 import { type Spec } from '../../src/core/spec/spec';
 import { recordingOutput } from '../support/cli-ports';
@@ -104,24 +105,55 @@ describe('the off-site status', () => {
     expect(shown?.problem).to.match(/^off site: .*damaged/);
   });
 
-  it('retires the systems that only the store knows to have been replaced', () => {
-    const to = cluster.state!.systemIdentifier!;
-    const retiredAfter = (...steps: (readonly [string, string])[]): unknown => {
-      const systemChanges = steps.map(([from, to], at) => ({
-        from,
-        to,
-        atMs: at + 1,
-        timeline: 1,
-      }));
-      const situation = withReport(cluster, 'pg2', listed({ systemChanges }));
+  describe('with upgrades that only the store knows', () => {
+    const current = cluster.state!.systemIdentifier!;
+    const latest = { ...RESTORE_TO_LATEST_REQUEST, volume: '', remoteOf: 'orders' };
+    const retiredAfter = (
+      steps: readonly (readonly [string, string])[],
+      backup: string | null = null,
+    ): unknown => {
+      const changes = steps.map(([from, to], at) => ({ from, to, atMs: at + 1, timeline: 1 }));
+      const situation = withReport(
+        withSpec(cluster, { bootstrap: { restore: { ...latest, backup, upload: true } } }),
+        'pg2',
+        listed({ earlier: { changes, backups: [], systemsWithDumps: ['2'] } }),
+      );
       if (decide(situation).rule !== 'record-earlier-upgrades') return null;
       const next = afterRecord(situation);
       expect(decide(next).rule).to.not.equal('record-earlier-upgrades');
-      return next.state?.retiredSystems?.map(({ systemIdentifier }) => systemIdentifier);
+      return (next.state?.retiredSystems ?? []).map((each) => [
+        each.systemIdentifier,
+        each.hasDumps,
+      ]);
     };
-    expect(retiredAfter(['1', '2'], ['2', to])).to.deep.equal(['1', '2']);
-    expect(retiredAfter([to, '2'], ['2', to])).to.deep.equal(['2']);
-    expect(retiredAfter(['1', to], [to, '2'])).to.equal(null);
+
+    it('retires the replaced systems', () => {
+      expect(
+        retiredAfter([
+          ['1', '2'],
+          ['2', current],
+        ]),
+      ).to.deep.equal([
+        ['1', false],
+        ['2', true],
+      ]);
+      expect(
+        retiredAfter([
+          [current, '2'],
+          ['2', current],
+        ]),
+      ).to.deep.equal([['2', true]]);
+      expect(
+        retiredAfter([
+          ['1', current],
+          [current, '2'],
+        ]),
+      ).to.equal(null);
+    });
+
+    it('retires nothing after the restore of a chosen backup, whose upgrade may have been undone', () => {
+      expect(retiredAfter([['1', current]], '20260101T000000Z')).to.deep.equal([]);
+    });
   });
 
   describe('with a recovery file', () => {

@@ -203,9 +203,13 @@ export function formatBackups(status: ClusterStatus, now: Date, isComplete = tru
 function formatEarlierBackups({ earlierBackups }: ClusterStatus, now: Date): readonly string[] {
   if (earlierBackups === undefined) return [];
   const rows = earlierBackups.map(
-    ({ id, method, postgresVersion, bytes, stoppedAt, on, expires }) => [
+    ({ id, method, postgresVersion, bytes, stoppedAt, on, offSite, expires }) => [
       ...[id, method, postgresVersion, formatByteCount(bytes)],
-      ...[`${formatAge(stoppedAt, now)} ago`, on.join(', '), expires],
+      ...[
+        `${formatAge(stoppedAt, now)} ago`,
+        on.concat(offSite === true ? 'off site' : []).join(', '),
+        expires,
+      ],
     ],
   );
   return [

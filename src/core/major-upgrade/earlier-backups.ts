@@ -1,9 +1,13 @@
 /** The backups of the systems that upgrades and undos have replaced, as they appear in the status. */
+import { type OffSiteRetentionSpec } from '../remote/spec';
+import { findOffSiteStore } from '../remote/status';
+import { effectiveOffSiteRetention, withTiersAsWindow } from '../retention/off-site';
 import { type ClusterView } from '../situation';
 import { type EarlierBackup } from './protocol';
 
 export interface EarlierBackupStatus extends EarlierBackup {
   readonly on: readonly string[];
+  readonly offSite?: true;
   /** Describes when the backup will be deleted. */
   readonly expires: string;
 }
@@ -14,15 +18,28 @@ export function listEarlierBackups(view: ClusterView): readonly EarlierBackupSta
     for (const backup of report?.majorUpgrade?.earlierBackups ?? []) {
       if (backup.systemIdentifier === view.state.systemIdentifier) continue;
       const on = [...(found.get(backup.id)?.on ?? []), name];
-      found.set(backup.id, { ...backup, on, expires: describeExpiry(backup, view) });
+      found.set(backup.id, {
+        ...backup,
+        on,
+        expires: describeExpiry(backup, view, view.spec.backup.retention),
+      });
     }
+  }
+  for (const backup of findOffSiteStore(view)?.earlier?.backups ?? []) {
+    const expires = describeExpiry(backup, view, effectiveOffSiteRetention(view.spec));
+    const on = found.get(backup.id)?.on ?? [];
+    found.set(backup.id, { ...backup, on, offSite: true, expires });
   }
   return [...found.values()].toSorted((a, b) => a.id.localeCompare(b.id));
 }
 
 /** See `hasRetiredArchiveExpired`. */
-function describeExpiry({ systemIdentifier }: EarlierBackup, { state, spec }: ClusterView): string {
-  const { keep, maxAgeMs } = spec.backup.retention;
+function describeExpiry(
+  { systemIdentifier }: EarlierBackup,
+  { state }: ClusterView,
+  rules: OffSiteRetentionSpec,
+): string {
+  const { keep, maxAgeMs } = withTiersAsWindow(rules);
   const retired = state.retiredSystems?.find((each) => each.systemIdentifier === systemIdentifier);
   if (keep === null && maxAgeMs === null) return 'never';
   if (state.majorUpgrade?.original !== undefined) return 'not before --accept';

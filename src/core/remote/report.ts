@@ -2,6 +2,7 @@
 import { type Lsn } from '../postgres/lsn';
 import { type BackupSummary } from '../backup/task';
 import { type SystemChange } from '../major-upgrade/history';
+import { type EarlierBackup } from '../major-upgrade/protocol';
 import { type SegmentInventory } from '../archive/inventory';
 
 /** A WAL position that includes every commit acknowledged before the timestamp `at` (ISO 8601). */
@@ -73,10 +74,17 @@ export interface OffSiteStoreReport {
   readonly checkedDrill?: string | undefined;
   /** The backups that `loss` concerns, if their metadata is readable. */
   readonly lostBackups?: readonly BackupSummary[];
-  /** The major upgrades and undos that led to this system. */
-  readonly systemChanges?: readonly SystemChange[];
+  /** Present if the store records major upgrades or undos that led to this system. */
+  readonly earlier?: EarlierCopies;
   /** Absent before 0.4.0. */
   readonly catalogue?: OffSiteCatalogue;
+}
+
+export interface EarlierCopies {
+  readonly changes: readonly SystemChange[];
+  /** The newest backups of the replaced systems. */
+  readonly backups: readonly EarlierBackup[];
+  readonly systemsWithDumps: readonly string[];
 }
 
 /** The complete and readable contents of the store. Long lists omit their oldest entries. */

@@ -5,6 +5,7 @@ import { isMajorUpgradeActive, type MajorUpgradeTask } from '../major-upgrade/ta
 import { findOffSiteStore } from '../remote/status';
 import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
 import { type ClusterView } from '../situation';
+import { type Spec } from '../spec/spec';
 import { type ClusterState } from '../state';
 import { isInUpdateWindow } from '../swarm/image';
 import { recordScratchRestoreRequest } from '../transitions/backups';
@@ -40,6 +41,12 @@ function findUnrecordedVersion({ primary, spec, state }: ClusterView): number | 
   return isCurrent && version !== undefined && version !== spec.postgres.version ? version : null;
 }
 
+/** Such a restore selects the last system from the histories of all systems in the store. */
+function wasRestoredToLatest({ cluster, bootstrap }: Spec): boolean {
+  const { remoteOf, backup, target } = bootstrap?.restore ?? {};
+  return remoteOf === cluster && backup === null && target?.point.kind === 'latest';
+}
+
 /** Returns why the upgrade should begin now, or null if it should not. */
 function findStartReason(
   { confirmedBy, failure }: MajorUpgradeTask,
@@ -72,14 +79,16 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
     section: 'upgrade',
     about: 'Records the major upgrades that only the off-site store knows, after a recovery.',
     when: (view) => {
-      const stored = findOffSiteStore(view)?.systemChanges ?? [];
-      return adoptSystemChanges(view.state, stored, view.situation.now);
+      const earlier = findOffSiteStore(view)?.earlier;
+      if (earlier === undefined) return null;
+      const isLatest = wasRestoredToLatest(view.spec);
+      return adoptSystemChanges(view.state, earlier, { at: view.situation.now, isLatest });
     },
     because: () => 'the off-site store records a major upgrade that the state record lacks',
     steps: (next) =>
       buildStateUpdateSteps(next, {
         summary: 'record the earlier major upgrades',
-        message: 'the off-site archives from before a major upgrade are now subject to retention',
+        message: 'the major upgrades in the off-site store were added to the history',
       }),
   }),
   rule<MajorUpgradeTask>({

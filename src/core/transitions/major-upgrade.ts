@@ -12,12 +12,8 @@ import { truncate } from '../truncate';
 import { recordBackupRequest } from './backups';
 import { type OperationKind } from '../operations/kinds';
 import { cancelOperations, cancelSuperseded } from './cancellation';
-import {
-  addSystemChange,
-  listSystemChanges,
-  MAX_SYSTEM_CHANGES,
-  type SystemChange,
-} from '../major-upgrade/history';
+import { addSystemChange, listSystemChanges, MAX_SYSTEM_CHANGES } from '../major-upgrade/history';
+import { type EarlierCopies } from '../remote/report';
 import { RECONNECTION_MS } from '../backup/task';
 
 const MAX_RETIRED_SYSTEMS = 8;
@@ -181,13 +177,14 @@ export function adoptSystem(
 }
 
 /**
- * Records the upgrades that only the off-site store knows, and retires the systems that they replaced.
- * Returns null if there are none. They occur after a recovery with a file from before the upgrade.
+ * Records the upgrades that only the off-site store knows, as after a recovery with a file from before
+ * them. Returns null if there are none. The replaced systems are retired only if `isLatest`, because
+ * the history of an undone system does not show that an earlier one has newer data.
  */
 export function adoptSystemChanges(
   state: ClusterState,
-  stored: readonly SystemChange[],
-  at: string,
+  { changes: stored, systemsWithDumps }: EarlierCopies,
+  { at, isLatest }: { readonly at: string; readonly isLatest: boolean },
 ): ClusterState | null {
   const known = listSystemChanges(state);
   const lastKnownMs = known.at(-1)?.atMs ?? 0;
@@ -198,8 +195,8 @@ export function adoptSystemChanges(
   if (missed.at(-1)?.to !== state.systemIdentifier || state.majorUpgrade !== undefined) return null;
   const systemChanges = [...known, ...missed].slice(-MAX_SYSTEM_CHANGES);
   return [...new Set(missed.map(({ from }) => from))]
-    .filter((id) => id !== state.systemIdentifier && !isRetiredSystem(state, id))
-    .map((systemIdentifier) => ({ systemIdentifier, at, hasDumps: true }))
+    .filter((id) => isLatest && id !== state.systemIdentifier && !isRetiredSystem(state, id))
+    .map((id) => ({ systemIdentifier: id, at, hasDumps: systemsWithDumps.includes(id) }))
     .reduce(retire, { ...state, systemChanges });
 }
 

@@ -3,6 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { createDirectoryDurably, writeFileDurably } from '../../adapters/postgres/durable-files';
+import { type Backup } from '../../core/backup/backup';
 import {
   formatSystemChange,
   parseSystemChanges,
@@ -48,6 +49,14 @@ export async function listEarlierSystems(
   );
 }
 
+export function summarizeEarlierBackup(
+  { id, method, bytes, stoppedAt, postgresVersion, omittedUnlogged }: Backup,
+  systemIdentifier: string,
+): EarlierBackup {
+  const backup = { id, method, bytes, stoppedAt, postgresVersion, systemIdentifier };
+  return omittedUnlogged === undefined ? backup : { ...backup, omittedUnlogged };
+}
+
 /** Lists the newest backups of those systems, except any that failed verification. */
 export async function listEarlierBackups(
   volume: string,
@@ -56,19 +65,8 @@ export async function listEarlierBackups(
   const found: EarlierBackup[] = [];
   for (const systemIdentifier of await listEarlierSystems(volume, current)) {
     const { backups } = await BackupCatalogue.view({ volume, systemIdentifier }).list();
-    for (const {
-      id,
-      method,
-      bytes,
-      stoppedAt,
-      postgresVersion,
-      omittedUnlogged,
-      verification,
-    } of backups) {
-      if (verification?.problem != null) continue;
-      const backup = { id, method, bytes, stoppedAt, postgresVersion, systemIdentifier };
-      found.push(omittedUnlogged === undefined ? backup : { ...backup, omittedUnlogged });
-    }
+    const intact = backups.filter(({ verification }) => verification?.problem == null);
+    found.push(...intact.map((each) => summarizeEarlierBackup(each, systemIdentifier)));
   }
   return found.toSorted((a, b) => a.id.localeCompare(b.id)).slice(-MAX_BACKUPS);
 }

@@ -80,6 +80,10 @@ export class OffSiteLocation {
     return this.#index;
   }
 
+  get systemIdentifier(): string {
+    return this.base.slice(this.base.lastIndexOf('/') + 1);
+  }
+
   get listing(): StoreListingStats | null {
     return this.#listing;
   }
@@ -119,7 +123,8 @@ export class OffSiteLocation {
       .map((base) => new OffSiteLocation({ ...shared, base, throttle: this.#throttle }));
   }
 
-  async list(work: WorkerRunContext, drill?: DrillCorruptionReport): Promise<void> {
+  /** With a `prefix`, the index contains only those objects. */
+  async list(work: WorkerRunContext, drill?: DrillCorruptionReport, prefix = ''): Promise<void> {
     const startedAtMs = performance.now();
     const index = new OffSiteStoreIndex(this.segmentBytes);
     const check = new CorruptObjectDetector(
@@ -128,7 +133,7 @@ export class OffSiteLocation {
     let objects = 0;
     this.#journal = [];
     try {
-      for await (const parts of this.remote.parts(this.base, '', work.signal)) {
+      for await (const parts of this.remote.parts(this.base, prefix, work.signal)) {
         work.progress();
         objects += parts.length;
         await forEachWithYield(parts, work, (part) => {

@@ -48,6 +48,8 @@ const OPEN_EVERY_MS = 5000;
  */
 const STALL_AFTER_MS = 5 * 60_000;
 
+const NOTHING_KNOWN: Omit<OffSiteReport, 'problem'> = { waiting: null, behindMs: null, backups: 0 };
+
 export class OffSiteUploader {
   readonly #options: OffSiteUploaderOptions;
   readonly #workers: SupervisedWorker[] = [];
@@ -135,8 +137,9 @@ export class OffSiteUploader {
     const [problem = null] = this.#workers
       .flatMap((worker) => worker.report()?.failure ?? [])
       .toSorted((a, b) => b.forMs - a.forMs);
-    const contents = this.#session?.report() ?? { waiting: null, behindMs: null, backups: 0 };
-    return { remote: { ...contents, problem } };
+    const { store, ...contents } = this.#session?.report() ?? NOTHING_KNOWN;
+    const listed = store === undefined ? {} : { store: { ...store, ...this.#history?.report() } };
+    return { remote: { ...contents, ...listed, problem } };
   }
 
   #start(name: string, worker: Pick<Worker, 'run'> & Partial<Worker>): void {

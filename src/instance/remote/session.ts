@@ -13,7 +13,6 @@ import {
 import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { parseWalFileName, segmentNumberAtLsn } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
-import { parseSystemChanges } from '../../core/major-upgrade/history';
 import { type OffSiteReport } from '../../core/protocol';
 import {
   computeOffSiteCoverage,
@@ -22,11 +21,7 @@ import {
   type OffSiteStoreContents,
 } from '../../core/remote/coverage';
 import { describeCorruptObjects } from '../../core/remote/damage';
-import {
-  OPEN_SEGMENT_PREFIX,
-  OWNER_MARKER_PREFIX,
-  SYSTEM_CHANGE_PREFIX,
-} from '../../core/remote/items';
+import { OPEN_SEGMENT_PREFIX, OWNER_MARKER_PREFIX } from '../../core/remote/items';
 import {
   findAbandonedBackupUploads,
   findSupersededOpenSegments,
@@ -287,7 +282,6 @@ export class OffSiteSession {
         keyTags: this.location.remote.keyTags,
         warnings: this.#warnings(),
         ...this.#describeLoss(),
-        ...this.#listSystemChanges(),
         checkedDrill: listing.checkedDrill,
         catalogue: this.#catalogue(),
       },
@@ -342,11 +336,6 @@ export class OffSiteSession {
       loss: `backup ${ids[0]} is damaged or cannot be decrypted`,
       lostBackups: lost.map((each) => summarizeBackup(each)),
     };
-  }
-
-  #listSystemChanges(): Pick<OffSiteStoreReport, 'systemChanges'> {
-    const systemChanges = parseSystemChanges(this.location.index.listIds(SYSTEM_CHANGE_PREFIX));
-    return systemChanges.length === 0 ? {} : { systemChanges };
   }
 
   #warnings(): readonly string[] {

@@ -14,20 +14,22 @@ import {
   OWNER_MARKER_PREFIX,
   SYSTEM_CHANGE_PREFIX,
 } from '../../core/remote/items';
+import { type EarlierCopies, type OffSiteStoreReport } from '../../core/remote/report';
 import { ArchiveStore } from '../archive/archive-store';
 import { listEarlierSystems, readSystemChanges } from '../major-upgrade/earlier-archives';
 import { type WorkerRunContext } from '../workers/worker';
+import { readEarlierCopies } from './earlier-copies';
 import { MultipartUploader } from './item-writer';
-import { type OffSiteLocation } from './location';
+import { type OffSiteLocation, type StoreListingStats } from './location';
 import { selectBaseBackups } from '../../core/archive/backups';
-
-const systemOf = ({ base }: OffSiteLocation): string => base.slice(base.lastIndexOf('/') + 1);
 
 export class UpgradeHistoryUploader {
   readonly #location: OffSiteLocation;
   readonly #volume: string;
   readonly #log: Log;
   readonly #completed = new Set<string>();
+  #earlier: EarlierCopies | null = null;
+  #readAfter: StoreListingStats | null = null;
 
   constructor(location: OffSiteLocation, archiveVolume: string, log: Log) {
     this.#location = location;
@@ -35,9 +37,21 @@ export class UpgradeHistoryUploader {
     this.#log = log;
   }
 
+  report(): Pick<OffSiteStoreReport, 'earlier'> {
+    return this.#earlier === null ? {} : { earlier: this.#earlier };
+  }
+
   async run(work: WorkerRunContext): Promise<void> {
+    await this.#upload(work);
+    const { listing } = this.#location;
+    if (listing === this.#readAfter) return;
+    this.#earlier = await readEarlierCopies(this.#location, work);
+    this.#readAfter = listing;
+  }
+
+  async #upload(work: WorkerRunContext): Promise<void> {
     const location = this.#location;
-    const changes = await readSystemChanges(this.#volume, systemOf(location));
+    const changes = await readSystemChanges(this.#volume, location.systemIdentifier);
     if (changes.length === 0) return;
     for (const name of changes.map(formatSystemChange)) {
       const item = SYSTEM_CHANGE_PREFIX + name;
@@ -49,12 +63,12 @@ export class UpgradeHistoryUploader {
         work,
       );
     }
-    const due = (await listEarlierSystems(this.#volume, systemOf(location))).filter(
+    const due = (await listEarlierSystems(this.#volume, location.systemIdentifier)).filter(
       (id) => !this.#completed.has(id),
     );
     if (due.length === 0) return;
     for (const other of await location.findOtherSystems(work)) {
-      if (due.includes(systemOf(other))) await this.#uploadLastWal(other, work);
+      if (due.includes(other.systemIdentifier)) await this.#uploadLastWal(other, work);
     }
     for (const id of due) this.#completed.add(id);
   }
@@ -67,7 +81,7 @@ export class UpgradeHistoryUploader {
     if (!isOwned || newest === undefined) return;
     const { segmentBytes } = other;
     const store = new ArchiveStore({
-      ...{ volume: this.#volume, systemIdentifier: systemOf(other), segmentBytes },
+      ...{ volume: this.#volume, systemIdentifier: other.systemIdentifier, segmentBytes },
       ...{ compression: 'none', isReadOnly: true, mayDiffer: () => true },
       onCorrupt: (stored, because) => {
         const file = formatStoredWalFileName(stored);

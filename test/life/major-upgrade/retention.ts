@@ -202,6 +202,9 @@ async function earlierCopy(life: UpgradeLife): Promise<void> {
     expect((await site.apply(document(next.wanted), ...WAIT)).code).to.equal(0);
     await untilRestorable(next, Date.now());
     await next.until('the backups', ({ backupUnderWay }) => backupUnderWay === null);
+    await next.until('the old dump', ({ earlierBackups = [] }) =>
+      earlierBackups.some(({ id, offSite }) => id === dump && offSite === true),
+    );
     await next.type('load', CLUSTER, dump, '--replace', '--yes', ...WAIT);
     expect(await next.sql('app', IDS)).to.deep.equal(rows);
     expect(next.offSiteSystems()).to.have.length(2);
