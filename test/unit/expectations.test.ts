@@ -69,7 +69,7 @@ function servers(...nodes: readonly string[]): readonly ServerSpec[] {
 
 describe('estimates compared with measurements', () => {
   // The benchmark table's columns are fault, cluster, n, and median, minimum and maximum downtime.
-  const page = readFileSync(join(__dirname, '../../docs/development/failover-figures.md'), 'utf8');
+  const page = readFileSync(join(__dirname, '../../docs/development/figures.md'), 'utf8');
   const measured = page
     .split('\n')
     .map((line) => line.split('|').map((cell) => cell.trim()))
