@@ -55,13 +55,11 @@ describe('an import on a real Swarm', function () {
   });
 
   it('explains an obstacle, and starts once it has been removed', async () => {
-    const trigger = `create trigger same before update on orders for each row
-      execute function suppress_redundant_updates_trigger(); alter table orders enable always trigger same`;
-    await queryOnce(uri(SOURCE_PORT), trigger);
+    await queryOnce(uri(SOURCE_PORT), 'create publication everything for all tables');
     const refused = await deployment.pgswarm('apply', '-f', FILE, '--wait=300');
-    expect(refused.stderr).to.include('would fire a second time in the copy (public.orders)');
+    expect(refused.stderr).to.include('has a publication FOR ALL TABLES');
     expect(await deployment.mustPgswarm('status', CLUSTER)).to.include('import: failed');
-    await queryOnce(uri(SOURCE_PORT), 'drop trigger same on orders');
+    await queryOnce(uri(SOURCE_PORT), 'drop publication everything');
     await untilReason('AwaitingCutover');
     expect(await deployment.mustPgswarm('status', CLUSTER)).to.match(
       /import: following, .* behind the source/,

@@ -356,6 +356,38 @@ describe('a followed import', function () {
     expect(await server.sql(OWN_OBJECTS)).to.equal('0');
   });
 
+  it('does not fire a trigger a second time, and restores its mode at the cutover', async () => {
+    await source.sql(
+      `set role shop; create table audit (id serial primary key, n int); create schema "Other";
+       create function note() returns trigger language plpgsql as
+         $$ begin insert into public.audit (n) values (new.n); return new; end $$;
+       create table "Other".keyed (n int primary key); create table unkeyed (n int);
+       create table parted (n int primary key) partition by range (n); create table part partition of parted default;
+       create trigger "One" after insert on "Other".keyed for each row execute function note();
+       create trigger two after insert on unkeyed for each row execute function note();
+       create trigger three after insert on parted for each row execute function note();
+       create trigger four after insert on "Other".keyed for each row execute function note();
+       alter table "Other".keyed enable always trigger "One", enable replica trigger four;
+       alter table unkeyed enable always trigger two; alter table parted enable always trigger three`,
+      'shop',
+    );
+    await copyAndFollow('admin');
+    await source.sql(
+      'insert into "Other".keyed values (1); insert into unkeyed values (2); insert into parted values (3)',
+      'shop',
+    );
+    await eventually(async () => expect(await server.sql('table part')).to.equal('3'));
+    expect(await server.sql('select count(*) from audit')).to.equal('3');
+    expect(await cutOver()).to.include({ state: 'drained' });
+    await server.order({ kind: 'finish' }, ['complete']);
+    for (const query of [
+      'table audit order by id',
+      'select tgrelid::regclass::text, tgname, tgenabled from pg_trigger where not tgisinternal order by 1, 2',
+    ]) {
+      expect(await server.sql(query), query).to.equal(await source.sql(query, 'shop'));
+    }
+  });
+
   describe('of large tables without a key', () => {
     const IDENTITIES = `select string_agg(relname || ' ' || relreplident::text, ', ' order by relname)
       from pg_class where relname in ('coded', 'plain', 'shapes', 'small')`;

@@ -164,10 +164,4 @@ export const findReplicationObstacles = (
     ({ isOwned }) => !isOwned,
     (names) => `following requires ${user} to own ${names}`,
   ),
-  ...tablesWhere(
-    database,
-    ({ hasReplicaTrigger }) => hasReplicaTrigger,
-    (names) =>
-      `triggers with ENABLE ALWAYS or ENABLE REPLICA would fire a second time in the copy (${names})`,
-  ),
 ];

@@ -95,8 +95,6 @@ export interface SourceTable {
   readonly hasIndexFunctions: boolean;
   /** Whether inserting a row can call a function that belongs to no extension. */
   readonly callsUserFunctions: boolean;
-  /** Whether a trigger would also fire for replicated rows. */
-  readonly hasReplicaTrigger: boolean;
 }
 
 export interface Exclusions {

@@ -21,7 +21,7 @@ import {
   dropOtherImports,
   dropPublication,
 } from '../../adapters/postgres/import/replication';
-import { liftForcedRowSecurity } from '../../adapters/postgres/import/row-security';
+import { suspendTableOptions } from '../../adapters/postgres/import/suspended-options';
 import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/session';
 import { runProgram } from '../../adapters/postgres/programs';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -330,5 +330,5 @@ async function subscribe(target: SqlSession, name: string, conninfo: string): Pr
     `create subscription ${name} connection ${quoteSqlLiteral(conninfo)} publication ${name}
        with (create_slot = false, slot_name = ${name}, copy_data = false, enabled = false, streaming = off)`,
   );
-  await liftForcedRowSecurity(target, name);
+  await suspendTableOptions(target, name);
 }

@@ -17,7 +17,7 @@ import {
   readSubscription,
   type SlotState,
 } from '../../adapters/postgres/import/replication';
-import { restoreForcedRowSecurity } from '../../adapters/postgres/import/row-security';
+import { restoreTableOptions } from '../../adapters/postgres/import/suspended-options';
 import { type SqlSession } from '../../adapters/postgres/import/session';
 import { type ImportReport } from '../../core/import/task';
 import { RESTART_HINT, type SourceContext } from './cutover';
@@ -141,7 +141,7 @@ export async function removeSubscriptions(context: TargetContext): Promise<void>
     const target = await sessions.openTarget(machine, database);
     await detachSubscription(target, name);
     await revertReplicaIdentities(target, name);
-    await restoreForcedRowSecurity(target, name);
+    await restoreTableOptions(target, name);
     await target.query(`drop schema if exists ${name} cascade; drop subscription ${name}`);
     target.close();
   });

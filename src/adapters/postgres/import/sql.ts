@@ -198,9 +198,7 @@ select format('%I.%I', nspname, relname) as name, ${listColumns(IS_NOT_GENERATED
              and not exists (select from pg_index where indrelid = c.oid and indisprimary and indimmediate)
             then ${LACKS_EQUALITY} else false end as "hasIncomparableIdentity",
        ${hasGeneratedColumn(`(relreplident = 'f' or exists (select ${IDENTITY_INDEX} and attnum = any (indkey)))`)}
-         as "hasGeneratedIdentity",
-       exists (select from pg_trigger where tgrelid = c.oid and tgenabled in ('A', 'R'))
-         as "hasReplicaTrigger"
+         as "hasGeneratedIdentity"
   from pg_class c join pg_namespace n on n.oid = relnamespace
  where relkind = 'r' and n.oid in ${USER_SCHEMAS} and nspname !~ '^${IMPORT_OBJECT_PREFIX}'
    and ${isNotInExtension('pg_class', 'c.oid')}
