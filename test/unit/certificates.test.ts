@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,6 +10,7 @@ import { expect } from 'chai';
 import {
   generateCaCertificate,
   generateKeyAndCertificate,
+  hasDeterministicSignatures,
 } from '../../src/adapters/tls/certificates';
 
 const secret = Buffer.from('the key of the cluster');
@@ -42,10 +44,22 @@ describe('cluster certificates', () => {
 
   it('are valid for a client whose clock is slow', async () => {
     const { certificate, authority } = await make('a', 'pg1');
-    for (const file of [certificate, authority]) {
-      const { validFrom } = new X509Certificate(readFileSync(file));
-      expect((Date.now() - Date.parse(validFrom)) / 3_600_000).to.be.within(24, 25);
-    }
+    const ageInHours = (file: string): number =>
+      (Date.now() - Date.parse(new X509Certificate(readFileSync(file)).validFrom)) / 3_600_000;
+    expect(ageInHours(certificate)).to.be.within(24, 25);
+    expect(ageInHours(authority)).to.be.above(24);
+  });
+
+  it('have the same CA certificate every time, except for the signature of an old OpenSSL', async () => {
+    const isExact = hasDeterministicSignatures(execFileSync('openssl', ['version']).toString());
+    const describe = async (folder: string): Promise<unknown> => {
+      const { authority } = await make(folder, 'pg1');
+      const { raw, serialNumber, validFrom, validTo } = new X509Certificate(
+        readFileSync(authority),
+      );
+      return isExact ? raw : [serialNumber, validFrom, validTo];
+    };
+    expect(await describe('a')).to.deep.equal(await describe('b'));
   });
 
   it('can be verified with a CA certificate generated anywhere in the cluster', async () => {

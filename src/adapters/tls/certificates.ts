@@ -3,7 +3,13 @@
  * so every server and endpoint can issue its own certificate, and nothing needs to be stored or
  * distributed.
  */
-import { createECDH, createHmac, createPrivateKey, generateKeyPairSync } from 'node:crypto';
+import {
+  createECDH,
+  createHmac,
+  createPrivateKey,
+  generateKeyPairSync,
+  randomBytes,
+} from 'node:crypto';
 import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
@@ -35,8 +41,12 @@ export interface CertificateOptions {
 const CURVE = 'prime256v1';
 /** Certificates are valid from this long before they are issued, for clients with slow clocks. */
 const BACKDATING_MS = 24 * 60 * 60_000;
-const AUTHORITY_DAYS = 7300;
+/** The dates are fixed, so that the CA certificate is always the same. */
+const AUTHORITY_VALIDITY = ['-startdate', '20250101000000Z', '-enddate', '20750101000000Z'];
 export const CERTIFICATE_VALIDITY_DAYS = 365;
+
+const SERIAL_BYTES = 16;
+const toSerial = (bytes: Buffer): string => `01${bytes.toString('hex', 0, SERIAL_BYTES)}`;
 
 export const tlsFilePaths = (directory: string): TlsFiles => ({
   certificate: join(directory, 'server.crt'),
@@ -52,12 +62,16 @@ export async function generateKeyAndCertificate(options: CertificateOptions): Pr
   await writeAuthority(options);
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: CURVE });
   await writeSecret(part('key'), privateKey.export({ type: 'sec1', format: 'pem' }));
+  const start = new Date(Date.now() - BACKDATING_MS).toISOString().replaceAll(/[-:T]|\.\d+/g, '');
   await issue(directory, {
     subject: names[0] ?? '',
     names,
     key: part('key'),
-    days: CERTIFICATE_VALIDITY_DAYS,
-    signing: ['-extensions', 'leaf', '-cert', files.authority, '-keyfile', part('ca.key')],
+    serial: toSerial(randomBytes(SERIAL_BYTES)),
+    signing: [
+      ...['-startdate', start, '-days', String(CERTIFICATE_VALIDITY_DAYS)],
+      ...['-extensions', 'leaf', '-cert', files.authority, '-keyfile', part('ca.key')],
+    ],
     output: part('certificate'),
   });
   await rename(part('key'), files.key);
@@ -77,8 +91,8 @@ export async function generateCaCertificate(
 }
 
 /**
- * Writes the CA certificate. Each call produces a different certificate, but they are
- * interchangeable because they share the same subject and key.
+ * Writes the CA certificate. Before OpenSSL 3.2, which added deterministic signatures (RFC 6979), each
+ * call produces a different signature. Such certificates are interchangeable.
  */
 async function writeAuthority({
   cluster,
@@ -93,19 +107,29 @@ async function writeAuthority({
     subject: `pgswarm ${cluster}`,
     names: [],
     key,
-    days: AUTHORITY_DAYS,
-    signing: ['-extensions', 'authority', '-selfsign', '-keyfile', key],
+    serial: toSerial(createHmac('sha256', secret).update('serial number').digest()),
+    signing: [
+      ...AUTHORITY_VALIDITY,
+      ...['-extensions', 'authority', '-selfsign', '-keyfile', key],
+      ...(hasDeterministicSignatures(await openssl('version')) ? ['-sigopt', 'nonce-type:1'] : []),
+    ],
     output: `${authority}.new`,
   });
   await rename(`${authority}.new`, authority);
+}
+
+export function hasDeterministicSignatures(versionText: string): boolean {
+  const [, major, minor] = /^OpenSSL (\d+)\.(\d+)/.exec(versionText) ?? [];
+  return Number(major) > 3 || (Number(major) === 3 && Number(minor) >= 2);
 }
 
 interface CertificateRequest {
   readonly subject: string;
   readonly names: readonly string[];
   readonly key: string;
-  readonly days: number;
-  /** The options for `openssl ca` that select the issuer and the extensions. */
+  /** Hexadecimal. Some clients reject two certificates with the same issuer and serial number. */
+  readonly serial: string;
+  /** The options for `openssl ca` that select the dates, the issuer and the extensions. */
   readonly signing: readonly string[];
   readonly output: string;
 }
@@ -113,18 +137,18 @@ interface CertificateRequest {
 /** Uses `openssl ca`, because before OpenSSL 3.4 no other command can set the start date. */
 async function issue(
   directory: string,
-  { subject, names, key, days, signing, output }: CertificateRequest,
+  { subject, names, key, serial, signing, output }: CertificateRequest,
 ): Promise<void> {
   const work = await mkdtemp(join(directory, 'issue-'));
   try {
     const [settings, request] = [join(work, 'settings'), join(work, 'request')];
     await writeFile(settings, opensslSettings(subject, names, work));
     await writeFile(join(work, 'index'), '');
+    await writeFile(join(work, 'serial'), `${serial}\n`);
     await openssl('req', '-new', '-config', settings, '-key', key, '-out', request);
-    const start = new Date(Date.now() - BACKDATING_MS).toISOString().replaceAll(/[-:T]|\.\d+/g, '');
     await openssl(
       ...['ca', '-batch', '-notext', '-config', settings, '-in', request, '-out', output],
-      ...['-startdate', start, '-days', String(days), ...signing],
+      ...signing,
     );
   } finally {
     await rm(work, { recursive: true, force: true });
@@ -155,7 +179,7 @@ default_ca = issuer
 [issuer]
 database = ${work}/index
 new_certs_dir = ${work}
-rand_serial = yes
+serial = ${work}/serial
 default_md = sha256
 policy = policy
 [policy]
@@ -182,6 +206,5 @@ async function writeSecret(path: string, text: string | Buffer): Promise<void> {
   await writeFile(path, text, { mode: 0o600 });
 }
 
-async function openssl(...args: readonly string[]): Promise<void> {
-  await runProgram('openssl', args, { binDirectory: '' });
-}
+const openssl = (...args: readonly string[]): Promise<string> =>
+  runProgram('openssl', args, { binDirectory: '' });
