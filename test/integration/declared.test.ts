@@ -212,6 +212,21 @@ describe('declared roles and databases', () => {
     }
   });
 
+  it('can have capitals and hyphens in their names', async () => {
+    const roles = [role('Web-Shop', { memberOf: ['Back-Office'] }), role('Back-Office')];
+    const databases = [
+      { name: 'My-Shop', owner: 'Web-Shop', connectionLimit: 3, extensions: ['pgcrypto'] },
+    ];
+    expect((await ensure(roles, 'here', databases)).problem).to.equal(null);
+    const rotation = { 'Web-Shop': { number: 1, isOverlapping: true } };
+    expect((await ensureLoginRoles(server.address, rotation, () => 'next')).problem).to.equal(null);
+    const facts = `select datdba::regrole, pg_has_role('Web-Shop_2', 'Back-Office', 'member'),
+        (select 'role=Web-Shop' = any (rolconfig) from pg_roles where rolname = 'Web-Shop_2'),
+        exists (select from pg_extension where extname = 'pgcrypto')
+      from pg_database where datname = current_database()`;
+    expect(server.sql(facts, 'My-Shop')).to.equal('"Web-Shop"|t|t|t');
+  });
+
   it('leave an unrelated role alone if its name collides with a login', async () => {
     server.sql('create role staff_2 login');
     const logins = { staff: { number: 1, isOverlapping: true } };

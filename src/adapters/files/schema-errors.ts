@@ -53,8 +53,8 @@ const FORMAT_ERRORS: Readonly<Record<string, (text: string) => Explanation | nul
     hint: 'use up to 30 lowercase letters, digits and hyphens, for example pg1',
   }),
   identifier: (text) => ({
-    message: `${quoteForMessage(text)} is not a valid unquoted PostgreSQL identifier`,
-    hint: 'use up to 63 lowercase letters, digits and underscores',
+    message: `${quoteForMessage(text)} is not a valid name for a role or database`,
+    hint: 'use up to 63 letters, digits, underscores and hyphens',
   }),
   hostname: (text) => ({
     message: `${quoteForMessage(text)} is not a valid hostname`,

@@ -443,10 +443,10 @@ function checkReservedName(
 ): ValidationFinding[] {
   if (name === undefined) return [];
   const hint = 'use a different name, such as app';
-  if (!/^[a-z_][a-z0-9_]{0,62}$/.test(name)) {
+  if (!/^[A-Za-z_][\w-]{0,62}$/.test(name)) {
     const message = `invalid PostgreSQL identifier ${quoteForMessage(name)}`;
     return [
-      createFieldError(at, message, 'use at most 63 lowercase letters, digits and underscores'),
+      createFieldError(at, message, 'use at most 63 letters, digits, underscores and hyphens'),
     ];
   }
   const prefix = ['pg_', 'pgswarm_'].find((start) => name.startsWith(start));

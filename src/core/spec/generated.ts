@@ -68,11 +68,11 @@ export interface PostgresCluster {
        */
       hba?: string[];
       /**
-       * Name of the initial database, which is created with the cluster. Use lowercase letters, digits and underscores.
+       * Name of the initial database, which is created with the cluster. Use letters, digits, underscores and hyphens. The name is case-sensitive.
        */
       database?: string;
       /**
-       * Role that owns the initial database. pgswarm creates the role with the cluster and generates its password. Use lowercase letters, digits and underscores.
+       * Role that owns the initial database. pgswarm creates the role with the cluster and generates its password. Use letters, digits, underscores and hyphens. The name is case-sensitive.
        */
       owner?: string;
     };
