@@ -29,6 +29,7 @@ import {
   chooseOffSiteUploader,
   misreadsOffSiteSettings,
   assignedArchiveSettings,
+  isSuccessor,
 } from './remote/uploader';
 import { activeRecloneId } from './replication/reclone';
 import { type ScratchRestoreInstruction } from './restore/scratch-restore';
@@ -316,6 +317,7 @@ function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined)
     ...own,
     subnet,
     archive: assignedArchiveSettings(spec),
+    ...(isSuccessor(spec) ? { continuesOffSiteCopy: true as const } : {}),
     ...(spec.servers.some(usesArchiveReplication) ? {} : { leavesSegmentsOpen: true as const }),
     retention,
     ...(roles === undefined ? {} : { roles }),

@@ -1,3 +1,5 @@
+import { type TruncatedNameList } from './postgres/contents';
+import { type KnownOffSiteDamage } from './remote/known-damage';
 import { type RecoveryFileExport } from './recovery/freshness';
 import { type LoginRotations } from './postgres/logins';
 import type { ArchivePausesByServer } from './archive/pause';
@@ -171,6 +173,7 @@ export interface ClusterState {
    * do not overwrite it.
    */
   readonly offSiteFinding?: RestoreDrillFinding;
+  readonly offSiteDamage?: KnownOffSiteDamage;
   /** The active restore drill schedule. */
   readonly drillSchedule: ScheduleState | null;
   readonly lastPreview: ScratchRestoreResult | null;
@@ -186,6 +189,8 @@ export interface ClusterState {
   readonly systemChanges?: readonly SystemChange[];
   /** The system whose outdated columns a user has recomputed after its major upgrade. */
   readonly recomputedSystem?: string;
+  /** Columns with values of an earlier major version that were loaded from dumps after the upgrade. */
+  readonly loadedColumns?: TruncatedNameList;
   /** The last export of a recovery file that includes this cluster. */
   readonly recoveryFile?: RecoveryFileExport;
   /** The requested or running in-place restore. */

@@ -104,10 +104,11 @@ export const createInstanceComponents = (
       },
     },
     {
-      report: () => backups.report(),
+      report: () => ({ ...backups.report(), ...components.recall.report() }),
       follow: ({ assignment, leaderMs, postgres, storedOffSite }) => {
         const { others, settings, backup, load } = assignment;
         components.recall.spec = settings.archive.remote;
+        components.recall.continuesOffSiteCopy = settings.continuesOffSiteCopy === true;
         backups.setPeers(isTimelineForkRequested(assignment) ? [] : others);
         backups.setRetentionContext({
           ...buildRetentionContext(settings, postgres),

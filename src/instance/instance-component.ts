@@ -24,6 +24,7 @@ export type ComponentReportFields = Pick<
   | 'dataDisk'
   | 'archive'
   | 'remote'
+  | 'offSiteDamage'
   | 'backup'
   | 'backups'
   | 'load'

@@ -1,7 +1,10 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { findOutdatedObjects } from '../../src/adapters/postgres/outdated-objects';
+import {
+  findOutdatedObjects,
+  listLoadedColumns,
+} from '../../src/adapters/postgres/outdated-objects';
 import { errorMessage } from '../../src/core/errors';
 import { rejectUnsupportedObjects } from '../../src/instance/major-upgrade/databases';
 import { BareServer } from './support/bare-server';
@@ -62,6 +65,7 @@ describe('the check before a major upgrade', () => {
        create table list (mails citext[] constraint listed unique); create materialized view bare as select unaccent(body) from t;
        create view inside as select unaccent(body) from t; create view outside as table inside;
        create materialized view nested as table outside; create domain worded as text check (words(value) <> '{}');
+       create materialized view matched as select from t where body @@ 'word'::text;
        create materialized view summed as select sum(n), max(body) from t;
        create table parted (body text check (words(body) <> '{}'), code text check (code ~ '^a')) partition by hash (upper(body));
        create index plain on t (substring(body, 2), body, lower(span), length(body), digest(body, 'md5'))`,
@@ -90,12 +94,16 @@ describe('the check before a major upgrade', () => {
       'constraint parted_body_check of parted',
       'constraint worded_check of domain worded',
       'materialized view bare',
+      'materialized view matched',
       'materialized view nested',
       't.saved',
       't.stems',
     ];
     expect(await find(17)).to.have.members(['7 indexes', ...stored, 'the partition key of parted']);
     expect(await find(16)).to.have.members(['2 indexes', ...stored]);
+    const address = { ...server!.address, database: 'texts' };
+    expect(await listLoadedColumns(address, { from: 17, to: 18 })).to.eql(['public.t.saved']);
+    expect(await listLoadedColumns(address, { from: 18, to: 18 })).to.eql([]);
     server!.sql('drop extension unaccent cascade', 'texts');
     expect(await find(16)).to.eql(['0 indexes']);
   });

@@ -76,6 +76,7 @@ export const FIXED_LIVES: readonly FixedLife[] = [
     'earlier-copy',
     'a recovered cluster loads and expires the old version in the store',
   ),
+  majorUpgrade('stored-damage', 'damage that a preview finds is reported, and expired WAL is not'),
   majorUpgrade('both-policies', 'a restore, a preview and a load use what only the store has kept'),
   majorUpgrade(
     'abandoned-timeline',

@@ -80,6 +80,13 @@ describe('the off-site status', () => {
     expect(describeOffSiteProblem(viewWith(listed({})))).to.equal(null);
   });
 
+  it('does not delay the major upgrade of a test copy', () => {
+    const restore = { ...RESTORE_TO_LATEST_REQUEST, volume: '', remoteOf: 'shop', upload: false };
+    const view = viewWith({}, withSpec(cluster, { bootstrap: { restore } }));
+    expect(findOffSiteProblem(view)?.reason).to.equal('RestoreSource');
+    expect(describeOffSiteProblem(view)).to.equal(null);
+  });
+
   it('shows the progress of the first upload instead of asking for a backup', () => {
     const { remote } = listed({ obstacle: { reason: 'NoBackup', message: 'no backup' } });
     const progress = 'uploading backup b: 5% of 84 MB';

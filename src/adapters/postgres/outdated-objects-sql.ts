@@ -4,8 +4,9 @@
  * not wait for a migration.
  */
 
-const USES_TEXT_SEARCH = `(table searches) and (proargtypes::oid[] || prorettype)
-  && array['tsvector', 'tsquery', 'regconfig', 'regdictionary']::regtype[]::oid[]`;
+/** Some functions, such as that of `text @@ text`, take and return only ordinary types. */
+const USES_TEXT_SEARCH = `(table searches) and (proname ~ '^ts_' or (proargtypes::oid[] || prorettype)
+  && array['tsvector', 'tsquery', 'regconfig', 'regdictionary']::regtype[]::oid[])`;
 
 /** `substring` with two text arguments and JSON paths take regular expressions. */
 const USES_UNICODE = `'unicode' = any ($1) and (
@@ -90,6 +91,12 @@ union all
 select format('constraint %I of domain %s', conname, contypid::regtype) from pg_constraint
  where contypid >= 16384 and oid < $3::oid and ${mayDiffer('conbin::text', 'false')}
    and contypid not in (select objid from member)`;
+
+/** A dump contains the values of these columns. Everything else is computed again by its load. */
+export const DUMPED_SEARCH_COLUMNS_SQL = `with recursive ${COMMON_TABLES}
+select c.oid::regclass || '.' || quote_ident(attname) as name from old c join pg_attribute on attrelid = c.oid
+ where relkind = 'r' and attgenerated = '' and atttypid in (select type from changed where family = 'search')
+ order by 1`;
 
 export const OUTDATED_OBJECTS_SQL = `with recursive ${COMMON_TABLES} ${INDEXES}
 union all select 'column', name, false, '[]' from (${STORED_VALUES}) stored (name)

@@ -6,12 +6,15 @@ import {
   type TruncatedNameList,
   type OutdatedObjects,
 } from '../../core/postgres/contents';
-import { OUTDATED_OBJECTS_SQL } from './outdated-objects-sql';
+import { DUMPED_SEARCH_COLUMNS_SQL, OUTDATED_OBJECTS_SQL } from './outdated-objects-sql';
 import { queryEachDatabase } from './contents';
 import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 
 /** The largest value that a timer accepts. */
 const NO_TIMEOUT_MS = 2 ** 31 - 1;
+
+const UNIQUE_VIOLATION = '23505';
+const MAX_OID = 2 ** 32 - 1;
 
 interface OutdatedObject {
   readonly database: string;
@@ -55,6 +58,25 @@ export async function findOutdatedObjects(
   return { indexes: listOf('index'), columns: listOf('column') };
 }
 
+/** Lists the outdated columns of a database that was loaded from a dump of the major version `from`. */
+export async function listLoadedColumns(
+  address: LocalPostgresAddress,
+  { from, to }: Pick<CarriedRelations, 'from' | 'to'>,
+): Promise<readonly string[]> {
+  const features = listChangedFeatures(from, to);
+  if (features.length === 0) return [];
+  const connection = new LocalConnection(address);
+  try {
+    const rows = await connection.query<{ name: string }>(DUMPED_SEARCH_COLUMNS_SQL, {
+      values: [features, [], MAX_OID],
+      timeoutMs: NO_TIMEOUT_MS,
+    });
+    return rows.map(({ name }) => name);
+  } finally {
+    connection.close();
+  }
+}
+
 /** Tries every index, and then throws if one failed. PostgreSQL builds an index as its table's owner. */
 export async function rebuildOutdatedIndexes(
   address: LocalPostgresAddress,
@@ -66,8 +88,13 @@ export async function rebuildOutdatedIndexes(
     if (index.kind !== 'index') continue;
     signal.throwIfAborted();
     await rebuild(address, index).catch((error: unknown) => {
+      // The detail names a duplicate key, which is data and must not appear in the status.
+      const isDuplicate = (error as { code?: string }).code === UNIQUE_VIOLATION;
+      const hint = isDuplicate
+        ? ". The new version regards two of its keys as equal; the primary's log names them"
+        : '';
       failures.push(
-        `could not rebuild index ${index.name} in database ${index.database}: ${errorMessage(error)}`,
+        `could not rebuild index ${index.name} in database ${index.database}: ${errorMessage(error)}${hint}`,
       );
     });
     progress();

@@ -8,6 +8,7 @@ import {
   type DumpLoadResult,
 } from '../../core/backup/load';
 import { isBackupId } from '../../core/backup/names';
+import { formatNameList } from '../../core/postgres/contents';
 import { type Spec } from '../../core/spec/spec';
 import { type BackupStatus, type ClusterStatus } from '../../core/status';
 import { recordDumpLoadRequest } from '../../core/transitions/backups';
@@ -77,9 +78,19 @@ export async function run(
       return recordDumpLoadRequest(state, request);
     },
   });
-  const { problem, server } = await waitForLoad(ports, cluster, request, options.wait);
+  const { problem, server, outdatedColumns } = await waitForLoad(
+    ports,
+    cluster,
+    request,
+    options.wait,
+  );
   if (problem !== null) throw createCommandError('LoadFailed', problem);
   ports.output.print(`Loaded ${describeDumpLoad(request)} on ${server}.`);
+  if (outdatedColumns !== undefined) {
+    ports.output.note(
+      `Warning: searches can miss rows in values that an earlier major version computed (${formatNameList(outdatedColumns)}). Recompute them, and then run: pgswarm major-upgrade ${cluster} --recomputed`,
+    );
+  }
   return EXIT_SUCCESS;
 }
 

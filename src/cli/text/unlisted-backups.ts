@@ -1,9 +1,16 @@
+import { findOffSiteStore } from '../../core/remote/status';
+import { keepsMoreOffSite } from '../../core/remote/uploader';
 import { type ClusterView } from '../../core/situation';
 
-/** Explains why the backup list may be incomplete. Null if every server has sent a report. */
-export function describeUnlistedBackups({ servers }: ClusterView): string | null {
-  const names = servers.filter(({ lastReport }) => lastReport === null).map(({ name }) => name);
-  return names.length === 0
-    ? null
-    : `the operator has not received a backup list from ${names.join(', ')}`;
+/** Explains why the backup list may be incomplete. Null if the servers and the store are known. */
+export function describeUnlistedBackups(view: ClusterView): string | null {
+  const names = view.servers
+    .filter(({ lastReport }) => lastReport === null)
+    .map(({ name }) => name);
+  if (names.length > 0) {
+    return `the operator has not received a backup list from ${names.join(', ')}`;
+  }
+  return keepsMoreOffSite(view.spec) && findOffSiteStore(view) === null
+    ? 'the off-site store has not been listed recently'
+    : null;
 }

@@ -3,7 +3,7 @@
  * most once. It must not be retried if its outcome is unknown, because clients may already have
  * written to the loaded database.
  */
-import { formatNameList } from '../postgres/contents';
+import { formatNameList, type TruncatedNameList } from '../postgres/contents';
 import { quoteSqlIdentifier } from '../postgres/declared';
 import { type BackupSummary, type BackupTaskProgress } from './task';
 
@@ -57,7 +57,10 @@ export type DumpLoadInstruction = Pick<DumpLoadRequest, 'backup' | 'database' | 
 };
 
 /** The progress reported by the primary. */
-export type DumpLoadProgress = BackupTaskProgress;
+export interface DumpLoadProgress extends BackupTaskProgress {
+  /** The columns whose values an earlier major version computed. */
+  readonly outdatedColumns?: TruncatedNameList;
+}
 
 /** The outcome of the last attempt to load a dump. */
 export interface DumpLoadResult {
@@ -66,6 +69,7 @@ export interface DumpLoadResult {
   readonly server: string;
   /** The error message, or null on success. */
   readonly problem: string | null;
+  readonly outdatedColumns?: TruncatedNameList;
 }
 
 export const buildDumpLoadInstruction = ({

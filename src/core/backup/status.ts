@@ -2,6 +2,7 @@
 import { checkBackupListStaleness } from '../conditions/evidence';
 import { type ClusterView } from '../situation';
 import { type BackupSummary, type ScheduleFailure } from './task';
+import { keepsMoreOffSite } from '../remote/uploader';
 import { findOffSiteCatalogue, findOffSiteStore } from '../remote/status';
 
 export interface BackupStatus extends Omit<BackupSummary, 'verification'> {
@@ -52,7 +53,7 @@ export function buildBackupStatuses(view: ClusterView): readonly BackupStatus[] 
   for (const { verification: _, ...stored } of findOffSiteCatalogue(view)?.backups ?? []) {
     const local = all.get(stored.id);
     // Without a policy of its own, the store is about to delete a backup that no server has.
-    if (local === undefined && view.spec.archive.remote?.retention === undefined) continue;
+    if (local === undefined && !keepsMoreOffSite(view.spec)) continue;
     all.set(stored.id, {
       ...(local ?? { ...stored, on: [], verifiedAt: null, problem: null }),
       offSite: true,

@@ -110,7 +110,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
     reasons: {
       BackupDamaged: 'a damaged backup cannot be uploaded',
       FarBehind: 'off-site copy is lagging',
-      RecoveryPointLost: 'an older off-site backup is damaged',
+      RecoveryPointLost: 'an older recovery point is lost off site',
       HistoryConflict: 'off-site copy has a conflicting timeline history',
       HistoryMissing: 'off-site copy is missing a timeline history file',
       RestoreSource: 'off-site uploads are suspended',

@@ -1,4 +1,6 @@
 /** Decides whether an upgrade may begin, be accepted or be undone. */
+import { isUploadSuspended } from '../remote/uploader';
+import { mergeNameLists } from './recomputation';
 import { listUsableBackups } from '../conditions/recovery';
 import { failoverPriority } from '../failover/priority';
 import { listOperations } from '../operations/active';
@@ -59,6 +61,8 @@ export function findUpgradeBlocker(
 
 /** Unlike the `OffSiteCopy` condition, this includes an error that has only just occurred. */
 export function describeOffSiteProblem(view: ClusterView): string | null {
+  // A test copy has nothing to upload.
+  if (isUploadSuspended(view.spec)) return null;
   const found = findOffSiteProblem(view);
   if (found !== null && found.reason !== 'RecoveryPointLost') return found.because;
   // Older recovery points do not affect the upgrade.
@@ -235,11 +239,12 @@ export const describeMissingUndoTarget = ({ from, original }: MajorUpgradeTask):
   `no responding server has both the complete old data and PostgreSQL ${from} (the data was kept on ${original?.holders.join(', ') ?? 'no server'})`;
 
 export function findOutdated(
-  { primary }: ClusterView,
+  { primary, state }: ClusterView,
   kind: keyof OutdatedObjects,
 ): TruncatedNameList | null {
-  const list = primary?.report?.contents?.outdated?.[kind];
-  return list === undefined || list.count === 0 ? null : list;
+  const loaded = kind === 'columns' ? state.loadedColumns : null;
+  const list = mergeNameLists(loaded, primary?.report?.contents?.outdated?.[kind]);
+  return list.count === 0 ? null : list;
 }
 
 function describePendingIndexes(view: ClusterView): string | null {

@@ -374,6 +374,8 @@ export interface InstanceSettings {
   readonly activeKey?: string;
   /** Set if clients must use TLS. */
   readonly isTlsRequired?: true;
+  /** Set if the store has backups and WAL from before the cluster was restored from it. */
+  readonly continuesOffSiteCopy?: true;
   readonly allowsMd5Passwords?: true;
   /** The endpoint settings. Absent if clients connect directly to the servers. */
   readonly endpoint?: EndpointSettings;

@@ -1,4 +1,5 @@
 /** What an instance manager reports to the operator leader. */
+import { type DownloadDamage } from '../remote/known-damage';
 import type { ServerActivity } from '../activity/sessions';
 import type { DumpLoadProgress } from '../backup/load';
 import type { BackupSummary, BackupTaskProgress } from '../backup/task';
@@ -170,6 +171,7 @@ export interface Report {
   readonly dataDisk?: DiskHealth;
   /** The status of off-site uploads. Reported only by the server that performs them. */
   readonly remote?: OffSiteReport;
+  readonly offSiteDamage?: DownloadDamage;
   /** The WAL archiving status. Null until there is something to archive. */
   readonly archive: ArchiveReport | null;
   /** The progress of the current or most recent backup. */

@@ -17,18 +17,20 @@ export const identityRecordName = (cluster: string): string => `pgswarm.${cluste
 /** What the state record knows about major upgrades. `majorUpgrade` is one that awaits a decision. */
 export type UpgradeMemory = Pick<
   ClusterState,
-  'retiredSystems' | 'systemChanges' | 'recomputedSystem' | 'majorUpgrade'
+  'retiredSystems' | 'systemChanges' | 'recomputedSystem' | 'loadedColumns' | 'majorUpgrade'
 >;
 
 export const selectUpgradeMemory = ({
   retiredSystems,
   systemChanges,
   recomputedSystem,
+  loadedColumns,
   majorUpgrade,
 }: UpgradeMemory): UpgradeMemory => ({
   ...(retiredSystems === undefined ? {} : { retiredSystems }),
   ...(systemChanges === undefined ? {} : { systemChanges }),
   ...(recomputedSystem === undefined ? {} : { recomputedSystem }),
+  ...(loadedColumns === undefined ? {} : { loadedColumns }),
   ...(majorUpgrade?.phase === 'upgraded' || majorUpgrade?.phase === 'starting'
     ? { majorUpgrade: { ...majorUpgrade, phase: 'upgraded' } }
     : {}),

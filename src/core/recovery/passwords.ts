@@ -2,6 +2,7 @@
  * When a cluster is recreated from its own data, it keeps its existing passwords, even if the key
  * from which they were derived has been lost. A copy of a different cluster gets new passwords.
  */
+import { withdrawRecomputation } from '../major-upgrade/recomputation';
 import { type LoginRotation, type LoginRotations } from '../postgres/logins';
 import { type ClusterView } from '../situation';
 import { type Spec } from '../spec/spec';
@@ -31,8 +32,11 @@ export function withInheritedPasswords(first: ClusterState, spec: Spec): Cluster
     ...selectUpgradeMemory(known),
   };
   // Only the cluster's own volumes have the data for an undo.
-  const mayUndo = isExisting || next.majorUpgrade?.original === undefined;
-  return mayUndo ? next : acceptMajorUpgrade(next, state.lastChange?.at ?? '');
+  if (isExisting) return next;
+  const isDecided = next.majorUpgrade?.original === undefined;
+  const decided = isDecided ? next : acceptMajorUpgrade(next, state.lastChange?.at ?? '');
+  const isLatest = spec.bootstrap?.restore?.target.point.kind === 'latest';
+  return isLatest ? decided : withdrawRecomputation(decided);
 }
 
 /**

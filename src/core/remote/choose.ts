@@ -38,7 +38,7 @@ import {
   parseSystemChanges,
   type ArchivedSystem,
 } from '../major-upgrade/history';
-import { SYSTEM_CHANGE_PREFIX } from './items';
+import { BACKUPS_PREFIX, SYSTEM_CHANGE_PREFIX } from './items';
 
 export interface DownloadPlanFailure {
   readonly code: string;
@@ -173,14 +173,20 @@ export function planDownload(
   const { kind } = request.target.point;
   const best = chooseBackup(request, archive);
   if (best.kind === 'refused') {
-    return { code: 'TargetUnreachable', because: best.because + describeUnreadable(database) };
+    const problem = database.unreadable.get(BACKUPS_PREFIX + (request.backup ?? ''));
+    const because =
+      problem === undefined
+        ? best.because + describeUnreadable(database)
+        : `backup ${request.backup ?? ''} is damaged or cannot be decrypted: ${problem}`;
+    return { code: 'TargetUnreachable', because };
   }
   const choice = preferStarted(request, best, archive, started);
   const hasLaterWal = ({ stopLsn }: BaseBackup): boolean =>
     (choice.segments[0]?.from ?? 0) <= segmentNumberAtLsn(stopLsn, archive.segmentBytes);
   if (kind === 'time' && !hasLaterWal(choice.backup)) {
     const { id, stoppedAtMs } = choice.backup;
-    const because = `the store has no WAL for that time. The closest earlier state is the end of backup ${id} (${new Date(stoppedAtMs).toISOString()}). To restore it, specify that backup and the target "immediate"`;
+    const lacking = database.unreadable.size === 0 ? 'WAL' : 'intact backup with WAL';
+    const because = `the store has no ${lacking} for that time. The closest earlier state is the end of backup ${id} (${new Date(stoppedAtMs).toISOString()}). To restore it, specify that backup and the target "immediate"`;
     return { code: 'TargetUnreachable', because };
   }
   const candidates = [choice.backup, ...choice.fallbacks.filter(hasLaterWal)];

@@ -20,7 +20,7 @@ import {
 } from '../replication/timelines';
 import { describeCorruptObjects } from './damage';
 import { BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
-import { formatPartName } from './parts';
+import { type UploadPart, formatPartName } from './parts';
 import { isUploadReplaced } from './replacements';
 import { type RestoreBlocker } from './report';
 import { getUploadPart, type FileUpload, type OffSiteStoreIndex } from './store-index';
@@ -59,16 +59,17 @@ export function computeOffSiteCoverage(
   return blocked('RemoteDamaged', `${describeCorruptObjects(damaged)} (${obstacle.message})`);
 }
 
-/** The names of the damaged objects that have no intact replacement. */
-export function findCorruptObjects(store: OffSiteStoreContents): readonly string[] {
+/** The damaged objects that have no intact replacement. */
+export function findCorruptParts(store: OffSiteStoreContents): readonly UploadPart[] {
   const { index } = store;
   return [
     ...[...index.damaged].flatMap((entry) => index.runs(entry)),
     ...[...index.open].flatMap((entry) => damagedOpenRuns(store, entry)),
-  ].flatMap((run) =>
-    run.damagedPart === null ? [] : formatPartName(getUploadPart(run, run.damagedPart)),
-  );
+  ].flatMap((run) => (run.damagedPart === null ? [] : getUploadPart(run, run.damagedPart)));
 }
+
+export const findCorruptObjects = (store: OffSiteStoreContents): readonly string[] =>
+  findCorruptParts(store).map((part) => formatPartName(part));
 
 function damagedOpenRuns(
   { index, openBytes }: OffSiteStoreContents,

@@ -1,7 +1,6 @@
 /** Tracks problems found by the last off-site restore drill until they are resolved. */
 import { type ScratchRestoreResult } from '../restore/scratch-restore';
 import { type CorruptionReport } from './damage';
-import { type OffSiteStoreReport } from './report';
 
 export interface RestoreDrillFinding {
   readonly id: string;
@@ -70,16 +69,16 @@ export function updateDrillFinding(
  */
 export function findUnresolvedDrillFailure(
   finding: RestoreDrillFinding | undefined,
-  store: OffSiteStoreReport | undefined,
+  isChecked: boolean,
   cluster: string,
 ): { readonly reason: string; readonly because: string } | null {
   if (finding === undefined) return null;
-  const { id, at, damage, failure } = finding;
+  const { at, damage, failure } = finding;
   if (failure !== null) {
     const because = `a restore drill from the off-site copy failed: ${failure}. After correcting the cause, run: pgswarm drill ${cluster} --remote`;
     return { reason: 'RemoteDrillFailed', because };
   }
-  if (damage === null || store?.checkedDrill === id) return null;
+  if (damage === null || isChecked) return null;
   return {
     reason: 'RemoteDamaged',
     because: `the restore drill at ${at} found that ${damage.message}`,

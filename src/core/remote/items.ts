@@ -13,6 +13,8 @@ export const BACKUPS_PREFIX = 'backups/';
 export const BACKUP_METADATA_PREFIX = 'about/';
 export const OWNER_MARKER_PREFIX = 'owner/';
 export const REPLACEMENT_MARKER_PREFIX = 'replaced/';
+/** Followed by the ID of a backup whose later WAL has expired, so that the gap is not taken for a loss. */
+export const WITHOUT_WAL_MARKER_PREFIX = 'without-wal/';
 export const SYSTEM_CHANGE_PREFIX = `${SYSTEM_CHANGES_DIRECTORY}/`;
 
 /**
@@ -22,6 +24,7 @@ export const SYSTEM_CHANGE_PREFIX = `${SYSTEM_CHANGES_DIRECTORY}/`;
 export const isMarkerObject = (item: string): boolean =>
   item.startsWith(OWNER_MARKER_PREFIX) ||
   item.startsWith(REPLACEMENT_MARKER_PREFIX) ||
+  item.startsWith(WITHOUT_WAL_MARKER_PREFIX) ||
   item.startsWith(SYSTEM_CHANGE_PREFIX);
 
 export const formatRemoteWalName = (stored: StoredWalFile): string =>

@@ -13,8 +13,8 @@ export interface WalPositionAtTimestamp {
 }
 
 /**
- * The ID of the last off-site restore drill, and the IDs of the upload parts that it found to be
- * damaged.
+ * The IDs of the upload parts that were found to be damaged, and an ID that changes with each off-site
+ * drill and each new finding.
  */
 export interface DrillCorruptionReport {
   readonly id: string;
@@ -72,6 +72,8 @@ export interface OffSiteStoreReport {
   readonly loss?: string;
   /** The ID of the last off-site restore drill whose results the uploader has checked. */
   readonly checkedDrill?: string | undefined;
+  /** The damaged objects that have no intact replacement (see `uploadPartId`), sorted. */
+  readonly damagedParts?: readonly string[];
   /** The backups that `loss` concerns, if their metadata is readable. */
   readonly lostBackups?: readonly BackupSummary[];
   /** Present if the store records major upgrades or undos that led to this system. */

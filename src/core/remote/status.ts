@@ -4,6 +4,7 @@ import { formatDuration } from '../spec/quantities';
 import { type ServerView, type ClusterView } from '../situation';
 import { hasServiceDrifted } from '../swarm/drift';
 import { chooseOffSiteUploader, isUploadSuspended, misreadsOffSiteSettings } from './uploader';
+import { listSuspectParts } from './known-damage';
 import { findUnresolvedDrillFailure } from './drill-finding';
 import { type OffSiteStoreReport, type OffSiteCatalogue, type StoredOffSite } from './report';
 
@@ -131,8 +132,14 @@ export function findOffSiteProblem(view: ClusterView): OffSiteProblem | null {
 }
 
 function findDrillProblem(view: ClusterView): OffSiteProblem | null {
-  const store = findUploader(view)?.report?.remote?.store;
-  return findUnresolvedDrillFailure(view.state.offSiteFinding, store, view.spec.cluster);
+  const { state, spec } = view;
+  const checkedId = findUploader(view)?.report?.remote?.store?.checkedDrill;
+  const isChecked = checkedId === listSuspectParts(state)?.id;
+  const { unchecked } = state.offSiteDamage ?? {};
+  if (unchecked !== undefined && !isChecked) {
+    return { reason: 'RemoteDamaged', because: `a download found that ${unchecked}` };
+  }
+  return findUnresolvedDrillFailure(state.offSiteFinding, isChecked, spec.cluster);
 }
 
 function findUploaderProblem(view: ClusterView): OffSiteProblem | null {

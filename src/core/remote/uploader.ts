@@ -2,6 +2,7 @@
  * Chooses the server that uploads to the off-site store, preferring a streaming, non-delayed
  * standby with a healthy archive.
  */
+import { listSuspectParts } from './known-damage';
 import { hasDelayedReplay } from '../replication/delayed';
 import { isStreaming, type ServerView, type ClusterView } from '../situation';
 import { WAL_POSITION_MAX_AGE_MS } from './positions';
@@ -65,12 +66,11 @@ export function buildUploadContext({
   // A recreated cluster reuses its predecessor's UID, but may have a different WAL history. Send
   // `incarnation` instead, which is unique to this state record, so that the new cluster does not
   // inherit ownership of the off-site location.
-  const { incarnation: clusterUid = state.uid, offSiteFinding: finding } = state;
-  const drill =
-    finding === undefined ? {} : { drill: { id: finding.id, parts: finding.damage?.parts ?? [] } };
+  const { incarnation: clusterUid = state.uid } = state;
+  const drill = listSuspectParts(state);
   const context = {
     clusterUid,
-    ...drill,
+    ...(drill === undefined ? {} : { drill }),
     ...(isSuccessor(spec) ? { succession: { lostAt: spec.bootstrap?.restore?.lostAt } } : {}),
   };
   if (primary?.asPrimary == null || primary.lastSeenMs === null) {
@@ -81,8 +81,12 @@ export function buildUploadContext({
   return { ...context, primary: { timeline, lsn, at: new Date(atMs).toISOString() } };
 }
 
-const isSuccessor = (spec: Spec): boolean =>
+export const isSuccessor = (spec: Spec): boolean =>
   isRestoringFromOwnBackup(spec) && !isUploadSuspended(spec);
+
+/** Whether the store retains backups that no server has. */
+export const keepsMoreOffSite = (spec: Spec): boolean =>
+  isSuccessor(spec) || (spec.archive.remote?.retention !== undefined && !isUploadSuspended(spec));
 
 /** A cluster that does not upload must not keep backups for the store. */
 export function assignedArchiveSettings(spec: Spec): Spec['archive'] {

@@ -25,6 +25,8 @@ import { type OffSiteRetentionSpec } from '../remote/spec';
 export interface PrunableArchive extends Omit<ArchiveContents, 'backups'> {
   readonly histories: TimelineHistoryFiles;
   readonly backups: readonly BackupSummary[];
+  /** The IDs of the backups whose later WAL has expired. A longer policy does not bring it back. */
+  readonly withoutWal?: readonly string[];
 }
 
 export const hasRetentionRules = ({ keep, maxAgeMs }: RetentionSpec): boolean =>
@@ -78,7 +80,9 @@ function judgeAll(
     const verdict =
       decisions.find((each) => each.id === id) ??
       judgeUncounted(backup, archive, { decisions, rules });
-    if (verdict.verdict === 'keep') return verdict;
+    const expired =
+      archive.withoutWal?.includes(id) === true ? { isWithoutWal: true as const } : {};
+    if (verdict.verdict === 'keep') return { ...verdict, ...expired };
     if (inUse.includes(id)) return { id, verdict: 'keep', because: 'in use' };
     const tier = tiers.get(id);
     return tier === undefined

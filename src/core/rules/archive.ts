@@ -2,7 +2,8 @@
 import { archivePauseRemainingMs } from '../archive/pause';
 import { selectBestRecoveryWindow } from '../archive/window-report';
 import { type ArchiveFailure, type ArchiveReport } from '../protocol';
-import { findOffSiteProblem, type OffSiteProblem } from '../remote/status';
+import { updateKnownDamage, type KnownOffSiteDamage } from '../remote/known-damage';
+import { findOffSiteProblem, findOffSiteStore, type OffSiteProblem } from '../remote/status';
 import { formatDuration } from '../spec/quantities';
 import { type ClusterView } from '../situation';
 import { clearArchivePause } from '../transitions/maintenance';
@@ -98,6 +99,26 @@ export const archiveRules: readonly Rule[] = [
     because: (missing, { spec }) =>
       `the recovery window is incomplete: ${missing}. To start a new recovery window, run: pgswarm backup ${spec.cluster}`,
     condition: { type: 'RecoveryWindow', reason: 'WalMissing' },
+  }),
+  rule<KnownOffSiteDamage>({
+    id: 'off-site-damage',
+    section: 'archive',
+    about: 'Records the damaged off-site objects, so that every uploader checks them.',
+    when: (view) =>
+      view.spec.archive.remote === undefined
+        ? null
+        : updateKnownDamage(view, findOffSiteStore(view)),
+    because: ({ unchecked }) => unchecked ?? 'the uploader has checked the off-site objects',
+    steps: (offSiteDamage, { state }) =>
+      buildStateUpdateSteps(
+        { ...state, offSiteDamage },
+        {
+          summary: 'record the damaged off-site objects',
+          message:
+            offSiteDamage.unchecked ??
+            `damaged off-site objects without a replacement: ${offSiteDamage.parts.length}`,
+        },
+      ),
   }),
   rule<OffSiteProblem>({
     id: 'off-site-behind',

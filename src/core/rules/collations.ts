@@ -68,6 +68,17 @@ export const collationRules: readonly Rule[] = [
     because: (found, view) => found.map((each) => describeMismatch(each, view)).join(' '),
     condition: { type: 'Collations', reason: 'CollationVersionsDiffer' },
   }),
+  rule<true>({
+    id: 'indexes-uninspected',
+    section: 'servers',
+    about: 'The primary has not inspected its databases since the major upgrade or its last start.',
+    when: ({ state: { majorUpgrade }, primary }) => {
+      const isUpgraded = majorUpgrade?.phase === 'starting' || majorUpgrade?.phase === 'upgraded';
+      return isUpgraded && primary?.report != null && primary.report.contents == null ? true : null;
+    },
+    because: () => 'the indexes from before the major upgrade have not been inspected yet',
+    condition: { type: 'Collations', reason: 'IndexesOutdated' },
+  }),
   rule<TruncatedNameList>({
     id: 'indexes-outdated',
     section: 'servers',

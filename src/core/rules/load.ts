@@ -119,7 +119,9 @@ function findLoadResult(view: ClusterView): DumpLoadResult | null {
   if (lost !== null) return { ...result, problem: `${lost}; ${interruptedLoadHint(request)}` };
   const work = view.primary?.report?.load ?? null;
   if (work?.id !== request.at || work.state === 'running') return null;
-  return { ...result, problem: work.state === 'done' ? null : work.words };
+  if (work.state !== 'done') return { ...result, problem: work.words };
+  const { outdatedColumns } = work;
+  return { ...result, problem: null, ...(outdatedColumns && { outdatedColumns }) };
 }
 
 /**

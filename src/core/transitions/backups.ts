@@ -1,4 +1,5 @@
 /** State transitions for backups, dump loads, schedules, restore drills and previews. */
+import { recordLoadedColumns } from '../major-upgrade/recomputation';
 import { updateDrillFinding } from '../remote/drill-finding';
 import { updateScheduleFailures } from '../backup/health';
 import { type DumpLoadRequest, type DumpLoadResult, type DumpLoadTask } from '../backup/load';
@@ -71,7 +72,9 @@ export const recordDumpLoadResult = (
   state: ClusterState,
   lastLoad: DumpLoadResult,
 ): ClusterState => ({
-  ...state,
+  ...(lastLoad.outdatedColumns === undefined
+    ? state
+    : recordLoadedColumns(state, lastLoad.outdatedColumns)),
   load: null,
   lastLoad,
 });

@@ -126,6 +126,7 @@ const switchSystem = (
     'subscribersAwait',
     'restoredTimeline',
     'offSiteFinding',
+    'loadedColumns',
   ),
   ...next,
   systemChanges: addSystemChange(state, next.systemIdentifier, at),

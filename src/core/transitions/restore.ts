@@ -1,4 +1,5 @@
 /** State transitions for an in-place restore. */
+import { withdrawRecomputation } from '../major-upgrade/recomputation';
 import { type InPlaceRestoreRequest, type RestoreResult } from '../restore/task';
 import { type LeaseContract } from '../protocol';
 import {
@@ -131,7 +132,7 @@ export function endRestore(
   const id = state.restore?.current?.id ?? '';
   const { timeline } = state;
   return {
-    ...state,
+    ...(outcome === 'accepted' ? withdrawRecomputation(state) : state),
     ...(outcome === 'accepted' && timeline !== null ? { restoredTimeline: timeline } : {}),
     restore: null,
     lastRestore: { id, at, outcome, words },

@@ -6,6 +6,7 @@ import { type Log } from '../../adapters/log';
 import { describeCorruptBackup } from '../../core/backup/damage';
 import { type DumpLoadInstruction, type DumpLoadProgress } from '../../core/backup/load';
 import { errorMessage, OperatingError } from '../../core/errors';
+import { MAX_LISTED_NAMES } from '../../core/postgres/contents';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { truncate } from '../../core/truncate';
 import { type BackupCatalogue } from './catalogue';
@@ -85,15 +86,24 @@ export class DumpLoader {
   async #execute(order: DumpLoadInstruction, signal: AbortSignal): Promise<void> {
     const { machine, binDirectory, recall, log } = this.#options;
     const { id, backup, database } = order;
+    let outdated: Pick<DumpLoadProgress, 'outdatedColumns'> = {};
     const setProgress = (state: DumpLoadProgress['state'], words: string): void => {
-      this.#progress = { id, state, words: truncate(words) };
+      this.#progress = { id, state, words: truncate(words), ...outdated };
+    };
+    const onOutdatedColumns = (names: readonly string[]): void => {
+      if (names.length === 0) return;
+      const columns = names.map((name) => `${database}: ${name}`);
+      log.info('Found stored values from before the major upgrade', { columns });
+      outdated = {
+        outdatedColumns: { count: names.length, names: columns.slice(0, MAX_LISTED_NAMES) },
+      };
     };
     log.info('Loading a dump', { backup, database });
     setProgress('running', 'starting');
     const work = { signal, onProgress: (words: string) => setProgress('running', words) };
     const onNote = (text: string): void => void log.info(text, { backup, database });
     const load = (catalogue: BackupCatalogue): Promise<void> =>
-      loadDump(order, { ...work, catalogue, machine, binDirectory, onNote });
+      loadDump(order, { ...work, catalogue, machine, binDirectory, onNote, onOutdatedColumns });
     try {
       await this.#cleanUp;
       const local = await this.#options.catalogue(backup);

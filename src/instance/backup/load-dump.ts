@@ -17,6 +17,7 @@ import {
   type Staging,
 } from '../../adapters/postgres/load/staging';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
+import { listLoadedColumns } from '../../adapters/postgres/outdated-objects';
 import { IS_READ_ONLY_SQL } from '../../adapters/postgres/sql';
 import { subscriptionSlotName } from '../../adapters/postgres/subscriptions';
 import { isDatabaseTocEntry, parseTocEntry } from '../../core/backup/dump';
@@ -41,6 +42,8 @@ export interface DumpLoadOptions {
   readonly signal: AbortSignal;
   readonly onProgress: (message: string) => void;
   readonly onNote: (message: string) => void;
+  /** Receives the columns whose values an earlier major version computed, before the swap. */
+  readonly onOutdatedColumns?: (names: readonly string[]) => void;
 }
 
 interface LoadContext extends DumpLoadOptions {
@@ -155,6 +158,8 @@ async function fill(
     connection.close();
   }
   await staging.dropUnusedRoles();
+  const versions = { from: parseInt(backup.postgresVersion, 10), to: staging.majorVersion };
+  context.onOutdatedColumns?.(await listLoadedColumns({ ...address, database }, versions));
   onProgress('analyzing the tables');
   return new Map([[database, target]]);
 }

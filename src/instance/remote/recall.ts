@@ -16,6 +16,10 @@ import {
   parseWalSegmentName,
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
+import { type Report } from '../../core/protocol';
+import { buildCorruptionReport, type CorruptionReport } from '../../core/remote/damage';
+import { type DownloadDamage } from '../../core/remote/known-damage';
+import { type UploadPart } from '../../core/remote/parts';
 import { type PresentFiles } from '../../core/remote/recall';
 import { type RemoteArchiveSpec } from '../../core/remote/spec';
 import { DRILL_RECOVERY_TARGET } from '../../core/restore/scratch-restore';
@@ -37,6 +41,10 @@ export interface OffSiteRecallOptions extends Omit<OffSiteRepositoryOptions, 'sp
   readonly log: Log;
 }
 
+interface RecallContext extends OffSiteRecallOptions {
+  readonly onDamage: (found: CorruptionReport) => void;
+}
+
 interface Work {
   readonly signal: AbortSignal;
   readonly onProgress: (message: string) => void;
@@ -45,15 +53,24 @@ interface Work {
 export class OffSiteRecall {
   /** The assigned destination. */
   spec: RemoteArchiveSpec | undefined;
-  readonly #options: OffSiteRecallOptions;
+  continuesOffSiteCopy = false;
+  readonly #options: RecallContext;
+  #damage: DownloadDamage | null = null;
 
   constructor(options: OffSiteRecallOptions) {
-    this.#options = options;
+    const onDamage = (found: CorruptionReport): void => {
+      this.#damage = { ...found, id: randomUUID() };
+    };
+    this.#options = { ...options, onDamage };
+  }
+
+  report(): Pick<Report, 'offSiteDamage'> {
+    return this.#damage === null ? {} : { offSiteDamage: this.#damage };
   }
 
   begin(): RecalledFiles {
     return new RecalledFiles(this.#options, () =>
-      this.spec?.retention === undefined ? undefined : this.spec,
+      this.spec?.retention !== undefined || this.continuesOffSiteCopy ? this.spec : undefined,
     );
   }
 
@@ -85,7 +102,7 @@ interface Download {
 }
 
 async function withDownload(
-  options: OffSiteRecallOptions,
+  options: RecallContext,
   { spec, request: { target, backup }, present, work }: Download,
   use: (fetched: { directory: string; catalogue: BackupCatalogue }) => Promise<void>,
 ): Promise<void> {
@@ -99,9 +116,12 @@ async function withDownload(
       repository: { spec, secretsDirectory, volume },
       ...{ present, directory, preferredSystem: own.systemIdentifier },
     };
+    const damaged = new Map<string, UploadPart>();
     const { systemIdentifier } = await whileSpaceLasts(check, work.signal, (signal) =>
-      downloadInThread(request, { ...work, signal, log }),
-    );
+      downloadInThread(request, { ...work, signal, log, damaged }),
+    ).finally(() => {
+      if (damaged.size > 0) options.onDamage(buildCorruptionReport(damaged));
+    });
     const catalogue = BackupCatalogue.view({ volume: directory, systemIdentifier });
     await use({ directory, catalogue });
   });
@@ -109,11 +129,11 @@ async function withDownload(
 
 /** What one operation has recalled. */
 export class RecalledFiles {
-  readonly #options: OffSiteRecallOptions;
+  readonly #options: RecallContext;
   readonly #spec: () => RemoteArchiveSpec | undefined;
   readonly #pins = new Map<string, BackupPin>();
 
-  constructor(options: OffSiteRecallOptions, spec: () => RemoteArchiveSpec | undefined) {
+  constructor(options: RecallContext, spec: () => RemoteArchiveSpec | undefined) {
     this.#options = options;
     this.#spec = spec;
   }

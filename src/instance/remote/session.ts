@@ -17,11 +17,17 @@ import { type OffSiteReport } from '../../core/protocol';
 import {
   computeOffSiteCoverage,
   findCorruptObjects,
+  findCorruptParts,
   type OffSiteCoverage,
   type OffSiteStoreContents,
 } from '../../core/remote/coverage';
-import { describeCorruptObjects } from '../../core/remote/damage';
-import { OPEN_SEGMENT_PREFIX, OWNER_MARKER_PREFIX } from '../../core/remote/items';
+import { describeCorruptObjects, uploadPartId } from '../../core/remote/damage';
+import { MAX_KNOWN_PARTS } from '../../core/remote/known-damage';
+import {
+  OPEN_SEGMENT_PREFIX,
+  OWNER_MARKER_PREFIX,
+  WITHOUT_WAL_MARKER_PREFIX,
+} from '../../core/remote/items';
 import {
   findAbandonedBackupUploads,
   findSupersededOpenSegments,
@@ -281,6 +287,10 @@ export class OffSiteSession {
         countsAllSystems: true,
         keyTags: this.location.remote.keyTags,
         warnings: this.#warnings(),
+        damagedParts: findCorruptParts(this.#contents())
+          .map(uploadPartId)
+          .toSorted()
+          .slice(0, MAX_KNOWN_PARTS),
         ...this.#describeLoss(),
         checkedDrill: listing.checkedDrill,
         catalogue: this.#catalogue(),
@@ -289,20 +299,18 @@ export class OffSiteSession {
   }
 
   #catalogue(): OffSiteCatalogue {
-    const {
-      backups,
-      listing,
-      segmentBytes,
-      index: { inventory },
-    } = this.location;
+    const { backups, listing, segmentBytes, index } = this.location;
+    const { inventory } = index;
+    const withoutWal = index.listIds(WITHOUT_WAL_MARKER_PREFIX);
     const { offSiteRules } = this.#facts.retentionContext;
-    const key = JSON.stringify([backups.map(({ id }) => id), listing, offSiteRules]);
+    const key = JSON.stringify([backups.map(({ id }) => id), listing, offSiteRules, withoutWal]);
     if (this.#summaries.key !== key) {
       const histories = this.#archive.histories();
       const store = {
         segmentBytes,
         inventory,
         histories,
+        withoutWal,
         backups: backups.map((each) => summarizeBackup(each)),
       };
       this.#summaries = { key, backups: summarizeStoredBackups(store, offSiteRules, Date.now()) };

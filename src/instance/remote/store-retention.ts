@@ -1,6 +1,11 @@
 /** Applies the store's own retention policy to it, or else that of the local archive. */
 import { type Log } from '../../adapters/log';
-import { parseWalSegmentName, parseWalFileName } from '../../core/archive/wal-files';
+import { selectBaseBackups } from '../../core/archive/backups';
+import {
+  parseWalSegmentName,
+  parseWalFileName,
+  segmentNumberAtLsn,
+} from '../../core/archive/wal-files';
 import { mergeSegmentInventories } from '../../core/archive/inventory';
 import { summarizeBackup } from '../../core/backup/task';
 import { OperatingError } from '../../core/errors';
@@ -8,6 +13,7 @@ import {
   BACKUP_METADATA_PREFIX,
   BACKUPS_PREFIX,
   OPEN_SEGMENT_PREFIX,
+  WITHOUT_WAL_MARKER_PREFIX,
 } from '../../core/remote/items';
 import {
   findRetainedDamage,
@@ -86,7 +92,8 @@ export function inspectRetainedObjects({
   // WAL in the local archive is about to be uploaded.
   const inventory = mergeSegmentInventories(index.inventory, archive.inventory);
   const store = { segmentBytes, inventory, backups, histories: archive.histories() };
-  return findRetainedDamage(store, incomplete, { rules, nowMs: Date.now() });
+  const withoutWal = index.listIds(WITHOUT_WAL_MARKER_PREFIX);
+  return findRetainedDamage({ ...store, withoutWal }, incomplete, { rules, nowMs: Date.now() });
 }
 
 function createRetentionCatalogue({
@@ -117,8 +124,8 @@ function createRetentionCatalogue({
           'an incremental backup depends on this backup',
         );
       }
-      const runs = [BACKUPS_PREFIX, BACKUP_METADATA_PREFIX].flatMap((folder) =>
-        location.index.runs(folder + id),
+      const runs = [BACKUPS_PREFIX, BACKUP_METADATA_PREFIX, WITHOUT_WAL_MARKER_PREFIX].flatMap(
+        (folder) => location.index.runs(folder + id),
       );
       if (await deletions.remove({ runs }, work)) return;
       throw new OperatingError(
@@ -142,6 +149,22 @@ function createWalRetentionPort(pass: OffSiteRetentionContext): WalRetentionPort
   };
 }
 
+/** Earlier releases regard an empty object of an unknown kind as damaged, so the marker has contents. */
+async function markBackupsWithoutWal(
+  location: OffSiteLocation,
+  floors: ReadonlyMap<number, number>,
+  work: TransferRunContext,
+): Promise<void> {
+  for (const { id, timeline, startLsn } of selectBaseBackups(location.backups)) {
+    const item = WITHOUT_WAL_MARKER_PREFIX + id;
+    const isBelow =
+      segmentNumberAtLsn(startLsn, location.segmentBytes) < (floors.get(timeline) ?? 0);
+    if (!isBelow || location.index.runs(item).length > 0) continue;
+    const part = { item, run: location.remote.newRun(), index: 0, isLast: true };
+    await location.put(part, Buffer.from(id), work);
+  }
+}
+
 async function discard(
   { location, deletions, archive, work }: OffSiteRetentionContext,
   verdicts: readonly WalRetentionDecision[],
@@ -154,6 +177,7 @@ async function discard(
     const isBelow = segment !== null && segment.number < (floors.get(segment.timeline) ?? 0);
     return isBelow && archive.locate(file) === null;
   };
+  await markBackupsWithoutWal(location, floors, work);
   let [steps, count] = [0, 0];
   // The oldest files are deleted first, because their object locks expire first.
   for (const entry of location.index.entries()) {

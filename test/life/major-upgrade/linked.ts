@@ -1,4 +1,5 @@
 /** Scenarios for standbys that link their own files, and for the work that follows an upgrade. */
+import { type ClusterStatus } from '../../../src/core/status';
 import { expect } from 'chai';
 import { untilRestorable } from '../checks/off-site-claims';
 import { claimsWritable } from '../checks/writable';
@@ -182,6 +183,9 @@ async function expectSearchesRepaired(life: UpgradeLife): Promise<void> {
   );
 }
 
+const collationsOf = ({ conditions }: ClusterStatus) =>
+  conditions.find(({ type }) => type === 'Collations')!;
+
 async function aftermath(life: UpgradeLife): Promise<void> {
   const { place } = life;
   await life.sql(
@@ -189,6 +193,7 @@ async function aftermath(life: UpgradeLife): Promise<void> {
     "create database shop template template0 locale_provider icu icu_locale 'de-DE'",
   );
   await life.sql('shop', PLACES);
+  await life.sql('shop', 'create table saved as select words from place');
   await life.type('backup', CLUSTER, '--method', 'dump', ...WAIT);
   const dump = place.status()!.backups.at(-1)!.id;
   await life.declare();
@@ -197,6 +202,7 @@ async function aftermath(life: UpgradeLife): Promise<void> {
     .and.not.include('place_names');
   const oldBackup = place.status()!.backups.findLast(({ method }) => method === 'base')!.id;
   await upgradeWhileWriting(life);
+  expect(collationsOf(place.status()!).status).to.equal('False');
   await expectSearchesRepaired(life);
 
   life.say('deleting the cluster before the decision, and applying it again');
@@ -211,6 +217,22 @@ async function aftermath(life: UpgradeLife): Promise<void> {
   await life.sql('shop', 'truncate place');
   await life.type('load', CLUSTER, dump, '--database', 'shop', '--replace', '--yes', ...WAIT);
   expect(await valueOf(life, 'shop', 'select count(*) from place')).to.equal('150');
+  await life.until('the loaded column to be reported', (status) =>
+    collationsOf(status).message.includes('shop: public.saved.words'),
+  );
+
+  life.say('restoring to a point before the confirmation');
+  await life.sql('app', "select pg_create_restore_point('loaded')");
+  await life.majorUpgrade('--recomputed');
+  await life.until('the condition to clear', (status) => collationsOf(status).status === 'True');
+  await place.sessions.close();
+  await life.type('restore', CLUSTER, '--name', 'loaded', '--yes', ...WAIT);
+  await life.type('restore', CLUSTER, '--accept', '--yes', ...WAIT);
+  await life.until(
+    'the column again',
+    (status) => collationsOf(status).reason === 'ColumnsOutdated',
+  );
+  await life.until('the backup', ({ backupUnderWay }) => backupUnderWay === null);
 
   await untilRestorable(life, Date.now());
   await expectOffSiteRestore(life, { version: 17, refusal: 'Set spec.postgres.version to 18' });

@@ -99,6 +99,7 @@ async function successor(life: UpgradeLife): Promise<void> {
     ),
   );
   const id = await taken;
+  const rowsInBackup = await life.sql('app', IDS);
   await patiently(() => expect(partsOf(new RegExp(`backups/${id}/.*end`))).to.have.length(1));
   expect(partsOf(new RegExp(`backups/${id}/.*000001`))).to.have.length(1);
   await life.write();
@@ -128,6 +129,16 @@ async function successor(life: UpgradeLife): Promise<void> {
     await untilRestorable(next, Date.now());
     life.acknowledged.set(99, 17);
     await expectOffSiteRestore(life, { version: 17 }, site);
+
+    life.say('restoring in place from a backup of the lost site');
+    expect(site.status()!.backups.find((each) => each.id === id)).to.deep.include({
+      on: [],
+      offSite: true,
+    });
+    await site.sessions.close();
+    await next.type('restore', CLUSTER, '--backup', id, '--immediate', '--yes', ...WAIT);
+    await next.type('restore', CLUSTER, '--accept', '--yes', ...WAIT);
+    expect(await next.sql('app', IDS)).to.deep.equal(rowsInBackup);
   } finally {
     await site.close(join(place.root, 'logs', 'site'));
   }
@@ -216,6 +227,63 @@ async function earlierCopy(life: UpgradeLife): Promise<void> {
   }
 }
 
+/** Only the store has the first backup, without its WAL, and then one of its objects is damaged. */
+async function storedDamage(life: UpgradeLife): Promise<void> {
+  const { place } = life;
+  await life.until('the automatic backup', ({ backups }) => backups[0]?.offSite === true);
+  const first = place.status()!.backups[0]!.id;
+  await backUp(life);
+  await backUp(life);
+  const names = (pattern: string): string[] =>
+    [...place.bucket.objects.keys()].filter((name) => name.includes(pattern));
+  await untilOnlyOffSite(life, first);
+  await patiently(() => expect(names(`without-wal/${first}`)).to.have.length(1));
+  await patiently(() => expect(names('/000000010000000000000002')).to.deep.equal([]));
+
+  life.say('raising keep, which must not report the expired WAL as lost');
+  await life.apply({ more: withRetention({ keep: 9, daily: 1 }) });
+  await life.until('the new policy', ({ backups }) =>
+    /9 newest.*without later WAL/.test(backups[0]?.retention ?? ''),
+  );
+  const { listedAt } = place.status()!.offSite!;
+  await life.until(
+    'a later listing',
+    ({ offSite }) => Date.parse(offSite?.listedAt ?? '') > Date.parse(listedAt!) + 3000,
+  );
+  expect(place.status()!.offSite).to.deep.include({ problem: null, warnings: [] });
+
+  life.say('damaging the backup, which only a download reveals');
+  const [name] = names(`backups/${first}/`).toSorted();
+  const intact = place.bucket.objects.get(name!)!;
+  place.bucket.objects.set(name!, {
+    ...intact,
+    content: Buffer.from(intact.content).fill(7, 5000, 5004),
+  });
+  const preview = ['--preview', '--backup', first, '--immediate', ...WAIT];
+  await expectRefusal(place.type('restore', CLUSTER, ...preview), 'is damaged');
+  const untilReported = (): Promise<void> =>
+    life.until(
+      'the loss',
+      ({ offSite, backups }) =>
+        offSite?.problem?.includes(`backup ${first} is damaged`) === true &&
+        backups[0]?.problem != null,
+    );
+  await untilReported();
+  const uploader = place.status()!.offSite!.server;
+  await life.apply({ primary: uploader! });
+  await life.until(
+    'a new uploader',
+    ({ offSite }) => ![null, uploader].includes(offSite?.server ?? null),
+  );
+  await untilReported();
+
+  life.say('repairing the object');
+  place.bucket.objects.set(name!, intact);
+  await life.type('drill', CLUSTER, '--remote', ...WAIT);
+  await life.until('the repair', ({ offSite }) => offSite?.problem === null);
+  await life.type('restore', CLUSTER, ...preview);
+}
+
 export const RETENTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
   'both-policies': {
     wanted: { ...PAIR, keys: [1], more: withRetention({ keep: 2, monthly: 2 }) },
@@ -228,6 +296,10 @@ export const RETENTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
   'earlier-copy': {
     wanted: { ...PAIR, servers: ['pg1'], keys: [1], more: withRetention({ keep: 9 }) },
     run: earlierCopy,
+  },
+  'stored-damage': {
+    wanted: { ...PAIR, keys: [1], more: withRetention({ keep: 1, daily: 1 }) },
+    run: storedDamage,
   },
   successor: { wanted: { ...PAIR, servers: ['pg1'], keys: [1] }, run: successor },
 };

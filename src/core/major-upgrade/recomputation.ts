@@ -1,0 +1,29 @@
+/**
+ * pgswarm cannot tell whether stored values have been recomputed after a major upgrade, so a user
+ * confirms it. The confirmation is withdrawn whenever earlier values may have returned.
+ */
+import { MAX_LISTED_NAMES, type TruncatedNameList } from '../postgres/contents';
+import { type ClusterState } from '../state';
+
+export function withdrawRecomputation(state: ClusterState): ClusterState {
+  const { recomputedSystem: _, ...rest } = state;
+  return rest;
+}
+
+/** The count may be too high if either list is truncated. */
+export function mergeNameLists(
+  ...lists: readonly (TruncatedNameList | null | undefined)[]
+): TruncatedNameList {
+  const present = lists.flatMap((list) => list ?? []);
+  const names = [...new Set(present.flatMap((list) => list.names))];
+  const omitted = present.reduce((sum, list) => sum + list.count - list.names.length, 0);
+  return { count: names.length + omitted, names: names.slice(0, MAX_LISTED_NAMES) };
+}
+
+export const recordLoadedColumns = (
+  state: ClusterState,
+  columns: TruncatedNameList,
+): ClusterState => ({
+  ...withdrawRecomputation(state),
+  loadedColumns: mergeNameLists(columns, state.loadedColumns),
+});

@@ -1,0 +1,60 @@
+/**
+ * Remembers damaged off-site objects in the state record. Any server can find one while it downloads
+ * for a restore, a preview or a load, but only the uploader can repair or report it. A listing does not
+ * reveal such damage, so a new uploader needs the list too.
+ */
+import { type ClusterView } from '../situation';
+import { type ClusterState } from '../state';
+import { type CorruptionReport } from './damage';
+import { type DrillCorruptionReport, type OffSiteStoreReport } from './report';
+
+/** What a server's last download with damage has found. */
+export interface DownloadDamage extends CorruptionReport {
+  readonly id: string;
+}
+
+export interface KnownOffSiteDamage {
+  /** See `uploadPartId`. */
+  readonly parts: readonly string[];
+  /** The IDs of the reports that have been recorded, oldest first. */
+  readonly reports: readonly string[];
+  /** Describes the newest report until the uploader has checked it. */
+  readonly unchecked?: string;
+}
+
+export const MAX_KNOWN_PARTS = 100;
+/** More than the number of servers, each of which repeats its last report. */
+const MAX_REPORTS = 20;
+
+/** Returns the objects that the uploader must download. It does so again whenever the ID changes. */
+export function listSuspectParts({
+  offSiteFinding: finding,
+  offSiteDamage: known,
+}: ClusterState): DrillCorruptionReport | undefined {
+  const parts = finding?.damage?.parts ?? [];
+  if (known === undefined) return finding === undefined ? undefined : { id: finding.id, parts };
+  const id = `${finding?.id ?? ''}+${known.reports.at(-1) ?? ''}`;
+  return { id, parts: [...new Set([...parts, ...known.parts])] };
+}
+
+/** Returns null if the record is up to date. */
+export function updateKnownDamage(
+  { state, servers }: ClusterView,
+  store: OffSiteStoreReport | null,
+): KnownOffSiteDamage | null {
+  const { parts = [], reports = [], unchecked } = state.offSiteDamage ?? {};
+  const found = servers
+    .flatMap(({ report }) => report?.offSiteDamage ?? [])
+    .find(({ id }) => !reports.includes(id));
+  if (found !== undefined) {
+    return {
+      parts: [...new Set([...parts, ...found.parts])].slice(-MAX_KNOWN_PARTS),
+      reports: [...reports, found.id].slice(-Math.max(MAX_REPORTS, servers.length)),
+      unchecked: found.message,
+    };
+  }
+  const confirmed = store?.damagedParts;
+  if (confirmed === undefined || store?.checkedDrill !== listSuspectParts(state)?.id) return null;
+  const isSame = unchecked === undefined && confirmed.join() === parts.join();
+  return isSame ? null : { parts: confirmed, reports };
+}
