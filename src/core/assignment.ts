@@ -6,6 +6,7 @@
 import { nodeAddresses } from './swarm/nodes';
 import { isTransparentEndpoint } from './endpoint/status';
 import { runsProxy } from './swarm/endpoints';
+import { isRestoring } from './restore/task';
 import { buildEndpointSettings } from './endpoint/settings';
 import { assignedLeaseContract } from './failover/contract';
 import { type BackupInstruction } from './backup/backup';
@@ -195,10 +196,10 @@ function scratchRestoreOrder(
   return isUnderWay || (asPrimary ?? asStandby) !== null ? begun.order : null;
 }
 
-const hasHigherPriorityWork = (
-  { change, restore, fenced }: ClusterState,
-  server: string,
-): boolean => restore !== null || [change?.from, change?.to, ...fenced].includes(server);
+/** A restore that may still be rejected needs only its own server, for the space to extract a backup. */
+const hasHigherPriorityWork = (state: ClusterState, server: string): boolean =>
+  isRestoring(state) ||
+  [state.restore?.server, state.change?.from, state.change?.to, ...state.fenced].includes(server);
 
 /**
  * Returns the dump that the primary should load, or null if there is none. The result becomes null

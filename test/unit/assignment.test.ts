@@ -125,6 +125,19 @@ describe('the open segment', () => {
   });
 });
 
+describe('a preview on a standby', () => {
+  it('continues until a requested restore has been found possible', () => {
+    const rehearsal = { request: {}, begun: { server: 'pg2', order: { id: 'x' } } } as never;
+    const request = { id: 'r', target: { point: { kind: 'latest' } } } as never;
+    const orderWith = (current: typeof request | null): unknown => {
+      const restore = { server: 'pg1', wanted: request, current, decision: null };
+      const situation = withState(running(), { rehearsal, restore });
+      return findAssignment(buildClusterView(situation, situation.state!), 'pg2')?.rehearsal?.id;
+    };
+    expect([orderWith(null), orderWith(request)]).to.deep.equal(['x', undefined]);
+  });
+});
+
 describe('a server whose last report is outdated', () => {
   const task = { request: {}, begun: { server: 'pg2', order: { id: 'x', parent: null } } } as never;
   const ordered = withState(running(), { backup: task, rehearsal: task });
