@@ -841,6 +841,18 @@ const CASES: readonly Case[] = [
     because: /^off-site uploads from pg2 have been failing for 90s: no entry$/,
   },
   {
+    name: 'a download found a damaged off-site object',
+    situation: withReport(
+      running({
+        archive: { ...pair.record.spec.archive, remote: { secret: 'keys', volume: 'nfs' } },
+      }),
+      'pg1',
+      { offSiteDamage: { id: 'r', parts: ['a/0'], count: 1, message: 'object a is damaged' } },
+    ),
+    rule: 'off-site-damage',
+    because: /^object a is damaged$/,
+  },
+  {
     name: 'archiving fails briefly',
     situation: withReport(pair, 'pg2', {
       archive: {

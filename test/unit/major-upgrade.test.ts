@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
-import { decide } from '../../src/core/decide';
+import { collectRuleFindings, decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { planReconciliation } from '../../src/core/forecast';
 import { checkOldDataHolders, checkVersionChange } from '../../src/core/major-upgrade/checks';
@@ -331,6 +331,18 @@ describe('an upgrade that links the standbys', () => {
 });
 
 describe('an upgrade that has not been accepted', () => {
+  it('does not report the indexes as current before the primary has inspected them', () => {
+    const isReported = (contents: NonNullable<Report['contents']> | undefined): boolean =>
+      collectRuleFindings(
+        viewOf(withReport(upgraded(), 'pg1', { contents } as Partial<Report>)),
+        null,
+      ).some(({ condition }) => condition?.reason === 'IndexesOutdated');
+    expect(isReported(undefined)).to.equal(true);
+    expect(isReported({ collations: [], slots: [], unlogged: { count: 0, names: [] } })).to.equal(
+      false,
+    );
+  });
+
   it('never promotes a standby with the old data', () => {
     const { eligible, rejected } = evaluateFailoverCandidates(viewOf(upgraded()));
     expect(eligible).to.deep.equal([]);

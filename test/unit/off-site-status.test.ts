@@ -7,6 +7,8 @@ import { type BackupSummary } from '../../src/core/backup/task';
 import { collectWarnings } from '../../src/core/conditions/warnings';
 import { decide } from '../../src/core/decide';
 import { RESTORE_TO_LATEST_REQUEST } from '../../src/core/remote/listing';
+import { type EarlierBackup } from '../../src/core/major-upgrade/protocol';
+import { clearDumpDamage } from '../../src/core/remote/known-damage';
 import { summarizeForRecovery } from '../../src/core/recovery/freshness';
 import { type Spec } from '../../src/core/spec/spec';
 import { recordingOutput } from '../support/cli-ports';
@@ -110,6 +112,26 @@ describe('the off-site status', () => {
     const [shown] = buildBackupStatuses(viewWith(listed({ lostBackups: [lost] })));
     expect(shown).to.deep.include({ id: 'a', on: [] }).and.not.have.property('offSite');
     expect(shown?.problem).to.match(/^off site: .*damaged/);
+  });
+
+  it('reports a damaged dump from before an upgrade until it has been loaded', () => {
+    const earlier = {
+      changes: [],
+      backups: [{ id: 'old' } as EarlierBackup],
+      systemsWithDumps: [],
+    };
+    const offSiteDamage = { id: 'r', dump: 'old', parts: ['a/0'], count: 1, message: 'damaged' };
+    const checked = listed({ earlier, damagedParts: [], checkedDrill: '+r' });
+    const found = afterRecord(
+      withReport(withReport(cluster, 'pg2', listed({ earlier })), 'pg1', { offSiteDamage }),
+    );
+    const reasonIn = (situation: typeof found, state = situation.state!): string | undefined =>
+      findOffSiteProblem(buildClusterView(situation, state))?.reason;
+    expect(reasonIn(found)).to.equal('RemoteDamaged');
+    const later = afterRecord(withReport(found, 'pg2', checked));
+    expect(decide(later).steps).to.deep.equal([]);
+    expect(reasonIn(later)).to.equal('RecoveryPointLost');
+    expect(reasonIn(later, clearDumpDamage(later.state!, 'old'))).to.equal(undefined);
   });
 
   describe('with upgrades that only the store knows', () => {

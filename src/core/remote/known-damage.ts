@@ -11,6 +11,8 @@ import { type DrillCorruptionReport, type OffSiteStoreReport } from './report';
 /** What a server's last download with damage has found. */
 export interface DownloadDamage extends CorruptionReport {
   readonly id: string;
+  /** The ID of the backup, if the download was that of a dump. */
+  readonly dump?: string;
 }
 
 export interface KnownOffSiteDamage {
@@ -18,9 +20,13 @@ export interface KnownOffSiteDamage {
   readonly parts: readonly string[];
   /** The IDs of the reports that have been recorded, oldest first. */
   readonly reports: readonly string[];
+  /** The damaged dumps of earlier systems, whose objects no uploader checks. A load clears an entry. */
+  readonly earlierDumps?: readonly string[];
   /** Describes the newest report until the uploader has checked it. */
   readonly unchecked?: string;
 }
+
+const NO_DAMAGE: KnownOffSiteDamage = { parts: [], reports: [] };
 
 export const MAX_KNOWN_PARTS = 100;
 /** More than the number of servers, each of which repeats its last report. */
@@ -42,12 +48,15 @@ export function updateKnownDamage(
   { state, servers }: ClusterView,
   store: OffSiteStoreReport | null,
 ): KnownOffSiteDamage | null {
-  const { parts = [], reports = [], unchecked } = state.offSiteDamage ?? {};
+  const { parts, reports, unchecked, ...rest } = state.offSiteDamage ?? NO_DAMAGE;
   const found = servers
     .flatMap(({ report }) => report?.offSiteDamage ?? [])
     .find(({ id }) => !reports.includes(id));
   if (found !== undefined) {
+    const dump = store?.earlier?.backups.find(({ id }) => id === found.dump)?.id;
+    const others = (rest.earlierDumps ?? []).filter((id) => id !== dump);
     return {
+      ...(dump === undefined ? rest : { earlierDumps: [...others, dump].slice(-MAX_REPORTS) }),
       parts: [...new Set([...parts, ...found.parts])].slice(-MAX_KNOWN_PARTS),
       reports: [...reports, found.id].slice(-Math.max(MAX_REPORTS, servers.length)),
       unchecked: found.message,
@@ -56,5 +65,16 @@ export function updateKnownDamage(
   const confirmed = store?.damagedParts;
   if (confirmed === undefined || store?.checkedDrill !== listSuspectParts(state)?.id) return null;
   const isSame = unchecked === undefined && confirmed.join() === parts.join();
-  return isSame ? null : { parts: confirmed, reports };
+  return isSame ? null : { ...rest, parts: confirmed, reports };
+}
+
+export const isDamagedEarlierDump = ({ offSiteDamage }: ClusterState, id: string): boolean =>
+  offSiteDamage?.earlierDumps?.includes(id) === true;
+
+/** Records that the dump has been loaded, and is therefore intact. */
+export function clearDumpDamage(state: ClusterState, id: string): ClusterState {
+  const { offSiteDamage: known } = state;
+  if (known?.earlierDumps === undefined) return state;
+  const earlierDumps = known.earlierDumps.filter((each) => each !== id);
+  return { ...state, offSiteDamage: { ...known, earlierDumps } };
 }

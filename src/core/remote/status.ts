@@ -4,7 +4,7 @@ import { formatDuration } from '../spec/quantities';
 import { type ServerView, type ClusterView } from '../situation';
 import { hasServiceDrifted } from '../swarm/drift';
 import { chooseOffSiteUploader, isUploadSuspended, misreadsOffSiteSettings } from './uploader';
-import { listSuspectParts } from './known-damage';
+import { isDamagedEarlierDump, listSuspectParts } from './known-damage';
 import { findUnresolvedDrillFailure } from './drill-finding';
 import { type OffSiteStoreReport, type OffSiteCatalogue, type StoredOffSite } from './report';
 
@@ -219,8 +219,10 @@ function findStoreProblem(
   }
   const behindMs = Date.parse(view.situation.now) - Date.parse(restorableUntil);
   if (behindMs < MAX_UPLOAD_LAG_MS) {
-    const because = `the off-site store has lost an older recovery point: ${store.loss ?? ''}`;
-    return store.loss === undefined ? null : { reason: 'RecoveryPointLost', because };
+    const dump = store.earlier?.backups.find(({ id }) => isDamagedEarlierDump(view.state, id));
+    const loss = store.loss ?? (dump && `backup ${dump.id} is damaged`);
+    const because = `the off-site store has lost an older recovery point: ${loss ?? ''}`;
+    return loss === undefined ? null : { reason: 'RecoveryPointLost', because };
   }
   const because = `the off-site copy may be missing commits from the last ${duration(behindMs)}`;
   return { reason: 'FarBehind', because };

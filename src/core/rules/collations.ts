@@ -70,7 +70,7 @@ export const collationRules: readonly Rule[] = [
   }),
   rule<true>({
     id: 'indexes-uninspected',
-    section: 'servers',
+    section: 'upgrade',
     about: 'The primary has not inspected its databases since the major upgrade or its last start.',
     when: ({ state: { majorUpgrade }, primary }) => {
       const isUpgraded = majorUpgrade?.phase === 'starting' || majorUpgrade?.phase === 'upgraded';

@@ -1,4 +1,5 @@
 /** State transitions for backups, dump loads, schedules, restore drills and previews. */
+import { clearDumpDamage } from '../remote/known-damage';
 import { recordLoadedColumns } from '../major-upgrade/recomputation';
 import { updateDrillFinding } from '../remote/drill-finding';
 import { updateScheduleFailures } from '../backup/health';
@@ -68,16 +69,13 @@ export const recordDumpLoadStart = (
   begun: NonNullable<DumpLoadTask['begun']>,
 ): ClusterState => (state.load === null ? state : { ...state, load: { ...state.load, begun } });
 
-export const recordDumpLoadResult = (
-  state: ClusterState,
-  lastLoad: DumpLoadResult,
-): ClusterState => ({
-  ...(lastLoad.outdatedColumns === undefined
-    ? state
-    : recordLoadedColumns(state, lastLoad.outdatedColumns)),
-  load: null,
-  lastLoad,
-});
+export function recordDumpLoadResult(state: ClusterState, lastLoad: DumpLoadResult): ClusterState {
+  const { problem, outdatedColumns } = lastLoad;
+  const next = { ...state, load: null, lastLoad };
+  if (problem !== null) return next;
+  const loaded = clearDumpDamage(next, state.load?.request.backup ?? '');
+  return outdatedColumns === undefined ? loaded : recordLoadedColumns(loaded, outdatedColumns);
+}
 
 /** Replaces the active backup schedules. */
 export const setBackupSchedules = (

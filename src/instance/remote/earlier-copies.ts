@@ -8,20 +8,26 @@ import { type WorkerRunContext } from '../workers/worker';
 import { type OffSiteLocation } from './location';
 
 /** Limits the size of a report. */
-const MAX_BACKUPS = 200;
+const MAX_BACKUPS = 500;
 
-/** Returns null if the location has no such history. The WAL of those systems is not listed. */
+/**
+ * Returns null if the location has no such history. The WAL of those systems is not listed. `known`
+ * keeps their locations, and with them the metadata that has been downloaded.
+ */
 export async function readEarlierCopies(
   location: OffSiteLocation,
+  known: Map<string, OffSiteLocation>,
   work: WorkerRunContext,
 ): Promise<EarlierCopies | null> {
   const changes = parseSystemChanges(location.index.listIds(SYSTEM_CHANGE_PREFIX));
   if (changes.length === 0) return null;
   const backups: EarlierBackup[] = [];
   const systemsWithDumps: string[] = [];
-  for (const other of await location.findOtherSystems(work)) {
-    const { systemIdentifier } = other;
+  for (const found of await location.findOtherSystems(work)) {
+    const { systemIdentifier } = found;
     if (!changes.some(({ from }) => from === systemIdentifier)) continue;
+    const other = known.get(systemIdentifier) ?? found;
+    known.set(systemIdentifier, other);
     await other.list(work, undefined, BACKUP_METADATA_PREFIX);
     const { described, dumpItems, index } = other;
     backups.push(...described.map((each) => summarizeEarlierBackup(each, systemIdentifier)));
@@ -29,6 +35,8 @@ export async function readEarlierCopies(
     const isAllRead = described.length === index.listIds(BACKUP_METADATA_PREFIX).length;
     if (dumpItems.length > 0 || !isAllRead) systemsWithDumps.push(systemIdentifier);
   }
-  const newest = backups.toSorted((a, b) => a.id.localeCompare(b.id)).slice(-MAX_BACKUPS);
+  // Only a listed dump can be loaded, so other backups are omitted first.
+  const rank = ({ id, method }: EarlierBackup): string => `${Number(method === 'dump')}${id}`;
+  const newest = backups.toSorted((a, b) => rank(a).localeCompare(rank(b))).slice(-MAX_BACKUPS);
   return { changes, backups: newest, systemsWithDumps };
 }

@@ -17,7 +17,7 @@ import {
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Report } from '../../core/protocol';
-import { buildCorruptionReport, type CorruptionReport } from '../../core/remote/damage';
+import { buildCorruptionReport } from '../../core/remote/damage';
 import { type DownloadDamage } from '../../core/remote/known-damage';
 import { type UploadPart } from '../../core/remote/parts';
 import { type PresentFiles } from '../../core/remote/recall';
@@ -42,7 +42,7 @@ export interface OffSiteRecallOptions extends Omit<OffSiteRepositoryOptions, 'sp
 }
 
 interface RecallContext extends OffSiteRecallOptions {
-  readonly onDamage: (found: CorruptionReport) => void;
+  readonly onDamage: (found: Omit<DownloadDamage, 'id'>) => void;
 }
 
 interface Work {
@@ -58,7 +58,7 @@ export class OffSiteRecall {
   #damage: DownloadDamage | null = null;
 
   constructor(options: OffSiteRecallOptions) {
-    const onDamage = (found: CorruptionReport): void => {
+    const onDamage = (found: Omit<DownloadDamage, 'id'>): void => {
       this.#damage = { ...found, id: randomUUID() };
     };
     this.#options = { ...options, onDamage };
@@ -87,8 +87,12 @@ export class OffSiteRecall {
     if (spec === undefined) return false;
     const request = { backup, target: DRILL_RECOVERY_TARGET };
     const present = { backups: [], inventory: [], stopsAtNextBackup: true };
-    await withDownload(this.#options, { spec, request, present, work }, (fetched) =>
-      use(fetched.catalogue),
+    const onDamage: RecallContext['onDamage'] = (found) =>
+      this.#options.onDamage({ ...found, dump: backup });
+    await withDownload(
+      { ...this.#options, onDamage },
+      { spec, request, present, work },
+      (fetched) => use(fetched.catalogue),
     );
     return true;
   }

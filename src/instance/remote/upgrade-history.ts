@@ -28,6 +28,7 @@ export class UpgradeHistoryUploader {
   readonly #volume: string;
   readonly #log: Log;
   readonly #completed = new Set<string>();
+  readonly #others = new Map<string, OffSiteLocation>();
   #earlier: EarlierCopies | null = null;
   #readAfter: StoreListingStats | null = null;
 
@@ -45,7 +46,7 @@ export class UpgradeHistoryUploader {
     await this.#upload(work);
     const { listing } = this.#location;
     if (listing === this.#readAfter) return;
-    this.#earlier = await readEarlierCopies(this.#location, work);
+    this.#earlier = await readEarlierCopies(this.#location, this.#others, work);
     this.#readAfter = listing;
   }
 
