@@ -189,7 +189,7 @@ export interface ClusterState {
   readonly systemChanges?: readonly SystemChange[];
   /** The system whose outdated columns a user has recomputed after its major upgrade. */
   readonly recomputedSystem?: string;
-  /** Columns with values of an earlier major version that were loaded from dumps after the upgrade. */
+  /** Columns with values of an earlier major version that came from a load or an import. */
   readonly loadedColumns?: TruncatedNameList;
   /** The last export of a recovery file that includes this cluster. */
   readonly recoveryFile?: RecoveryFileExport;

@@ -1,10 +1,8 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import {
-  findOutdatedObjects,
-  listLoadedColumns,
-} from '../../src/adapters/postgres/outdated-objects';
+import { findOutdatedObjects } from '../../src/adapters/postgres/outdated-objects';
+import { buildCopiedColumnsSql } from '../../src/adapters/postgres/outdated-objects-sql';
 import { errorMessage } from '../../src/core/errors';
 import { rejectUnsupportedObjects } from '../../src/instance/major-upgrade/databases';
 import { BareServer } from './support/bare-server';
@@ -101,9 +99,10 @@ describe('the check before a major upgrade', () => {
     ];
     expect(await find(17)).to.have.members(['7 indexes', ...stored, 'the partition key of parted']);
     expect(await find(16)).to.have.members(['2 indexes', ...stored]);
-    const address = { ...server!.address, database: 'texts' };
-    expect(await listLoadedColumns(address, { from: 17, to: 18 })).to.eql(['public.t.saved']);
-    expect(await listLoadedColumns(address, { from: 18, to: 18 })).to.eql([]);
+    expect(server!.sql(buildCopiedColumnsSql(17, 18), 'texts').trim()).to.match(
+      /^(public\.)?t\.saved$/,
+    );
+    expect(server!.sql(buildCopiedColumnsSql(18, 18), 'texts').trim()).to.equal('');
     server!.sql('drop extension unaccent cascade', 'texts');
     expect(await find(16)).to.eql(['0 indexes']);
   });

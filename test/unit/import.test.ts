@@ -114,6 +114,14 @@ describe("an import's rules", () => {
   const cuttingOver = afterRecord(withTask(following, { cutover: { id: 'c1', timeoutMs: 9 } }));
   const drained = answer(cuttingOver, { state: 'drained' });
 
+  it('report the search values of an earlier version once the import is complete', () => {
+    const outdatedColumns = { count: 1, names: ['shop: film.fulltext'] };
+    const isReported = (state: 'following' | 'complete'): boolean =>
+      afterRecord(answer(copied, { state, lagBytes: 0, outdatedColumns })).state?.loadedColumns !==
+      undefined;
+    expect([isReported('following'), isReported('complete')]).to.deep.equal([false, true]);
+  });
+
   it('keep the cluster closed until the primary reports that nothing is followed', () => {
     expect([describeAccess(copied), readiness(copied)]).to.deep.equal([
       'closed closed',

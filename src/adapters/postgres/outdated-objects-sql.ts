@@ -3,6 +3,7 @@
  * numbers that pg_upgrade carried over, and the first OID after it. The query takes no lock, so it does
  * not wait for a migration.
  */
+import { listChangedFeatures } from '../../core/major-upgrade/release-steps';
 
 /** Some functions, such as that of `text @@ text`, take and return only ordinary types. */
 const USES_TEXT_SEARCH = `(table searches) and (proname ~ '^ts_' or (proargtypes::oid[] || prorettype)
@@ -92,11 +93,19 @@ select format('constraint %I of domain %s', conname, contypid::regtype) from pg_
  where contypid >= 16384 and oid < $3::oid and ${mayDiffer('conbin::text', 'false')}
    and contypid not in (select objid from member)`;
 
-/** A dump contains the values of these columns. Everything else is computed again by its load. */
-export const DUMPED_SEARCH_COLUMNS_SQL = `with recursive ${COMMON_TABLES}
+const MAX_OID = 2 ** 32 - 1;
+
+/**
+ * Lists the outdated columns of a database that was copied from an earlier major version. A dump contains
+ * their values, whereas everything else is computed again. The query has no parameters, so psql can run it.
+ */
+export function buildCopiedColumnsSql(from: number, to: number): string {
+  const values = [`'{${listChangedFeatures(from, to).join()}}'::text[]`, "'{}'", `'${MAX_OID}'`];
+  return `with recursive ${COMMON_TABLES.replaceAll(/\$(\d)/g, (_, number: string) => values[Number(number) - 1] ?? '')}
 select c.oid::regclass || '.' || quote_ident(attname) as name from old c join pg_attribute on attrelid = c.oid
  where relkind = 'r' and attgenerated = '' and atttypid in (select type from changed where family = 'search')
  order by 1`;
+}
 
 export const OUTDATED_OBJECTS_SQL = `with recursive ${COMMON_TABLES} ${INDEXES}
 union all select 'column', name, false, '[]' from (${STORED_VALUES}) stored (name)

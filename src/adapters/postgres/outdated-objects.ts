@@ -6,7 +6,7 @@ import {
   type TruncatedNameList,
   type OutdatedObjects,
 } from '../../core/postgres/contents';
-import { DUMPED_SEARCH_COLUMNS_SQL, OUTDATED_OBJECTS_SQL } from './outdated-objects-sql';
+import { OUTDATED_OBJECTS_SQL } from './outdated-objects-sql';
 import { queryEachDatabase } from './contents';
 import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 
@@ -14,7 +14,6 @@ import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 const NO_TIMEOUT_MS = 2 ** 31 - 1;
 
 const UNIQUE_VIOLATION = '23505';
-const MAX_OID = 2 ** 32 - 1;
 
 interface OutdatedObject {
   readonly database: string;
@@ -56,25 +55,6 @@ export async function findOutdatedObjects(
     return { count: names.length, names: names.slice(0, MAX_LISTED_NAMES) };
   };
   return { indexes: listOf('index'), columns: listOf('column') };
-}
-
-/** Lists the outdated columns of a database that was loaded from a dump of the major version `from`. */
-export async function listLoadedColumns(
-  address: LocalPostgresAddress,
-  { from, to }: Pick<CarriedRelations, 'from' | 'to'>,
-): Promise<readonly string[]> {
-  const features = listChangedFeatures(from, to);
-  if (features.length === 0) return [];
-  const connection = new LocalConnection(address);
-  try {
-    const rows = await connection.query<{ name: string }>(DUMPED_SEARCH_COLUMNS_SQL, {
-      values: [features, [], MAX_OID],
-      timeoutMs: NO_TIMEOUT_MS,
-    });
-    return rows.map(({ name }) => name);
-  } finally {
-    connection.close();
-  }
 }
 
 /** Tries every index, and then throws if one failed. PostgreSQL builds an index as its table's owner. */

@@ -1,5 +1,10 @@
 /** `pgswarm load` with a local file, a directory or standard input. */
 import { errorMessage } from '../../core/errors';
+import {
+  describeOutdatedColumns,
+  recordLoadedColumns,
+  truncateNames,
+} from '../../core/major-upgrade/recomputation';
 import { type Spec } from '../../core/spec/spec';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
@@ -7,6 +12,7 @@ import { openDumpPath, openDumpStream, withInputContext } from '../load-file/inp
 import { loadFile } from '../load-file/load-file';
 import { createOperatorClient } from '../load-file/operator-client';
 import { type CliPorts } from '../ports';
+import { submitRequest } from '../submit-request';
 import { formatByteCount } from '../text/quantity-text';
 import { type LoadDumpOptions } from './load';
 import { FileLoadRegistration } from '../load-file/registration';
@@ -29,6 +35,7 @@ export async function loadLocalFile(
   }
   const registration = new FileLoadRegistration(ports, cluster);
   let result = 'failed';
+  const outdated: string[] = [];
   try {
     const { note } = ports.output;
     const loaded = await withInputContext(note, async (context) => {
@@ -41,8 +48,12 @@ export async function loadLocalFile(
         {
           runner: createOperatorClient(ports, spec),
           id: registration.id,
-          beforeSwap: async () => await registration.renew(),
+          beforeSwap: async () => {
+            await recordOutdatedColumns(ports, cluster, outdated);
+            await registration.renew();
+          },
           ...{ database, replace, keepsOwners, owner: postgres.owner, note },
+          onOutdatedColumns: (names) => outdated.push(...names),
           isDatabaseChosen: options.database !== undefined,
           allowsSuperusers: roles.some(({ name }) => name === 'postgres'),
           fixedLocales: databases.flatMap(({ name, locale }) =>
@@ -68,6 +79,21 @@ export async function loadLocalFile(
   } finally {
     await registration.end(`the load of a file by ${ports.user} ${result}`);
   }
+}
+
+/** This precedes the swap, so that the columns are reported even if the command is then killed. */
+async function recordOutdatedColumns(
+  ports: CliPorts,
+  cluster: string,
+  names: readonly string[],
+): Promise<void> {
+  if (names.length === 0) return;
+  ports.output.note(`Warning: ${describeOutdatedColumns({ count: names.length, names }, cluster)}`);
+  await submitRequest(ports, cluster, {
+    verb: 'load',
+    message: null,
+    grant: (state) => recordLoadedColumns(state, truncateNames(names)),
+  });
 }
 
 async function* withProgress(

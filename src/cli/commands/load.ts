@@ -8,7 +8,7 @@ import {
   type DumpLoadResult,
 } from '../../core/backup/load';
 import { isBackupId } from '../../core/backup/names';
-import { formatNameList } from '../../core/postgres/contents';
+import { describeOutdatedColumns } from '../../core/major-upgrade/recomputation';
 import { type Spec } from '../../core/spec/spec';
 import { type BackupStatus, type ClusterStatus } from '../../core/status';
 import { recordDumpLoadRequest } from '../../core/transitions/backups';
@@ -87,9 +87,7 @@ export async function run(
   if (problem !== null) throw createCommandError('LoadFailed', problem);
   ports.output.print(`Loaded ${describeDumpLoad(request)} on ${server}.`);
   if (outdatedColumns !== undefined) {
-    ports.output.note(
-      `Warning: searches can miss rows in values that an earlier major version computed (${formatNameList(outdatedColumns)}). Recompute them, and then run: pgswarm major-upgrade ${cluster} --recomputed`,
-    );
+    ports.output.note(`Warning: ${describeOutdatedColumns(outdatedColumns, cluster)}`);
   }
   return EXIT_SUCCESS;
 }

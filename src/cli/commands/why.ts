@@ -21,7 +21,10 @@ export async function run(
   cluster: string,
   { output: format }: WhyCommandOptions = {},
 ): Promise<ExitCode> {
-  const loaded = await loadCluster(ports, cluster);
+  const first = await loadCluster(ports, cluster);
+  // The record and the reports are read concurrently, so the reports can be one revision ahead.
+  const isRacing = decide(first.situation).rule === 'rollback-catch-up';
+  const loaded = isRacing ? await loadCluster(ports, cluster) : first;
   const { output } = ports;
   if (format !== undefined) {
     output.print(serializeOutput(buildExplanation(loaded), format));

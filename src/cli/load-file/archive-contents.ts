@@ -1,6 +1,7 @@
 /** Reads an archive's table of contents, before any of its rows are sent. */
 import { createLoadError, runClient, type ClientRunner } from '../../adapters/postgres/load/client';
 import { isDatabaseTocEntry, parseTocEntry } from '../../core/backup/dump';
+import { parseSourceVersion } from '../../core/dump-file/source-version';
 import { listStatements } from '../../core/dump-file/sql-scanner';
 import { listPolicyRoles } from '../../core/dump-file/statements';
 import { errorMessage } from '../../core/errors';
@@ -18,6 +19,7 @@ export interface ArchiveContents {
   readonly statements: readonly string[];
   readonly policyRoles: readonly string[];
   readonly restoreMajorVersion: number;
+  readonly sourceMajorVersion: number;
 }
 
 export const TEMPORARY_DIRECTORY = `d=$(mktemp -d) && trap 'rm -rf "$d"' EXIT`;
@@ -90,6 +92,7 @@ export async function readArchiveContents(
     entries: all.filter((line) => !isAdapted(line)),
     statements: [...database, ...objects],
     restoreMajorVersion: Number(/\d+/.exec(list)?.[0]),
+    sourceMajorVersion: parseSourceVersion(list),
   };
 }
 

@@ -70,6 +70,8 @@ export async function loadArchive(
   await (isDataOnly ? addDumpedRows(staged, options, restore) : restore());
   await staging.copyProperties(staged, database);
   if (!isDataOnly) await applyStatements(contents, staged, staging, options);
+  const outdated = await staging.listOutdatedColumns(staged, database, contents.sourceMajorVersion);
+  options.onOutdatedColumns?.(outdated);
   return staged;
 }
 

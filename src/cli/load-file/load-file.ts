@@ -58,7 +58,7 @@ async function loadScript(
   const run = () => new ScriptLoader({ ...options, staging, initial, keepsNames }).run(bytes);
   // A script that a person wrote may rely on triggers.
   const isDump = head.includes('-- PostgreSQL database dump');
-  const { databases, sorted, notes } = await (hasOnlyData && isDump
+  const { databases, sorted, notes, sourceVersion } = await (hasOnlyData && isDump
     ? addDumpedRows(initial, options, run)
     : run());
   for (const text of notes) note(text);
@@ -69,6 +69,8 @@ async function loadScript(
   }
   const recorded = [...sorted].map((name) => databases.get(name));
   for (const [staged, name] of targets) {
+    const outdated = await staging.listOutdatedColumns(staged, name, sourceVersion);
+    options.onOutdatedColumns?.(outdated);
     if (!hasOnlyData && !recorded.includes(staged)) {
       await noteSortOrder(staged, name, null, options);
     }

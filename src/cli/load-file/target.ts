@@ -19,6 +19,8 @@ export interface LoadFileOptions extends StagingOptions {
   readonly allowsSuperusers: boolean;
   /** The databases whose locale is declared in the cluster file. */
   readonly fixedLocales?: readonly string[];
+  /** Receives the columns of each database whose values an earlier major version computed. */
+  readonly onOutdatedColumns?: (names: readonly string[]) => void;
 }
 
 /** A file without a schema is added to a copy of the database. */

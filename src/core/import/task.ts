@@ -7,6 +7,7 @@
  * any failure reopens the source. After it, pgswarm never reopens the source, and the primary admits
  * clients only after it has checked that the source is still closed.
  */
+import { type TruncatedNameList } from '../postgres/contents';
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type ClusterState } from '../state';
 import { type Spec } from '../spec/spec';
@@ -86,6 +87,8 @@ export type ImportOrder =
 export interface ImportReport {
   /** The results of checking the source. */
   readonly notes: readonly string[];
+  /** The columns whose values the source's major version computed differently. */
+  readonly outdatedColumns?: TruncatedNameList;
   /** The order to which the other fields apply; absent during the copy. */
   readonly order?: ImportOrder;
   readonly state: 'working' | 'following' | 'drained' | 'complete' | 'failed';

@@ -2,13 +2,21 @@
  * pgswarm cannot tell whether stored values have been recomputed after a major upgrade, so a user
  * confirms it. The confirmation is withdrawn whenever earlier values may have returned.
  */
-import { MAX_LISTED_NAMES, type TruncatedNameList } from '../postgres/contents';
+import { formatNameList, MAX_LISTED_NAMES, type TruncatedNameList } from '../postgres/contents';
 import { type ClusterState } from '../state';
 
 export function withdrawRecomputation(state: ClusterState): ClusterState {
   const { recomputedSystem: _, ...rest } = state;
   return rest;
 }
+
+export const truncateNames = (names: readonly string[]): TruncatedNameList => ({
+  count: names.length,
+  names: names.slice(0, MAX_LISTED_NAMES),
+});
+
+export const describeOutdatedColumns = (columns: TruncatedNameList, cluster: string): string =>
+  `searches in values that an earlier major version computed can miss rows (${formatNameList(columns)}). Recompute the values, and then run: pgswarm major-upgrade ${cluster} --recomputed`;
 
 /** The count may be too high if either list is truncated. */
 export function mergeNameLists(

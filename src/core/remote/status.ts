@@ -1,4 +1,5 @@
 /** Computes the status of the off-site copy and evaluates the OffSiteCopy condition. */
+import { selectBaseBackups } from '../archive/backups';
 import { MIN_PROTOCOL_FOR_OFF_SITE, type OffSiteReport } from '../protocol';
 import { formatDuration } from '../spec/quantities';
 import { type ServerView, type ClusterView } from '../situation';
@@ -229,11 +230,17 @@ function findStoreProblem(
 }
 
 function describeNextBackup(
-  { spec, state }: ClusterView,
-  { problem, progress, waitingBackups }: OffSiteReport,
+  { spec, state, servers }: ClusterView,
+  { problem, progress, waitingBackups, backups }: OffSiteReport,
 ): string {
   if (problem !== null) return `The last upload failed: ${problem.message}`;
   if (progress !== undefined || waitingBackups !== undefined) return 'A backup is being uploaded';
+  if (
+    servers.some(({ report }) => selectBaseBackups(report?.backups ?? []).length > 0) &&
+    backups === 0
+  ) {
+    return 'A backup is waiting to be uploaded';
+  }
   return state.backup === null
     ? `To take a backup, run: pgswarm backup ${spec.cluster}`
     : 'A backup is in progress';

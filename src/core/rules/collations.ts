@@ -3,6 +3,7 @@
  * If an image has a different library version, index scans can miss rows and unique indexes can
  * admit duplicates. PostgreSQL only logs a warning.
  */
+import { describeOutdatedColumns } from '../major-upgrade/recomputation';
 import {
   formatNameList,
   buildCollationRepairSql,
@@ -96,8 +97,7 @@ export const collationRules: readonly Rule[] = [
       view.state.recomputedSystem === view.state.systemIdentifier
         ? null
         : findOutdated(view, 'columns'),
-    because: (columns, { spec }) =>
-      `searches in computed values from before the major upgrade can miss rows (${formatNameList(columns)}). Recompute their values, and then run: pgswarm major-upgrade ${spec.cluster} --recomputed`,
+    because: (columns, { spec }) => describeOutdatedColumns(columns, spec.cluster),
     condition: { type: 'Collations', reason: 'ColumnsOutdated' },
   }),
 ];

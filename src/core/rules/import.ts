@@ -1,4 +1,5 @@
 /** Rules that open a cluster after an import. The phases are described in `core/import/task.ts`. */
+import { recordLoadedColumns } from '../major-upgrade/recomputation';
 import {
   describeClosedImport,
   findCurrentImportReport,
@@ -39,15 +40,17 @@ const record = ({ next, message, state }: Transition, view: ClusterView): readon
     { summary: 'record the state of the import', message },
   );
 
-const moveTo = (
+function moveTo(
   view: ClusterView,
   task: ImportTask,
   phase: ImportPhase,
   message: string,
-): Transition => ({
-  next: setImportPhase(task, phase, view.situation.now, message),
-  message,
-});
+): Transition {
+  const next = setImportPhase(task, phase, view.situation.now, message);
+  // The values can be recomputed only once the cluster has been opened.
+  const outdated = phase === 'done' ? view.primary?.report?.import?.outdatedColumns : undefined;
+  return { next, message, ...(outdated && { state: recordLoadedColumns(view.state, outdated) }) };
+}
 
 function findCopyResult(view: ClusterView): Transition | null {
   const task = view.state.import;

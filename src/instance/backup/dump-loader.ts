@@ -6,7 +6,7 @@ import { type Log } from '../../adapters/log';
 import { describeCorruptBackup } from '../../core/backup/damage';
 import { type DumpLoadInstruction, type DumpLoadProgress } from '../../core/backup/load';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { MAX_LISTED_NAMES } from '../../core/postgres/contents';
+import { truncateNames } from '../../core/major-upgrade/recomputation';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { truncate } from '../../core/truncate';
 import { type BackupCatalogue } from './catalogue';
@@ -90,13 +90,10 @@ export class DumpLoader {
     const setProgress = (state: DumpLoadProgress['state'], words: string): void => {
       this.#progress = { id, state, words: truncate(words), ...outdated };
     };
-    const onOutdatedColumns = (names: readonly string[]): void => {
-      if (names.length === 0) return;
-      const columns = names.map((name) => `${database}: ${name}`);
+    const onOutdatedColumns = (columns: readonly string[]): void => {
+      if (columns.length === 0) return;
       log.info('Found stored values from before the major upgrade', { columns });
-      outdated = {
-        outdatedColumns: { count: names.length, names: columns.slice(0, MAX_LISTED_NAMES) },
-      };
+      outdated = { outdatedColumns: truncateNames(columns) };
     };
     log.info('Loading a dump', { backup, database });
     setProgress('running', 'starting');

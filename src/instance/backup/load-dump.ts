@@ -17,7 +17,6 @@ import {
   type Staging,
 } from '../../adapters/postgres/load/staging';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
-import { listLoadedColumns } from '../../adapters/postgres/outdated-objects';
 import { IS_READ_ONLY_SQL } from '../../adapters/postgres/sql';
 import { subscriptionSlotName } from '../../adapters/postgres/subscriptions';
 import { isDatabaseTocEntry, parseTocEntry } from '../../core/backup/dump';
@@ -158,8 +157,9 @@ async function fill(
     connection.close();
   }
   await staging.dropUnusedRoles();
-  const versions = { from: parseInt(backup.postgresVersion, 10), to: staging.majorVersion };
-  context.onOutdatedColumns?.(await listLoadedColumns({ ...address, database }, versions));
+  const dumpedFrom = parseInt(backup.postgresVersion, 10);
+  const outdated = await staging.listOutdatedColumns(database, target, dumpedFrom);
+  context.onOutdatedColumns?.(outdated);
   onProgress('analyzing the tables');
   return new Map([[database, target]]);
 }

@@ -24,6 +24,9 @@ import {
   listImportedSettings,
 } from '../../core/import/database-statements';
 import { listExclusions } from '../../core/import/exclusions';
+import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
+import { buildCopiedColumnsSql } from '../../adapters/postgres/outdated-objects-sql';
+import { truncateNames } from '../../core/major-upgrade/recomputation';
 import { buildImportNotes, estimateImportBytes } from '../../core/import/notes';
 import {
   chooseControlDatabase,
@@ -90,9 +93,11 @@ export async function copySource(options: CopySourceOptions): Promise<void> {
         });
       }
       const databases = await copyDatabases(options, source, context);
+      const outdated = await listOutdatedColumns(options, source, address);
       const skipped = await inTarget(async (admin) => await applyProperties(source, admin));
       await writeImportManifest(directory, {
         notes: [...notes, ...skipped, ...describeSkippedGrants([...grants]), ...found],
+        ...(outdated.length === 0 ? {} : { outdatedColumns: truncateNames(outdated) }),
         ...(spec.follow ? { followed: describeFollowed(source, databases, options) } : {}),
       });
     });
@@ -103,6 +108,22 @@ export async function copySource(options: CopySourceOptions): Promise<void> {
     }
     throw error;
   }
+}
+
+async function listOutdatedColumns(
+  { target, signal }: CopySourceOptions,
+  { server, databases }: InspectedSource,
+  address: LocalPostgresAddress & { readonly majorVersion: number },
+): Promise<readonly string[]> {
+  const sql = buildCopiedColumnsSql(Math.floor(server.versionNumber / 10_000), target.majorVersion);
+  const names: string[] = [];
+  for (const { name: database } of databases) {
+    const rows = await SessionFactory.use(signal, async (sessions) =>
+      (await sessions.openTarget(address, database)).query<{ name: string }>(sql),
+    );
+    names.push(...rows.map(({ name }) => `${database}: ${name}`));
+  }
+  return names;
 }
 
 async function checkSource(options: CopySourceOptions): Promise<InspectedSource> {

@@ -98,7 +98,7 @@ export class Importer implements InstanceComponent {
   #order: ImportOrder | null = null;
   #report: ImportReport | null = null;
   #reportedAtMs = 0;
-  #notes: readonly string[] = [];
+  #findings: Pick<ImportReport, 'notes' | 'outdatedColumns'> = { notes: [] };
   #failedCopy: { readonly key: string; readonly error: Error; readonly untilMs: number } | null =
     null;
   /** A cutover is attempted only once, because the operator may already know its result. */
@@ -180,7 +180,7 @@ export class Importer implements InstanceComponent {
     const onChecked = (notes: readonly string[]): void => {
       copy.startedAtMs = performance.now();
       log.info('Checked the import source', { notes });
-      this.#notes = notes;
+      this.#findings = { notes };
       this.#publish(null, { state: 'working', message: 'copying' });
     };
     try {
@@ -212,7 +212,7 @@ export class Importer implements InstanceComponent {
     if (!isSameOrder(order, this.#order)) return;
     const message = truncate(progress.message);
     this.#report = {
-      notes: this.#notes,
+      ...this.#findings,
       ...(order === null ? {} : { order }),
       ...progress,
       message,
@@ -273,8 +273,10 @@ export class Importer implements InstanceComponent {
   ): Promise<void> {
     const { environment, machine } = this.#options;
     if (order.kind === 'cutover') this.#attemptedCutover = order.id;
-    const { notes, followed } = await readImportManifest(dataDirectory(environment.dataVolume));
-    this.#notes = notes;
+    const { followed, ...findings } = await readImportManifest(
+      dataDirectory(environment.dataVolume),
+    );
+    this.#findings = findings;
     const local = followed === undefined ? null : { sessions, machine, followed };
     if (local === null) {
       this.#isCutOver = true;

@@ -7,6 +7,7 @@ import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/
 import { type Fingerprint } from '../../adapters/postgres/import/checksums';
 import { type FollowedDatabase } from '../../adapters/postgres/import/fence';
 import { type Exclusions } from '../../core/import/source';
+import { type TruncatedNameList } from '../../core/postgres/contents';
 
 export const IMPORT_MANIFEST_FILE = 'pgswarm-import.json';
 
@@ -27,6 +28,8 @@ export interface FollowedSource {
 
 export interface ImportManifest {
   readonly notes: readonly string[];
+  /** The columns whose values the source's major version computed differently. */
+  readonly outdatedColumns?: TruncatedNameList;
   /** Absent after a plain import. */
   readonly followed?: FollowedSource;
 }

@@ -8,6 +8,7 @@ import {
   omitOptions,
   parseDatabaseOptions,
 } from '../../../core/dump-file/database-options';
+import { parseSourceVersion } from '../../../core/dump-file/source-version';
 import { SqlScanner, type ScriptPart } from '../../../core/dump-file/sql-scanner';
 import {
   adaptRoleStatement,
@@ -44,6 +45,8 @@ export interface ScriptResult {
   /** The names of those that have a sort order from the script. */
   readonly sorted: ReadonlySet<string>;
   readonly notes: readonly string[];
+  /** The major version that the script was dumped from, or NaN. */
+  readonly sourceVersion: number;
 }
 
 const DUMP_BOUNDARY = /^-- PostgreSQL database (?:cluster )?dump( complete)?$/;
@@ -84,6 +87,7 @@ export class ScriptLoader {
   #needsCron = false;
   /** The number of dumps that have begun and not yet ended. */
   #openDumps = 0;
+  #sourceVersion = NaN;
   #hasStatement = false;
   #hasContents = false;
   #hasReachedEnd = false;
@@ -119,7 +123,12 @@ export class ScriptLoader {
       await this.#options.staging.restore(database, script, untilConnect());
     }
     if (!this.#hasReachedEnd) throw createLoadError('psql exited before the end of the input');
-    return { databases: this.#databases, sorted: this.#sorted, notes: [...this.#notes] };
+    return {
+      databases: this.#databases,
+      sorted: this.#sorted,
+      notes: [...this.#notes],
+      sourceVersion: this.#sourceVersion,
+    };
   }
 
   /** Yields the text for psql, or the name of the database in which to continue. */
@@ -191,6 +200,7 @@ export class ScriptLoader {
       return this.#isLeadingCleanup(text) ? '' : this.#translateStatement(text);
     }
     if (kind === 'comment') {
+      if (Number.isNaN(this.#sourceVersion)) this.#sourceVersion = parseSourceVersion(text);
       const boundary = DUMP_BOUNDARY.exec(text);
       if (boundary !== null) this.#openDumps += boundary[1] === undefined ? 1 : -1;
       return '';

@@ -9,6 +9,7 @@ import {
   LIST_FUNCTION_PATHS_SQL,
   type FunctionPath,
 } from '../function-paths';
+import { buildCopiedColumnsSql } from '../outdated-objects-sql';
 import { DATABASES_SQL, SETTINGS_SQL } from '../import/sql';
 import { describeLogicalReplicationLoadBlocker } from '../../../core/backup/load';
 import {
@@ -172,6 +173,18 @@ export class Staging {
       await this.#run(`drop role ${quoteSqlIdentifier(name)}`);
       this.#options.note(`Role ${name} was dropped again, because the database does not use it.`);
     }
+  }
+
+  /** Lists the columns whose values the dump's major version computed differently, as `target: name`. */
+  async listOutdatedColumns(
+    staged: string,
+    target: string,
+    dumpedFrom: number,
+  ): Promise<readonly string[]> {
+    if (!(dumpedFrom < this.majorVersion)) return [];
+    const sql = buildCopiedColumnsSql(dumpedFrom, this.majorVersion);
+    const rows = await queryRows<{ name: string }>(this.#options.runner, staged, sql);
+    return rows.map(({ name }) => `${target}: ${name}`);
   }
 
   /** Returns the name for a temporary database that the caller creates. */
