@@ -277,8 +277,13 @@ describe('base backups', function () {
   it('can be dumps of all databases, from which a single database is restored', async () => {
     const name = 'it\'s a "shop" \\ café';
     const quoted = `"${name.replaceAll('"', '""')}"`;
-    primary.sql('create role keeper');
+    primary.sql('create role keeper login');
     primary.sql(`create database ${quoted} owner keeper`);
+    // A load recreates a dropped role without its login, which makes the refresh of this view fail.
+    primary.sql(
+      "create materialized view v as select 1 / count(*) from pg_roles where rolname = 'keeper' and rolcanlogin",
+      name,
+    );
     primary.sql('create table goods as select generate_series(1, 5000) as id', name);
     const goods = 'select count(*), sum(id) from goods';
     const before = primary.sql(goods, name);
@@ -308,13 +313,14 @@ describe('base backups', function () {
     primary.sql(`alter database ${quoted} owner to other`);
     primary.sql('reassign owned by keeper to other; delete from goods where id > 20', name);
     primary.sql('drop role keeper');
-    expect((await restoring(name)).code).to.equal('RoleMissing');
+    expect((await restoring(name)).message).to.include('division by zero');
     expect(primary.sql('select count(*) from goods', name)).to.equal('20');
     expect(
       primary.sql("select count(*) from pg_database where datname ~ '^pgswarm_(?!load_previous)'"),
     ).to.equal('0');
+    expect(primary.sql("select count(*) from pg_roles where rolname = 'keeper'")).to.equal('0');
     primary.sql(`drop database ${quoted}`);
-    expect((await restoring(name)).code).to.equal('RoleMissing');
+    expect((await restoring(name)).message).to.include('division by zero');
     expect(primary.sql("select count(*) from pg_database where datname !~ '_previous_'")).to.equal(
       '3',
     );

@@ -89,32 +89,6 @@ describe('loading a file', function () {
     expect(await load(elsewhere, { replace: false })).to.include('division by zero');
   });
 
-  it('names the search values that an earlier version computed, in a script and in an archive', async () => {
-    await source.sql('create database search');
-    await source.sql(
-      "create extension unaccent; create table t as select 'a'::tsvector as words",
-      'search',
-    );
-    const version = (await source.sql('show server_version_num')).slice(0, 2);
-    const outdatedIn = async (file: Buffer, from: string): Promise<readonly string[]> => {
-      const text = file
-        .toString('latin1')
-        .replace(new RegExp(`${version}(\\.\\d+|beta|rc|devel)`), `${from}$1`);
-      const found: string[] = [];
-      const onOutdatedColumns = (names: readonly string[]): void => void found.push(...names);
-      expect(
-        await load(Buffer.from(text, 'latin1'), { onOutdatedColumns, keepsOwners: false }),
-      ).to.equal('app');
-      return found.map((name) => name.replace('public.', ''));
-    };
-    for (const file of [dump('pg_dump search'), dump('pg_dump -Fc search')]) {
-      expect(await outdatedIn(file, version)).to.deep.equal([]);
-      // PostgreSQL 15 has no changes since earlier versions in the list of release steps.
-      expect(await outdatedIn(file, '14')).to.deep.equal(version === '15' ? [] : ['app: t.words']);
-    }
-    await source.sql('drop database search');
-  });
-
   it('reads every format', async () => {
     const sql = dump('pg_dump shop');
     dump('pg_dump -Fd -f directory shop');
@@ -330,5 +304,31 @@ describe('loading a file', function () {
       .to.include('Role app already exists')
       .and.include('Role shop is not a superuser');
     expect(await globals()).not.to.include('pgswarm_load_test');
+  });
+
+  it('names the search values that an earlier version computed, in a script and in an archive', async () => {
+    await source.sql('create database search');
+    await source.sql(
+      "create extension unaccent; create table t as select 'a'::tsvector as words",
+      'search',
+    );
+    const version = (await source.sql('show server_version_num')).slice(0, 2);
+    const outdatedIn = async (file: Buffer, from: string): Promise<readonly string[]> => {
+      const text = file
+        .toString('latin1')
+        .replace(new RegExp(`${version}(\\.\\d+|beta|rc|devel)`), `${from}$1`);
+      const found: string[] = [];
+      const onOutdatedColumns = (names: readonly string[]): void => void found.push(...names);
+      expect(
+        await load(Buffer.from(text, 'latin1'), { onOutdatedColumns, keepsOwners: false }),
+      ).to.equal('app');
+      return found.map((name) => name.replace('public.', ''));
+    };
+    for (const file of [dump('pg_dump search'), dump('pg_dump -Fc search')]) {
+      expect(await outdatedIn(file, version)).to.deep.equal([]);
+      // PostgreSQL 15 has no changes since earlier versions in the list of release steps.
+      expect(await outdatedIn(file, '14')).to.deep.equal(version === '15' ? [] : ['app: t.words']);
+    }
+    await source.sql('drop database search');
   });
 });

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
 import { findAssignment } from '../../src/core/assignment';
 import { type Upstream } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
@@ -129,7 +130,7 @@ describe('a preview on a standby', () => {
   it('continues until a requested restore has been found possible', () => {
     const rehearsal = { request: {}, begun: { server: 'pg2', order: { id: 'x' } } } as never;
     const request = { id: 'r', target: { point: { kind: 'latest' } } } as never;
-    const orderWith = (current: typeof request | null): unknown => {
+    const orderWith = (current: InPlaceRestoreRequest | null): unknown => {
       const restore = { server: 'pg1', wanted: request, current, decision: null };
       const situation = withState(running(), { rehearsal, restore });
       return findAssignment(buildClusterView(situation, situation.state!), 'pg2')?.rehearsal?.id;
