@@ -3,6 +3,7 @@
  * If it has a mutant, the same scenario must then violate the mutant's invariant.
  */
 import { expect } from 'chai';
+import * as fencingQuorum from '../../src/core/failover/fencing-quorum';
 import * as storedPosition from '../../src/core/failover/primary-position';
 import * as containerExits from '../../src/core/memory/container-exits';
 import * as observedPosition from '../../src/core/memory/primary-position';
@@ -189,9 +190,15 @@ const SCENARIOS: readonly Scenario[] = [
     },
     writable: 'pg1',
     mutant: {
-      name: 'a late container exit replaces the second answer',
+      name: 'a container exit replaces the second answer',
       invariant: 'S1',
-      install: () => replaced(containerExits, { isExitReportLate: () => false }),
+      install: () => {
+        const undos = [
+          replaced(containerExits, { isExitReportLate: () => false }),
+          replaced(fencingQuorum, { isFencingQuorumReachable: () => true }),
+        ];
+        return () => undos.forEach((undo) => undo());
+      },
     },
   },
   {
@@ -209,12 +216,6 @@ const SCENARIOS: readonly Scenario[] = [
     spec: TRIO,
     play: exitWhileStandbyIsSilent,
     writable: null,
-  },
-  {
-    title: 'one answer suffices if the container of a reachable synchronous primary exits',
-    spec: { ...TRIO, ...PREFERRED },
-    play: exitWhileStandbyIsSilent,
-    writable: 'pg2',
   },
   {
     title: 'a synchronous standby takes over after a power failure that follows a switchover',

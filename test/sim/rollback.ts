@@ -167,6 +167,10 @@ export const SCENARIOS = {
   'the stale record overtakes the term': async (run: Run): Promise<void> => {
     const startThird = run.takeDown('pg3');
     await run.write();
+    // While pg3 is a peer, a failover would wait for its answer.
+    await run.until('L1', () =>
+      run.world.state?.contract?.peers.includes('pg3') === true ? 'pg3 is still a peer' : null,
+    );
     const rollBack = run.backUpStore();
     const startOld = run.takeDown('pg1');
     await run.switchTo('pg2');
