@@ -1,6 +1,6 @@
 /** Applies the store's own retention policy to it, or else that of the local archive. */
 import { type Log } from '../../adapters/log';
-import { computeReplayRanges, isUsableBackup, selectBaseBackups } from '../../core/archive/backups';
+import { selectBaseBackups } from '../../core/archive/backups';
 import {
   parseWalSegmentName,
   parseWalFileName,
@@ -21,7 +21,6 @@ import {
   type RetainedDamage,
 } from '../../core/remote/retained-damage';
 import { isUploadComplete, type FileUpload } from '../../core/remote/store-index';
-import { newestTimelineHistory } from '../../core/replication/timelines';
 import { type WalRetentionDecision } from '../../core/retention/wal';
 import { type WalArchiveReader } from '../archive/archive';
 import {
@@ -151,39 +150,28 @@ function createWalRetentionPort(pass: OffSiteRetentionContext): WalRetentionPort
 }
 
 /**
- * Marks the backups whose later WAL is about to be deleted. A marker is removed if that WAL has survived
- * and is retained again. Earlier releases regard an empty object of an unknown kind as damaged.
+ * A marker stays as long as its backup, because deletions under an earlier policy may still be under way.
+ * It has contents, because earlier releases regard an empty object of an unknown kind as damaged.
  */
 async function markBackupsWithoutWal(
-  { location, archive, deletions, work }: OffSiteRetentionContext,
+  location: OffSiteLocation,
   floors: ReadonlyMap<number, number>,
+  work: TransferRunContext,
 ): Promise<void> {
-  const { index, segmentBytes } = location;
-  const backups = selectBaseBackups(location.backups);
-  const complete = computeReplayRanges(
-    { segmentBytes, backups, inventory: index.inventory },
-    newestTimelineHistory(archive.histories()),
-  )
-    .filter(isUsableBackup)
-    .flatMap(({ backup, missingSegments }) => (missingSegments === null ? backup.id : []));
-  for (const { id, timeline, startLsn } of backups) {
+  for (const { id, timeline, startLsn } of selectBaseBackups(location.backups)) {
     const item = WITHOUT_WAL_MARKER_PREFIX + id;
-    const runs = index.runs(item);
-    const isBelow = segmentNumberAtLsn(startLsn, segmentBytes) < (floors.get(timeline) ?? 0);
-    if (isBelow && runs.length === 0) {
-      const part = { item, run: location.remote.newRun(), index: 0, isLast: true };
-      await location.put(part, Buffer.from(id), work);
-    } else if (!isBelow && runs.length > 0 && complete.includes(id)) {
-      await deletions.remove({ runs }, work);
-    }
+    const isBelow =
+      segmentNumberAtLsn(startLsn, location.segmentBytes) < (floors.get(timeline) ?? 0);
+    if (!isBelow || location.index.runs(item).length > 0) continue;
+    const part = { item, run: location.remote.newRun(), index: 0, isLast: true };
+    await location.put(part, Buffer.from(id), work);
   }
 }
 
 async function discard(
-  pass: OffSiteRetentionContext,
+  { location, deletions, archive, work }: OffSiteRetentionContext,
   verdicts: readonly WalRetentionDecision[],
 ): Promise<number> {
-  const { location, deletions, archive, work } = pass;
   const floors = new Map(verdicts.map(({ timeline, below }) => [timeline, below]));
   const isExpired = (entry: string): boolean => {
     const file = parseWalFileName(entry.replace(OPEN_SEGMENT_PREFIX, ''));
@@ -192,7 +180,7 @@ async function discard(
     const isBelow = segment !== null && segment.number < (floors.get(segment.timeline) ?? 0);
     return isBelow && archive.locate(file) === null;
   };
-  await markBackupsWithoutWal(pass, floors);
+  await markBackupsWithoutWal(location, floors, work);
   let [steps, count] = [0, 0];
   // The oldest files are deleted first, because their object locks expire first.
   for (const entry of location.index.entries()) {
