@@ -378,14 +378,14 @@ describe('a followed import', function () {
     );
     await eventually(async () => expect(await server.sql('table part')).to.equal('3'));
     expect(await server.sql('select count(*) from audit')).to.equal('3');
+    const state = `select (select string_agg(id || ' ' || n, ',' order by id) from audit),
+      string_agg(tgname || tgenabled::text, ',' order by tgname, tgenabled) from pg_trigger where not tgisinternal`;
+    const expected = await source.sql(state, 'shop');
     expect(await cutOver()).to.include({ state: 'drained' });
     await server.order({ kind: 'finish' }, ['complete']);
-    for (const query of [
-      'table audit order by id',
-      'select tgrelid::regclass::text, tgname, tgenabled from pg_trigger where not tgisinternal order by 1, 2',
-    ]) {
-      expect(await server.sql(query), query).to.equal(await source.sql(query, 'shop'));
-    }
+    expect(await server.sql(state))
+      .to.equal(expected)
+      .and.include('fourR');
   });
 
   describe('of large tables without a key', () => {
