@@ -138,6 +138,19 @@ describe('off-site retention', () => {
     expect(withTiersAsWindow(rules)).to.deep.equal({ keep: 2, maxAgeMs: 62 * DAY_MS });
   });
 
+  it('replaces a damaged backup by an older one, and continues to expire the rest', async () => {
+    const { store, nowMs } = await live({ keep: 40, maxAgeMs: null }, Array<Step>(36).fill(DAILY));
+    const verification = { at: '', problem: 'damaged', isCorrupt: true } as const;
+    store.backups = store.backups.map((each) =>
+      /-(01-10|02-01|02-06)T/.test(each.id) ? { ...each, verification } : each,
+    );
+    await store.prune({ rules: { keep: 2, maxAgeMs: null, monthly: 2 }, leaderMs: nowMs });
+    expect(store.ids.map((id) => id.slice(5, 10)).join(' ')).to.equal(
+      '01-02 02-01 02-02 02-04 02-05 02-06',
+    );
+    expect(store.inventory).to.deep.equal([{ timeline: 1, from: 100, to: 108 }]);
+  });
+
   it('keeps no more WAL locally than the window while the store is unreachable', async () => {
     const { local } = await live(
       { keep: 2, maxAgeMs: null, monthly: 12 },

@@ -50,15 +50,16 @@ export function decideBackupRetention(
     inUse,
     context,
   );
-  return verdicts.map((each, index) =>
-    each.verdict === 'delete' && repaired[index]?.verdict === 'keep'
-      ? {
-          id: each.id,
-          verdict: 'keep',
-          because: 'retained until a damaged backup has been repaired',
-        }
-      : each,
-  );
+  return verdicts.map((each, index): BackupRetentionDecision => {
+    const [backup, ifRepaired] = [archive.backups[index], repaired[index]];
+    if (ifRepaired?.verdict !== 'keep') return each;
+    if (each.verdict === 'delete') {
+      return { ...ifRepaired, because: 'retained until a damaged backup has been repaired' };
+    }
+    // A damaged backup that only a tier keeps must not hold back months of WAL.
+    const isCorrupt = backup !== undefined && isBackupCorrupt(backup);
+    return isCorrupt && ifRepaired.isWithoutWal === true ? { ...each, isWithoutWal: true } : each;
+  });
 }
 
 function judgeAll(

@@ -60,6 +60,7 @@ import { NO_RETAINED_DAMAGE } from '../../core/remote/retained-damage';
 import {
   applyOffSiteRetention,
   inspectRetainedObjects,
+  listUndescribedBackups,
   listUnreadableBackups,
 } from './store-retention';
 import { WalUploader } from './wal-upload';
@@ -362,10 +363,8 @@ export class OffSiteSession {
     const { damagedIds, gap } = this.#inspected.damage;
     if (gap !== null) warnings.push(gap);
     const [incomplete] = damagedIds;
-    if (incomplete !== undefined) {
-      warnings.push(`retention is suspended because a part of backup ${incomplete} is missing`);
-    }
-    const [backup] = listUnreadableBackups(this.location);
+    if (incomplete !== undefined) warnings.push(`a part of backup ${incomplete} is missing`);
+    const [backup] = listUndescribedBackups(this.location);
     if (backup !== undefined) {
       warnings.push(`retention is suspended because backup ${backup} is unreadable`);
     }

@@ -7,6 +7,7 @@ import {
   segmentNumberAtLsn,
 } from '../../core/archive/wal-files';
 import { mergeSegmentInventories } from '../../core/archive/inventory';
+import { type CataloguedBackup } from '../../core/backup/backup';
 import { summarizeBackup } from '../../core/backup/task';
 import { OperatingError } from '../../core/errors';
 import {
@@ -60,16 +61,19 @@ export async function applyOffSiteRetention(pass: OffSiteRetentionContext): Prom
   if (retention.hasRules) await retention.apply(createRetentionCatalogue(pass), []);
 }
 
-/**
- * Lists the complete backups whose data or metadata cannot be read. Retention is suspended while
- * any such backup exists.
- */
+/** Lists the complete backups whose data or metadata cannot be read. */
 export function listUnreadableBackups({ index, backups }: OffSiteLocation): readonly string[] {
   const readable = new Set(backups.map(({ id }) => id));
   return index
     .listIds(BACKUPS_PREFIX)
     .filter((id) => !readable.has(id) && index.runs(BACKUPS_PREFIX + id).some(isUploadComplete));
 }
+
+/** Retention is suspended while such a backup exists, because the WAL that it needs is unknown. */
+export const listUndescribedBackups = (location: OffSiteLocation): readonly string[] =>
+  listUnreadableBackups(location).filter((id) =>
+    location.described.every((each) => each.id !== id),
+  );
 
 /** Without a policy of its own, the store holds nothing that the servers could not upload again. */
 export function inspectRetainedObjects({
@@ -104,17 +108,23 @@ function createRetentionCatalogue({
   damagedIds,
   work,
 }: OffSiteRetentionContext): RetentionCatalogue {
-  const problem = 'the off-site copy is incomplete, cannot be decrypted or has invalid metadata';
+  const problem = 'its metadata in the off-site store cannot be read';
+  const unusable = [...listUnreadableBackups(location), ...damagedIds];
+  const verification = { at: '', problem: 'damaged', isCorrupt: true } as const;
+  const listDamaged = (): readonly CataloguedBackup[] =>
+    location.described
+      .filter(
+        ({ id }) => unusable.includes(id) && location.index.runs(BACKUPS_PREFIX + id).length > 0,
+      )
+      .filter(({ id }) => location.backups.every((each) => each.id !== id))
+      .map((each) => ({ ...each, verification }));
   return {
     systemIdentifier: archive.systemIdentifier,
     inUse: localIds,
     list: async () =>
       await Promise.resolve({
-        backups: location.backups,
-        broken: [...listUnreadableBackups(location), ...damagedIds].map((id) => ({
-          id,
-          problem,
-        })),
+        backups: [...location.backups, ...listDamaged()],
+        broken: listUndescribedBackups(location).map((id) => ({ id, problem })),
       }),
     remove: async (id) => {
       if (location.backups.some(({ parent }) => parent === id)) {
@@ -158,7 +168,10 @@ async function markBackupsWithoutWal(
   floors: ReadonlyMap<number, number>,
   work: TransferRunContext,
 ): Promise<void> {
-  for (const { id, timeline, startLsn } of selectBaseBackups(location.backups)) {
+  const stored = location.described.filter(
+    ({ id }) => location.index.runs(BACKUPS_PREFIX + id).length > 0,
+  );
+  for (const { id, timeline, startLsn } of selectBaseBackups(stored)) {
     const item = WITHOUT_WAL_MARKER_PREFIX + id;
     const isBelow =
       segmentNumberAtLsn(startLsn, location.segmentBytes) < (floors.get(timeline) ?? 0);

@@ -277,6 +277,16 @@ async function storedDamage(life: UpgradeLife): Promise<void> {
   );
   await untilReported();
 
+  life.say('lowering keep, which must expire backups beside the damaged one');
+  const second = place.status()!.backups[1]!.id;
+  await backUp(life);
+  await backUp(life);
+  const newest = place.status()!.backups.at(-1)!.id;
+  await life.apply({ more: withRetention({ keep: 1, daily: 1 }) });
+  await patiently(() =>
+    expect(place.status()!.backups.map(({ id }) => id)).to.deep.equal([first, second, newest]),
+  );
+
   life.say('repairing the object');
   place.bucket.objects.set(name!, intact);
   await life.type('drill', CLUSTER, '--remote', ...WAIT);
