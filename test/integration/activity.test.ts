@@ -9,6 +9,8 @@ import {
   buildRetirementStatements,
   PREVIOUS_DATABASE_PREFIX,
 } from '../../src/core/dump-file/previous';
+import { buildMarkRoleSql, MARKED_ROLES_SQL } from '../../src/core/dump-file/new-roles';
+import { quoteSqlIdentifier } from '../../src/core/postgres/declared';
 import { type ActivityFinding } from '../../src/core/protocol';
 import { eventually } from '../support/eventually';
 import { settingsWith } from './support/assignments';
@@ -225,6 +227,17 @@ describe('the activity of a server', function () {
     );
     await sql(`drop database ${recent}`);
     await untilClear();
+  });
+
+  it('drops the roles of a killed load, unless they are in use', async () => {
+    for (const name of ['Left "over"', 'used']) {
+      await sql(`create role ${quoteSqlIdentifier(name)} login; ${buildMarkRoleSql(name)}`);
+    }
+    await sql('grant select on item to used');
+    await eventually(async () => expect(await sql(MARKED_ROLES_SQL)).to.equal(''));
+    expect(await sql("select rolname from pg_roles where rolname ~ '^(Left|used)'")).to.equal(
+      'used',
+    );
   });
 
   it('names and resumes a stopped checkpointer', async () => {

@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { type ClientRunner } from '../../src/adapters/postgres/load/client';
+import { MARKED_ROLES_SQL } from '../../src/core/dump-file/new-roles';
 import { zip } from '../support/zip';
 import { FileLoader } from './support/file-loader';
 import { type ImportSource } from './support/import-source';
@@ -125,6 +126,29 @@ describe('loading a file', function () {
       expect(await target.sql(OWNERS, 'app'), name).to.equal('app');
       expect(await target.sql(CONTENTS, 'app'), name).to.equal(expected);
     }
+  });
+
+  it('marks new roles until the swap', async () => {
+    const listMarked = (): Promise<string> =>
+      target.sql(`select name from (${MARKED_ROLES_SQL}) m`);
+    const seen: string[] = [];
+    const beforeSwap = async (): Promise<void> => void seen.push(await listMarked());
+    const file = Buffer.from('create table t (); create user "Né w"');
+    expect(await load(file, { database: 'marks', beforeSwap })).to.equal('marks');
+    expect([...seen, await listMarked()]).to.deep.equal(['Né w', '']);
+    await target.sql('drop role "Né w"');
+    await target.sql('drop database marks');
+  });
+
+  it("stops copying a tar archive before the manager's disk is full", async () => {
+    const nearlyFull: ClientRunner = async (command) =>
+      command.script.startsWith('df ')
+        ? { code: 0, stdout: String(1024 ** 2 + 20), stderr: '' }
+        : await runner(command);
+    const before = await globals();
+    const changes = { runner: nearlyFull, keepsOwners: false };
+    expect(await load(gzipSync(dump('pg_dump -Ft shop')), changes)).to.include('too little disk');
+    expect(await globals()).to.equal(before);
   });
 
   it('changes nothing if a file is truncated', async () => {

@@ -22,7 +22,7 @@ import {
   type ArchiveContents,
   type ArchiveInput,
 } from './archive-contents';
-import { type Bytes } from './streams';
+import { limit, type Bytes } from './streams';
 import { addDumpedRows } from './dumped-rows';
 import { copyForData, noteSortOrder, type LoadFileOptions } from './target';
 
@@ -57,14 +57,14 @@ export async function loadArchive(
     : await createDatabase(contents, staging, options);
   if (hasEntry(contents, /^EXTENSION - pg_cron\b/)) await staging.createCronExtension(staged);
   if (!options.keepsOwners) await staging.createMissingRoles(contents.policyRoles, 'a policy');
-  if (input.format !== 'custom') {
-    await requireTemporarySpace(runner, 'size' in input ? input.size : 0);
-  }
+  const space = input.format === 'custom' ? Infinity : await measureTemporarySpace(runner);
+  if (('size' in input ? input.size : 0) > space) throw createSpaceError();
   const list = passList(contents.entries);
   const script = `${TEMPORARY_DIRECTORY} && ${list.script} && ${buildRestoreScript(input, contents, staging, options)}`;
   async function* listAndArchive(): Bytes {
     yield list.bytes;
-    yield* contents.bytes;
+    // The size of a compressed or piped archive is not known in advance.
+    yield* limit(contents.bytes, space, createSpaceError);
   }
   const restore = (): Promise<void> => staging.restore(staged, script, listAndArchive());
   await (isDataOnly ? addDumpedRows(staged, options, restore) : restore());
@@ -178,11 +178,13 @@ function selectStatement(
   return keepsOwner || (statement.isOwnership && !keepsOwners) ? '' : `${before}${staged}${after}`;
 }
 
-async function requireTemporarySpace(runner: ClientRunner, bytes: number): Promise<void> {
+async function measureTemporarySpace(runner: ClientRunner): Promise<number> {
   const script = 'df -k --output=avail "${TMPDIR:-/tmp}" | tail -n 1';
   const free = Number(await runClient(runner, { script, database: 'template1' }, [])) * 1024;
-  if (free >= bytes + MANAGER_RESERVE_BYTES) return;
-  throw createLoadError(
+  return free - MANAGER_RESERVE_BYTES;
+}
+
+const createSpaceError = (): Error =>
+  createLoadError(
     'the manager has too little disk space for a copy of the dump; pipe the output of pg_restore -f - into pgswarm load, with - as the file name',
   );
-}

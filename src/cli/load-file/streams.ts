@@ -37,6 +37,16 @@ export async function* skip(bytes: Bytes, count: number): Bytes {
   }
 }
 
+/** Fails before the stream exceeds `maxBytes`. */
+export async function* limit(bytes: Bytes, maxBytes: number, createError: () => Error): Bytes {
+  let total = 0;
+  for await (const chunk of bytes) {
+    total += chunk.length;
+    if (total > maxBytes) throw createError();
+    yield chunk;
+  }
+}
+
 export async function* gunzip(bytes: Bytes): Bytes {
   const output = createGunzip();
   pipeline(bytes, output).catch((error: unknown) => output.destroy(new Error(errorMessage(error))));

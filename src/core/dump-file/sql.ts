@@ -1,5 +1,6 @@
 /** The SQL with which a dump is loaded into temporary databases and then put in place. */
 import { quoteSqlIdentifier, quoteSqlLiteral } from '../postgres/declared';
+import { UNMARK_ROLES_BLOCK } from './new-roles';
 
 export const STAGING_DATABASE_PREFIX = 'pgswarm_load_';
 
@@ -76,6 +77,7 @@ export function buildSwapSql(swaps: readonly DatabaseSwap[], startedAt: string):
       raise 'the primary was restarted or replaced during the load';
     end if;
     ${steps.join('\n')}
+    ${UNMARK_ROLES_BLOCK}
   end`)}`;
 }
 

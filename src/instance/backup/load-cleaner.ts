@@ -1,4 +1,4 @@
-/** Drops what loads have left on the primary: expired previous databases, and abandoned temporary ones. */
+/** Drops what loads have left on the primary: expired previous databases, and abandoned databases and roles. */
 import { type Log } from '../../adapters/log';
 import {
   LocalConnection,
@@ -9,10 +9,12 @@ import {
   choosePreviousToDrop,
   describePreviousDatabases,
   listAbandonedDatabases,
+  PREVIOUS_DATABASE_PREFIX,
   PREVIOUS_DATABASES_SQL,
   type PreviousDatabase,
 } from '../../core/dump-file/previous';
 import { buildReopenSql, CLOSED_DATABASES_SQL } from '../../core/dump-file/closing';
+import { MARKED_ROLES_SQL, UNMARK_ROLES_BLOCK } from '../../core/dump-file/new-roles';
 import { STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
 import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { type ActivityFinding, type PostgresReport } from '../../core/protocol';
@@ -29,6 +31,13 @@ const UNUSED_SQL = `
 select datname::text as name from pg_database d where starts_with(datname, '${STAGING_DATABASE_PREFIX}')
    and not exists (select from pg_stat_activity where datid = d.oid and backend_type = 'client backend')`;
 
+/** A temporary database belongs to a running load, or must be dropped before its roles. */
+const LEFT_ROLES_SQL = `${MARKED_ROLES_SQL} and not exists (select from pg_database
+  where starts_with(datname, '${STAGING_DATABASE_PREFIX}') and not starts_with(datname, '${PREVIOUS_DATABASE_PREFIX}'))`;
+
+const IS_ROLE_USED_SQL = `select from pg_shdepend join pg_roles r on r.oid = refobjid
+ where refclassid = 'pg_authid'::regclass and rolname = $1 limit 1`;
+
 export interface LoadCleanerOptions {
   readonly state: LocalState;
   readonly postgres: { readonly report: PostgresReport };
@@ -44,6 +53,7 @@ export class LoadCleaner implements Worker {
   readonly #options: LoadCleanerOptions;
   #findings: readonly ActivityFinding[] = [];
   #abandoned: readonly string[] = [];
+  #leftRoles: readonly string[] = [];
 
   constructor(options: LoadCleanerOptions) {
     this.#options = options;
@@ -94,8 +104,26 @@ export class LoadCleaner implements Worker {
         }
         if (unused.includes(name)) await drop(name, 'its load has ended without a result');
       }
+      const previous = this.#leftRoles;
+      this.#leftRoles = loads.length === 0 ? await listNames(LEFT_ROLES_SQL) : [];
+      if (this.#leftRoles.length > 0 && this.#leftRoles.every((each) => previous.includes(each))) {
+        await this.#dropRoles(connection, this.#leftRoles);
+      }
     } finally {
       connection.close();
     }
+  }
+
+  /** A role is kept if it has since been declared, or has received objects or privileges. */
+  async #dropRoles(connection: LocalConnection, names: readonly string[]): Promise<void> {
+    const { state, log } = this.#options;
+    const declared = state.values.assignment?.settings.roles ?? [];
+    for (const role of names.filter((each) => declared.every(({ name }) => name !== each))) {
+      const [isUsed] = await connection.query(IS_ROLE_USED_SQL, { ...QUERY, values: [role] });
+      if (isUsed !== undefined) continue;
+      log.warn('Dropping a role that a load has left', { role });
+      await connection.query(`drop role ${quoteSqlIdentifier(role)}`, QUERY);
+    }
+    await connection.query(`do $$ begin ${UNMARK_ROLES_BLOCK} end $$`, QUERY);
   }
 }

@@ -21,6 +21,7 @@ import {
   parseConnectCommand,
   type DumpStatement,
 } from '../../../core/dump-file/statements';
+import { buildMarkRoleSql } from '../../../core/dump-file/new-roles';
 import { quoteSqlIdentifier } from '../../../core/postgres/declared';
 import { buildPsqlCommand, createLoadError, runClient, type ClientRunner } from './client';
 import { RESERVED_DATABASES, type Staging } from './staging';
@@ -328,6 +329,7 @@ export class ScriptLoader {
         `Role ${name} is not a superuser, because postgres.networkSuperuser is not set.`,
       );
     }
-    return adapted;
+    // The last statement of a script need not end with a semicolon.
+    return isCreation ? `${adapted}\n;${buildMarkRoleSql(statement.name)}` : adapted;
   }
 }

@@ -44,6 +44,7 @@ import {
   buildReopenSql,
   buildStillClosedCheck,
 } from '../../../core/dump-file/closing';
+import { buildMarkRoleSql } from '../../../core/dump-file/new-roles';
 import { errorMessage, OperatingError } from '../../../core/errors';
 import { type SourceDatabase, type SourceSetting } from '../../../core/import/source';
 import { quoteSqlIdentifier, quoteSqlLiteral } from '../../../core/postgres/declared';
@@ -155,7 +156,7 @@ export class Staging {
     for (const name of names) {
       if (this.hadRole(name) || this.hasAddedRole(name)) continue;
       this.addRole(name);
-      await this.#run(`create role ${quoteSqlIdentifier(name)} nologin`);
+      await this.#run(`create role ${quoteSqlIdentifier(name)} nologin; ${buildMarkRoleSql(name)}`);
       this.#options.note(`Role ${name} was created without a login, because ${user} refers to it.`);
     }
   }
