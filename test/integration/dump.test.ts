@@ -145,6 +145,9 @@ describe('dumps', function () {
     server.sql(
       `create schema private;
        create table private.hidden (n serial);
+       create function is_positive(int) returns boolean language sql as 'select $1 > 0';
+       revoke all on function is_positive from public;
+       alter table private.hidden add check (is_positive(n));
        insert into private.hidden select from generate_series(1, 5);
        alter table private.hidden owner to archivist;
        create table jobs (command text);

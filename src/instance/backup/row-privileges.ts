@@ -8,7 +8,8 @@ import { DUMP_LOADER_ROLE } from '../../core/names';
 
 /**
  * Grants the loading role any privileges that owners have revoked from themselves. This is safe
- * because an owner can always regain them.
+ * because an owner can always regain them. It is also safe to grant any function that an owner
+ * could have written, which is one in a trusted language that runs with the caller's privileges.
  */
 export const GRANT_OWNER_PRIVILEGES_SQL = `
 do $$
@@ -27,7 +28,9 @@ begin
      where relkind = 'S' and relowner = any (owners) and not has_table_privilege(loader, oid, 'update')
     union all
     select format('execute on routine %s', oid::regprocedure) from pg_proc
-     where proowner = any (owners) and not has_function_privilege(loader, oid, 'execute')
+     where not has_function_privilege(loader, oid, 'execute')
+       and (proowner = any (owners) or oid >= 16384 and not prosecdef
+            and prolang in (select oid from pg_language where lanpltrusted))
     union all
     select format('usage on schema %I', nspname) from pg_namespace
      where nspowner = any (owners) and not has_schema_privilege(loader, oid, 'usage')
