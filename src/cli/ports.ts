@@ -4,6 +4,7 @@ import { type HistoryEntry } from '../core/history';
 import { type ObservedSwarm } from '../core/observation';
 import { type ClusterStatusResponse } from '../operator/operator';
 import { type WebUiAccess } from '../operator/page';
+import { type Report } from '../core/protocol';
 import { type Store } from '../core/ports';
 import { type SwarmDiagnostics } from '../adapters/swarm/diagnostics';
 import { type ImageClient } from '../adapters/swarm/images';
@@ -58,11 +59,17 @@ export interface SwarmConnection {
   collectDiagnostics(): Promise<SwarmDiagnostics>;
   /** Creates a Docker secret. Throws if a secret with this name already exists. */
   createSecret(name: string, value: string): Promise<void>;
-  /** Lists the non-pgswarm services on a network. Returns null if the network does not exist. */
+  /** Lists the other services and the containers on a network. Returns null if the network does not exist. */
   attachedTo(network: string): Promise<readonly string[] | null>;
+  /** Asks the servers of the selected services directly, which needs no Swarm quorum. */
+  directReports(isWanted: (service: string) => boolean): Promise<readonly DirectReport[]>;
   /** Runs a program in the operator container on the node that the CLI is connected to. */
   execute(execution: ExecRequest): Promise<number>;
 }
+
+export type DirectReport = { readonly service: string } & (
+  { readonly report: Omit<Report, 'sequence'> } | { readonly problem: string }
+);
 
 export interface SupportBundleQuery {
   readonly name: string;

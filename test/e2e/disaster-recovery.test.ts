@@ -7,6 +7,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
 import { productImage } from '../lab/images';
+import { apiPort } from '../lab/nodes';
 import { attempt, run } from '../lab/shell';
 import {
   BUCKET,
@@ -165,6 +166,10 @@ spec:
     await deployment.ready(CLUSTER, 'pg2');
     await checkApplication();
     await Promise.all([lab.kill('n2'), lab.kill('n3')]);
+    const env = { ...process.env, DOCKER_HOST: `tcp://${lab.address('n1')}:${apiPort}` };
+    const status = await attempt([process.execPath, 'dist/main.js', 'status', CLUSTER], { env });
+    expect(status.code).to.equal(1);
+    expect(status.stdout).to.match(/^pgswarm-orders-pg1 +standby/m);
     await onNodes(
       ['n1'],
       `docker swarm init --force-new-cluster --advertise-addr ${lab.address('n1')}`,

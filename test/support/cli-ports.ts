@@ -173,6 +173,7 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
     },
     createSecret: (name, value) => Promise.resolve(void secrets?.set(name, value)),
     attachedTo: () => Promise.resolve(null),
+    directReports: () => Promise.resolve([]),
     installation: noSwarm,
     images: () => ({ find }) as unknown as ImageClient,
     observe: (cluster) => {

@@ -1,4 +1,8 @@
 /** `pgswarm status`: shows server roles, lag, term, problems and the last primary change. */
+import { hasErrorCode } from '../../adapters/swarm/errors';
+import { errorMessage } from '../../core/errors';
+import { serviceName } from '../../core/names';
+import { formatDirectReports } from '../text/direct-reports-text';
 import { listClusterNames, loadCluster, type LoadedCluster } from '../cluster';
 import { type ExitCode } from '../exit';
 import { serializeOutput, type OutputFormat } from '../text/output';
@@ -18,15 +22,36 @@ export interface StatusOptions {
 /** How long to wait for a new operator leader, without which every server is unknown. */
 const NEW_LEADER_TIMEOUT_MS = 8_000;
 const RETRY_INTERVAL_MS = 500;
+const NO_QUORUM_CODES = ['SwarmWithoutLeader', 'DockerTimeout'];
 
 export async function run(
   ports: CliPorts,
   cluster: string | undefined,
   options: StatusOptions,
 ): Promise<ExitCode> {
-  return await printOrWatch(ports, options.watch === true, () =>
-    renderStatus(ports, cluster, options),
-  );
+  try {
+    return await printOrWatch(ports, options.watch === true, () =>
+      renderStatus(ports, cluster, options),
+    );
+  } catch (error) {
+    const isWithoutQuorum = NO_QUORUM_CODES.some((code) => hasErrorCode(error, code));
+    if (isWithoutQuorum && options.output === undefined) await printDirectReports(ports, cluster);
+    throw error;
+  }
+}
+
+async function printDirectReports(ports: CliPorts, cluster: string | undefined): Promise<void> {
+  const prefix = cluster === undefined ? 'pgswarm-' : serviceName(cluster, '');
+  try {
+    const all = await ports.connect().directReports((service) => service.startsWith(prefix));
+    // The name of another cluster can start with this one's.
+    const reports = all.filter(
+      (each) => !('report' in each) || each.report.cluster === (cluster ?? each.report.cluster),
+    );
+    if (reports.length > 0) ports.output.print(`${formatDirectReports(reports)}\n`);
+  } catch (error) {
+    ports.output.note(`Could not ask the servers directly: ${errorMessage(error)}`);
+  }
 }
 
 async function load(ports: CliPorts, cluster: string): Promise<LoadedCluster> {

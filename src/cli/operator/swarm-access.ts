@@ -14,6 +14,7 @@ import { ImageClient } from '../../adapters/swarm/images';
 import { InstallationClient } from '../../adapters/swarm/installation';
 import { observeSwarm } from '../../adapters/swarm/observe';
 import { createSwarmStore } from '../../adapters/swarm/store';
+import { collectDirectReports } from './direct-reports';
 import { DockerExec } from './docker-exec';
 import { createOperatorClient } from './client';
 import { type SupportBundleQuery, type LogOptions, type SwarmConnection } from '../ports';
@@ -34,6 +35,7 @@ export function connectToSwarm(endpoint = findDockerEndpoint()): SwarmConnection
     collectDiagnostics: () => collectSwarmDiagnostics(docker),
     createSecret: (name, value) => createSecret(docker, name, value),
     attachedTo: (network) => listAttachedServices(docker, network),
+    directReports: (isWanted) => collectDirectReports({ docker, exec }, isWanted),
     execute: (execution) => exec.run(execution),
   };
 }

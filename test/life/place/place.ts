@@ -386,6 +386,7 @@ export class Place {
         collectDiagnostics: never,
         createSecret: never,
         attachedTo: () => Promise.resolve(null),
+        directReports: () => Promise.resolve([]),
         execute: (request) =>
           executeLocally(request, (server) => ({
             folder: this.swarm.runFolder(server),
