@@ -396,6 +396,7 @@ function assemble(
   const loads = new LoadCleaner({ state, postgres, machine, log, space: () => diskSpace.report() });
   const probes = dependencies.probes.start(supervisor, {
     otherFindings: () => loads.findings(),
+    endpointAddresses: () => endpoints.addresses(),
     ...{ state, postgres, machine, directory, log },
     onSample: (each) => metrics.sampled(each),
   });

@@ -37,6 +37,7 @@ const QUIET: ActivitySample = {
     lockQueue: null,
     oldestPrepared: null,
     horizon: null,
+    privateClients: [],
     readOnlyDefault: null,
     waitingCommit: null,
   },

@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { findRuleBypass } from '../../src/core/activity/logins';
+import { buildEndpointSettings } from '../../src/core/endpoint/settings';
 import { checkPrivateNetwork, hasBypassableRules } from '../../src/core/doctor/private-network';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
 import { document } from '../support/documents';
@@ -14,12 +16,25 @@ describe("the doctor's check of a private network", () => {
     expect(specs.map(hasBypassableRules)).to.deep.equal([true, false, false]);
   });
 
+  it('is suggested for sessions that come from no endpoint', () => {
+    const find = (changes: Parameters<typeof document>[0], endpoints: readonly string[] | null) => {
+      const spec = specOf(changes);
+      const settings = { endpoint: buildEndpointSettings(spec, spec.endpoint!) };
+      const privateClients = ['10.0.200.5', '10.0.200.9'];
+      return findRuleBypass({ privateClients }, settings, endpoints).map(({ message }) => message);
+    };
+    expect(find({ postgres, endpoint }, ['10.0.200.5'])[0]).to.match(/^Clients at 10.0.200.9 by/);
+    expect(find({ postgres, endpoint }, ['10.0.200.5', '10.0.200.9'])).to.deep.equal([]);
+    expect(find({ postgres, endpoint }, null)).to.deep.equal([]);
+    expect(find({ endpoint }, [])).to.deep.equal([]);
+  });
+
   it('names the services that bypass the rules', () => {
     const spec = specOf({ postgres, endpoint });
     expect(checkPrivateNetwork(spec, [])).to.deep.equal([]);
     expect(checkPrivateNetwork(spec, ['shop_web'])[0]).to.include({
       severity: 'warning',
-      what: 'Services on pgswarm-orders bypass postgres.hba: shop_web.',
+      what: 'Applications on pgswarm-orders bypass postgres.hba: shop_web.',
     });
   });
 });

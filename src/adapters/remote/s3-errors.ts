@@ -70,6 +70,7 @@ const UNTRUSTED: Diagnosis = [
 /** Maps S3 error codes to diagnoses. See "Error responses" in the Amazon S3 API reference. */
 const BY_CODE: Readonly<Record<string, Diagnosis>> = {
   NoSuchBucket: ['refused', 'RemoteMissing', 'Create the bucket or correct its name'],
+  InvalidBucketName: ['refused', 'RemoteMisconfigured', 'Correct `archive.remote.s3.bucket`'],
   NoSuchKey: [
     'refused',
     'RemoteGone',

@@ -1,6 +1,4 @@
-/**
- * Finds the services attached to a network, excluding services that belong to a pgswarm cluster.
- */
+/** Finds the services and standalone containers on a network, except those of a pgswarm cluster. */
 import { CLUSTER_LABEL } from '../../core/names';
 import { type Docker } from './docker';
 import { type DockerNetworkResponse } from './observe';
@@ -15,7 +13,17 @@ interface ServiceResponse {
   };
 }
 
-/** Returns the sorted service names, or null if the network does not exist. */
+/** Swarm represents a standalone container on an overlay network as such a task. */
+interface AttachmentResponse {
+  readonly Spec: {
+    readonly NetworkAttachmentSpec?: { readonly ContainerID: string };
+    readonly Networks?: readonly { readonly Target: string }[] | null;
+  };
+}
+
+const SHORT_ID_LENGTH = 12;
+
+/** Returns the sorted names, or null if the network does not exist. */
 export async function listAttachedServices(
   docker: Docker,
   network: string,
@@ -24,12 +32,21 @@ export async function listAttachedServices(
   const networks = (await docker.get('/networks', { query })) as readonly DockerNetworkResponse[];
   const found = networks.find(({ Name: name }) => name === network);
   if (found === undefined) return null;
+  const isAttached = (networks: AttachmentResponse['Spec']['Networks']): boolean =>
+    (networks ?? []).some(({ Target: target }) => [found.Id, network].includes(target));
   const services = (await docker.get('/services')) as readonly ServiceResponse[];
-  return services
-    .filter(({ Spec: { Labels: labels } }) => labels?.[CLUSTER_LABEL] === undefined)
-    .filter(({ Spec: { TaskTemplate: template } }) =>
-      (template.Networks ?? []).some(({ Target: target }) => [found.Id, network].includes(target)),
-    )
-    .map(({ Spec: { Name: name } }) => name)
-    .toSorted();
+  const attachments = (await docker.get('/tasks', {
+    query: { filters: { runtime: ['attachment'], 'desired-state': ['running'] } },
+  })) as readonly AttachmentResponse[];
+  return [
+    ...services
+      .filter(({ Spec: { Labels: labels } }) => labels?.[CLUSTER_LABEL] === undefined)
+      .filter(({ Spec: { TaskTemplate: template } }) => isAttached(template.Networks))
+      .map(({ Spec: { Name: name } }) => name),
+    ...attachments.flatMap(({ Spec: { NetworkAttachmentSpec: attachment, Networks: networks } }) =>
+      attachment !== undefined && isAttached(networks)
+        ? `container ${attachment.ContainerID.slice(0, SHORT_ID_LENGTH)}`
+        : [],
+    ),
+  ].toSorted();
 }

@@ -48,7 +48,7 @@ export async function run(
   if (options.yes !== true) {
     const users = (await access.attachedTo(network)) ?? [];
     const usageWarning =
-      users.length === 0 ? '' : ` The following services use the cluster: ${users.join(', ')}.`;
+      users.length === 0 ? '' : ` The following applications use the cluster: ${users.join(', ')}.`;
     await requireConfirmation(ports, {
       warning: deletionWarning(loaded, removeVolumes) + usageWarning,
       expectedInput: cluster,

@@ -20,6 +20,18 @@ const MD5_PASSWORDS: ClusterWarning = {
     'Roles can log in with MD5 passwords, whose hashes work in place of the password. Set those passwords again, and remove postgres.allowMd5Passwords.',
 };
 
+const POOLER_WARNING: ClusterWarning = {
+  reason: 'ServersNotAuthenticated',
+  message:
+    "TLS is required, but PgBouncer does not verify the servers' certificates. Set endpoint.pooling to none, or use network.encrypted.",
+};
+
+const isPoolerUnauthenticated = ({ tls, endpoint, network }: ClusterView['spec']): boolean =>
+  tls?.mode === 'required' &&
+  endpoint !== undefined &&
+  endpoint.pooling !== 'none' &&
+  network.encrypted !== true;
+
 export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   const { state, situation, spec } = view;
   if (state.systemIdentifier === null || situation.record.deletion !== null) return [];
@@ -34,6 +46,7 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
     ...checkDataDisks(view),
     ...(outdated === null ? [] : [{ reason: 'RecoveryFileOutdated', message: outdated }]),
     ...listEndpointWarnings(view),
+    ...(isPoolerUnauthenticated(spec) ? [POOLER_WARNING] : []),
     ...(quorum === null ? [] : [{ reason: 'TooFewManagers', message: quorum.message }]),
   ];
 }

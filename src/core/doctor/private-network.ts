@@ -7,7 +7,7 @@ import { type DoctorFinding } from './finding';
 export const hasBypassableRules = ({ endpoint, postgres }: Spec): boolean =>
   endpoint !== undefined && clientHbaRules(postgres.hba) !== null;
 
-/** `attached` names the services of users on the private network. */
+/** `attached` names the users' services and containers on the private network. */
 export function checkPrivateNetwork(
   { cluster }: Spec,
   attached: readonly string[],
@@ -17,9 +17,9 @@ export function checkPrivateNetwork(
     {
       code: 'PrivateNetworkShared',
       severity: 'warning',
-      what: `Services on ${networkName(cluster)} bypass postgres.hba: ${attached.join(', ')}.`,
+      what: `Applications on ${networkName(cluster)} bypass postgres.hba: ${attached.join(', ')}.`,
       why: 'The servers admit every password login from that network, because the endpoints use it.',
-      remedy: `Attach these services to ${applicationNetworkName(cluster)} instead.`,
+      remedy: `Attach them to ${applicationNetworkName(cluster)} instead.`,
     },
   ];
 }
