@@ -230,14 +230,19 @@ describe('the activity of a server', function () {
   });
 
   it('drops the roles of a killed load, unless they are in use', async () => {
-    for (const name of ['Left "over"', 'used']) {
-      await sql(`create role ${quoteSqlIdentifier(name)} login; ${buildMarkRoleSql(name)}`);
+    for (const [name, ageMs] of Object.entries({
+      'Left "over"': 0,
+      used: 0,
+      'used long': DAY_MS,
+    })) {
+      const mark = buildMarkRoleSql(name, Date.now() - ageMs);
+      await sql(`create role ${quoteSqlIdentifier(name)} login; ${mark}`);
     }
     await sql('grant select on item to used');
     await eventually(async () => expect(await sql(MARKED_ROLES_SQL)).to.equal(''));
-    expect(await sql("select rolname from pg_roles where rolname ~ '^(Left|used)'")).to.equal(
-      'used',
-    );
+    expect(
+      await sql("select rolname from pg_roles where rolname ~ '^(Left|used)' order by 1"),
+    ).to.equal('used\nused long');
   });
 
   it('names and resumes a stopped checkpointer', async () => {

@@ -133,10 +133,12 @@ describe('loading a file', function () {
       target.sql(`select name from (${MARKED_ROLES_SQL}) m`);
     const seen: string[] = [];
     const beforeSwap = async (): Promise<void> => void seen.push(await listMarked());
-    const file = Buffer.from('create table t (); create user "Né w"');
+    const file = Buffer.from(
+      'create table t (); create user "Né w" createrole; set role "Né w"; create role unmarked;',
+    );
     expect(await load(file, { database: 'marks', beforeSwap })).to.equal('marks');
     expect([...seen, await listMarked()]).to.deep.equal(['Né w', '']);
-    await target.sql('drop role "Né w"');
+    await target.sql('drop role unmarked, "Né w"');
     await target.sql('drop database marks');
   });
 

@@ -14,7 +14,7 @@ import {
   type PreviousDatabase,
 } from '../../core/dump-file/previous';
 import { buildReopenSql, CLOSED_DATABASES_SQL } from '../../core/dump-file/closing';
-import { MARKED_ROLES_SQL, UNMARK_ROLES_BLOCK } from '../../core/dump-file/new-roles';
+import { buildDropMarkedRolesSql, MARKED_ROLES_SQL } from '../../core/dump-file/new-roles';
 import { STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
 import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { type ActivityFinding, type PostgresReport } from '../../core/protocol';
@@ -34,9 +34,6 @@ select datname::text as name from pg_database d where starts_with(datname, '${ST
 /** A temporary database belongs to a running load, or must be dropped before its roles. */
 const LEFT_ROLES_SQL = `${MARKED_ROLES_SQL} and not exists (select from pg_database
   where starts_with(datname, '${STAGING_DATABASE_PREFIX}') and not starts_with(datname, '${PREVIOUS_DATABASE_PREFIX}'))`;
-
-const IS_ROLE_USED_SQL = `select from pg_shdepend join pg_roles r on r.oid = refobjid
- where refclassid = 'pg_authid'::regclass and rolname = $1 limit 1`;
 
 export interface LoadCleanerOptions {
   readonly state: LocalState;
@@ -104,26 +101,24 @@ export class LoadCleaner implements Worker {
         }
         if (unused.includes(name)) await drop(name, 'its load has ended without a result');
       }
-      const previous = this.#leftRoles;
-      this.#leftRoles = loads.length === 0 ? await listNames(LEFT_ROLES_SQL) : [];
-      if (this.#leftRoles.length > 0 && this.#leftRoles.every((each) => previous.includes(each))) {
-        await this.#dropRoles(connection, this.#leftRoles);
-      }
+      await this.#dropLeftRoles(connection);
     } finally {
       connection.close();
     }
   }
 
-  /** A role is kept if it has since been declared, or has received objects or privileges. */
-  async #dropRoles(connection: LocalConnection, names: readonly string[]): Promise<void> {
+  /** As with the databases, the roles must be abandoned in two runs. */
+  async #dropLeftRoles(connection: LocalConnection): Promise<void> {
     const { state, log } = this.#options;
-    const declared = state.values.assignment?.settings.roles ?? [];
-    for (const role of names.filter((each) => declared.every(({ name }) => name !== each))) {
-      const [isUsed] = await connection.query(IS_ROLE_USED_SQL, { ...QUERY, values: [role] });
-      if (isUsed !== undefined) continue;
-      log.warn('Dropping a role that a load has left', { role });
-      await connection.query(`drop role ${quoteSqlIdentifier(role)}`, QUERY);
-    }
-    await connection.query(`do $$ begin ${UNMARK_ROLES_BLOCK} end $$`, QUERY);
+    const { fileLoads = [], load, settings } = state.values.assignment ?? {};
+    const isLoading = fileLoads.length > 0 || load != null;
+    const before = this.#leftRoles;
+    const rows = isLoading ? [] : await connection.query<{ name: string }>(LEFT_ROLES_SQL, QUERY);
+    const roles = rows.map(({ name }) => name);
+    this.#leftRoles = roles;
+    if (roles.length === 0 || !roles.every((each) => before.includes(each))) return;
+    log.warn('Dropping the roles that a load has left, unless they are in use', { roles });
+    const declared = (settings?.roles ?? []).map(({ name }) => name);
+    await connection.query(buildDropMarkedRolesSql(declared, Date.now()), QUERY);
   }
 }

@@ -329,7 +329,6 @@ export class ScriptLoader {
         `Role ${name} is not a superuser, because postgres.networkSuperuser is not set.`,
       );
     }
-    // The last statement of a script need not end with a semicolon.
-    return isCreation ? `${adapted}\n;${buildMarkRoleSql(statement.name)}` : adapted;
+    return isCreation ? `${adapted}${buildMarkRoleSql(statement.name, Date.now())}` : adapted;
   }
 }

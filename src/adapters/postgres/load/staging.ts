@@ -156,7 +156,9 @@ export class Staging {
     for (const name of names) {
       if (this.hadRole(name) || this.hasAddedRole(name)) continue;
       this.addRole(name);
-      await this.#run(`create role ${quoteSqlIdentifier(name)} nologin; ${buildMarkRoleSql(name)}`);
+      await this.#run(
+        `create role ${quoteSqlIdentifier(name)} nologin; ${buildMarkRoleSql(name, Date.now())}`,
+      );
       this.#options.note(`Role ${name} was created without a login, because ${user} refers to it.`);
     }
   }
