@@ -37,7 +37,7 @@ describe('off-site uploads', () => {
     const remote = new OffSiteRepository(store, keys);
     const found: Record<string, string> = {};
     for (const [item, seen] of await remote.items(base, signal)) {
-      if (seen.completeUpload === null || item.startsWith('owner/')) continue;
+      if (seen.completeUpload === null || /^(owner|replaced)\//.test(item)) continue;
       const parts = listUploadParts(item, seen.completeUpload).map(
         async (part) => await remote.getPart(base, part, signal),
       );
@@ -584,6 +584,7 @@ describe('off-site uploads', () => {
         store.refuse('remove');
         await server.until((report) => report.store?.oldKeyItems === 0);
         expect(await contents(NEW_KEY)).to.deep.equal(before);
+        expect(store.names(/\/replaced\/\w+-\w+-3\//)).to.have.length(1);
         store.heal();
         await server.until(() => store.names(/\/(wal|about|backups|open)\//).length === 5);
         expect(await contents(NEW_KEY)).to.deep.equal(before);

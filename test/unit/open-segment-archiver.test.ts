@@ -63,6 +63,20 @@ describe('open segment archiving', () => {
     expect(store.has({ kind: 'history', timeline: 3 })).to.equal(false);
   });
 
+  for (const lsn of ['0/500200', '0/500300']) {
+    it(`replaces WAL that it copied before pg_wal had it, at ${lsn}`, async () => {
+      const name = '000000010000000000000005';
+      const wal = Buffer.alloc(segmentBytes, name);
+      writeFileSync(join(root, 'pg_wal', name), Buffer.from(wal).fill(0, 0x180));
+      await following.follow({ timeline: 1, lsn: '0/500100' });
+      await following.follow({ timeline: 1, lsn: '0/500200' });
+      writeFileSync(join(root, 'pg_wal', name), wal);
+      await following.follow({ timeline: 1, lsn });
+      const bytes = Number.parseInt(lsn.slice(-3), 16);
+      expect(readFileSync(following.segment!.path)).to.deep.equal(wal.subarray(0, bytes));
+    });
+  }
+
   for (const [title, end] of [
     ['reports a growing lag while the archive volume hangs', { timeline: 1, lsn: '0/500200' }],
     ['reports the lag after a restore to an earlier position', { timeline: 2, lsn: '0/100200' }],

@@ -208,7 +208,12 @@ describe('reading an off-site store', () => {
     ],
     [
       'obsolete open segments',
-      () => [open(1, 3, { key }), open(1, 4), open(1, 4, { key, run: '0' })],
+      () => [
+        open(1, 3, { key }),
+        open(1, 4),
+        open(1, 4, { key, run: '0' }),
+        put(`replaced/${nameOf(1, 4)}-${'0'.repeat(16)}-768`, Buffer.alloc(0), { parts: 1 }),
+      ],
       'b2 to 0/4000300 on 1',
     ],
     [
@@ -242,6 +247,27 @@ describe('reading an off-site store', () => {
     });
   }
 
+  /** Replaces the upload of the open segment during the next full listing, which then shows neither. */
+  const replaceDuringListing = async (): Promise<void> => {
+    await open(1, 4);
+    const listing = stub(store, 'listPages');
+    const original = FileSystemStore.prototype.listPages.bind(store);
+    listing.callsFake(async function* (prefix, ...rest) {
+      const isFull = prefix === 'a/7/';
+      if (isFull) {
+        listing.restore();
+        rmSync(join(root, 'store/a/7/open'), { recursive: true });
+      }
+      yield* original(prefix, ...rest);
+      if (isFull) await open(1, 4, { run: 'b' });
+    });
+  };
+
+  it('finds an open segment whose upload is replaced during the listing', async () => {
+    await replaceDuringListing();
+    expect(await fetch()).to.equal('b2 to 0/4000300 on 1');
+  });
+
   const lossy: readonly Case[] = [
     ['a segment of a later timeline', () => [segment(2, 4)], '0/4000000'],
     ['an open segment of a later timeline', () => [open(2, 4)], '0/4000000'],
@@ -255,6 +281,19 @@ describe('reading an off-site store', () => {
     ['a last segment that lost a part', () => [segment(1, 4, { omit: 0 })], '0/4000000'],
     ['an unreadable open segment', () => [open(1, 4, { key })], '0/4000000'],
     ['an open segment that lost a part', () => [open(1, 4, { parts: 3, omit: 1 })], '0/4000100'],
+    [
+      'a short open segment beside a longer one that lost its start',
+      () => [
+        put(`open/${nameOf(1, 4)}`, DATA.subarray(0, 0x100), { run: 'b' }),
+        put(`open/${nameOf(1, 4)}`, DATA.subarray(0, 0x300), { parts: 3, omit: 0 }),
+      ],
+      '0/4000100',
+    ],
+    [
+      'an open segment that a server with another key has also uploaded',
+      () => [open(1, 4), open(1, 4, { key, run: '0' })],
+      '0/4000300',
+    ],
     ['an incomplete backup after the WAL', () => [backup(1, 6, {}, { omit: 1 })], '0/4000000'],
   ];
   for (const [title, uploads, lsn] of lossy) {
@@ -366,6 +405,11 @@ describe('reading an off-site store', () => {
       );
       return { code, text: output.text() };
     };
+
+    it('lists the store again if the uploader has replaced an object', async () => {
+      await replaceDuringListing();
+      expect((await list()).text).to.include('recovered up to LSN 0/4000300');
+    });
 
     it('shows times, the reachable position and unreadable items', async () => {
       await Promise.all([open(1, 4), backup(1, 1, { key })]);

@@ -45,13 +45,15 @@ interface Row {
   readonly end?: 'paused' | 'promoted' | 'exited';
   readonly log: readonly string[];
   readonly replayedLsn?: string;
+  readonly openEndLsn?: string;
   readonly walEndsAtLsn?: string;
   readonly is: RecoveryResult['end'];
   readonly reason?: string;
   readonly says: readonly string[];
 }
 
-function conclude({ target, end = 'exited', log, replayedLsn, walEndsAtLsn }: Row): RecoveryResult {
+function conclude(row: Row): RecoveryResult {
+  const { target, end = 'exited', log, replayedLsn, walEndsAtLsn, openEndLsn = null } = row;
   const parsed = parseRecoveryTarget(target);
   if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
   return evaluateRecovery({
@@ -60,6 +62,7 @@ function conclude({ target, end = 'exited', log, replayedLsn, walEndsAtLsn }: Ro
     target: parsed.target,
     replayed: { lsn: replayedLsn ?? null, at: null, timeline: 1 },
     walEndsAtLsn: walEndsAtLsn ?? null,
+    openEndLsn,
     segmentBytes: SEGMENT_BYTES,
   });
 }
@@ -144,7 +147,18 @@ describe('a finished recovery', () => {
       says: ['restored to the end of the WAL'],
     },
     {
+      name: 'fails at zeros within the copy of an open segment',
+      target: { latest: true },
+      end: 'promoted',
+      openEndLsn: '0/3000400',
+      log: [...RESTORED, 'invalid record length at 0/3000100: wanted 24, got 0', ...DONE],
+      is: 'promoted',
+      reason: 'WalDamaged',
+      says: ['zeros at 0/3000100, but continues to 0/3000400', 'To accept the loss'],
+    },
+    {
       name: 'treats a partially filled segment as the end of the WAL',
+      openEndLsn: '0/3000100',
       target: { latest: true },
       end: 'promoted',
       log: [...RESTORED, 'invalid record length at 0/3000100: wanted 24, got 0', ...DONE],

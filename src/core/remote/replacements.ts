@@ -1,8 +1,8 @@
 /**
- * A damaged upload of an open segment prevents a restore to "latest", because it may have contained
+ * An unreadable upload of an open segment prevents a restore to "latest", because it may have contained
  * more WAL than the intact uploads. The store may not allow the damaged upload to be deleted. The
  * uploader therefore creates a marker, `replaced/<segment>-<run>-<bytes>`, whose name records an
- * upper bound on the damaged upload's length.
+ * upper bound on that upload's length.
  */
 import { OPEN_SEGMENT_PREFIX, REPLACEMENT_MARKER_PREFIX } from './items';
 

@@ -207,7 +207,8 @@ function detectPrematureEnd(
 ): RecoveryProblem | null {
   const problem =
     (endsInPadding(observation) ? null : damagedWalProblem(observation, restoredTo)) ??
-    (isEarly(observation, restoredTo) ? missingWalProblem(observation, restoredTo) : null);
+    (isEarly(observation, restoredTo) ? missingWalProblem(observation, restoredTo) : null) ??
+    damagedWalProblem(withMisplacedZeros(observation), restoredTo);
   const { redoDoneLsn: lsn } = observation.log;
   if (problem === null || lsn === null) return problem;
   const hint = formatAcceptDataLossHint({ lsn, timeline: observation.target.timeline }, false);
@@ -226,6 +227,16 @@ function endsInPadding({ log, openEndLsn = null, segmentBytes }: RecoveryObserva
   if (segment === null || openEndLsn === null) return false;
   const pageLsn = advanceLsn(segmentStartLsn(segment.number, segmentBytes), Number(offset));
   return compareLsn(pageLsn, openEndLsn) >= 0;
+}
+
+/** Zeros are the normal end of an open segment, but not if its copy continues after them. */
+function withMisplacedZeros(observation: RecoveryObservation): RecoveryObservation {
+  const { log, openEndLsn = null } = observation;
+  const { zerosAtLsn = null } = log;
+  const isMisplaced =
+    zerosAtLsn !== null && openEndLsn !== null && compareLsn(zerosAtLsn, openEndLsn) < 0;
+  const damage = `it has zeros at ${zerosAtLsn ?? ''}, but continues to ${openEndLsn ?? ''}`;
+  return { ...observation, log: { ...log, damage: isMisplaced ? damage : null } };
 }
 
 function damagedWalProblem(

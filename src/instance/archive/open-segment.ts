@@ -52,9 +52,11 @@ interface Copy {
   /** The CRC-32 and modification time after the last write, used to detect damage. */
   readonly checksum: number;
   readonly mtimeMs: number;
+  /** The range of the last write, until it has been compared with `pg_wal` a second time. */
+  readonly unconfirmed?: { readonly from: number; readonly checksumBefore: number } | null;
 }
 
-type Fingerprint = Pick<Copy, 'checksum' | 'mtimeMs'>;
+type Fingerprint = Pick<Copy, 'checksum' | 'mtimeMs' | 'unconfirmed'>;
 
 const VERIFY_EVERY_MS = 60_000;
 const OPEN = 'open';
@@ -111,13 +113,16 @@ export class OpenSegmentCopier {
     const before = this.#copy?.name === name ? this.#copy : null;
     if (before === null && (await this.#mustWait(name, bytes))) return;
     try {
-      if (before === null || !(await this.#isIntact(before))) {
+      if (before === null || !(await this.#isIntact(before)) || !(await this.#confirm(before))) {
         const copy = { name, timeline, bytes, ...(await this.#begin(name, bytes)) };
         await this.#removeSuperseded(copy);
         this.#copy = copy;
       } else if (before.bytes < bytes) {
         this.#copy = { name, timeline, bytes, ...(await this.#append(before, bytes)) };
-      } else return;
+      } else {
+        this.#copy = { ...before, unconfirmed: null };
+        return;
+      }
     } catch (error) {
       this.#copy = null;
       const attempted = `could not store open WAL segment ${name}`;
@@ -172,6 +177,21 @@ export class OpenSegmentCopier {
   }
 
   /**
+   * Whether `pg_wal` still has the bytes that were copied last. A standby can report a position before
+   * its file has that WAL, and the copy would then keep a hole at which every restore ends.
+   */
+  async #confirm({ name, bytes, checksum, unconfirmed }: Copy): Promise<boolean> {
+    if (unconfirmed == null) return true;
+    const source = await openWal(join(this.#options.walDirectory, name));
+    try {
+      const range = { name, from: unconfirmed.from, to: bytes };
+      return (await copyRange(source, null, range, unconfirmed.checksumBefore)) === checksum;
+    } finally {
+      await source.close();
+    }
+  }
+
+  /**
    * Whether copying the segment must wait. This is the case if earlier segments are not yet
    * archived, because recovery could not reach this segment. It is also the case if a copy made
    * before a restart extends beyond the server's current WAL position.
@@ -223,7 +243,8 @@ export class OpenSegmentCopier {
       try {
         const checksum = await copyRange(source, target, range, checksumBefore);
         await target.sync();
-        return { checksum, mtimeMs: (await target.stat()).mtimeMs };
+        const unconfirmed = { from: range.from, checksumBefore };
+        return { checksum, unconfirmed, mtimeMs: (await target.stat()).mtimeMs };
       } finally {
         await target.close();
       }
@@ -257,12 +278,12 @@ async function openWal(path: string): Promise<FileHandle> {
 }
 
 /**
- * Copies a byte range. Returns the CRC-32 of the target file from its start to the end of that
+ * Copies a byte range, or only reads it if there is no target. Returns the CRC-32 of the target file from its start to the end of that
  * range.
  */
 async function copyRange(
   source: FileHandle,
-  target: FileHandle,
+  target: FileHandle | null,
   { from, to, name }: { readonly from: number; readonly to: number; readonly name: string },
   checksumBefore = 0,
 ): Promise<number> {
@@ -273,7 +294,7 @@ async function copyRange(
     if (bytesRead === 0) {
       throw new Error(`could not copy WAL segment ${name}: unexpected end of file at offset ${at}`);
     }
-    for (let done = 0; done < bytesRead;) {
+    for (let done = 0; target !== null && done < bytesRead;) {
       done += (await target.write(chunk, done, bytesRead - done, at + done)).bytesWritten;
     }
     checksum = crc32(chunk.subarray(0, bytesRead), checksum);

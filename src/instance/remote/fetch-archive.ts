@@ -25,7 +25,7 @@ import {
   type RestoreDownloadOptions,
 } from '../restore/download';
 import { createRestoreSourceError, requireBackupVersion } from '../restore/source-archive';
-import { hasErrorCode, OffSiteStoreReader } from '../restore/store-reader';
+import { hasErrorCode, MAX_STORE_LISTINGS, OffSiteStoreReader } from '../restore/store-reader';
 import { createDirectoryDurably } from '../../adapters/postgres/durable-files';
 import { selectMissingFiles, type PresentFiles } from '../../core/remote/recall';
 
@@ -51,11 +51,6 @@ export interface DownloadedArchive extends Pick<DownloadPlan, 'end' | 'histories
   readonly damaged: ReadonlyMap<string, UploadPart>;
 }
 
-/**
- * The maximum number of times to list the store. A running cluster may delete objects after they
- * are listed but before they are downloaded.
- */
-const MAX_STORE_LISTINGS = 10;
 /**
  * If a download takes longer than this, one more pass fetches the WAL that was uploaded in the
  * meantime.

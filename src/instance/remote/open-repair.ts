@@ -7,7 +7,7 @@ import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { parseWalSegmentName } from '../../core/archive/wal-files';
 import { lsnToBytes } from '../../core/postgres/lsn';
 import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
-import { isUploadReplaced, formatReplacementMarker } from '../../core/remote/replacements';
+import { isUploadReplaced } from '../../core/remote/replacements';
 import { type WorkerRunContext } from '../workers/worker';
 import { type OffSiteLocation } from './location';
 import { type OpenSegmentUploader } from './open-upload';
@@ -27,7 +27,7 @@ export class OpenSegmentRepairer {
   }
 
   async run(primary: WalEndPosition | null, work: WorkerRunContext): Promise<void> {
-    const { index, remote, segmentBytes } = this.#location;
+    const { index, segmentBytes } = this.#location;
     const { own } = this.#open;
     if (own?.key !== 'current' || primary === null) return;
     const segment = parseWalSegmentName(own.item.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes);
@@ -42,9 +42,7 @@ export class OpenSegmentRepairer {
       const target = this.#targets.get(run.id) ?? primary;
       this.#targets.set(run.id, target);
       if (end < lsnToBytes(target.lsn)) continue;
-      const item = formatReplacementMarker(run, bytes);
-      const part = { item, run: remote.newRun(), index: 0, isLast: true };
-      await this.#location.put(part, Buffer.alloc(0), work);
+      await this.#open.markReplaced(run, bytes, work);
     }
   }
 }

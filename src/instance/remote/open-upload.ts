@@ -20,6 +20,7 @@ import {
 import { OperatingError } from '../../core/errors';
 import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
 import { type UploadPart } from '../../core/remote/parts';
+import { formatReplacementMarker, isUploadReplaced } from '../../core/remote/replacements';
 import { type FileUpload } from '../../core/remote/store-index';
 import { timelineHistoryFileName } from '../../core/replication/timelines';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
@@ -130,6 +131,7 @@ export class OpenSegmentUploader {
       if (!isNeeded && id !== this.#current?.id) this.#ends.delete(id);
     }
     await this.#measureEntry(this.newestEntry ?? '', work);
+    await this.#markOldKeyUploads(this.newestEntry ?? '', work);
   }
 
   /** The index entry of the newest open segment. */
@@ -162,21 +164,49 @@ export class OpenSegmentUploader {
     const longest = this.longestUpload(entry);
     const current = this.longestUpload(entry, 'current');
     if (longest === undefined) return;
-    if (current !== undefined && this.bytesOf(current) === this.bytesOf(longest)) return;
-    const content = await this.download(longest, work);
-    if (content === null) return;
-    const part = { item: entry, run: this.#location.remote.newRun(), index: 0, isLast: false };
-    await this.#location.put(part, await compress(content), work);
-    this.#ends.set(part.run, { item: entry, offsets: [content.length] });
+    if (current === undefined || this.bytesOf(current) !== this.bytesOf(longest)) {
+      const content = await this.download(longest, work);
+      if (content === null) return;
+      const part = { item: entry, run: this.#location.remote.newRun(), index: 0, isLast: false };
+      await this.#location.put(part, await compress(content), work);
+      this.#ends.set(part.run, { item: entry, offsets: [content.length] });
+    }
+    await this.#markOldKeyUploads(entry, work);
+  }
+
+  /** Records that an upload has at most `bytes` of WAL, for a restore that cannot read it. */
+  async markReplaced(run: FileUpload, bytes: number, work: WorkerRunContext): Promise<void> {
+    const item = formatReplacementMarker(run, bytes);
+    const part = { item, run: this.#location.remote.newRun(), index: 0, isLast: true };
+    await this.#location.put(part, Buffer.alloc(0), work);
+  }
+
+  /** The store may refuse to delete these uploads, and a later restore may lack their key. */
+  async #markOldKeyUploads(entry: string, work: WorkerRunContext): Promise<void> {
+    const bytes = this.#currentKeyBytes(entry);
+    for (const run of this.#listOldKeyUploads(entry)) {
+      const length = this.bytesOf(run);
+      if (length > 0 && length <= bytes) await this.markReplaced(run, length, work);
+    }
   }
 
   #needsOldKey(entry: string): boolean {
-    const current = this.longestUpload(entry, 'current');
-    const bytes = current === undefined ? 0 : this.bytesOf(current);
-    return this.#location.index
+    return this.#listOldKeyUploads(entry).length > 0;
+  }
+
+  /** Omits the uploads that have been marked as replaced. */
+  #listOldKeyUploads(entry: string): readonly FileUpload[] {
+    const { index } = this.#location;
+    const bytes = this.#currentKeyBytes(entry);
+    return index
       .runs(entry)
       .filter(({ key, parts }) => parts > 0 && (key === 'old' || key === null))
-      .some((run) => this.bytesOf(run) === 0 || this.bytesOf(run) > bytes);
+      .filter((run) => !isUploadReplaced(run, bytes, index.metadata));
+  }
+
+  #currentKeyBytes(entry: string): number {
+    const current = this.longestUpload(entry, 'current');
+    return current === undefined ? 0 : this.bytesOf(current);
   }
 
   async #measureEntry(entry: string, work: WorkerRunContext): Promise<void> {

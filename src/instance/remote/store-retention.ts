@@ -100,30 +100,29 @@ export function inspectRetainedObjects({
   return findRetainedDamage({ ...store, withoutWal }, incomplete, { rules, nowMs: Date.now() });
 }
 
-function createRetentionCatalogue({
+/** Includes the damaged backups, which the policy keeps or deletes without counting them. */
+function listBackups({
   location,
-  deletions,
-  archive,
-  localIds,
   damagedIds,
-  work,
-}: OffSiteRetentionContext): RetentionCatalogue {
-  const problem = 'its metadata in the off-site store cannot be read';
+}: OffSiteRetentionContext): readonly CataloguedBackup[] {
+  const { backups, described, index } = location;
   const unusable = [...listUnreadableBackups(location), ...damagedIds];
   const verification = { at: '', problem: 'damaged', isCorrupt: true } as const;
-  const listDamaged = (): readonly CataloguedBackup[] =>
-    location.described
-      .filter(
-        ({ id }) => unusable.includes(id) && location.index.runs(BACKUPS_PREFIX + id).length > 0,
-      )
-      .filter(({ id }) => location.backups.every((each) => each.id !== id))
-      .map((each) => ({ ...each, verification }));
+  const damaged = described
+    .filter(({ id }) => unusable.includes(id) && index.runs(BACKUPS_PREFIX + id).length > 0)
+    .filter(({ id }) => backups.every((each) => each.id !== id));
+  return [...backups, ...damaged.map((each) => ({ ...each, verification }))];
+}
+
+function createRetentionCatalogue(pass: OffSiteRetentionContext): RetentionCatalogue {
+  const { location, deletions, archive, localIds, work } = pass;
+  const problem = 'its metadata in the off-site store cannot be read';
   return {
     systemIdentifier: archive.systemIdentifier,
     inUse: localIds,
     list: async () =>
       await Promise.resolve({
-        backups: [...location.backups, ...listDamaged()],
+        backups: listBackups(pass),
         broken: listUndescribedBackups(location).map((id) => ({ id, problem })),
       }),
     remove: async (id) => {
@@ -164,14 +163,11 @@ function createWalRetentionPort(pass: OffSiteRetentionContext): WalRetentionPort
  * It has contents, because earlier releases regard an empty object of an unknown kind as damaged.
  */
 async function markBackupsWithoutWal(
-  location: OffSiteLocation,
+  pass: OffSiteRetentionContext,
   floors: ReadonlyMap<number, number>,
-  work: TransferRunContext,
 ): Promise<void> {
-  const stored = location.described.filter(
-    ({ id }) => location.index.runs(BACKUPS_PREFIX + id).length > 0,
-  );
-  for (const { id, timeline, startLsn } of selectBaseBackups(stored)) {
+  const { location, work } = pass;
+  for (const { id, timeline, startLsn } of selectBaseBackups(listBackups(pass))) {
     const item = WITHOUT_WAL_MARKER_PREFIX + id;
     const isBelow =
       segmentNumberAtLsn(startLsn, location.segmentBytes) < (floors.get(timeline) ?? 0);
@@ -182,9 +178,10 @@ async function markBackupsWithoutWal(
 }
 
 async function discard(
-  { location, deletions, archive, work }: OffSiteRetentionContext,
+  pass: OffSiteRetentionContext,
   verdicts: readonly WalRetentionDecision[],
 ): Promise<number> {
+  const { location, deletions, archive, work } = pass;
   const floors = new Map(verdicts.map(({ timeline, below }) => [timeline, below]));
   const isExpired = (entry: string): boolean => {
     const file = parseWalFileName(entry.replace(OPEN_SEGMENT_PREFIX, ''));
@@ -193,7 +190,7 @@ async function discard(
     const isBelow = segment !== null && segment.number < (floors.get(segment.timeline) ?? 0);
     return isBelow && archive.locate(file) === null;
   };
-  await markBackupsWithoutWal(location, floors, work);
+  await markBackupsWithoutWal(pass, floors);
   let [steps, count] = [0, 0];
   // The oldest files are deleted first, because their object locks expire first.
   for (const entry of location.index.entries()) {

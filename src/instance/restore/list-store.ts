@@ -11,12 +11,29 @@ import {
 } from '../../core/remote/listing';
 import { isRemoteFileAvailable } from '../../core/remote/stored-database';
 import { forEachConcurrently } from '../../adapters/concurrently';
-import { listUploadParts, OffSiteStoreReader, type StoreLocation } from './store-reader';
+import {
+  hasErrorCode,
+  listUploadParts,
+  MAX_STORE_LISTINGS,
+  OffSiteStoreReader,
+  type StoreLocation,
+} from './store-reader';
 
+/** A running cluster deletes objects that it has replaced, so the store may have to be listed again. */
 export async function listOffSiteStoreContents(
   location: StoreLocation,
   shouldVerify: boolean,
 ): Promise<StoreListing> {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await listOnce(location, shouldVerify);
+    } catch (error) {
+      if (!hasErrorCode(error, 'RemoteGone') || attempt === MAX_STORE_LISTINGS) throw error;
+    }
+  }
+}
+
+async function listOnce(location: StoreLocation, shouldVerify: boolean): Promise<StoreListing> {
   const readers = await OffSiteStoreReader.openAll(location);
   for (const reader of readers) {
     await reader.readWalMetadata();

@@ -18,6 +18,7 @@ import { type Backup } from '../../core/backup/backup';
 import { parseBackupMetadata } from '../../core/backup/backup-json';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { selectOpenWalSegments } from '../../core/remote/choose';
+import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
 import { RemoteFileCollector } from '../../core/remote/item-collector';
 import {
   formatPartName,
@@ -47,6 +48,12 @@ export interface StoreLocation {
 }
 
 type Run = NonNullable<RemoteFile['completeUpload']>;
+
+/**
+ * The maximum number of times to list the store. A running cluster may delete objects after they
+ * are listed but before they are downloaded.
+ */
+export const MAX_STORE_LISTINGS = 10;
 
 export const hasErrorCode = (error: unknown, ...codes: readonly string[]): boolean =>
   error instanceof OperatingError && codes.includes(error.code);
@@ -184,8 +191,12 @@ export class OffSiteStoreReader implements RemoteDatabaseArchive {
   async #list(): Promise<void> {
     const { remote, signal } = this.#location;
     const collector = new RemoteFileCollector();
-    for await (const page of remote.parts(this.#base, '', signal)) {
-      for (const part of page) collector.add(part);
+    // A listing is not a snapshot. If it overlaps the replacement of an open segment's upload, it can
+    // miss both uploads. Of two listings, at least one has the old or the new upload in full.
+    for (const prefix of [OPEN_SEGMENT_PREFIX, '']) {
+      for await (const page of remote.parts(this.#base, prefix, signal)) {
+        for (const part of page) collector.add(part);
+      }
     }
     this.items = collector.finish();
     await forEachConcurrently(listStoredBackupIds(this.items), async (id) => {
@@ -249,41 +260,48 @@ export class OffSiteStoreReader implements RemoteDatabaseArchive {
     let longest: Buffer = Buffer.alloc(0);
     let isIntact = false;
     const errors = new Map<string, unknown>();
+    const tails = new Map<string, Buffer>();
     for (const [run, indexes] of this.items.get(item)?.runs ?? []) {
-      const { content, error } = await this.#readOpenRun(item, run, indexes);
+      const { content, error, tail } = await this.#readOpenRun(item, run, indexes);
       if (error !== null) errors.set(run, error);
+      if (tail !== undefined) tails.set(run, tail);
       if (content.length > longest.length) [longest, isIntact] = [content, false];
       if (content.length === longest.length && error === null) isIntact = true;
     }
-    // If an intact upload exists, ignore errors from uploads that have expired or use a retired
-    // key. Corrupt uploads are still reported.
-    const [, error] =
-      [...errors]
-        .filter(([id]) => !isUploadReplaced({ item, id }, longest.length, this.items.keys()))
-        .find(([id]) => !isIntact || this.#damaged.has(`${item}/${id}`)) ?? [];
+    // An unreadable upload may have more WAL than the others, unless its last part or a marker shows
+    // otherwise.
+    const isCovered = (id: string): boolean => {
+      const tail = tails.get(id);
+      return (
+        (isIntact && tail !== undefined && longest.includes(tail)) ||
+        isUploadReplaced({ item, id }, longest.length, this.items.keys())
+      );
+    };
+    const [, error] = [...errors].find(([id]) => !isCovered(id)) ?? [];
     if (error !== undefined) this.unreadable.set(item, errorMessage(error));
     this.openBytes.set(item, longest.length);
     await writeAtomically(join(this.folder, item), longest);
   }
 
+  /** `tail` is the last part of an upload that has a gap. */
   async #readOpenRun(
     item: string,
     run: string,
     indexes: ReadonlySet<number>,
-  ): Promise<{ readonly content: Buffer; readonly error: unknown }> {
+  ): Promise<{ readonly content: Buffer; readonly error: unknown; readonly tail?: Buffer }> {
+    const read = async (index: number): Promise<Buffer> =>
+      await promisify(gunzip)(await this.readPart({ item, run, index, isLast: false }));
     const pieces: Buffer[] = [];
     try {
-      for (let index = 0; indexes.has(index); index += 1) {
-        const part = await this.readPart({ item, run, index, isLast: false });
-        pieces.push(await promisify(gunzip)(part));
-      }
+      for (let index = 0; indexes.has(index); index += 1) pieces.push(await read(index));
+      const content = Buffer.concat(pieces);
+      if (pieces.length === indexes.size) return { content, error: null };
+      const error = new Error(`part ${pieces.length} of ${item} is missing`);
+      return { content, error, tail: await read(Math.max(...indexes)) };
     } catch (error) {
       if (!isUnreadable(error)) throw error;
       return { content: Buffer.concat(pieces), error };
     }
-    const hasGap = pieces.length < indexes.size;
-    const error = hasGap ? new Error(`part ${pieces.length} of ${item} is missing`) : null;
-    return { content: Buffer.concat(pieces), error };
   }
 }
 
