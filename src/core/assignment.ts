@@ -10,6 +10,7 @@ import { isRestoring } from './restore/task';
 import { buildEndpointSettings } from './endpoint/settings';
 import { assignedLeaseContract } from './failover/contract';
 import { type BackupInstruction } from './backup/backup';
+import { findUnconfirmedColumns } from './major-upgrade/readiness';
 import { buildDumpLoadInstruction, type DumpLoadInstruction } from './backup/load';
 import { cascadingStandbys, cascadingStandbyLsns, chooseUpstream } from './replication/cascade';
 import { hasDelayedReplay, usesLogShipping } from './replication/delayed';
@@ -205,12 +206,12 @@ const hasHigherPriorityWork = (state: ClusterState, server: string): boolean =>
  * Returns the dump that the primary should load, or null if there is none. The result becomes null
  * if the instance manager restarts, so that the same dump is never loaded twice.
  */
-function loadOrder(
-  { state: { load, primary } }: ClusterView,
-  server: ServerView,
-): DumpLoadInstruction | null {
+function loadOrder(view: ClusterView, server: ServerView): DumpLoadInstruction | null {
+  const { load, primary, recomputedAt } = view.state;
   if (load === null || load.begun?.server !== server.name || primary !== server.name) return null;
-  return server.report?.bootId === load.begun.bootId ? buildDumpLoadInstruction(load) : null;
+  if (server.report?.bootId !== load.begun.bootId) return null;
+  const outdatedBefore = findUnconfirmedColumns(view) === null ? recomputedAt : load.request.at;
+  return { ...buildDumpLoadInstruction(load), ...(outdatedBefore && { outdatedBefore }) };
 }
 
 /**

@@ -191,6 +191,10 @@ export interface ClusterState {
   readonly recomputedSystem?: string;
   /** Columns with values of an earlier major version that came from a load or an import. */
   readonly loadedColumns?: TruncatedNameList;
+  /** The `loadedColumns` that have arrived since the confirmation in `recomputedSystem`. */
+  readonly unconfirmedColumns?: TruncatedNameList;
+  /** The time of the last confirmation (ISO 8601). Older dumps can contain outdated values. */
+  readonly recomputedAt?: string;
   /** The last export of a recovery file that includes this cluster. */
   readonly recoveryFile?: RecoveryFileExport;
   /** The requested or running in-place restore. */

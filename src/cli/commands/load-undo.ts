@@ -4,12 +4,14 @@ import { listPreviousDatabases, undoLoad } from '../../adapters/postgres/load/st
 import { ADMIN_DATABASE } from '../../adapters/postgres/load/staging';
 import { type PreviousDatabase, selectPreviousDatabases } from '../../core/dump-file/previous';
 import { buildDropDatabaseSql } from '../../core/dump-file/sql';
-import { readActiveSpec } from '../cluster';
+import { isRecomputed, withdrawRecomputation } from '../../core/major-upgrade/recomputation';
+import { readActiveSpec, readState } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { createCommandError, EXIT_SUCCESS, type ExitCode } from '../exit';
 import { createOperatorClient } from '../load-file/operator-client';
 import { FileLoadRegistration } from '../load-file/registration';
 import { type CliPorts } from '../ports';
+import { submitRequest } from '../submit-request';
 import { type LoadDumpOptions } from './load';
 
 /** `name` is that of a previous database. */
@@ -40,7 +42,10 @@ export async function run(
     if (isUndo) {
       await undoLoad(kept, {
         ...{ runner, id: registration.id, owner: spec.postgres.owner, note: ports.output.note },
-        beforeSwap: async () => await registration.renew(),
+        beforeSwap: async () => {
+          await reopenRecomputation(ports, cluster);
+          await registration.renew();
+        },
       });
     } else await runSql(runner, ADMIN_DATABASE, names.map(buildDropDatabaseSql).join('\n'));
     result = 'completed';
@@ -55,6 +60,20 @@ export async function run(
       : `Dropped the previous contents of ${databases}: ${names.join(', ')}.`,
   );
   return EXIT_SUCCESS;
+}
+
+/** A user who has recomputed the values of an earlier major version may have left out these databases. */
+async function reopenRecomputation(ports: CliPorts, cluster: string): Promise<void> {
+  const state = await readState(ports.connect().store, cluster);
+  if (state === null || !isRecomputed(state.value)) return;
+  await submitRequest(ports, cluster, {
+    verb: 'load',
+    message: null,
+    grant: withdrawRecomputation,
+  });
+  ports.output.note(
+    `Warning: the previous contents can have search values of an earlier major version. Recompute them, and then run: pgswarm major-upgrade ${cluster} --recomputed`,
+  );
 }
 
 async function selectPrevious(

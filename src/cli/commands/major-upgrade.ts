@@ -1,4 +1,5 @@
 /** `pgswarm major-upgrade`: confirms, accepts or undoes the upgrade that the cluster file declares. */
+import { recordRecomputation } from '../../core/major-upgrade/recomputation';
 import {
   chooseUndoTarget,
   describeMissingUndoTarget,
@@ -227,10 +228,9 @@ async function confirmRecomputed(invocation: Invocation, view: ClusterView): Pro
       `The primary of ${cluster} reports no outdated columns from before a major upgrade.`,
     );
   }
-  await submit(invocation, 'confirmed that the outdated columns have been recomputed', (state) => ({
-    ...state,
-    recomputedSystem,
-  }));
+  await submit(invocation, 'confirmed that the outdated columns have been recomputed', (state) =>
+    recordRecomputation(state, recomputedSystem, ports.now().toISOString()),
+  );
   ports.output.print(`The outdated columns of ${cluster} now count as current.`);
 }
 

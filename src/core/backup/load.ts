@@ -54,6 +54,8 @@ export const FILE_LOAD_EXPIRY_MS = 2 * 60_000;
 export type DumpLoadInstruction = Pick<DumpLoadRequest, 'backup' | 'database' | 'replace'> & {
   readonly id: string;
   readonly isCancelled?: true;
+  /** A dump from before this time (ISO 8601) can contain values of an earlier major version. */
+  readonly outdatedBefore?: string;
 };
 
 /** The progress reported by the primary. */

@@ -1,6 +1,6 @@
 /** Decides whether an upgrade may begin, be accepted or be undone. */
 import { isUploadSuspended } from '../remote/uploader';
-import { mergeNameLists } from './recomputation';
+import { isRecomputed, mergeNameLists } from './recomputation';
 import { listUsableBackups } from '../conditions/recovery';
 import { failoverPriority } from '../failover/priority';
 import { listOperations } from '../operations/active';
@@ -246,6 +246,12 @@ export function findOutdated(
   const list = mergeNameLists(loaded, primary?.report?.contents?.outdated?.[kind]);
   return list.count === 0 ? null : list;
 }
+
+/** The outdated columns whose recomputation no user has confirmed. */
+export const findUnconfirmedColumns = (view: ClusterView): TruncatedNameList | null =>
+  isRecomputed(view.state)
+    ? (view.state.unconfirmedColumns ?? null)
+    : findOutdated(view, 'columns');
 
 function describePendingIndexes(view: ClusterView): string | null {
   const { workers = [], contents } = view.primary?.report ?? {};

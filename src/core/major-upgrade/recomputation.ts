@@ -5,10 +5,22 @@
 import { formatNameList, MAX_LISTED_NAMES, type TruncatedNameList } from '../postgres/contents';
 import { type ClusterState } from '../state';
 
-export function withdrawRecomputation(state: ClusterState): ClusterState {
-  const { recomputedSystem: _, ...rest } = state;
-  return rest;
+export function withdrawRecomputation({
+  unconfirmedColumns: _,
+  ...state
+}: ClusterState): ClusterState {
+  const { recomputedSystem, ...rest } = state;
+  return recomputedSystem === undefined ? state : rest;
 }
+
+export const recordRecomputation = (
+  state: ClusterState,
+  recomputedSystem: string,
+  recomputedAt: string,
+): ClusterState => ({ ...withdrawRecomputation(state), recomputedSystem, recomputedAt });
+
+export const isRecomputed = ({ recomputedSystem, systemIdentifier }: ClusterState): boolean =>
+  recomputedSystem === systemIdentifier;
 
 export const truncateNames = (names: readonly string[]): TruncatedNameList => ({
   count: names.length,
@@ -32,6 +44,9 @@ export const recordLoadedColumns = (
   state: ClusterState,
   columns: TruncatedNameList,
 ): ClusterState => ({
-  ...withdrawRecomputation(state),
+  ...state,
   loadedColumns: mergeNameLists(columns, state.loadedColumns),
+  ...(isRecomputed(state) && {
+    unconfirmedColumns: mergeNameLists(columns, state.unconfirmedColumns),
+  }),
 });

@@ -17,20 +17,30 @@ export const identityRecordName = (cluster: string): string => `pgswarm.${cluste
 /** What the state record knows about major upgrades. `majorUpgrade` is one that awaits a decision. */
 export type UpgradeMemory = Pick<
   ClusterState,
-  'retiredSystems' | 'systemChanges' | 'recomputedSystem' | 'loadedColumns' | 'majorUpgrade'
+  | 'retiredSystems'
+  | 'systemChanges'
+  | 'recomputedSystem'
+  | 'recomputedAt'
+  | 'loadedColumns'
+  | 'unconfirmedColumns'
+  | 'majorUpgrade'
 >;
 
 export const selectUpgradeMemory = ({
   retiredSystems,
   systemChanges,
   recomputedSystem,
+  recomputedAt,
   loadedColumns,
+  unconfirmedColumns,
   majorUpgrade,
 }: UpgradeMemory): UpgradeMemory => ({
   ...(retiredSystems === undefined ? {} : { retiredSystems }),
   ...(systemChanges === undefined ? {} : { systemChanges }),
   ...(recomputedSystem === undefined ? {} : { recomputedSystem }),
+  ...(recomputedAt === undefined ? {} : { recomputedAt }),
   ...(loadedColumns === undefined ? {} : { loadedColumns }),
+  ...(unconfirmedColumns === undefined ? {} : { unconfirmedColumns }),
   ...(majorUpgrade?.phase === 'upgraded' || majorUpgrade?.phase === 'starting'
     ? { majorUpgrade: { ...majorUpgrade, phase: 'upgraded' } }
     : {}),

@@ -12,7 +12,7 @@ import {
 } from '../postgres/contents';
 import { type ServerView, type ClusterView } from '../situation';
 import { rule, type Rule } from './rule';
-import { findOutdated } from '../major-upgrade/readiness';
+import { findOutdated, findUnconfirmedColumns } from '../major-upgrade/readiness';
 
 interface ServerCollations {
   readonly server: ServerView;
@@ -93,10 +93,7 @@ export const collationRules: readonly Rule[] = [
     id: 'columns-outdated',
     section: 'servers',
     about: 'Columns hold text search values that an earlier major version computed differently.',
-    when: (view) =>
-      view.state.recomputedSystem === view.state.systemIdentifier
-        ? null
-        : findOutdated(view, 'columns'),
+    when: findUnconfirmedColumns,
     because: (columns, { spec }) => describeOutdatedColumns(columns, spec.cluster),
     condition: { type: 'Collations', reason: 'ColumnsOutdated' },
   }),

@@ -119,7 +119,7 @@ async function findDatabaseFolder(
 
 async function fill(
   staging: Staging,
-  { backup: id, database: target }: DumpLoadInstruction,
+  { backup: id, database: target, outdatedBefore = '' }: DumpLoadInstruction,
   context: LoadContext,
 ): Promise<ReadonlyMap<string, string>> {
   const { catalogue, folder, machine, binDirectory, signal, onProgress } = context;
@@ -157,7 +157,9 @@ async function fill(
     connection.close();
   }
   await staging.dropUnusedRoles();
-  const dumpedFrom = parseInt(backup.postgresVersion, 10);
+  // The version that computed the values in such a dump is unknown.
+  const isOutdated = Date.parse(backup.startedAt) < Date.parse(outdatedBefore);
+  const dumpedFrom = isOutdated ? 0 : parseInt(backup.postgresVersion, 10);
   const outdated = await staging.listOutdatedColumns(database, target, dumpedFrom);
   context.onOutdatedColumns?.(outdated);
   onProgress('analyzing the tables');

@@ -221,6 +221,19 @@ async function aftermath(life: UpgradeLife): Promise<void> {
     collationsOf(status).message.includes('shop: public.saved.words'),
   );
 
+  life.say('bringing outdated values back after the confirmation, by an undo and by a newer dump');
+  await life.type('backup', CLUSTER, '--method', 'dump', ...WAIT);
+  const unconfirmed = place.status()!.backups.at(-1)!.id;
+  for (const [options, expected] of [
+    [['--undo'], /shop: public.saved.words/],
+    [[unconfirmed, '--database', 'shop', '--replace'], /\(shop: public.saved.words\)/],
+  ] as const) {
+    await life.majorUpgrade('--recomputed');
+    await life.until('the condition to clear', (status) => collationsOf(status).status === 'True');
+    await life.type('load', CLUSTER, ...options, '--yes', ...WAIT);
+    await life.until('the column', (status) => expected.test(collationsOf(status).message));
+  }
+
   life.say('restoring to a point before the confirmation');
   await life.sql('app', "select pg_create_restore_point('loaded')");
   await life.majorUpgrade('--recomputed');
