@@ -23,7 +23,7 @@ describe("the doctor's check of a private network", () => {
       const privateClients = ['10.0.200.5', '10.0.200.9'];
       return findRuleBypass({ privateClients }, settings, endpoints).map(({ message }) => message);
     };
-    expect(find({ postgres, endpoint }, ['10.0.200.5'])[0]).to.match(/^Clients at 10.0.200.9 by/);
+    expect(find({ postgres, endpoint }, ['10.0.200.5'])[0]).to.match(/^clients at 10.0.200.9 by/);
     expect(find({ postgres, endpoint }, ['10.0.200.5', '10.0.200.9'])).to.deep.equal([]);
     expect(find({ postgres, endpoint }, null)).to.deep.equal([]);
     expect(find({ endpoint }, [])).to.deep.equal([]);

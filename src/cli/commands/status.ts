@@ -45,8 +45,13 @@ async function printDirectReports(ports: CliPorts, cluster: string | undefined):
   try {
     const all = await ports.connect().directReports((service) => service.startsWith(prefix));
     // The name of another cluster can start with this one's.
-    const reports = all.filter(
-      (each) => !('report' in each) || each.report.cluster === (cluster ?? each.report.cluster),
+    const others = all
+      .flatMap((each) => ('report' in each ? each.report.cluster : []))
+      .filter((name) => cluster !== undefined && name.length > cluster.length);
+    const reports = all.filter((each) =>
+      'report' in each
+        ? each.report.cluster === (cluster ?? each.report.cluster)
+        : !others.some((name) => each.service.startsWith(serviceName(name, ''))),
     );
     if (reports.length > 0) ports.output.print(`${formatDirectReports(reports)}\n`);
   } catch (error) {

@@ -55,6 +55,8 @@ export function findLoginObstacles(
   });
 }
 
+export const RULE_BYPASS_REASON = 'PrivateNetworkShared';
+
 /**
  * PostgreSQL admits every password login from the private network, because PgBouncer connects from
  * there. `endpoints` is null if their addresses are unknown.
@@ -67,8 +69,8 @@ export function findRuleBypass(
   if (endpoint?.hba === undefined || endpoints === null) return [];
   const others = privateClients.filter((address) => !endpoints.includes(address));
   if (others.length === 0) return [];
-  const message = `Clients at ${others.join(', ')} bypass postgres.hba, because they are on the cluster's private network. To name them, run: pgswarm doctor`;
-  return [{ reason: 'PrivateNetworkShared', message }];
+  const message = `clients at ${others.join(', ')} bypass postgres.hba, because they are on the cluster's private network. To name them, run: pgswarm doctor`;
+  return [{ reason: RULE_BYPASS_REASON, message }];
 }
 
 /** Reported while such a lock keeps pgswarm from querying the server, so the holder is unknown. */

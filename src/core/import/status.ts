@@ -84,8 +84,8 @@ export const isOpeningAfterImport = ({ state, primary }: ClusterView): boolean =
 
 /** Whether a condition is false only because a healthy import has not opened the cluster yet. */
 export const isExpectedDuringImport = ({ reason }: { readonly reason: string }): boolean =>
-  // The source may still hold the endpoint's alias.
-  ['Importing', 'AwaitingCutover', 'AliasInUse'].includes(reason);
+  // The source may still hold the endpoint's alias, and the first backup follows the cutover.
+  ['Importing', 'AwaitingCutover', 'AliasInUse', 'NoBackup'].includes(reason);
 
 interface Explanation {
   readonly reason: string;

@@ -9,7 +9,7 @@ import {
 } from '../../adapters/postgres/local-connection';
 import { buildScramVerifier } from '../../adapters/postgres/scram';
 import { type Log } from '../../adapters/log';
-import { OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { SUPERUSER_ROLE } from '../../core/names';
 import { type ServerSecrets } from '../cluster-keys';
 
@@ -50,7 +50,11 @@ export class SuperuserAccess {
   async open(request: SuperuserLoginRequest): Promise<void> {
     const granted = this.#previous.then(async () => await this.#grant(request));
     this.#previous = Promise.allSettled([granted]);
-    await granted;
+    await granted.catch((error: unknown) => {
+      if (error instanceof OperatingError) throw error;
+      const message = `Could not grant temporary superuser access: ${errorMessage(error)}`;
+      throw new OperatingError('transient', 'QueryFailed', message, error);
+    });
   }
 
   async #grant({ id, by, isForStandby }: SuperuserLoginRequest): Promise<void> {
