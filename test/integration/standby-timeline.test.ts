@@ -4,12 +4,14 @@
  */
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { readControlDataWithEndLsn } from '../../src/adapters/postgres/control-data';
 import { readStandbyControlData } from '../../src/adapters/postgres/standby-timeline';
 import { slotName } from '../../src/core/names';
+import { lagBytes } from '../../src/core/postgres/lsn';
 import { type AssignedTask, type Report, type Upstream } from '../../src/core/protocol';
 import { eventually } from '../support/eventually';
 import { primaryWith, settingsWith } from './support/assignments';
@@ -162,5 +164,83 @@ describe("a crashed standby's timeline", () => {
     const { divergence } = await until('pg1', isStreaming);
     await expectRows('pg1', 101);
     expect(divergence?.transactions).to.be.at.least(1);
+  });
+
+  /** Leaves both standbys with the beginning of a long record, and crashes the primary. */
+  async function crashWithinRecord(): Promise<void> {
+    const pidsOf = async (name: Name, view: string): Promise<number[]> =>
+      (await servers[name].sql(`select pid from ${view}`)).split('\n').map(Number);
+    const senders = await pidsOf('pg3', 'pg_stat_replication');
+    const receivers = [
+      ...(await pidsOf('pg1', 'pg_stat_wal_receiver')),
+      ...(await pidsOf('pg2', 'pg_stat_wal_receiver')),
+    ];
+    for (const pid of receivers) process.kill(pid, 'SIGSTOP');
+    await servers.pg3.sql("select pg_logical_emit_message(true, '', repeat('a', 14000000))");
+    await eventually(async () =>
+      expect(
+        await servers.pg3.sql(
+          'select count(*) from pg_stat_replication where sent_lsn > flush_lsn + 200000',
+        ),
+      ).to.equal('2'),
+    );
+    for (const pid of senders) process.kill(pid, 'SIGSTOP');
+    for (const pid of receivers) process.kill(pid, 'SIGCONT');
+    for (const name of ['pg1', 'pg2'] as const) {
+      await until(
+        name,
+        ({ postgres }) =>
+          postgres.state === 'standby' &&
+          lagBytes(postgres.receivedLsn ?? '0/0', postgres.replayedLsn) > 50_000,
+      );
+    }
+    for (const pid of senders) process.kill(pid, 'SIGKILL');
+    await servers.pg3.die();
+  }
+
+  it('does not count an incomplete record of the old timeline as WAL of the new one', async () => {
+    leader.assign('pg2', standbyTask('pg2', 'pg3'));
+    await servers.pg2.start();
+    await servers.pg3.sql('select pg_switch_wal()');
+    await insert('pg3');
+    await Promise.all([expectRows('pg1', 201), expectRows('pg2', 201)]);
+    await until('pg2', isStreaming);
+    await crashWithinRecord();
+    await promote('pg1');
+    const timeline = await servers.pg1.sql(
+      'select substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)',
+    );
+    leader.assign('pg2', standbyTask('pg2', 'pg1'));
+    const { postgres } = await until(
+      'pg2',
+      (report) =>
+        isStreaming(report) &&
+        report.postgres.state === 'standby' &&
+        report.postgres.timeline === Number.parseInt(timeline, 16),
+    );
+    const received = postgres.state === 'standby' ? postgres.receivedLsn : null;
+    const isReal = await servers.pg1.sql(`select '${received}' <= pg_current_wal_flush_lsn()`);
+    // The hole would be in the standby's archive once that has the position that the standby reports.
+    for (let count = 0; count < 3; count += 1) {
+      const before = leader.last('pg2')?.sequence ?? 0;
+      await until(
+        'pg2',
+        ({ sequence, archive }) => sequence > before + 1 && archive?.behindMs === 0,
+      );
+    }
+
+    await insert('pg1');
+    const [name = '', offset] = (
+      await servers.pg1.sql('select * from pg_walfile_name_offset(pg_current_wal_flush_lsn())')
+    ).split('|');
+    const bytes = Number(offset);
+    const path = join(servers.pg2.home, 'archive', systemIdentifier, 'open', name);
+    const copy = await eventually(async () => {
+      const content = await readFile(path);
+      expect(content.length).to.be.at.least(bytes);
+      return content.subarray(0, bytes);
+    });
+    const wal = readFileSync(join(directoryOf('pg1'), 'pg_wal', name)).subarray(0, bytes);
+    expect({ isReal, isCopied: copy.equals(wal) }).to.deep.equal({ isReal: 't', isCopied: true });
   });
 });

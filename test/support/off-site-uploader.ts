@@ -119,6 +119,7 @@ export class Uploader {
   drill: DrillCorruptionReport | undefined;
   repairedAtMs = 0;
   confirmIntervalMs = Infinity;
+  handoverMs = 0;
   scrubIntervalMs = Infinity;
   keep: number | null = null;
   offSiteKeep: number | null = null;
@@ -180,6 +181,7 @@ export class Uploader {
       spoolDirectory: this.directory,
       listIntervalMs,
       openSegmentIntervalMs: 0,
+      handoverMs: this.handoverMs,
       scrubIntervalMs: this.scrubIntervalMs,
       confirmIntervalMs: this.confirmIntervalMs,
       log,

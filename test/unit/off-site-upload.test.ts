@@ -332,6 +332,15 @@ describe('off-site uploads', () => {
       });
     }
 
+    it("leaves its predecessor's upload of the open segment alone during the handover", async () => {
+      server.handoverMs = HOUR_MS;
+      server.start(store, [KEY]);
+      await server.until(() => store.names(/\/open\//).length === 2);
+      await server.untilListed();
+      await server.untilListed();
+      expect(store.names(/\/open\//)).to.have.length(2);
+    });
+
     it('reports refused writes continuously, without listing the store again', async () => {
       server.start(store, [KEY], HOUR_MS);
       await server.untilCurrent();
@@ -574,12 +583,14 @@ describe('off-site uploads', () => {
         server.backups.clear();
         await forgetLocalWal();
         store.refuse('put', /backups/);
+        server.handoverMs = HOUR_MS;
         server.start(store, [NEW_KEY, KEY]);
         const interrupted = await server.until(({ problem }) => problem !== null);
         expect(interrupted.store?.oldKeyItems).to.be.above(0);
         // Let pending requests fail. A late PUT would leave a second copy, which is never deleted.
         server.stop();
         await nextTurn();
+        server.handoverMs = 0;
         server.start(store, [NEW_KEY, KEY]);
         store.refuse('remove');
         await server.until((report) => report.store?.oldKeyItems === 0);

@@ -8,7 +8,7 @@ import {
 } from '../../core/protocol';
 import { serverOfHostName } from '../../core/names';
 import { type LogicalSlotReport } from '../../core/postgres/logical-slots';
-import { type Lsn } from '../../core/postgres/lsn';
+import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type LocalConnection } from './local-connection';
 import { SERVER_STATUS_SQL, SERVER_DETAILS_SQL } from './sql';
 
@@ -78,7 +78,7 @@ interface ObservedRow {
   readonly blocker: { pid: number; user: string; query: string } | null;
   readonly sync_names: string | null;
   readonly sync_in_force: boolean;
-  readonly receiver: { status: string; host: string | null } | null;
+  readonly receiver: { status: string; host: string | null; flushedLsn: Lsn | null } | null;
   readonly standbys: readonly StreamingStandby[];
 }
 
@@ -109,6 +109,7 @@ export async function observeServer(
     replayedLsn: row.replayed_lsn,
     upstreamLsn: row.upstream_lsn,
     ...describeReplayBlocker(row),
+    ...(isRefilling(row) ? { isRefilling: true } : {}),
     receiver:
       row.receiver === null
         ? null
@@ -116,6 +117,9 @@ export async function observeServer(
     ...(row.standbys.length === 0 ? {} : { standbys: row.standbys.map(asAsyncStandby) }),
   };
 }
+
+const isRefilling = ({ receiver, replayed_lsn: replayedLsn }: ObservedRow): boolean =>
+  receiver?.flushedLsn != null && compareLsn(receiver.flushedLsn, replayedLsn) < 0;
 
 /**
  * Marks a cascading standby as asynchronous, because commits never wait for it. PostgreSQL reports

@@ -221,6 +221,8 @@ export interface StandbyReport {
   readonly upstreamLsn: Lsn | null;
   /** Why replay is blocked and how to resume it; absent if it is not known to be blocked. */
   readonly heldBy?: string;
+  /** The WAL receiver has begun at the start of a segment, whose file may not have the replayed WAL yet. */
+  readonly isRefilling?: true;
   /** From `pg_stat_wal_receiver`; null if no WAL receiver is running. */
   readonly receiver: { readonly status: string; readonly host: string } | null;
   /**

@@ -23,7 +23,12 @@ import { BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
 import { type UploadPart, formatPartName } from './parts';
 import { isUploadReplaced } from './replacements';
 import { type RestoreBlocker } from './report';
-import { getUploadPart, type FileUpload, type OffSiteStoreIndex } from './store-index';
+import {
+  getUploadPart,
+  hasUnknownLength,
+  type FileUpload,
+  type OffSiteStoreIndex,
+} from './store-index';
 
 export interface OffSiteStoreContents {
   readonly index: OffSiteStoreIndex;
@@ -78,7 +83,7 @@ function damagedOpenRuns(
   const runs = index.open.has(entry) ? index.runs(entry) : [];
   const bytes = Math.max(0, ...runs.map(openBytes));
   return runs.filter(
-    (run) => run.damagedPart !== null && !isUploadReplaced(run, bytes, index.metadata),
+    (run) => hasUnknownLength(run) && !isUploadReplaced(run, bytes, index.metadata),
   );
 }
 

@@ -4,7 +4,7 @@ import { isSegmentInTimelineHistory } from '../archive/lineage-segments';
 import { compareLsn, lagBytes } from '../postgres/lsn';
 import { type OffSiteCoverage, type OffSiteStoreContents } from './coverage';
 import { BACKUP_METADATA_PREFIX, BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
-import { parseReplacementMarker } from './replacements';
+import { isUploadReplaced, parseReplacementMarker } from './replacements';
 import {
   getUploadContentHash,
   isSameUpload,
@@ -52,7 +52,9 @@ export function findSupersededOpenSegments(
   const complete = index.readable(name);
   if (complete !== undefined) return { runs, replacement: complete };
   const isWithin = (run: FileUpload, bytes: number): boolean =>
-    run.parts === 0 || (openBytes(run) > 0 && openBytes(run) <= bytes);
+    (run.partsAfterGap?.size ?? 0) > 0
+      ? isUploadReplaced(run, bytes, index.metadata)
+      : run.parts === 0 || (openBytes(run) > 0 && openBytes(run) <= bytes);
   if (own?.item === entry) {
     return {
       runs: runs.filter((run) => !isSameUpload(run, own) && isWithin(run, openBytes(own))),

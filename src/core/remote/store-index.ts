@@ -244,3 +244,7 @@ const isMetadata = (entry: string): boolean =>
   entry.endsWith('.history') ||
   isMarkerObject(entry) ||
   [BACKUPS_PREFIX, BACKUP_METADATA_PREFIX].some((each) => entry.startsWith(each));
+
+/** Whether the amount of WAL in an upload of an open segment cannot be determined. */
+export const hasUnknownLength = ({ key, damagedPart, partsAfterGap }: FileUpload): boolean =>
+  key === 'unreadable' || damagedPart !== null || (partsAfterGap?.size ?? 0) > 0;

@@ -82,6 +82,8 @@ export class PostgresObserver {
   #timeline = 0;
   /** The standby's highest known LSN. Null until it has read all its local WAL. */
   #receivedLsn: Lsn | null = null;
+  /** The timeline on which PostgreSQL last indicated the received LSN. */
+  #receivedTimeline = 0;
   /** The upstream's highest LSN observed since the server started. */
   #upstreamLsn: Lsn | null = null;
   #beganAtMs = 0;
@@ -163,6 +165,7 @@ export class PostgresObserver {
     this.#replayTimeline.reset();
     this.missedSwitch.reset();
     this.#receivedLsn = null;
+    this.#receivedTimeline = 0;
     this.#upstreamLsn = null;
     await this.observe();
     void this.#observeUntilEnded(this.#run.signal);
@@ -270,6 +273,10 @@ export class PostgresObserver {
   ): Pick<StandbyReport, 'receivedLsn' | 'upstreamLsn'> | null {
     if (running.state !== 'standby') return null;
     const { receivedLsn, replayedLsn, upstreamLsn } = running;
+    // The old timeline can end with an incomplete record, which the new timeline overwrites.
+    if (receivedLsn !== null && running.timeline > this.#receivedTimeline) {
+      [this.#receivedLsn, this.#receivedTimeline] = [null, running.timeline];
+    }
     // Remember the received LSN. While a standby is not streaming, PostgreSQL indicates only
     // intermittently that it has read all local WAL.
     if (receivedLsn !== null || this.#receivedLsn !== null) {

@@ -1,5 +1,5 @@
 /**
- * Marks a damaged upload of the open WAL segment as replaced once an intact upload contains at
+ * Marks a damaged, incomplete or unreadable upload of the open WAL segment as replaced once an intact upload contains at
  * least as much WAL. Without this marker, the damaged upload would prevent a restore to "latest"
  * (see core/remote/replacements.ts).
  */
@@ -8,6 +8,7 @@ import { parseWalSegmentName } from '../../core/archive/wal-files';
 import { lsnToBytes } from '../../core/postgres/lsn';
 import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
 import { isUploadReplaced } from '../../core/remote/replacements';
+import { hasUnknownLength } from '../../core/remote/store-index';
 import { type WorkerRunContext } from '../workers/worker';
 import { type OffSiteLocation } from './location';
 import { type OpenSegmentUploader } from './open-upload';
@@ -29,14 +30,14 @@ export class OpenSegmentRepairer {
   async run(primary: WalEndPosition | null, work: WorkerRunContext): Promise<void> {
     const { index, segmentBytes } = this.#location;
     const { own } = this.#open;
-    if (own?.key !== 'current' || primary === null) return;
+    if (own?.key !== 'current' || hasUnknownLength(own) || primary === null) return;
     const segment = parseWalSegmentName(own.item.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes);
     if (segment?.timeline !== primary.timeline) return;
     const bytes = this.#open.bytesOf(own);
     const end = BigInt(segment.number) * BigInt(segmentBytes) + BigInt(bytes);
     const damaged = index
       .runs(own.item)
-      .filter((run) => run.damagedPart !== null && !isUploadReplaced(run, bytes, index.metadata));
+      .filter((run) => hasUnknownLength(run) && !isUploadReplaced(run, bytes, index.metadata));
     if (damaged.length === 0) this.#targets.clear();
     for (const run of damaged) {
       const target = this.#targets.get(run.id) ?? primary;

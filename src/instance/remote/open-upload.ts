@@ -21,7 +21,7 @@ import { OperatingError } from '../../core/errors';
 import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
 import { type UploadPart } from '../../core/remote/parts';
 import { formatReplacementMarker, isUploadReplaced } from '../../core/remote/replacements';
-import { type FileUpload } from '../../core/remote/store-index';
+import { hasUnknownLength, type FileUpload } from '../../core/remote/store-index';
 import { timelineHistoryFileName } from '../../core/replication/timelines';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
 import { type WorkerRunContext } from '../workers/worker';
@@ -131,7 +131,6 @@ export class OpenSegmentUploader {
       if (!isNeeded && id !== this.#current?.id) this.#ends.delete(id);
     }
     await this.#measureEntry(this.newestEntry ?? '', work);
-    await this.#markOldKeyUploads(this.newestEntry ?? '', work);
   }
 
   /** The index entry of the newest open segment. */
@@ -171,7 +170,7 @@ export class OpenSegmentUploader {
       await this.#location.put(part, await compress(content), work);
       this.#ends.set(part.run, { item: entry, offsets: [content.length] });
     }
-    await this.#markOldKeyUploads(entry, work);
+    await this.markOldKeyUploads(entry, work);
   }
 
   /** Records that an upload has at most `bytes` of WAL, for a restore that cannot read it. */
@@ -182,11 +181,12 @@ export class OpenSegmentUploader {
   }
 
   /** The store may refuse to delete these uploads, and a later restore may lack their key. */
-  async #markOldKeyUploads(entry: string, work: WorkerRunContext): Promise<void> {
+  async markOldKeyUploads(entry: string, work: WorkerRunContext): Promise<void> {
     const bytes = this.#currentKeyBytes(entry);
     for (const run of this.#listOldKeyUploads(entry)) {
       const length = this.bytesOf(run);
-      if (length > 0 && length <= bytes) await this.markReplaced(run, length, work);
+      if (length === 0 || length > bytes || hasUnknownLength(run)) continue;
+      await this.markReplaced(run, length, work);
     }
   }
 

@@ -81,6 +81,7 @@ export interface OffSiteSessionOptions {
   readonly listIntervalMs: number;
   /** How often to verify that the uploaded parts of the open WAL segment still exist. */
   readonly confirmIntervalMs?: number;
+  readonly handoverMs?: number;
   /** The interval between downloads that verify a part of a dump. */
   readonly scrubIntervalMs?: number;
   readonly log: Log;
@@ -115,6 +116,8 @@ const LISTING_GRACE_MS = 60_000;
  * taken over as the uploader.
  */
 const DELETION_PERMIT_MS = 10_000;
+/** A new uploader leaves open segments alone for this long, because another may still append to them. */
+const HANDOVER_MS = 2 * DELETION_PERMIT_MS;
 
 export class OffSiteSession {
   readonly location: OffSiteLocation;
@@ -136,6 +139,7 @@ export class OffSiteSession {
   #samples: readonly WalPositionAtTimestamp[] = [];
   #inspected = { listing: null as StoreListingStats | null, damage: NO_RETAINED_DAMAGE };
   #summaries = { key: '', backups: [] as OffSiteCatalogue['backups'] };
+  readonly #beganAtMs = performance.now();
   #isOwner = false;
   #retained: StoreListingStats | null = null;
   #cached: { inputs: readonly unknown[]; coverage: OffSiteCoverage } | null = null;
@@ -417,9 +421,12 @@ export class OffSiteSession {
 
   async #cleanUp(work: TransferRunContext): Promise<void> {
     await this.#open.measure(work);
+    const { handoverMs = HANDOVER_MS } = this.#options;
+    const isNew = performance.now() - this.#beganAtMs < handoverMs;
     let visited = 0;
     for (const entry of this.location.index.redundant) {
-      if (this.#cleanup.isSuspended) return;
+      if (this.#cleanup.isSuspended) break;
+      if (isNew && entry.startsWith(OPEN_SEGMENT_PREFIX)) continue;
       const obsolete = entry.startsWith(OPEN_SEGMENT_PREFIX)
         ? findSupersededOpenSegments(this.#contents(), entry, {
             own: this.#open.replacementFor(entry),
@@ -430,6 +437,7 @@ export class OffSiteSession {
       await yieldPeriodically(++visited, work);
     }
     await this.#cleanup.remove(findUnusedReplacementMarkers(this.location.index), work);
+    await this.#open.markOldKeyUploads(this.#open.newestEntry ?? '', work);
   }
 
   /**

@@ -167,7 +167,8 @@ async function markBackupsWithoutWal(
   floors: ReadonlyMap<number, number>,
 ): Promise<void> {
   const { location, work } = pass;
-  for (const { id, timeline, startLsn } of selectBaseBackups(listBackups(pass))) {
+  const backups = listBackups(pass).map((each) => ({ ...each, verification: null }));
+  for (const { id, timeline, startLsn } of selectBaseBackups(backups)) {
     const item = WITHOUT_WAL_MARKER_PREFIX + id;
     const isBelow =
       segmentNumberAtLsn(startLsn, location.segmentBytes) < (floors.get(timeline) ?? 0);
