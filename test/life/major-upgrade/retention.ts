@@ -166,6 +166,9 @@ async function abandonedTimeline(life: UpgradeLife): Promise<void> {
   await life.sql('app', 'select pg_switch_wal()');
   await life.write();
   const lastRows = await life.sql('app', IDS);
+  await life.until('the backup to be uploaded', ({ backups }) =>
+    backups.some(({ id, offSite }) => id === backup && offSite === true),
+  );
   await untilRestorable(life, Date.now());
 
   const site = await Place.open(place.build, { objects: new Map(place.bucket.objects) });
