@@ -180,7 +180,8 @@ async function fetchFrom(
   const reader = chooseDatabaseSystemToRestore(order, readers);
   if ('because' in reader) throw createRestoreSourceError(order, reader.code, reader.because);
   const { systemIdentifier, unreadable } = reader;
-  if (majorVersion !== undefined) requireBackupVersion(order, reader.backups.at(-1), majorVersion);
+  const newest = reader.backups.findLast(({ method }) => method !== 'dump');
+  if (majorVersion !== undefined) requireBackupVersion(order, newest, majorVersion);
   await pruneDirectory(directory, (name) => name === systemIdentifier);
   await reader.readWalMetadata();
   for (;;) {

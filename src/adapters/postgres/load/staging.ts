@@ -417,7 +417,7 @@ export class Staging {
       await this.#run(buildSwapSql(swaps, this.#facts.startedAt));
       if (kept.length === 0) return;
       this.#options.note(
-        `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run pgswarm load with --undo ${kept[0] ?? ''}`,
+        `The previous contents are kept for a day as ${kept.join(', ')}. To return to them, run: pgswarm load CLUSTER ${kept[0] ?? ''} --undo`,
       );
     } catch (error) {
       if (kept.length === 0) throw error;
