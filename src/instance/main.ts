@@ -366,11 +366,9 @@ function assemble(
   const walConsistency = new WalConsistencyMonitor({ environment, secrets, postgres, state, log });
   const restored = (): string | null => state.values.markers.restored;
   // After a restore, do not copy the current WAL segment until the restored data is accepted,
-  // because the new WAL may still be discarded. A segment that is being refilled has zeros.
+  // because the new WAL may still be discarded.
   archive.startWorkers(supervisor, () =>
-    restored() === null && !('isRefilling' in postgres.report)
-      ? getReportedWalEndPosition(postgres.report)
-      : null,
+    restored() === null ? getReportedWalEndPosition(postgres.report) : null,
   );
   const unreachedRestoreId = (): string | null => state.values.unreachedRestoreId;
   const upstream = (): Upstream | null => state.values.upstream;

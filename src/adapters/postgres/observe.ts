@@ -78,7 +78,12 @@ interface ObservedRow {
   readonly blocker: { pid: number; user: string; query: string } | null;
   readonly sync_names: string | null;
   readonly sync_in_force: boolean;
-  readonly receiver: { status: string; host: string | null; flushedLsn: Lsn | null } | null;
+  readonly receiver: {
+    status: string;
+    host: string | null;
+    writtenLsn: Lsn | null;
+    flushedLsn: Lsn | null;
+  } | null;
   readonly standbys: readonly StreamingStandby[];
 }
 
@@ -118,8 +123,11 @@ export async function observeServer(
   };
 }
 
+/** A WAL receiver publishes a flush position only once it has written beyond the replay LSN. */
 const isRefilling = ({ receiver, replayed_lsn: replayedLsn }: ObservedRow): boolean =>
-  receiver?.flushedLsn != null && compareLsn(receiver.flushedLsn, replayedLsn) < 0;
+  receiver?.flushedLsn != null &&
+  compareLsn(receiver.flushedLsn, replayedLsn) < 0 &&
+  receiver.writtenLsn !== replayedLsn;
 
 /**
  * Marks a cascading standby as asynchronous, because commits never wait for it. PostgreSQL reports

@@ -68,7 +68,8 @@ select
     select from pg_stat_activity
      where backend_type = 'checkpointer'
        and wait_event in ('CheckpointerMain', 'CheckpointWriteDelay')) as sync_in_force,
-  (select json_build_object('status', status, 'host', sender_host, 'flushedLsn', flushed_lsn)
+  (select json_build_object('status', status, 'host', sender_host,
+       'writtenLsn', written_lsn, 'flushedLsn', flushed_lsn)
      from pg_stat_get_wal_receiver() where status is not null) as receiver,
   (select coalesce(json_agg(json_build_object(
        'server', application_name, 'state', state, 'sentLsn', sent_lsn,

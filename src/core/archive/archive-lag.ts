@@ -26,7 +26,7 @@ export function getReportedWalEndPosition(report: PostgresReport): WalEndPositio
   if (report.state === 'primary') return { timeline: report.timeline, lsn: report.lsn };
   if (report.state !== 'standby' || report.receiver?.status !== 'streaming') return null;
   const { timeline, receivedLsn: lsn } = report;
-  return lsn === null ? null : { timeline, lsn };
+  return lsn === null || report.isRefilling === true ? null : { timeline, lsn };
 }
 
 /**

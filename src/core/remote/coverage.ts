@@ -23,12 +23,7 @@ import { BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
 import { type UploadPart, formatPartName } from './parts';
 import { isUploadReplaced } from './replacements';
 import { type RestoreBlocker } from './report';
-import {
-  getUploadPart,
-  hasUnknownLength,
-  type FileUpload,
-  type OffSiteStoreIndex,
-} from './store-index';
+import { getUploadPart, type FileUpload, type OffSiteStoreIndex } from './store-index';
 
 export interface OffSiteStoreContents {
   readonly index: OffSiteStoreIndex;
@@ -82,8 +77,11 @@ function damagedOpenRuns(
 ): readonly FileUpload[] {
   const runs = index.open.has(entry) ? index.runs(entry) : [];
   const bytes = Math.max(0, ...runs.map(openBytes));
+  // A restore can tell from its last part whether an upload with a gap has later WAL.
   return runs.filter(
-    (run) => hasUnknownLength(run) && !isUploadReplaced(run, bytes, index.metadata),
+    (run) =>
+      (run.damagedPart !== null || run.key === 'unreadable') &&
+      !isUploadReplaced(run, bytes, index.metadata),
   );
 }
 

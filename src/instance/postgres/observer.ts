@@ -86,6 +86,7 @@ export class PostgresObserver {
   #receivedTimeline = 0;
   /** The upstream's highest LSN observed since the server started. */
   #upstreamLsn: Lsn | null = null;
+  #upstreamTimeline = 0;
   #beganAtMs = 0;
   #lastNotified = '';
   #notifiedAtMs = -Infinity;
@@ -167,6 +168,7 @@ export class PostgresObserver {
     this.#receivedLsn = null;
     this.#receivedTimeline = 0;
     this.#upstreamLsn = null;
+    this.#upstreamTimeline = 0;
     await this.observe();
     void this.#observeUntilEnded(this.#run.signal);
   }
@@ -234,12 +236,7 @@ export class PostgresObserver {
     if (sample <= this.#publishedSample) return null;
     this.#publishedSample = sample;
     if (this.divergence !== null) this.#timeline = timeline;
-    if (timeline > this.#timeline) {
-      this.#timeline = timeline;
-      // Discard the previous upstream LSN. The old primary may have written WAL beyond the timeline
-      // fork, and that WAL must not count as replication lag.
-      if (running.state === 'standby' && running.upstreamLsn !== null) this.#upstreamLsn = null;
-    }
+    this.#timeline = Math.max(this.#timeline, timeline);
     return running;
   }
 
@@ -274,8 +271,13 @@ export class PostgresObserver {
     if (running.state !== 'standby') return null;
     const { receivedLsn, replayedLsn, upstreamLsn } = running;
     // The old timeline can end with an incomplete record, which the new timeline overwrites.
-    if (receivedLsn !== null && running.timeline > this.#receivedTimeline) {
-      [this.#receivedLsn, this.#receivedTimeline] = [null, running.timeline];
+    const isReplaced = running.receiver !== null || this.#timeline > this.#receivedTimeline;
+    if (receivedLsn !== null && isReplaced) {
+      [this.#receivedLsn, this.#receivedTimeline] = [null, this.#timeline];
+    }
+    // The old primary's WAL beyond the fork must not count as replication lag either.
+    if (upstreamLsn !== null && this.#timeline > this.#upstreamTimeline) {
+      [this.#upstreamLsn, this.#upstreamTimeline] = [null, this.#timeline];
     }
     // Remember the received LSN. While a standby is not streaming, PostgreSQL indicates only
     // intermittently that it has read all local WAL.

@@ -437,7 +437,7 @@ export class OffSiteSession {
       await yieldPeriodically(++visited, work);
     }
     await this.#cleanup.remove(findUnusedReplacementMarkers(this.location.index), work);
-    await this.#open.markOldKeyUploads(this.#open.newestEntry ?? '', work);
+    if (!isNew) await this.#open.markOldKeyUploads(this.#open.newestEntry ?? '', work);
   }
 
   /**
