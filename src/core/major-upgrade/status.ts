@@ -106,7 +106,9 @@ export function describeUpgrade(task: MajorUpgradeTask, view: ClusterView): stri
     converting: () => `${primary} is being upgraded to PostgreSQL ${to}; clients are waiting`,
     aborting: () => `${primary} is restarting PostgreSQL ${from} because ${task.failure ?? ''}`,
     starting: () =>
-      `${describeAwaitedStandby(view) ?? `${primary} is starting PostgreSQL ${to}${detail}`}. To return to version ${from}, run: ${commandOf(view)} --undo`,
+      view.primary?.report == null
+        ? `${primary} has been upgraded to PostgreSQL ${to}, but is not responding. Recover it or, if it is permanently down, return to version ${from} with: ${commandOf(view)} --undo --primary-is-dead`
+        : `${describeAwaitedStandby(view) ?? `${primary} is starting PostgreSQL ${to}${detail}`}. To return to version ${from}, run: ${commandOf(view)} --undo`,
     upgraded: () => describeUndecided(task, view),
     undoing: () =>
       view.primary?.report == null || hasPersistentDiskFault(view.primary)

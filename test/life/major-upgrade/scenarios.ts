@@ -257,7 +257,8 @@ async function killDuring(
 async function lostPrimary(life: UpgradeLife): Promise<void> {
   await life.declare();
   life.startWriting();
-  const command = life.majorUpgrade();
+  // If the primary is lost before its first commit, the command waits until the undo.
+  const command = life.place.type('major-upgrade', CLUSTER, '--yes', ...WAIT);
   // A standby without an undo copy must be cloned.
   await untilFile(life, 'pg1', 'upgrade.json');
   for (const server of life.standbys) {
@@ -265,12 +266,13 @@ async function lostPrimary(life: UpgradeLife): Promise<void> {
   }
   await untilFile(life, 'pg2', 'pgdata.new');
   const restart = await life.place.swarm.takeDown('pg1');
-  await Promise.all([life.stopWriting(), command]);
+  await life.stopWriting();
   await life.until('the loss to be reported', ({ conditions }) =>
     conditions.some(({ type, status }) => type === 'Ready' && status === 'False'),
   );
   expect(life.primary).to.equal('pg1');
   await undo(life, '--primary-is-dead');
+  await command;
   expect(life.primary).to.not.equal('pg1');
   restart();
   await life.apply({});
