@@ -159,7 +159,7 @@ export class Archive implements WalRetentionPort {
   #server: Server | null = null;
   #workers: readonly SupervisedWorker[] = [];
   #isStopping = false;
-  readonly #replayTracker = new ArchiveReplayTracker();
+  #replayTracker = new ArchiveReplayTracker();
   #space: VolumeSpace | null = null;
   readonly #growth = new GrowthRateEstimator(GROWTH_KNOWN_AFTER_MS);
   #window: RecoveryWindowReport | null = null;
@@ -406,6 +406,8 @@ export class Archive implements WalRetentionPort {
     const parts = this.#components;
     if (parts === null) return;
     parts.openSegmentArchiver.reset();
+    // The data directory may have been replaced, so earlier requests say nothing about its replay.
+    this.#replayTracker = new ArchiveReplayTracker();
     await this.#histories.publish();
     const prepared = (async (): Promise<void> => {
       await parts.restorer.open();

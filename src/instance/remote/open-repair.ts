@@ -1,7 +1,7 @@
 /**
- * Marks a damaged, incomplete or unreadable upload of the open WAL segment as replaced once an intact upload contains at
- * least as much WAL. Without this marker, the damaged upload would prevent a restore to "latest"
- * (see core/remote/replacements.ts).
+ * Marks a damaged, incomplete or unreadable upload of the open WAL segment as replaced once an intact
+ * upload contains at least as much WAL. Without this marker, the damaged upload would prevent a
+ * restore to "latest" (see core/remote/replacements.ts).
  */
 import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { parseWalSegmentName } from '../../core/archive/wal-files';
