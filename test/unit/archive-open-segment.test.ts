@@ -5,6 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import sinon from 'sinon';
+import { LocalConnection } from '../../src/adapters/postgres/local-connection';
+import { observeServer } from '../../src/adapters/postgres/observe';
 import {
   archiveLagMs,
   updateUnarchivedWalSamples,
@@ -228,6 +230,22 @@ describe('archive lag', () => {
     expect(getReportedWalEndPosition(standby)).to.deep.equal({ timeline: 3, lsn: '0/20' });
     expect(getReportedWalEndPosition({ ...standby, receiver: null })).to.equal(null);
     expect(getReportedWalEndPosition({ state: 'unknown' })).to.equal(null);
+  });
+
+  it('is unknown while the WAL receiver rewrites the start of the segment', async () => {
+    const endWith = async (writtenLsn: Lsn, flushedLsn: Lsn): Promise<Lsn | undefined> => {
+      const row = {
+        ...{ is_standby: true, timeline: 3, blocker: null, standbys: [] },
+        ...{ received_lsn: '0/3000800', replayed_lsn: '0/3000800' },
+        receiver: { status: 'streaming', host: 'pg1', writtenLsn, flushedLsn },
+      };
+      const connection = sinon.createStubInstance(LocalConnection);
+      connection.query.resolves([row]);
+      return getReportedWalEndPosition(await observeServer(connection, []))?.lsn;
+    };
+    expect(await endWith('0/3000100', '0/3000000')).to.equal(undefined);
+    expect(await endWith('0/3000800', '0/3000000')).to.equal('0/3000800');
+    expect(await endWith('0/3000800', '0/3000800')).to.equal('0/3000800');
   });
 });
 

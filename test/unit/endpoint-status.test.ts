@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { restore, stub } from 'sinon';
 import { createLogger } from 'winston';
 import { parseEndpointAnnouncement } from '../../src/adapters/control/endpoint-announcement';
+import { collectWarnings } from '../../src/core/conditions/warnings';
 import { decide } from '../../src/core/decide';
 import {
   keepOneServer,
@@ -12,10 +13,11 @@ import {
 import { type EndpointAnnouncement, type EndpointStatus } from '../../src/core/endpoint/status';
 import { collectClusterSamples } from '../../src/core/metrics/cluster';
 import { buildClusterView } from '../../src/core/situation';
+import { type Spec } from '../../src/core/spec/spec';
 import { buildClusterStatus, type ClusterStatus } from '../../src/core/status';
 import { StatusMonitor } from '../../src/endpoint/status-monitor';
 import { EndpointCoordinator } from '../../src/instance/endpoint-coordinator';
-import { running, withReport } from '../support/world';
+import { running, spec, withReport, withSpec } from '../support/world';
 
 const log = createLogger({ silent: true });
 const LOAD = { clients: 45, waiting: 3, waitedMs: 200, connections: 42, connectionsMax: 42 };
@@ -202,5 +204,29 @@ describe('endpoint status', () => {
         'pgswarm_endpoint_server_connections_limit n1 42',
       ]);
     });
+  });
+});
+
+describe('a pooler that does not verify the servers', () => {
+  const isReported = (changes: Partial<Spec>): boolean => {
+    const situation = withSpec(running(), changes);
+    return collectWarnings(buildClusterView(situation, situation.state!)).some(
+      ({ reason }) => reason === 'ServersNotAuthenticated',
+    );
+  };
+
+  it('is reported if TLS is required and the network is not encrypted', () => {
+    const endpoint = {
+      pooling: 'session',
+      port: 5432,
+      readOnlyPort: 5433,
+      clientsMax: 100,
+    } as const;
+    const tls = { mode: 'required' } as const;
+    const network = { ...spec().network, encrypted: true };
+    expect(isReported({ tls, endpoint })).to.equal(true);
+    expect(isReported({ tls, endpoint: { ...endpoint, pooling: 'none' } })).to.equal(false);
+    expect(isReported({ tls, endpoint, network })).to.equal(false);
+    expect(isReported({ endpoint })).to.equal(false);
   });
 });
