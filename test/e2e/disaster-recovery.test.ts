@@ -119,6 +119,12 @@ spec:
     await deployment.lab.up({ image: 'none' });
   }
 
+  async function exportRecoveryFile(): Promise<void> {
+    await pgswarm(
+      `recovery-file export ${recoveryFile()} --include-secret ${SECRET}=${folder}/off-site.conf --allow-insecure-connection`,
+    );
+  }
+
   async function recover(extractOptions = ''): Promise<void> {
     await pgswarm(`install --recovery-file ${recoveryFile()} --allow-insecure-connection`);
     rmSync(join(folder, 'clusters'), { recursive: true, force: true });
@@ -141,9 +147,7 @@ spec:
     caFile = deployment.file('ca.pem', await pgswarm('connect orders --ca'));
     await run(psql('create table marks (id serial)'));
     await pgswarm('backup orders');
-    await pgswarm(
-      `recovery-file export ${recoveryFile()} --include-secret ${SECRET}=${folder}/off-site.conf --allow-insecure-connection`,
-    );
+    await exportRecoveryFile();
     await checkApplication();
   });
 
@@ -200,6 +204,20 @@ spec:
     await checkApplication();
     await checkOriginalCa();
     await waitForUpload();
+  });
+
+  it('keeps rows and both passwords after the loss of the Swarm during a root key rotation', async () => {
+    await pgswarm('root-key --rotate --wait=240');
+    const rotated = await pgswarm('connect orders --with-password');
+    rmSync(join(folder, 'site.recovery'));
+    await exportRecoveryFile();
+    await replaceSwarm('kept');
+    await recover();
+    await checkApplication();
+    expect(await pgswarm('connect orders --with-password')).to.equal(rotated);
+    uri = rotated;
+    await pgswarm('password orders app --finish');
+    await checkApplication();
   });
 
   it('keeps rows and passwords after the loss of the root key, until they are rotated', async () => {

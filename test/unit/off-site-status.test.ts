@@ -9,7 +9,10 @@ import { decide } from '../../src/core/decide';
 import { RESTORE_TO_LATEST_REQUEST } from '../../src/core/remote/listing';
 import { type EarlierBackup } from '../../src/core/major-upgrade/protocol';
 import { clearDumpDamage } from '../../src/core/remote/known-damage';
-import { summarizeForRecovery } from '../../src/core/recovery/freshness';
+import {
+  describeOutdatedRecoveryFile,
+  summarizeForRecovery,
+} from '../../src/core/recovery/freshness';
 import { type Spec } from '../../src/core/spec/spec';
 import { recordingOutput } from '../support/cli-ports';
 import { describeOffSiteProblem } from '../../src/core/major-upgrade/readiness';
@@ -25,6 +28,7 @@ import {
   type ScratchRestoreResult,
 } from '../../src/core/restore/scratch-restore';
 import { buildClusterView, type ClusterView } from '../../src/core/situation';
+import { type ClusterState } from '../../src/core/state';
 import { recordScratchRestoreResult } from '../../src/core/transitions/backups';
 import { afterRecord, running, withReport, withSpec } from '../support/world';
 
@@ -203,6 +207,20 @@ describe('the off-site status', () => {
       expect(() => verify({ keyTags, oldKeyItems: 0 }, '2')).to.throw('lacks an encryption key');
       expect(() => verify({ keyTags, oldKeyItems: 3 }, '1')).to.throw('lacks an encryption key');
       expect(verify({}, '1')).to.include('was not verified');
+    });
+
+    it('needs the new root key from the moment that the cluster switches to it', () => {
+      const viewOf = (control: string, changes: Partial<ClusterState>): ClusterView => {
+        const fingerprints = { control, replication: '', owner: '', endpoint: '' };
+        return buildClusterView({ ...cluster, fingerprints }, { ...cluster.state!, ...changes });
+      };
+      const [before, during] = [viewOf('old', {}), viewOf('old', { key: 'new' })].map((view) => ({
+        recoveryFile: { at: cluster.now, contents: summarizeForRecovery(view) },
+      }));
+      expect(describeOutdatedRecoveryFile(viewOf('old', { ...before, key: 'new' }))).to.include(
+        'lacks changes to the root key.',
+      );
+      expect(describeOutdatedRecoveryFile(viewOf('new', { ...during }))).to.equal(null);
     });
 
     it('warns about the changes that the file lacks', () => {

@@ -3,13 +3,20 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { decryptRecoveryFile, parseRecoveryFile } from '../../src/adapters/files/recovery-file';
+import { Docker } from '../../src/adapters/swarm/docker';
 import { type InstallationClient } from '../../src/adapters/swarm/installation';
+import { ensureNextRootKey } from '../../src/adapters/swarm/root-key';
 import { validateClusterFile } from '../../src/cli/documents';
 import { readInstallationOptions } from '../../src/core/installation/options';
-import { getEnvVariable } from '../../src/core/installation/service-spec';
+import {
+  getEnvVariable,
+  withNextRootKey,
+  withSingleRootKey,
+} from '../../src/core/installation/service-spec';
 import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../src/core/names';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
 import { createInitialClusterState, type ClusterState } from '../../src/core/state';
+import { recordKeyRotation } from '../../src/core/transitions/credentials';
 import { DockerService } from '../support/docker-service';
 import { document } from '../support/documents';
 import { installationOn, readSecret, runOnSwarm } from '../support/fake-installation';
@@ -100,7 +107,7 @@ describe('the recovery file', function () {
     expect(state?.value.recoveryFile?.contents.secrets).to.equal('certificate,keys');
   });
 
-  it('is not exported with unsafe arguments or during a root key rotation', async () => {
+  it('is not exported with unsafe arguments', async () => {
     await createSite();
     const line = 'recovery-file export DIR/site';
     expect(await pgswarm(line, 'short')).to.match(/^1: .*at least 12/);
@@ -108,9 +115,53 @@ describe('the recovery file', function () {
     expect(await pgswarm(line, PASSPHRASE, false)).to.match(/^1: .*not encrypted/);
     expect(await pgswarm(`${line} --include-secret typo=DIR/keys`)).to.match(/^1: .*NAME=FILE/);
     expect(await pgswarm('recovery-file export DIR/keys')).to.match(/^1: .*already exists/);
-    docker.secrets[NEXT_ROOT_KEY_SECRET] = 'next';
-    expect(await pgswarm(line)).to.match(/^1: .*rotation is in progress/);
     expect(existsSync(join(directory, 'site'))).to.equal(false);
+  });
+
+  describe('during a root key rotation', () => {
+    const next = { name: NEXT_ROOT_KEY_SECRET, id: '' };
+
+    beforeEach(async () => {
+      await createSite();
+      next.id = await ensureNextRootKey(
+        new Docker({ address: docker.address, certificates: null }),
+      );
+      docker.spec = withNextRootKey(docker.spec!, next.id);
+    });
+
+    async function exportedKey(): Promise<string> {
+      const text = await pgswarm('recovery-file export DIR/site');
+      if (!text.startsWith('0: ')) return text;
+      const file = parseRecoveryFile(readFileSync(join(directory, 'site'), 'utf8'));
+      return decryptRecoveryFile(file, PASSPHRASE).rootKey;
+    }
+
+    async function switchKey(): Promise<void> {
+      const state = (await store.read<ClusterState>('pgswarm.orders.state'))!;
+      await store.update(state, recordKeyRotation(state.value, 'new', ['app']));
+    }
+
+    it('has the previous key until the clusters switch', async () => {
+      expect(await exportedKey()).to.equal(ROOT_KEY);
+    });
+
+    it('has the new key after they have switched', async () => {
+      await switchKey();
+      expect(await exportedKey()).to.equal(secret(NEXT_ROOT_KEY_SECRET));
+    });
+
+    it('is not exported while the clusters use different keys', async () => {
+      await switchKey();
+      await store.create('pgswarm.shop.spec', (await store.read('pgswarm.orders.spec'))!.value);
+      await store.create('pgswarm.shop.state', createInitialClusterState('shop', 'other', 1));
+      expect(await exportedKey()).to.match(/^1: [^]*shop has not switched/);
+    });
+
+    it('does not take the revoked key from an operator that has not restarted', async () => {
+      await switchKey();
+      docker.spec = withSingleRootKey(docker.spec!, next);
+      expect(await exportedKey()).to.match(/^1: [^]*operators are restarting/);
+    });
   });
 
   it('is installed although every step is interrupted', async () => {

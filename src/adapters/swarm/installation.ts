@@ -78,8 +78,8 @@ export class InstallationClient {
     return this.#isPrivate;
   }
 
-  async rootKeyFingerprint(): Promise<string | null> {
-    return await findRootKeyFingerprint(this.#docker);
+  async rootKeyFingerprint(secret: string = ROOT_KEY_SECRET): Promise<string | null> {
+    return await findRootKeyFingerprint(this.#docker, secret);
   }
 
   async importRootKey(key: string): Promise<void> {

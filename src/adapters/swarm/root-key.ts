@@ -157,11 +157,13 @@ export const importRootKey = async (docker: Docker, key: string): Promise<string
   await createSecret(docker, ROOT_KEY_SECRET, key);
 
 /**
- * Returns the root key's fingerprint, or null if there is no root key or an older version stored
- * the key without a fingerprint.
+ * Returns the fingerprint of the root key in a secret, or null if the secret does not exist or an
+ * older version stored the key without a fingerprint.
  */
-export const findRootKeyFingerprint = async (docker: Docker): Promise<string | null> =>
-  (await findSecret(docker, ROOT_KEY_SECRET))?.mark ?? null;
+export const findRootKeyFingerprint = async (
+  docker: Docker,
+  secret: string,
+): Promise<string | null> => (await findSecret(docker, secret))?.mark ?? null;
 
 async function ensureSecret(docker: Docker, name: string): Promise<string> {
   const existing = await findSecret(docker, name);

@@ -121,7 +121,7 @@ async function finishRotation(ports: CliPorts, seconds: number): Promise<void> {
   const only = { id: next.SecretID, name: next.SecretName };
   await changeOperators(ports, seconds, (before) => withSingleRootKey(before, only));
   output.print(
-    'The previous root key has been revoked. The old keys are being removed from the servers, with the primary last. Existing recovery files contain the revoked key, so export a new one. Check progress with: pgswarm status',
+    'The previous root key has been revoked. The old keys are being removed from the servers, with the primary last. Recovery files from before the rotation contain the revoked key, so export a new one. Check progress with: pgswarm status',
   );
 }
 

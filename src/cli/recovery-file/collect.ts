@@ -1,8 +1,17 @@
 /** Collects the contents of a recovery file from a running installation. */
 import { fingerprint } from '../../adapters/keys';
 import { listOperatorSecrets, readInstallationOptions } from '../../core/installation/options';
-import { type ServiceSpec } from '../../core/installation/service-spec';
-import { NEXT_ROOT_KEY_SECRET, specRecordName, stateRecordName } from '../../core/names';
+import {
+  findNextRootKeySecret,
+  findRootKeySecret,
+  type ServiceSpec,
+} from '../../core/installation/service-spec';
+import {
+  NEXT_ROOT_KEY_FILE,
+  ROOT_KEY_FILE,
+  specRecordName,
+  stateRecordName,
+} from '../../core/names';
 import { type Store } from '../../core/ports';
 import {
   listRequiredSecrets,
@@ -34,24 +43,15 @@ export async function collectRecoveryContents(
 ): Promise<RecoveryFileContents> {
   const access = ports.connect();
   const installation = access.installation();
+  // The clusters are read before the service, which therefore has every key that they use.
+  const clusters = await collectClusters(access.store);
   const service = await installation.service();
   if (service === null) {
     throw createCommandError('NotInstalled', 'pgswarm is not installed in this Swarm.');
   }
   const { spec } = service;
-  const rootKey = await readOperatorRootKey(ports);
-  const clusters = await collectClusters(access.store);
-  // Check for a root key rotation last, in case one started while the records were being read.
+  const rootKey = await readActiveRootKey(ports, spec, clusters);
   const names = Object.keys(await installation.secrets());
-  const stored = await installation.rootKeyFingerprint();
-  if (
-    names.includes(NEXT_ROOT_KEY_SECRET) ||
-    (stored !== null && stored !== fingerprint(rootKey))
-  ) {
-    const sentence =
-      'Could not export a recovery file: a root key rotation is in progress. Keep your previous file. Export a new one when the operators have restarted after: pgswarm root-key --finish';
-    throw createCommandError('KeyNotSettled', sentence);
-  }
   const mtu = await installation.networkMtu();
   return {
     exportedAt: ports.now().toISOString(),
@@ -62,7 +62,7 @@ export async function collectRecoveryContents(
       image: stripImageDigest(spec.TaskTemplate.ContainerSpec.Image),
       ...(mtu === null ? {} : { mtu }),
     },
-    clusters,
+    clusters: clusters.map(({ saved }) => saved),
     secrets: {
       ...(await readOperatorSecrets(ports, spec)),
       ...(await readIncluded(included, names)),
@@ -70,29 +70,67 @@ export async function collectRecoveryContents(
   };
 }
 
-async function collectClusters(store: Store): Promise<readonly SavedCluster[]> {
+interface CollectedCluster {
+  readonly saved: SavedCluster;
+  /** Null if only the cluster's identity remains. */
+  readonly state: ClusterState | null;
+}
+
+/**
+ * Returns the root key from which the clusters' passwords and CAs are derived. During a rotation,
+ * that is the new key once the clusters have switched to it.
+ */
+async function readActiveRootKey(
+  ports: CliPorts,
+  spec: ServiceSpec,
+  clusters: readonly CollectedCluster[],
+): Promise<string> {
+  const states = clusters.flatMap(({ state }) => state ?? []);
+  const next = findNextRootKeySecret(spec);
+  const pending = states.find(({ key }) => key === undefined);
+  const usesNext = next !== undefined && states.some(({ key }) => key !== undefined);
+  if (usesNext && pending !== undefined) {
+    const sentence = `Could not export a recovery file: it holds one root key, but ${pending.cluster} has not switched to the new one yet. See: pgswarm root-key`;
+    throw createCommandError('KeyNotSettled', sentence);
+  }
+  const key = await readOperatorRootKey(ports, usesNext ? NEXT_ROOT_KEY_FILE : ROOT_KEY_FILE);
+  const secret = usesNext ? next : findRootKeySecret(spec);
+  const stored = await ports.connect().installation().rootKeyFingerprint(secret?.SecretName);
+  if (stored === null || stored === fingerprint(key)) return key;
+  const sentence =
+    'Could not export a recovery file: the operators are restarting with the new root key. Try again in a minute.';
+  throw createCommandError('KeyNotSettled', sentence);
+}
+
+async function collectClusters(store: Store): Promise<readonly CollectedCluster[]> {
   const names = (await store.list()).flatMap(
     ({ name }) => /^pgswarm\.([^.]+)\.(?:spec|identity)$/.exec(name)?.[1] ?? [],
   );
-  const clusters: SavedCluster[] = [];
-  for (const name of new Set(names)) clusters.push(await collectCluster(store, name));
+  const clusters: CollectedCluster[] = [];
+  for (const name of new Set(names)) {
+    const state = (await store.read<ClusterState>(stateRecordName(name)))?.value ?? null;
+    clusters.push({ state, saved: await collectCluster(store, name, state) });
+  }
   return clusters;
 }
 
-async function collectCluster(store: Store, name: string): Promise<SavedCluster> {
+async function collectCluster(
+  store: Store,
+  name: string,
+  state: ClusterState | null,
+): Promise<SavedCluster> {
   const record = await store.read<SpecRecord>(specRecordName(name));
-  const state = await store.read<ClusterState>(stateRecordName(name));
   const identity =
     state === null
       ? (await store.read<ClusterIdentity>(identityRecordName(name)))?.value
-      : clusterIdentity(state.value);
+      : clusterIdentity(state);
   if (identity === undefined) {
     throw createCommandError(
       'NoCredentials',
       `Could not export ${name}: the cluster is being created or deleted. Try again in a minute.`,
     );
   }
-  const primary = state?.value.primary ?? null;
+  const primary = state?.primary ?? null;
   if (record === null) return { name, identity, primary, document: null, requiredSecrets: [] };
   const { spec } = record.value;
   const document = record.value.document as PostgresCluster;
@@ -100,7 +138,7 @@ async function collectCluster(store: Store, name: string): Promise<SavedCluster>
     name,
     identity: { recovery: { formerBootstrap: spec.bootstrap ?? null }, ...identity },
     primary,
-    document: state === null ? document : withRecordedStorage(document, state.value),
+    document: state === null ? document : withRecordedStorage(document, state),
     requiredSecrets: listRequiredSecrets(spec),
   };
 }

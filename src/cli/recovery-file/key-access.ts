@@ -32,8 +32,11 @@ export async function readOperatorFile({ connect }: CliPorts, path: string): Pro
   );
 }
 
-export async function readOperatorRootKey(ports: CliPorts): Promise<string> {
-  const key = (await readOperatorFile(ports, ROOT_KEY_FILE)).toString().trim();
+export async function readOperatorRootKey(
+  ports: CliPorts,
+  path: string = ROOT_KEY_FILE,
+): Promise<string> {
+  const key = (await readOperatorFile(ports, path)).toString().trim();
   if (/^[0-9a-f]{64}$/i.test(key)) return key.toLowerCase();
   throw createCommandError(
     'RootKeyBroken',

@@ -31,6 +31,7 @@ const serialize = (value: unknown): string =>
 
 export function summarizeForRecovery({
   spec,
+  state,
   situation: { record, fingerprints },
 }: ClusterView): RecoveryFileExport['contents'] {
   const { retention, ...remote } = spec.archive.remote ?? {};
@@ -45,7 +46,7 @@ export function summarizeForRecovery({
       .toSorted()
       .join(),
     version: String(record.spec.postgres.version),
-    ...(fingerprints === null ? {} : { rootKey: fingerprints.control }),
+    ...(fingerprints === null ? {} : { rootKey: state.key ?? fingerprints.control }),
   };
 }
 
