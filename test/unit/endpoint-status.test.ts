@@ -223,7 +223,7 @@ describe('a pooler that does not verify the servers', () => {
       clientsMax: 100,
     } as const;
     const tls = { mode: 'required' } as const;
-    const network = { ...spec().network, encrypted: true };
+    const network = { ...spec().network, encrypted: true } as const;
     expect(isReported({ tls, endpoint })).to.equal(true);
     expect(isReported({ tls, endpoint: { ...endpoint, pooling: 'none' } })).to.equal(false);
     expect(isReported({ tls, endpoint, network })).to.equal(false);
