@@ -124,6 +124,13 @@ const SCENARIOS: readonly (readonly [string, Script, Partial<RunOptions>?])[] = 
     { synchronous: PREFERRED },
   ],
   [
+    'keeps its role if its container exits, because an asynchronous primary cannot be ruled out',
+    async (world) => {
+      world.node('n1').container?.kill();
+      expect(await writersAfter(world, 20_000)).to.deep.equal(['pg1']);
+    },
+  ],
+  [
     'is replaced if its disk hangs',
     async (world) => {
       for (const server of ['pg1', 'pg2']) world.postgresOf(server)!.disk.isProbed = true;

@@ -108,7 +108,7 @@ describe('the predictions for a small Swarm', () => {
       computeReliabilityEstimates(pairSpec, null, plannedLayout(pairSpec, nodesWith(managers)));
     const { loss, caveat } = estimates('n1 n2');
     expect(loss.because).to.include('keeps accepting writes').and.not.include('plus up to');
-    expect(caveat).to.include('even beyond the worst-case time');
+    expect(caveat).to.include('the server remains the primary');
     expect(estimates('n1 n2 n3').loss.because).to.include('plus up to 4.9s of commits');
   });
 
@@ -119,7 +119,7 @@ describe('the predictions for a small Swarm', () => {
         .join();
     expect(['n1', 'n1 n2', 'n2', 'n1 n2 n3'].map(faults)).to.deep.equal([
       'container',
-      'container',
+      '',
       'container,node',
       'container,node,swarmLeader',
     ]);

@@ -113,8 +113,8 @@ export function computeReliabilityEstimates(
   const outages = isAutomatic ? outagesOf(spec, hasCandidateOnOtherNode) : [];
   const quorum = layout === null ? null : buildQuorumWarning(layout);
   return {
-    outages: outages.filter(({ fault }) => canFailOver(fault, layout)),
-    caveat: caveatOf(spec, successors, hasCandidateOnOtherNode) ?? quorumCaveat(layout),
+    outages: outages.filter(({ fault }) => canFailOver(fault, spec, layout)),
+    caveat: caveatOf(spec, successors, hasCandidateOnOtherNode) ?? quorumCaveat(spec, layout),
     ...(quorum === null ? {} : { quorum }),
     loss: estimateLoss(spec, isAutomatic, layout),
     wal: estimateWalSpace(spec, dataVolumeBytes),
@@ -124,21 +124,25 @@ export function computeReliabilityEstimates(
 
 // ── time ─────────────────────────────────────────────────────────────────────────────────────
 
-function canFailOver(fault: FailureScenario, layout: ClusterLayout | null): boolean {
-  if (fault === 'container' || layout === null) return true;
+function canFailOver(fault: FailureScenario, spec: Spec, layout: ClusterLayout | null): boolean {
+  if (layout === null) return true;
+  if (fault === 'container')
+    return !renewsOwnLease(layout) || spec.replication.synchronous !== null;
   return (
-    quorumCaveat(layout) === null && (fault === 'node' || !lacksManagerFaultTolerance(layout.nodes))
+    quorumCaveat(spec, layout) === null &&
+    (fault === 'node' || !lacksManagerFaultTolerance(layout.nodes))
   );
 }
 
-function quorumCaveat(layout: ClusterLayout | null): string | null {
+function quorumCaveat({ replication }: Spec, layout: ClusterLayout | null): string | null {
   if (layout === null) return null;
   const node = findPrimaryNode(layout);
   if (node === undefined || !isNeededForQuorum(node, layout.nodes)) return null;
   const caveat = `not possible if node ${node.hostname} fails, because the Swarm would lose quorum`;
-  return renewsOwnLease(layout)
-    ? `${caveat}. If the container exits, the failover waits until Swarm reports the exit, even beyond the worst-case time`
-    : caveat;
+  if (!renewsOwnLease(layout)) return caveat;
+  return replication.synchronous === null
+    ? `${caveat}. If the container exits, Swarm restarts it, and the server remains the primary`
+    : `${caveat}. If the container exits, the failover waits until Swarm reports the exit, even beyond the worst-case time`;
 }
 
 const renewsOwnLease = (layout: ClusterLayout | null): boolean =>
