@@ -20,7 +20,7 @@ import {
 } from '../../src/core/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { listAvailableCompressionMethods } from '../../src/instance/archive/filters';
-import { ArchiveScrubber } from '../../src/instance/archive/scrub';
+import { ArchiveScrubber, countChecksumsPerRun } from '../../src/instance/archive/scrub';
 import { failureOf } from '../support/failure';
 import { archive } from './archive-world';
 import { spy } from 'sinon';
@@ -110,6 +110,10 @@ describe('the archive scrub', () => {
     nowMs += 24 * 3_600_000;
     await runFor(20);
     expect(store.has(segment(1))).to.equal(false);
+  });
+
+  it('verifies enough files in each run to finish within 30 days', () => {
+    expect([0, 259_200, 259_201, 1_000_000].map(countChecksumsPerRun)).to.deep.equal([1, 1, 2, 4]);
   });
 
   it('notices a deleted folder once it may run, and accepts a file that is copied back', async () => {

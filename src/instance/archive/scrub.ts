@@ -17,11 +17,16 @@ import { type ScrubPosition } from './scrub-position';
 export const SCRUB_INTERVAL_MS = 10_000;
 const STAT_PASS_EVERY_MS = 30_000;
 const CHECKSUM_PASS_EVERY_MS = 24 * 3_600_000;
+/** A large archive is checked faster than one file per run, so that a pass takes at most this long. */
+const CHECKSUM_PASS_MAX_MS = 30 * 24 * 3_600_000;
 /** Soft limit on stat calls per run. A run always finishes its current directory. */
 const STATS_PER_RUN = 1000;
 const SUSPECTS_PER_RUN = 4;
 const QUEUE_MAX = 1000;
 const NEW_FILES_MAX = 16;
+
+export const countChecksumsPerRun = (files: number): number =>
+  Math.max(Math.ceil((files * SCRUB_INTERVAL_MS) / CHECKSUM_PASS_MAX_MS), 1);
 
 export interface ArchiveScrubRun {
   /** The current time on a monotonic clock. */
@@ -66,11 +71,18 @@ export class ArchiveScrubber {
     if (retry !== undefined && run.mayContinue()) await this.#verify(retry.file);
     await this.#continueStatPass(run);
     await this.#verifySuspects(run);
-    await this.#continueChecksumPass(run);
+    for (let left = this.#checksumsPerRun(); left > 0; left -= 1)
+      await this.#continueChecksumPass(run);
     const [failure] = this.#unreadable.values();
     if (failure === undefined) return;
     const message = `could not verify ${failure.file.path}: ${errorMessage(failure.error)}`;
     throw new OperatingError('transient', 'WalFileUnreadable', message, failure.error);
+  }
+
+  #checksumsPerRun(): number {
+    let files = 0;
+    for (const { paths } of this.#fingerprints.values()) files += paths.length;
+    return countChecksumsPerRun(files);
   }
 
   async #continueStatPass(run: ArchiveScrubRun): Promise<void> {
