@@ -250,7 +250,7 @@ describe('storage locations', () => {
       expect(after.state!.volumes).to.deep.equal(pair.state!.volumes);
     });
 
-    it('waits for copies of the files that only the old archive has, and then warns', async () => {
+    it('waits for copies of the files that only the old archive has, and only warns if an archive is failing', async () => {
       const only = withReport(withSpec(pair, placed({ archive: DISK })), 'pg2', {
         backups: [BACKUP],
       });
@@ -259,6 +259,12 @@ describe('storage locations', () => {
       expect(sourcesOf(settled(after))[1]).to.equal(ON_DISK[1]);
       const silent = withReport(withSpec(pair, placed({ archive: DISK })), 'pg2', null);
       expect((await reclone(silent, 'pg2')).text).to.include('could not be checked');
+      const copying = await reclone(
+        withReport(withReport(only, 'pg2', { archive: ARCHIVE }), 'pg1', { archive: ARCHIVE }),
+        'pg2',
+      );
+      expect(copying.text).to.include('repeat the command later');
+      expect(copying.after.state!.storageMove).to.equal(undefined);
       const copied = withReport(withReport(only, 'pg2', { archive: ARCHIVE }), 'pg1', {
         backups: [BACKUP],
         archive: ARCHIVE,

@@ -1,4 +1,5 @@
 /** Moves a standby to the storage declared in the spec. Used by `pgswarm reclone`. */
+import { type ServerView } from '../../core/situation';
 import { type ServerSpec, type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { getStorageMoveTarget, recordedStorage } from '../../core/storage/active';
@@ -72,6 +73,8 @@ export async function requestStorageMove(ports: CliPorts, options: MoveOptions):
 
 const COPY_WAIT_MS = 120_000;
 
+const hasWorkingArchive = ({ report }: ServerView): boolean => report?.archive?.failure === null;
+
 /** The new archive is filled from the other servers. A failing disk must still be replaceable. */
 async function awaitArchiveCopies(ports: CliPorts, cluster: string, name: string): Promise<void> {
   const findUncopied = ({ view: { servers } }: LoadedCluster): string | null => {
@@ -87,9 +90,14 @@ async function awaitArchiveCopies(ports: CliPorts, cluster: string, name: string
     isReached: (known) => findUncopied(known) === null || ports.clock.monotonicMs() >= deadlineMs,
     refused: () => null,
   });
-  const isUnknown = last.view.servers.find((each) => each.name === name)?.report?.archive == null;
+  const { servers } = last.view;
+  const isUnknown = servers.find((each) => each.name === name)?.report?.archive == null;
   const uncopied = findUncopied(last) ?? (isUnknown ? 'its archive could not be checked' : null);
   if (uncopied === null) return;
+  if (servers.every(hasWorkingArchive)) {
+    const text = `Could not move the archive of ${name} yet: ${uncopied}. The other servers continue to copy its files, so repeat the command later.`;
+    throw createCommandError('NotReachedInTime', text);
+  }
   ports.output.note(
     `warning: ${name} may have the only copy of some files: ${uncopied}. Keep its old archive.`,
   );
