@@ -209,6 +209,12 @@ describe('the off-site status', () => {
       expect(verify({}, '1')).to.include('was not verified');
     });
 
+    it('is asked for if the cluster has an off-site copy but was never exported', () => {
+      expect(describeOutdatedRecoveryFile(viewWith({}))).to.include('No recovery file is known');
+      const local = running();
+      expect(describeOutdatedRecoveryFile(buildClusterView(local, local.state!))).to.equal(null);
+    });
+
     it('needs the new root key from the moment that the cluster switches to it', () => {
       const viewOf = (control: string, changes: Partial<ClusterState>): ClusterView => {
         const fingerprints = { control, replication: '', owner: '', endpoint: '' };

@@ -52,7 +52,12 @@ export function summarizeForRecovery({
 
 export function describeOutdatedRecoveryFile(view: ClusterView): string | null {
   const { recoveryFile } = view.state;
-  if (recoveryFile === undefined) return null;
+  if (recoveryFile === undefined) {
+    // After the loss of the site, only a recovery file leads to such a cluster's data.
+    return view.spec.archive.remote === undefined
+      ? null
+      : 'No recovery file is known to contain this cluster. To create one, run: pgswarm recovery-file export FILE';
+  }
   const current = summarizeForRecovery(view);
   const changed = (Object.keys(SUBJECTS) as Subject[]).filter((subject) => {
     const [before, now] = [recoveryFile.contents[subject], current[subject]];
