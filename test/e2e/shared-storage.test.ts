@@ -94,13 +94,17 @@ describe('a cluster on shared storage', function () {
     await disk?.remove();
   });
 
-  it('switches over to the declared primary', async () => {
+  it('switches over to the declared primary, which copies the backup', async () => {
+    await deployment.mustPgswarm('backup', CLUSTER);
     const sinceMs = writer!.now();
     await apply('pg2');
     await writer!.waitForWrites(50, 60_000);
     console.log(`      writes stopped for ${gapSince(writer!, sinceMs)}`);
     await expectEveryRow();
     await untilOthersAreReady();
+    await deployment.until(CLUSTER, 'the backup on pg2', ({ backups }) =>
+      backups.some(({ on }) => on.includes('pg2')),
+    );
   });
 
   it('fails over when a node is lost, and lets the node rejoin', async () => {
