@@ -136,4 +136,6 @@ export interface Credentials {
   readonly isUnverified?: boolean;
   /** Why a temporary superuser cannot log in on some standbys. */
   readonly standbyErrors?: readonly string[];
+  /** True if the servers are known to offer TLS. */
+  readonly isEncrypted?: boolean;
 }

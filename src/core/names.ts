@@ -161,6 +161,7 @@ export const ENDPOINT_ROLE = 'pgswarm_endpoint';
 export const PASSWORD_LOOKUP_DATABASE = 'postgres';
 /** Database role that gives users superuser access. */
 export const SUPERUSER_ROLE = 'pgswarm_superuser';
+export const SUPERUSER_PASSWORD_LIFETIME_MS = 10 * 60_000;
 /** Temporary database role that inserts the rows while a dump is loaded. */
 export const DUMP_LOADER_ROLE = 'pgswarm_rows';
 /**

@@ -33,6 +33,8 @@ export interface DatabaseCredentials {
   readonly isUnverified?: boolean;
   /** Why a temporary superuser cannot log in on some standbys. */
   readonly standbyErrors?: readonly string[];
+  /** True if the servers are known to offer TLS. */
+  readonly isEncrypted?: boolean;
 }
 
 /** Creates the API routes for the CLI. `page` is null if the web UI is disabled. */
@@ -208,7 +210,7 @@ async function superuserCredentials(
   keyring: Keyring,
   { cluster, by }: { readonly cluster: string; readonly by: string },
 ): Promise<DatabaseCredentials> {
-  const { spec, uid, key } = operator.controller(cluster);
+  const { spec, uid, key, isEncrypted } = operator.controller(cluster);
   const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
   const { primary = null, servers = [] } = operator.getStatus(cluster).status ?? {};
   if (spec === null || secrets === null || primary === null) throw notCreatedYet(cluster);
@@ -220,7 +222,8 @@ async function superuserCredentials(
     admitSuperuserOnStandbys(request, standbys),
   ]);
   const { database } = spec.value.spec.postgres;
-  return { owner: login.role, database, password: login.password, isChanged: false, standbyErrors };
+  const { role: owner, password } = login;
+  return { owner, database, password, isChanged: false, standbyErrors, isEncrypted };
 }
 
 /** Returns the CA certificates that clients need to verify the servers. */
@@ -257,8 +260,9 @@ function credentials(operator: Operator, keyring: Keyring, cluster: string): Dat
   const controller = operator.controller(cluster);
   const login = controller.login(owner);
   const isUnverified = controller.isPasswordUnverified(owner);
+  const { isEncrypted } = controller;
   if (login === undefined) {
-    return { owner, database, password: secrets.owner, isChanged, isUnverified };
+    return { owner, database, password: secrets.owner, isChanged, isUnverified, isEncrypted };
   }
   return {
     owner: loginName(owner, login),
@@ -266,5 +270,6 @@ function credentials(operator: Operator, keyring: Keyring, cluster: string): Dat
     password: deriveRolePassword(decodeControlKey(secrets), owner, login.number),
     isChanged: controller.passwordsChanged.includes(owner),
     isUnverified,
+    isEncrypted,
   };
 }

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { SUPERUSER_API_PATH } from '../adapters/control/peer-server';
 import { decodeControlKey, deriveSuperuserPassword } from '../adapters/keys';
 import { errorMessage } from '../core/errors';
-import { SUPERUSER_ROLE } from '../core/names';
+import { SUPERUSER_PASSWORD_LIFETIME_MS, SUPERUSER_ROLE } from '../core/names';
 import { askInstance } from './instance-request';
 
 export interface SuperuserLoginRequest {
@@ -18,11 +18,11 @@ export interface SuperuserLoginRequest {
 }
 
 const TIMEOUT_MS = 4_000;
-const PASSWORD_LIFETIME_MS = 10 * 60_000;
 
 /**
  * Chooses the IDs from which passwords are derived. All logins share one role, so a new password
  * would lock out a concurrent command. An ID is therefore kept until its password has expired.
+ * Since 0.4.0, the primary does that too, which also covers a change of operator leader.
  */
 export class SuperuserLoginIds {
   readonly #current = new Map<string, { readonly id: string; readonly untilMs: number }>();
@@ -32,7 +32,7 @@ export class SuperuserLoginIds {
       if (untilMs <= nowMs) this.#current.delete(name);
     }
     const id = this.#current.get(cluster)?.id ?? randomUUID();
-    this.#current.set(cluster, { id, untilMs: nowMs + PASSWORD_LIFETIME_MS });
+    this.#current.set(cluster, { id, untilMs: nowMs + SUPERUSER_PASSWORD_LIFETIME_MS });
     return id;
   }
 }
@@ -45,12 +45,12 @@ export async function requestSuperuserLogin({
   id,
 }: SuperuserLoginRequest): Promise<{ readonly role: string; readonly password: string }> {
   const attempted = `could not request temporary superuser access from server ${primary}`;
-  await askInstance({
+  const granted = (await askInstance({
     ...{ cluster, control, server: primary, path: SUPERUSER_API_PATH, timeoutMs: TIMEOUT_MS },
-    fields: { id, by },
+    fields: { id, by, keepsPassword: true },
     failure: { code: 'NoSuperuserLogin', attempted },
-  });
-  const password = deriveSuperuserPassword(decodeControlKey({ control }), id);
+  })) as { readonly id?: string };
+  const password = deriveSuperuserPassword(decodeControlKey({ control }), granted.id ?? id);
   return { role: SUPERUSER_ROLE, password };
 }
 

@@ -90,6 +90,13 @@ describe('maintenance of three servers', function () {
     await expectWritesContinue();
   });
 
+  it('runs psql with channel binding, as the owner and as a superuser', async () => {
+    const show = ['--', '-Atc', '\\getenv mode PGCHANNELBINDING', '-c', '\\echo :mode'];
+    for (const options of [[], ['--superuser']]) {
+      expect((await must('psql', CLUSTER, ...options, ...show)).trim()).to.equal('require');
+    }
+  });
+
   it('keeps a fenced server stopped until it is unfenced', async () => {
     await must('fence', CLUSTER, 'pg3');
     await deployment.until(CLUSTER, 'pg3 stopped', ({ servers }) =>

@@ -63,14 +63,15 @@ export interface PeerServerPorts {
   readonly archive: ArchiveReaderPort;
   readonly backups: BackupReaderPort;
   /**
-   * Grants a user a temporary superuser login. If this handler is omitted, such requests are
-   * rejected.
+   * Grants a user a temporary superuser login, and returns its password's ID. If this handler is
+   * omitted, such requests are rejected.
    */
   readonly onSuperuser?: (wanted: {
     readonly id: string;
     readonly by: string;
     readonly isForStandby?: boolean;
-  }) => Promise<void>;
+    readonly keepsPassword?: boolean;
+  }) => Promise<string>;
   /** Reads the current sessions for `pgswarm top`. */
   readonly onActivity?: () => Promise<ServerActivity>;
   /** Opens the bundle of a major upgrade's attempt, or returns null if there is none. */
@@ -257,12 +258,14 @@ async function handlePeerRequest(
     case ACTIVITY_API_PATH:
       return jsonResponse((await onActivity?.()) ?? null);
     case SUPERUSER_API_PATH:
-      await onSuperuser?.({
-        id: requireStringField(payload, 'id'),
-        by: requireStringField(payload, 'by'),
-        ...(payload['isForStandby'] === true ? { isForStandby: true } : {}),
+      return jsonResponse({
+        id: await onSuperuser?.({
+          id: requireStringField(payload, 'id'),
+          by: requireStringField(payload, 'by'),
+          isForStandby: payload['isForStandby'] === true,
+          keepsPassword: payload['keepsPassword'] === true,
+        }),
       });
-      return jsonResponse({});
     default:
       return errorResponse(
         404,

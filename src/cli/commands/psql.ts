@@ -40,6 +40,17 @@ const NONEXISTENT_PASSWORD_FILE = '/dev/shm/pgpass.none';
 /** Runs psql and removes the password file regardless of how psql exits. */
 const RUN_PSQL = 'trap \'rm -f "$PGPASSFILE"\' EXIT; trap : INT; psql "$@"';
 
+const PLAINTEXT_RULE = /^\s*hostnossl\s/;
+
+/**
+ * Channel binding proves that the server at the end of the TLS connection knows the password, so no
+ * certificate has to be verified. Older versions of libpq ignore `PGREQUIREAUTH`.
+ */
+export const buildAuthenticationEnvironment = (isEncrypted: boolean): readonly string[] => [
+  'PGREQUIREAUTH=scram-sha-256',
+  ...(isEncrypted ? ['PGSSLMODE=require', 'PGCHANNELBINDING=require'] : []),
+];
+
 export async function run(
   ports: CliPorts,
   cluster: string,
@@ -71,12 +82,15 @@ export async function run(
   const passFile = isKnown
     ? await writePasswordFile(ports, credentials)
     : NONEXISTENT_PASSWORD_FILE;
+  // A preview has no certificate, and `postgres.hba` can refuse the owner's encrypted connections.
+  const mayUseTls =
+    preview !== true &&
+    (superuser === true || !spec.postgres.hba.some((line) => PLAINTEXT_RULE.test(line)));
   const environment = [
     ...server,
     `PGUSER=${credentials.owner}`,
     `PGPASSFILE=${passFile}`,
-    // Require SCRAM authentication. Older versions of libpq ignore this variable.
-    'PGREQUIREAUTH=scram-sha-256',
+    ...buildAuthenticationEnvironment(credentials.isEncrypted === true && mayUseTls),
     // Disable the psql history, because statements may contain secrets and other users share the
     // container.
     'PSQL_HISTORY=/dev/null',

@@ -4,7 +4,12 @@ import { errorMessage } from '../../core/errors';
 import { buildSessionOptions } from '../../core/postgres/session';
 import { type Spec } from '../../core/spec/spec';
 import { readState } from '../cluster';
-import { buildLibpqEnvironment, PSQL_UID_GID, writePasswordFile } from '../commands/psql';
+import {
+  buildAuthenticationEnvironment,
+  buildLibpqEnvironment,
+  PSQL_UID_GID,
+  writePasswordFile,
+} from '../commands/psql';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { type ClientRunner } from '../../adapters/postgres/load/client';
@@ -35,7 +40,7 @@ export const createOperatorClient =
       ...buildLibpqEnvironment({ ...spec, postgres: { ...spec.postgres, database } }, state, 'rw'),
       `PGUSER=${login.owner}`,
       `PGPASSFILE=${await writePasswordFile(ports, login)}`,
-      'PGREQUIREAUTH=scram-sha-256',
+      ...buildAuthenticationEnvironment(login.isEncrypted === true),
       `PGOPTIONS=${options}`,
     ];
     const [stdout, stderr] = [collect(Infinity), collect(MAX_ERROR_BYTES)];

@@ -10,7 +10,7 @@ import {
 import { buildScramVerifier } from '../../adapters/postgres/scram';
 import { type Log } from '../../adapters/log';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { SUPERUSER_ROLE } from '../../core/names';
+import { SUPERUSER_PASSWORD_LIFETIME_MS, SUPERUSER_ROLE } from '../../core/names';
 import { type ServerSecrets } from '../cluster-keys';
 
 const TIMEOUT_MS = 5_000;
@@ -22,6 +22,8 @@ export interface SuperuserLoginRequest {
   readonly by: string;
   /** Only admits the login. A standby receives the role and its password from the primary. */
   readonly isForStandby?: boolean;
+  /** Keeps a password that is still valid, whose ID a new operator leader cannot know. */
+  readonly keepsPassword?: boolean;
 }
 
 export interface SuperuserAccessOptions {
@@ -33,6 +35,7 @@ export interface SuperuserAccessOptions {
 export class SuperuserAccess {
   readonly #options: SuperuserAccessOptions;
   #previous: Promise<unknown> = Promise.resolve();
+  #granted = { id: '', untilMs: -Infinity };
   /** Updates pg_hba.conf to allow the login. */
   #updateHba: () => Promise<void> = async () => {
     await Promise.resolve();
@@ -46,22 +49,27 @@ export class SuperuserAccess {
     this.#updateHba = updateHba;
   }
 
-  /** Handles one request at a time, because they change the same role and the same file. */
-  async open(request: SuperuserLoginRequest): Promise<void> {
+  /**
+   * Returns the password's ID. Handles one request at a time, because they change the same role and
+   * the same file.
+   */
+  async open(request: SuperuserLoginRequest): Promise<string> {
     const granted = this.#previous.then(async () => await this.#grant(request));
     this.#previous = Promise.allSettled([granted]);
-    await granted.catch((error: unknown) => {
+    return await granted.catch((error: unknown) => {
       if (error instanceof OperatingError) throw error;
       const message = `Could not grant temporary superuser access: ${errorMessage(error)}`;
       throw new OperatingError('transient', 'QueryFailed', message, error);
     });
   }
 
-  async #grant({ id, by, isForStandby }: SuperuserLoginRequest): Promise<void> {
+  async #grant({ by, isForStandby, ...request }: SuperuserLoginRequest): Promise<string> {
     if (isForStandby === true) {
       await this.#updateHba();
-      return;
+      return request.id;
     }
+    const isKept = request.keepsPassword === true && performance.now() < this.#granted.untilMs;
+    const { id } = isKept ? this.#granted : request;
     const { address, secrets, log } = this.#options;
     const connection = new LocalConnection(address);
     const query = async (text: string): Promise<readonly object[]> =>
@@ -81,8 +89,10 @@ export class SuperuserAccess {
         `${existingRoles.length > 0 ? 'alter' : 'create'} role ${SUPERUSER_ROLE} superuser login
           connection limit -1 password '${verifier}' valid until '${end.at}'`,
       );
+      this.#granted = { id, untilMs: performance.now() + SUPERUSER_PASSWORD_LIFETIME_MS };
       await this.#updateHba();
       log.warn('Granted temporary superuser access for ten minutes', { by });
+      return id;
     } finally {
       connection.close();
     }

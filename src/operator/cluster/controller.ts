@@ -89,7 +89,7 @@ export interface ControllerPorts {
   /** Called whenever the cluster's records have been read or written. */
   readonly onRecords?: (record: SpecRecord, state: ClusterState) => void;
   /** Returns the problems of the installation, which every cluster's status shows. */
-  readonly warnings?: () => readonly ClusterWarning[];
+  readonly warnings?: (cluster: string) => readonly ClusterWarning[];
   /** Restores the time at which a condition changed under an earlier leader. */
   readonly backdate?: (cluster: string, condition: Condition) => Condition;
   /** The recorder for reconciliation metrics. If absent, no metrics are collected. */
@@ -245,6 +245,13 @@ export class ClusterController implements ClusterReconcileLoop {
     return this.#memory.view()?.primary?.report?.declared?.passwordsChanged ?? [];
   }
 
+  /** Whether every server that has reported offers TLS. */
+  get isEncrypted(): boolean {
+    const reports =
+      this.#memory.view()?.servers.flatMap(({ lastReport }) => lastReport ?? []) ?? [];
+    return reports.length > 0 && reports.every(({ isEncrypted }) => isEncrypted === true);
+  }
+
   isPasswordUnverified(role: string): boolean {
     const view = this.#memory.view();
     return view === null || isPasswordUnverified(view, role);
@@ -319,7 +326,7 @@ export class ClusterController implements ClusterReconcileLoop {
     const status = buildClusterStatus(view, this.#decision ?? decide(view.situation), conditions);
     return {
       ...status,
-      warnings: [...(status.warnings ?? []), ...(this.#ports.warnings?.() ?? [])],
+      warnings: [...(status.warnings ?? []), ...(this.#ports.warnings?.(this.cluster) ?? [])],
     };
   }
 

@@ -18,7 +18,9 @@ export async function executeLocally(
   socketOf: (server: string) => Socket,
 ): Promise<number> {
   const pairs = environment.map((line) => line.split(/=(.*)/s, 2) as [string, string]);
-  const { PGHOST: hosts = '', PGREQUIREAUTH: _, ...variables } = Object.fromEntries(pairs);
+  // The programs connect through Unix sockets, which have neither passwords nor TLS.
+  const local = pairs.filter(([name]) => !/^PG(REQUIREAUTH|SSLMODE|CHANNELBINDING)$/.test(name));
+  const { PGHOST: hosts = '', ...variables } = Object.fromEntries(local);
   const sockets = (hosts.match(/pg\d(?=,|$)/g) ?? []).map(socketOf);
   const [program = '', ...options] = [...AS_POSTGRES, ...command];
   const child = spawn(program, options, {
