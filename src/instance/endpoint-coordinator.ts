@@ -34,8 +34,6 @@ const DRAIN_TIMEOUT_MS = 1000;
 /** An endpoint confirms a route with its next poll, which follows within the long-poll timeout. */
 const CONFIRMATION_TIMEOUT_MS = 3000;
 const CONFIRMATION_POLL_MS = 20;
-/** The sessions of a lost endpoint can outlast it by about twelve minutes. */
-const ADDRESS_MAX_AGE_MS = 15 * 60_000;
 
 interface LastRequest {
   readonly atMs: number;
@@ -50,8 +48,6 @@ export class EndpointCoordinator implements EndpointRoutingPort {
   readonly #log: Log;
   /** The most recent request from each endpoint. */
   readonly #lastRequests = new Map<string, LastRequest>();
-  /** When each PgBouncer last announced its address. */
-  readonly #addresses = new Map<string, number>();
   readonly #waiting = new Set<() => void>();
   #report: () => ServerRoutingReport | null = () => null;
   #digest = '';
@@ -81,7 +77,6 @@ export class EndpointCoordinator implements EndpointRoutingPort {
     }
     const appliedDigest = isApplied === false ? null : known;
     this.#lastRequests.set(endpoint, { atMs: performance.now(), isHeld, appliedDigest, status });
-    if (status?.peer !== undefined) this.#addresses.set(status.peer.address, performance.now());
     // Wake `drainAndRun` only when an endpoint finishes draining, because that is the event it is
     // waiting for.
     if (isNewlyDrained) this.#wake();
@@ -111,13 +106,6 @@ export class EndpointCoordinator implements EndpointRoutingPort {
         ...(load === undefined ? {} : { load }),
       })),
     };
-  }
-
-  /** The recent addresses of the pooling endpoints. Null if an endpoint is too old to send one. */
-  addresses(): readonly string[] | null {
-    if (this.#recent(STATUS_MAX_AGE_MS).some(({ status }) => status === undefined)) return null;
-    const sinceMs = performance.now() - ADDRESS_MAX_AGE_MS;
-    return [...this.#addresses].flatMap(([address, atMs]) => (atMs > sinceMs ? address : []));
   }
 
   /** The latest status of each endpoint. A restarted endpoint replaces its predecessor. */

@@ -396,7 +396,6 @@ function assemble(
   const loads = new LoadCleaner({ state, postgres, machine, log, space: () => diskSpace.report() });
   const probes = dependencies.probes.start(supervisor, {
     otherFindings: () => loads.findings(),
-    endpointAddresses: () => endpoints.addresses(),
     ...{ state, postgres, machine, directory, log },
     onSample: (each) => metrics.sampled(each),
   });

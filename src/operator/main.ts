@@ -39,6 +39,9 @@ import { parseOperatorEnvironment, type OperatorEnvironment } from './environmen
 import { createGitPoller } from './git/source';
 import { serveWebhook } from './git/webhook';
 import { FileEventJournal } from './journal';
+import { SharedJournal } from './shared-journal';
+import { PrivateNetworkMonitor } from './private-network-monitor';
+import { listAttachedServices } from '../adapters/swarm/attached-services';
 import { Keyring } from './keyring';
 import { LeaderElection } from './leadership';
 import { instrumentStore } from './instrumentation';
@@ -143,6 +146,15 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     keys: () => keyring.operatorKeys,
     onView: (view, isConfirmed) => operator.noticeOverlay(view, isConfirmed),
   });
+  const journal =
+    history === null
+      ? null
+      : new SharedJournal({
+          own: new FileEventJournal(history, log),
+          peers: () => overlay.monitor.peers().map((host) => `${host}:${OPERATOR_PORT}`),
+          keys: () => keyring.operatorKeys,
+          log,
+        });
   const leadership: LeaderElection = new LeaderElection({
     store,
     clock,
@@ -154,6 +166,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     onLeadershipLost: () => {
       for (const source of sources) source.stop();
       operator.stopLeading();
+      journal?.forget();
     },
   });
   const operator: Operator = new Operator({
@@ -167,11 +180,12 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     newUid: randomUUID,
     meter: metrics,
     swarmLead: createSwarmLeaderMover(docker, log, environment.movesSwarmLead),
-    ...(history === null ? {} : { journal: new FileEventJournal(history, log) }),
+    ...(journal === null ? {} : { journal }),
     fingerprints: (cluster, uid) => keyring.fingerprints(cluster, uid),
     backdate: (cluster, condition) => transitions.backdate(cluster, condition),
     onRecords: (record, state) => repository?.noticeRecords(record, state),
-    warnings: () => [
+    warnings: (cluster) => [
+      ...networks.warnings(cluster),
       ...listOverlayWarnings(overlay.monitor.faults()),
       ...(notifier?.warnings() ?? []),
     ],
@@ -182,6 +196,12 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
       ? null
       : new Notifier(readReceivers(notifyFile), { store, clock, log, statuses });
   const transitions: TransitionKeeper = new TransitionKeeper({ store, clock, log, statuses });
+  const networks: PrivateNetworkMonitor = new PrivateNetworkMonitor({
+    specs: () =>
+      operator.clusters().flatMap((name) => operator.controller(name).spec?.value.spec ?? []),
+    attachedTo: (network) => listAttachedServices(docker, network),
+    log,
+  });
   const { allowed } = environment;
   const images = new ImageClient(docker, new AbortController().signal);
   const surroundings = { store, swarm, images, operator, log, clock, allowed };
@@ -189,7 +209,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   const run = join(dirname(OPERATOR_SOCKET), 'git');
   const folders = { cache: environment.gitCache, run };
   const repository = createGitPoller(git, { ...surroundings, folders });
-  const sources = [directoryWatcher, repository, notifier, transitions].filter(
+  const sources = [directoryWatcher, repository, notifier, transitions, networks].filter(
     (source) => source !== null,
   );
   const page = createWebUiAccess(environment.page, keyring);
@@ -199,6 +219,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     ...createGitRoutes(repository),
     createNotificationTestRoute(notifier),
     createOverlayRoute(overlay.monitor),
+    ...(journal === null ? [] : [journal.route]),
   ];
   const lead = async (epoch: number, haveLeasesExpired: boolean): Promise<void> => {
     if (keyring.rootKey === null) {

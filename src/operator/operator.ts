@@ -370,7 +370,7 @@ export class Operator {
     const leadership = { epoch, haveLeasesExpired: this.#haveLeasesExpired };
     const controller = new ClusterController(cluster, leadership, {
       ...this.#ports,
-      warnings: () => [...(this.#ports.warnings?.() ?? []), ...this.#sourceWarnings],
+      warnings: () => [...(this.#ports.warnings?.(cluster) ?? []), ...this.#sourceWarnings],
       isLeading: () => this.#isLeading() && this.#epoch === epoch,
       leadingLeftMs: () => (this.#epoch === epoch ? this.#ports.leadership.leftMs() : 0),
       onDeleted: (name) => {

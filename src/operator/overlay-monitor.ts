@@ -75,6 +75,11 @@ export class OverlayMonitor {
     else if (nowMs - this.#listedAtMs >= LIST_WHILE_SILENT_MS) void this.#list();
   }
 
+  /** The addresses of the other running operators. */
+  peers(): readonly string[] {
+    return [...this.#links.keys()];
+  }
+
   isCutOff(): boolean {
     return isCutOff(this.#view());
   }

@@ -23,7 +23,7 @@ export const NON_REASONS: readonly string[] = [
   // Labels, status values, phases and warnings.
   'PostgresCluster PostgreSQL Git OperatingError AgeMs True False Ample Switchover Failover',
   'Degraded Unavailable Paused BackupsUnknown TooFewManagers ClientsWaiting DatabaseClosed',
-  'PreviousDatabaseKept Md5PasswordsAllowed RecoveryFileOutdated ServersNotAuthenticated PrivateNetworkShared',
+  'PreviousDatabaseKept Md5PasswordsAllowed RecoveryFileOutdated ServersNotAuthenticated',
   'SubscriptionDisabled LoginBlocked NotificationsFailing NotificationsOff DataLost',
   'OverlayFailing QueryFailed',
   // Causes of interruptions, which appear in events and metrics.

@@ -37,7 +37,6 @@ const QUIET: ActivitySample = {
     lockQueue: null,
     oldestPrepared: null,
     horizon: null,
-    privateClients: [],
     readOnlyDefault: null,
     waitingCommit: null,
   },

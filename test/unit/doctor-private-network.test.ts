@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { findRuleBypass } from '../../src/core/activity/logins';
-import { buildEndpointSettings } from '../../src/core/endpoint/settings';
+import { stub } from 'sinon';
 import { checkPrivateNetwork, hasBypassableRules } from '../../src/core/doctor/private-network';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
+import { PrivateNetworkMonitor } from '../../src/operator/private-network-monitor';
 import { document } from '../support/documents';
 
 describe("the doctor's check of a private network", () => {
@@ -16,17 +16,24 @@ describe("the doctor's check of a private network", () => {
     expect(specs.map(hasBypassableRules)).to.deep.equal([true, false, false]);
   });
 
-  it('is suggested for sessions that come from no endpoint', () => {
-    const find = (changes: Parameters<typeof document>[0], endpoints: readonly string[] | null) => {
-      const spec = specOf(changes);
-      const settings = { endpoint: buildEndpointSettings(spec, spec.endpoint!) };
-      const privateClients = ['10.0.200.5', '10.0.200.9'];
-      return findRuleBypass({ privateClients }, settings, endpoints).map(({ message }) => message);
+  it('is repeated by the operator, which keeps its warning while Docker fails', async () => {
+    const [attachedTo, warn] = [stub().resolves(['shop_web']), stub()];
+    const specs = () => [specOf({ postgres, endpoint })];
+    const monitor = new PrivateNetworkMonitor({ specs, attachedTo, log: { warn } });
+    const check = async (): Promise<string> => {
+      await monitor.check();
+      return monitor
+        .warnings('orders')
+        .map(({ message }) => message)
+        .join();
     };
-    expect(find({ postgres, endpoint }, ['10.0.200.5'])[0]).to.match(/^clients at 10.0.200.9 by/);
-    expect(find({ postgres, endpoint }, ['10.0.200.5', '10.0.200.9'])).to.deep.equal([]);
-    expect(find({ postgres, endpoint }, null)).to.deep.equal([]);
-    expect(find({ endpoint }, [])).to.deep.equal([]);
+    expect(await check()).to.include('bypass postgres.hba: shop_web. Attach them to');
+    expect(monitor.warnings('other')).to.deep.equal([]);
+    attachedTo.rejects(new Error('timeout'));
+    expect(await check()).to.include('shop_web');
+    expect(warn.callCount).to.equal(1);
+    attachedTo.resolves([]);
+    expect(await check()).to.equal('');
   });
 
   it('names the services that bypass the rules', () => {

@@ -21,12 +21,14 @@ import {
   type JsonResponse,
 } from './json-http';
 import { parseHostPort } from './operator-directory';
-import { dispatchRequest, type ApiRequest, type ApiRoute } from './routes';
+import { dispatchRequest, isLocalRoute, type ApiRequest, type ApiRoute } from './routes';
 import { OPERATOR_IDENTITY, FORWARDED_PATH_PREFIX } from './server';
 import { SignedHttpClient } from './signed-client';
 import { type SigningKeys } from './signing';
 
 const FORWARD_TIMEOUT_MS = 4_000;
+/** The largest response is a cluster's event history, which has up to 8 MB on each operator. */
+const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
 const NOT_LEADER = 421;
 
 export interface LocalServerPorts {
@@ -75,8 +77,7 @@ export const createLeaderDispatcher =
   (ports: LocalServerPorts) =>
   async (apiRequest: ApiRequest): Promise<JsonResponse> => {
     try {
-      const isLocal = ports.routes.some((route) => route.isLocal && route.path === apiRequest.path);
-      const redirect = isLocal ? null : ports.notLeader();
+      const redirect = isLocalRoute(ports.routes, apiRequest.path) ? null : ports.notLeader();
       if (redirect !== null) return await forwardToLeader(ports, redirect, apiRequest);
       return await dispatchRequest(ports.routes, apiRequest, (error) => {
         logRequestFailure(ports.log, apiRequest.path, error);
@@ -87,20 +88,35 @@ export const createLeaderDispatcher =
     }
   };
 
+/** Sends a request to another operator. Only the leader answers routes that are not local. */
+export async function askOperator(
+  key: SigningKeys,
+  address: string,
+  { method, path, body }: ApiRequest,
+  timeoutMs: number,
+): Promise<JsonResponse> {
+  const exchange = new SignedHttpClient(OPERATOR_IDENTITY, key);
+  try {
+    return await exchange.request(parseHostPort(address, 0), {
+      path: `${FORWARDED_PATH_PREFIX}${path}`,
+      body: JSON.stringify({ method, body }),
+      timeoutMs,
+      answerBytesMax: RESPONSE_BYTES_MAX,
+    });
+  } finally {
+    exchange.close();
+  }
+}
+
 async function forwardToLeader(
   ports: LocalServerPorts,
   { leader }: NotLeaderResponse,
-  { method, path, body }: ApiRequest,
+  request: ApiRequest,
 ): Promise<JsonResponse> {
   const key = ports.operatorKey();
   if (leader === null || key === null) return NO_LEADER_RESPONSE;
-  const exchange = new SignedHttpClient(OPERATOR_IDENTITY, key);
   try {
-    const answer = await exchange.request(parseHostPort(leader, 0), {
-      path: `${FORWARDED_PATH_PREFIX}${path}`,
-      body: JSON.stringify({ method, body }),
-      timeoutMs: FORWARD_TIMEOUT_MS,
-    });
+    const answer = await askOperator(key, leader, request, FORWARD_TIMEOUT_MS);
     return answer.status === NOT_LEADER ? NO_LEADER_RESPONSE : answer;
   } catch (error) {
     const hint =
@@ -108,8 +124,6 @@ async function forwardToLeader(
       'If it has failed, another operator will take over within 10 s.';
     const text = `Could not reach the operator leader at ${leader}: ${errorMessage(error)}. ${hint}`;
     return errorResponse(503, 'LeaderSilent', text);
-  } finally {
-    exchange.close();
   }
 }
 

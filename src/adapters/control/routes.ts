@@ -18,6 +18,9 @@ export interface ApiRoute {
   readonly handle: (params: Readonly<Record<string, string>>, body: unknown) => unknown;
 }
 
+export const isLocalRoute = (routes: readonly ApiRoute[], path: string): boolean =>
+  routes.some((route) => route.isLocal && route.path === path);
+
 /**
  * Dispatches a request to the matching route. Never rejects: errors are passed to `failed` for
  * logging and converted to responses.

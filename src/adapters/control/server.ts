@@ -20,7 +20,7 @@ import {
   errorResponse,
   type JsonResponse,
 } from './json-http';
-import { dispatchRequest, type ApiRoute } from './routes';
+import { dispatchRequest, isLocalRoute, type ApiRoute } from './routes';
 import { type SigningKeys } from './signing';
 import { createSignedServer, type AuthenticatedRequest } from './signed-server';
 
@@ -129,12 +129,12 @@ async function handleForwardedRequest(
   ports: ControlServerPorts,
   { path, body }: AuthenticatedRequest,
 ): Promise<JsonResponse> {
-  const redirect = ports.notLeader();
-  if (redirect !== null) return jsonResponse(redirect, NOT_LEADER);
-  const payload = parseJsonBody(body) as { method: string; body: unknown };
   const inner = path.startsWith(`${FORWARDED_PATH_PREFIX}/`)
     ? path.slice(FORWARDED_PATH_PREFIX.length)
     : path;
+  const redirect = isLocalRoute(ports.routes, inner) ? null : ports.notLeader();
+  if (redirect !== null) return jsonResponse(redirect, NOT_LEADER);
+  const payload = parseJsonBody(body) as { method: string; body: unknown };
   return dispatchRequest(ports.routes, { ...payload, path: inner }, (error) =>
     logRequestFailure(ports.log, inner, error),
   );

@@ -88,11 +88,6 @@ select json_build_object('writer', writer, 'role', rolname, 'database', datname)
      order by setrole = 0, setdatabase = 0 limit 1) applied
  where is_on limit 1`;
 
-const PRIVATE_CLIENTS = `
-select array(select distinct host(client_addr) from clients
-              where client_addr << $4::inet and not starts_with(usename, 'pgswarm_')
-              order by 1 limit ${MAX_SAMPLED_OBJECTS})`;
-
 const checkpoints = (majorVersion: number): string =>
   majorVersion >= FIRST_VERSION_WITH_CHECKPOINTER_VIEW
     ? "select json_build_object('timed', num_timed, 'requested', num_requested) from pg_stat_checkpointer"
@@ -122,7 +117,6 @@ select json_build_object(
   'checkpoints', (${checkpoints(majorVersion)}),
   'databases', (${DATABASE_STATISTICS}),
   'slots', (${SLOTS}),
-  'privateClients', (${PRIVATE_CLIENTS}),
   'logins', (${LOGINS}),
   'readOnlyDefault', (${READ_ONLY_DEFAULT})) as sample`;
 
@@ -131,19 +125,17 @@ export interface SampleRequest {
   readonly logins: readonly string[];
   readonly writers: readonly Writer[];
   readonly database: string;
-  /** The cluster's private network. */
-  readonly subnet: string;
 }
 
 export async function sampleActivity(
   connection: LocalConnection,
-  { majorVersion, logins, writers, database, subnet }: SampleRequest,
+  { majorVersion, logins, writers, database }: SampleRequest,
 ): Promise<ActivitySample> {
   const row = await queryOne<{ sample: ActivitySample }>(
     connection,
     buildSampleQuery(majorVersion),
     {
-      values: [logins, JSON.stringify(writers), database, subnet],
+      values: [logins, JSON.stringify(writers), database],
       timeoutMs: SAMPLE_TIMEOUT_MS,
     },
   );

@@ -55,24 +55,6 @@ export function findLoginObstacles(
   });
 }
 
-export const RULE_BYPASS_REASON = 'PrivateNetworkShared';
-
-/**
- * PostgreSQL admits every password login from the private network, because PgBouncer connects from
- * there. `endpoints` is null if their addresses are unknown.
- */
-export function findRuleBypass(
-  { privateClients }: Pick<ActivitySample, 'privateClients'>,
-  { endpoint }: Pick<InstanceSettings, 'endpoint'>,
-  endpoints: readonly string[] | null,
-): readonly ActivityFinding[] {
-  if (endpoint?.hba === undefined || endpoints === null) return [];
-  const others = privateClients.filter((address) => !endpoints.includes(address));
-  if (others.length === 0) return [];
-  const message = `clients at ${others.join(', ')} bypass postgres.hba, because they are on the cluster's private network. To name them, run: pgswarm doctor`;
-  return [{ reason: RULE_BYPASS_REASON, message }];
-}
-
 /** Reported while such a lock keeps pgswarm from querying the server, so the holder is unknown. */
 export const CATALOG_LOCKED: ActivityFinding = {
   reason: 'CatalogLocked',

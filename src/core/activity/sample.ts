@@ -25,8 +25,6 @@ export interface ActivitySample {
   readonly checkpoints: { readonly timed: number; readonly requested: number };
   readonly databases: readonly DatabaseStatistics[];
   readonly slots: readonly SlotStatistics[];
-  /** The client addresses within the requested subnet, except those of pgswarm's own roles. */
-  readonly privateClients: readonly string[];
   /** The requested roles that exist. */
   readonly logins: readonly LoginFacts[];
   /** The setting that makes the transactions of one of the requested writers read-only, if any. */

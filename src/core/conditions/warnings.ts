@@ -1,6 +1,5 @@
 /** Risks that deserve attention even if every condition is True. */
 import { PROCESS_STOPPED_REASON } from '../activity/hang';
-import { RULE_BYPASS_REASON } from '../activity/logins';
 import { type ClusterView, type ServerView } from '../situation';
 import { checkBackupListStaleness, checkRunningServers } from './evidence';
 import { listUsableBackups } from './recovery';
@@ -57,7 +56,7 @@ const listServerWarnings = (
   { primary }: ClusterView,
 ): readonly ClusterWarning[] =>
   (server.report?.findings ?? []).flatMap(({ type, reason, message }) => {
-    if (reason === PROCESS_STOPPED_REASON || reason === RULE_BYPASS_REASON) {
+    if (reason === PROCESS_STOPPED_REASON) {
       return [{ reason, message: `On ${server.name}, ${message}` }];
     }
     return type === undefined && server === primary ? [{ reason, message }] : [];

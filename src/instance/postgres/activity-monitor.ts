@@ -6,7 +6,7 @@ import {
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { listActivityFindings, listWriters } from '../../core/activity/findings';
-import { findRuleBypass, listLoginNames } from '../../core/activity/logins';
+import { listLoginNames } from '../../core/activity/logins';
 import {
   findFailingSessions,
   findRepeatedCrashes,
@@ -48,7 +48,6 @@ export interface ActivityMonitorOptions {
   readonly machine: LocalPostgresAddress & { readonly majorVersion: number };
   /** Returns what other workers have found. */
   readonly otherFindings: () => readonly ActivityFinding[];
-  readonly endpointAddresses: () => readonly string[] | null;
   readonly onSample: (statistics: PostgresStatistics) => void;
 }
 
@@ -111,20 +110,19 @@ export class ActivityMonitor implements Worker, InstanceComponent {
   async run(): Promise<void> {
     const { state, machine, onSample } = this.#options;
     const [settings, isPrimary] = [getAssignedSettings(state), this.#schedule.role === 'primary'];
-    const [writers, { database, subnet }] = [listWriters(settings), settings];
+    const [writers, { database }] = [listWriters(settings), settings];
     this.#schedule.dueIn(SAMPLE_INTERVAL_MS);
     const connection = this.#connection;
     let isKept = false;
     try {
       const logins = listLoginNames(settings);
-      const request = { majorVersion: machine.majorVersion, logins, writers, database, subnet };
+      const request = { majorVersion: machine.majorVersion, logins, writers, database };
       const sample = await sampleActivity(connection, request);
       const stopped = await this.#stopped.check(sample.helpers);
       this.#findings = [
         ...stopped,
         ...(isPrimary ? this.#findRecurringProblems(sample) : []),
         ...listActivityFindings(sample, settings, isPrimary),
-        ...findRuleBypass(sample, settings, this.#options.endpointAddresses()),
       ];
       onSample({ sample, sizes: this.#sizes });
       await this.#summarize(connection, sample);
