@@ -72,7 +72,10 @@ export const createCliRoutes = (
   {
     method: 'GET',
     path: '/v1/clusters/:cluster/credentials',
-    handle: ({ cluster = '' }) => credentials(operator, keyring, cluster),
+    handle: async ({ cluster = '' }) => {
+      await operator.untilInformed(cluster);
+      return credentials(operator, keyring, cluster);
+    },
   },
   {
     method: 'GET',
@@ -82,8 +85,10 @@ export const createCliRoutes = (
   {
     method: 'GET',
     path: '/v1/clusters/:cluster/superuser/:by',
-    handle: async ({ cluster = '', by = '' }) =>
-      await superuserCredentials(operator, keyring, { cluster, by }),
+    handle: async ({ cluster = '', by = '' }) => {
+      await operator.untilInformed(cluster);
+      return await superuserCredentials(operator, keyring, { cluster, by });
+    },
   },
   {
     method: 'GET',

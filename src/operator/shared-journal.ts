@@ -10,6 +10,8 @@ import { type EventJournal } from './journal';
 const PATH = '/v1/journal';
 /** Shorter than the timeout with which a follower forwards the CLI's request. */
 const TIMEOUT_MS = 2_500;
+/** `pgswarm events --watch` reads the history every few seconds. */
+const RETRY_AFTER_MS = 30_000;
 
 export interface SharedJournalPorts {
   readonly own: EventJournal;
@@ -23,6 +25,7 @@ export class SharedJournal implements EventJournal {
   readonly #ports: SharedJournalPorts;
   /** Only the leader adds entries, so another operator's journal is read once per leadership. */
   readonly #received = new Map<string, readonly HistoryEntry[]>();
+  readonly #retryAtMs = new Map<string, number>();
 
   constructor(ports: SharedJournalPorts) {
     this.#ports = ports;
@@ -55,11 +58,13 @@ export class SharedJournal implements EventJournal {
   /** Must be called when this operator stops leading. */
   forget(): void {
     this.#received.clear();
+    this.#retryAtMs.clear();
   }
 
   async #readFrom(peer: string, cluster: string): Promise<readonly HistoryEntry[]> {
     const [known, keys] = [this.#received.get(`${peer} ${cluster}`), this.#ports.keys()];
-    if (known !== undefined || keys === null) return known ?? [];
+    const isPaused = performance.now() < (this.#retryAtMs.get(peer) ?? 0);
+    if (known !== undefined || keys === null || isPaused) return known ?? [];
     try {
       const request = { method: 'POST', path: PATH, body: { cluster } };
       const { status, body } = await askOperator(keys, peer, request, TIMEOUT_MS);
@@ -68,6 +73,7 @@ export class SharedJournal implements EventJournal {
       this.#received.set(`${peer} ${cluster}`, entries);
       return entries;
     } catch (error) {
+      this.#retryAtMs.set(peer, performance.now() + RETRY_AFTER_MS);
       const fields = { peer, cluster, error: errorMessage(error) };
       this.#ports.log.warn("Could not read another operator's event history", fields);
       return [];

@@ -131,6 +131,15 @@ const SCENARIOS: readonly (readonly [string, Script, Partial<RunOptions>?])[] = 
     },
   ],
   [
+    'is replaced if its container exits on a drained node',
+    async (world) => {
+      world.swarm.setNode('n1', { availability: 'drain' });
+      world.node('n1').container?.kill();
+      expect(await writersAfter(world, 12_000)).to.deep.equal(['pg2']);
+      world.swarm.setNode('n1', { availability: 'active' });
+    },
+  ],
+  [
     'is replaced if its disk hangs',
     async (world) => {
       for (const server of ['pg1', 'pg2']) world.postgresOf(server)!.disk.isProbed = true;

@@ -210,7 +210,7 @@ describe('the off-site status', () => {
     });
 
     it('is asked for if the cluster has an off-site copy but was never exported', () => {
-      expect(describeOutdatedRecoveryFile(viewWith({}))).to.include('No recovery file is known');
+      expect(describeOutdatedRecoveryFile(viewWith({}))).to.include('no record of a recovery file');
       const local = running();
       expect(describeOutdatedRecoveryFile(buildClusterView(local, local.state!))).to.equal(null);
     });

@@ -70,8 +70,9 @@ describe('the event history of several operators', () => {
     expect(await daysSince('')).to.deep.equal([1, 2, 3, 4, 5]);
   });
 
-  it('omits an operator that does not answer, and logs that', async () => {
+  it('omits an operator that does not answer, and logs that once', async () => {
     follower.close();
+    expect(await daysSince('')).to.deep.equal([3, 4]);
     expect(await daysSince('')).to.deep.equal([3, 4]);
     expect(warn.callCount).to.equal(1);
   });

@@ -73,7 +73,9 @@ export async function requestStorageMove(ports: CliPorts, options: MoveOptions):
 
 const COPY_WAIT_MS = 120_000;
 
-const hasWorkingArchive = ({ report }: ServerView): boolean => report?.archive?.failure === null;
+const hasWorkingArchive = ({ report }: ServerView): boolean =>
+  report?.archive?.failure === null &&
+  (report.workers ?? []).every(({ failure }) => failure === null);
 
 /** The new archive is filled from the other servers. A failing disk must still be replaceable. */
 async function awaitArchiveCopies(ports: CliPorts, cluster: string, name: string): Promise<void> {
@@ -94,7 +96,8 @@ async function awaitArchiveCopies(ports: CliPorts, cluster: string, name: string
   const isUnknown = servers.find((each) => each.name === name)?.report?.archive == null;
   const uncopied = findUncopied(last) ?? (isUnknown ? 'its archive could not be checked' : null);
   if (uncopied === null) return;
-  if (servers.every(hasWorkingArchive)) {
+  const working = servers.filter(hasWorkingArchive);
+  if (working.length > 1 && working.some((each) => each.name === name)) {
     const text = `Could not move the archive of ${name} yet: ${uncopied}. The other servers continue to copy its files, so repeat the command later.`;
     throw createCommandError('NotReachedInTime', text);
   }

@@ -40,7 +40,7 @@ const NONEXISTENT_PASSWORD_FILE = '/dev/shm/pgpass.none';
 /** Runs psql and removes the password file regardless of how psql exits. */
 const RUN_PSQL = 'trap \'rm -f "$PGPASSFILE"\' EXIT; trap : INT; psql "$@"';
 
-const PLAINTEXT_RULE = /^\s*hostnossl\s/;
+const PLAINTEXT_RULE = /^\s*hostnossl\s(?!.*\sreject\b)/;
 
 /**
  * Channel binding proves that the server at the end of the TLS connection knows the password, so no

@@ -56,7 +56,7 @@ export function describeOutdatedRecoveryFile(view: ClusterView): string | null {
     // After the loss of the site, only a recovery file leads to such a cluster's data.
     return view.spec.archive.remote === undefined
       ? null
-      : 'No recovery file is known to contain this cluster. To create one, run: pgswarm recovery-file export FILE';
+      : 'This Swarm has no record of a recovery file that contains this cluster. To create one, run: pgswarm recovery-file export FILE';
   }
   const current = summarizeForRecovery(view);
   const changed = (Object.keys(SUBJECTS) as Subject[]).filter((subject) => {

@@ -328,7 +328,7 @@ export const failoverRules: readonly Rule[] = [
     id: 'failover-needs-proof',
     section: 'failover',
     about:
-      'The primary is unreachable and may be renewing its own lease. Failover waits until its container exits or a user confirms that it is down.',
+      'The primary is unreachable and may be renewing its own lease. Failover waits until it is known to have stopped or a user confirms that it is down.',
     when: (view) => (view.state.change === null && isSelfRenewingOutOfReach(view) ? true : null),
     because: (_, view) => describeSelfRenewalRisk(view),
     condition: { type: 'Ready', reason: 'PrimaryUnknown' },
