@@ -264,7 +264,7 @@ describe('storage locations', () => {
         'pg2',
       );
       expect(copying.text).to.include('repeat the command later');
-      expect(copying.after.state!.storageMove).to.equal(undefined);
+      expect(copying.after.state.storageMove).to.equal(undefined);
       const copied = withReport(withReport(only, 'pg2', { archive: ARCHIVE }), 'pg1', {
         backups: [BACKUP],
         archive: ARCHIVE,

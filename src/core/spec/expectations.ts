@@ -126,8 +126,9 @@ export function computeReliabilityEstimates(
 
 function canFailOver(fault: FailureScenario, spec: Spec, layout: ClusterLayout | null): boolean {
   if (layout === null) return true;
-  if (fault === 'container')
+  if (fault === 'container') {
     return !renewsOwnLease(layout) || spec.replication.synchronous !== null;
+  }
   return (
     quorumCaveat(spec, layout) === null &&
     (fault === 'node' || !lacksManagerFaultTolerance(layout.nodes))

@@ -71,8 +71,9 @@ export class ArchiveScrubber {
     if (retry !== undefined && run.mayContinue()) await this.#verify(retry.file);
     await this.#continueStatPass(run);
     await this.#verifySuspects(run);
-    for (let left = this.#checksumsPerRun(); left > 0; left -= 1)
+    for (let left = this.#checksumsPerRun(); left > 0; left -= 1) {
       await this.#continueChecksumPass(run);
+    }
     const [failure] = this.#unreadable.values();
     if (failure === undefined) return;
     const message = `could not verify ${failure.file.path}: ${errorMessage(failure.error)}`;
