@@ -3,7 +3,7 @@
  * timeline must not depend on it, nor on history files that the standby has merely fetched.
  */
 import { randomBytes } from 'node:crypto';
-import { chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,6 +22,8 @@ import { isPrimary, isStreaming } from './support/reports';
 const CLUSTER = 'orders';
 const NAMES = ['pg1', 'pg2', 'pg3'] as const;
 const PATIENCE_MS = 100_000;
+const CURRENT_TIMELINE =
+  "select ('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::int";
 type Name = (typeof NAMES)[number];
 
 describe("a crashed standby's timeline", () => {
@@ -167,35 +169,35 @@ describe("a crashed standby's timeline", () => {
   });
 
   /** Leaves both standbys with the beginning of a long record, and crashes the primary. */
-  async function crashWithinRecord(): Promise<void> {
+  async function crashWithinRecord(primary: Name): Promise<void> {
+    const standbys = NAMES.filter((name) => name !== primary);
     const pidsOf = async (name: Name, view: string): Promise<number[]> =>
       (await servers[name].sql(`select pid from ${view}`)).split('\n').map(Number);
-    const senders = await pidsOf('pg3', 'pg_stat_replication');
-    const receivers = [
-      ...(await pidsOf('pg1', 'pg_stat_wal_receiver')),
-      ...(await pidsOf('pg2', 'pg_stat_wal_receiver')),
-    ];
+    const senders = await pidsOf(primary, 'pg_stat_replication');
+    const receivers = (
+      await Promise.all(standbys.map((name) => pidsOf(name, 'pg_stat_wal_receiver')))
+    ).flat();
     for (const pid of receivers) process.kill(pid, 'SIGSTOP');
-    await servers.pg3.sql("select pg_logical_emit_message(true, '', repeat('a', 14000000))");
+    await servers[primary].sql("select pg_logical_emit_message(true, '', repeat('a', 14000000))");
     await eventually(async () =>
       expect(
-        await servers.pg3.sql(
+        await servers[primary].sql(
           'select count(*) from pg_stat_replication where sent_lsn > flush_lsn + 200000',
         ),
       ).to.equal('2'),
     );
     for (const pid of senders) process.kill(pid, 'SIGSTOP');
     for (const pid of receivers) process.kill(pid, 'SIGCONT');
-    for (const name of ['pg1', 'pg2'] as const) {
+    for (const name of standbys) {
       await until(
         name,
         ({ postgres }) =>
           postgres.state === 'standby' &&
-          lagBytes(postgres.receivedLsn ?? '0/0', postgres.replayedLsn) > 50_000,
+          lagBytes(postgres.receivedLsn ?? '0/0', postgres.replayedLsn) > 150_000,
       );
     }
     for (const pid of senders) process.kill(pid, 'SIGKILL');
-    await servers.pg3.die();
+    await servers[primary].die();
   }
 
   it('does not count an incomplete record of the old timeline as WAL of the new one', async () => {
@@ -205,18 +207,16 @@ describe("a crashed standby's timeline", () => {
     await insert('pg3');
     await Promise.all([expectRows('pg1', 201), expectRows('pg2', 201)]);
     await until('pg2', isStreaming);
-    await crashWithinRecord();
+    await crashWithinRecord('pg3');
     await promote('pg1');
-    const timeline = await servers.pg1.sql(
-      'select substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)',
-    );
+    const timeline = Number(await servers.pg1.sql(CURRENT_TIMELINE));
     leader.assign('pg2', standbyTask('pg2', 'pg1'));
     const { postgres } = await until(
       'pg2',
       (report) =>
         isStreaming(report) &&
         report.postgres.state === 'standby' &&
-        report.postgres.timeline === Number.parseInt(timeline, 16),
+        report.postgres.timeline === timeline,
     );
     const received = postgres.state === 'standby' ? postgres.receivedLsn : null;
     const isReal = await servers.pg1.sql(`select '${received}' <= pg_current_wal_flush_lsn()`);
@@ -242,5 +242,37 @@ describe("a crashed standby's timeline", () => {
     });
     const wal = readFileSync(join(directoryOf('pg1'), 'pg_wal', name)).subarray(0, bytes);
     expect({ isReal, isCopied: copy.equals(wal) }).to.deep.equal({ isReal: 't', isCopied: true });
+  });
+
+  it('is not the new one while replay waits for the rest of such a record in a later segment', async () => {
+    leader.assign('pg3', standbyTask('pg3', 'pg1'));
+    await servers.pg3.start();
+    await until('pg3', isStreaming);
+    // Page headers add 0.3%, so the long record begins about 100 kB before the end of the segment.
+    await servers.pg1.sql('select pg_switch_wal()');
+    await servers.pg1.sql("select pg_logical_emit_message(true, '', repeat('a', 16630000))");
+    await insert('pg1');
+    await Promise.all([expectRows('pg2', 401), expectRows('pg3', 401)]);
+    const first = await servers.pg1.sql('select pg_walfile_name(pg_current_wal_lsn())');
+    await crashWithinRecord('pg1');
+    // A standby also ends at a segment boundary if it gets the last complete segment from an archive.
+    const wal = join(directoryOf('pg3'), 'pg_wal');
+    for (const name of readdirSync(wal)) {
+      if (/^[0-9A-F]{24}$/.test(name) && name > first) rmSync(join(wal, name));
+    }
+    await promote('pg2');
+    await insert('pg2');
+    const timeline = Number(await servers.pg2.sql(CURRENT_TIMELINE));
+
+    leader.assign('pg3', standbyTask('pg3', 'pg2'));
+    const { postgres } = await until(
+      'pg3',
+      (report) => report.postgres.state === 'standby' && report.postgres.timeline === timeline,
+    );
+    const claimed = postgres.state === 'standby' ? postgres.receivedLsn : null;
+    const isReal = `select '${claimed ?? '0/0'}' <= pg_current_wal_flush_lsn()`;
+    expect(await servers.pg2.sql(isReal)).to.equal('t');
+    await expectRows('pg3', 501);
+    await until('pg3', isStreaming);
   });
 });

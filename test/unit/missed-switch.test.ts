@@ -19,7 +19,7 @@ async function observe(...samples: readonly Sample[]): Promise<readonly string[]
   });
   for (const [timeline, replayedLsn] of samples) {
     const report = await detector.correct(
-      { ...STANDBY, timeline, replayedLsn },
+      { ...STANDBY, timeline, replayedLsn, receivedLsn: replayedLsn },
       results.length * 1000,
     );
     results.push(`${report.timeline}${detector.problem === null ? '' : ' diverged'}`);
@@ -73,6 +73,36 @@ describe('a standby that requests a new timeline', () => {
     query.rejects(failure);
     expect(await sample(3)).to.equal(failure);
     expect(detector.problem).to.include('forked off at 0/100');
+  });
+
+  describe('with more WAL received than replayed, at the fork', () => {
+    /** Returns the timeline and position that are reported for each received LSN, a second apart. */
+    async function receive(...lsns: readonly string[]): Promise<readonly string[]> {
+      const detector = new MissedSwitchDetector({
+        readStart: async () => await Promise.resolve('0/100'),
+        findReplayTimeline: async () => await Promise.resolve(1),
+      });
+      const results: string[] = [];
+      for (const receivedLsn of lsns) {
+        const sample = { ...STANDBY, timeline: 2, replayedLsn: '0/100', receivedLsn };
+        const report = await detector.correct(sample, results.length * 1000);
+        const problem = detector.problem === null ? '' : ' stuck';
+        results.push(`${report.timeline} ${report.receivedLsn}${problem}`);
+      }
+      return results;
+    }
+
+    it('is stuck on the old timeline if it requests a later segment', async () => {
+      expect(await receive('0/2000000', '0/2000000')).to.deep.equal(['1 0/100', '1 0/100 stuck']);
+    });
+
+    it('is given time to replay WAL that it may have received', async () => {
+      expect(await receive('0/300', '0/400')).to.deep.equal(['1 0/100', '1 0/100']);
+    });
+
+    it('is believed if it was seen to begin at the fork', async () => {
+      expect(await receive('0/100', '0/2000000')).to.deep.equal(['2 0/100', '2 0/2000000']);
+    });
   });
 
   it('may briefly replay records that precede the switch record', async () => {

@@ -1,9 +1,13 @@
 /**
- * Detects a standby that has replayed an old timeline beyond the point where a new one branched off.
- * This happens if it starts with the new history file, but with only the old timeline's segments.
- * PostgreSQL then requests the new timeline at its own position, and never reports a divergence.
+ * Detects a standby that requests a new timeline, but cannot replay it. PostgreSQL then shows the
+ * requested timeline and position as received, and never reports a divergence. There are two causes:
+ *
+ * - Replay has passed the point where the new timeline branched off. This happens if the standby starts
+ *   with the new history file, but with only the old timeline's segments.
+ * - The old timeline ends with an incomplete record that reaches into a later segment. Replay then waits
+ *   for the rest of that record, and requests the later segment from the new timeline.
  */
-import { compareLsn, type Lsn } from '../../core/postgres/lsn';
+import { compareLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
 import { type StandbyReport } from '../../core/protocol';
 import { type ForkPoint } from '../../core/replication/timelines';
 
@@ -15,6 +19,10 @@ export interface TimelineQueries {
 
 /** A timeline's first records can precede its switch record, so a brief mismatch is normal. */
 const CONFIRMED_AFTER_MS = 1000;
+/** A standby that has really received WAL of the new timeline may only be slow to replay it. */
+const SLOW_REPLAY_MS = 30_000;
+/** Streaming begins at the start of a segment, whose size is a multiple of this. */
+const MIN_SEGMENT_BYTES = 1024n * 1024n;
 
 export class MissedSwitchDetector {
   readonly #queries: TimelineQueries;
@@ -22,6 +30,8 @@ export class MissedSwitchDetector {
   #reached = 1;
   /** The latest timeline that the WAL receiver was seen to request. */
   #requested = 1;
+  /** The latest timeline that was seen to be requested from its beginning, so that its positions are real. */
+  #begun = 1;
   #upstreamForks: readonly ForkPoint[] = [];
   #missedSinceMs: number | null = null;
   #problem: string | null = null;
@@ -38,6 +48,7 @@ export class MissedSwitchDetector {
   reset(): void {
     this.#reached = 1;
     this.#requested = 1;
+    this.#begun = 1;
     this.#upstreamForks = [];
     this.#missedSinceMs = null;
     this.#problem = null;
@@ -61,8 +72,13 @@ export class MissedSwitchDetector {
     }
     const { timeline, endLsn } = fork;
     this.#missedSinceMs ??= nowMs;
-    if (nowMs - this.#missedSinceMs >= CONFIRMED_AFTER_MS) {
-      this.#problem = `a later timeline forked off at ${endLsn}, but this server has replayed timeline ${timeline} beyond that point`;
+    const isPassed = compareLsn(report.replayedLsn, endLsn) > 0;
+    const mayBeSlow =
+      !isPassed && lsnToBytes(report.receivedLsn ?? '0/0') % MIN_SEGMENT_BYTES !== 0n;
+    if (nowMs - this.#missedSinceMs >= (mayBeSlow ? SLOW_REPLAY_MS : CONFIRMED_AFTER_MS)) {
+      this.#problem = isPassed
+        ? `a later timeline forked off at ${endLsn}, but this server has replayed timeline ${timeline} beyond that point`
+        : `a later timeline forked off at ${endLsn}, but this server waits for the rest of a record that begins there on timeline ${timeline}`;
     }
     return {
       ...report,
@@ -78,7 +94,11 @@ export class MissedSwitchDetector {
     this.#requested = requested;
     if (requested <= this.#reached) return null;
     const endLsn = await this.#queries.readStart(requested);
-    if (endLsn === null || compareLsn(report.replayedLsn, endLsn) <= 0) return null;
+    if (endLsn === null) return null;
+    if (compareLsn(report.replayedLsn, endLsn) <= 0) {
+      if (compareLsn(report.receivedLsn ?? endLsn, endLsn) <= 0) this.#begun = requested;
+      if (this.#begun === requested) return null;
+    }
     const timeline = await this.#queries.findReplayTimeline(report.replayedLsn);
     this.#reached = Math.max(this.#reached, timeline);
     return timeline < requested ? { timeline, endLsn } : null;

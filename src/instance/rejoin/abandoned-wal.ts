@@ -33,12 +33,14 @@ export async function discardAbandonedWal(
     const { timeline, endLsn: fromLsn } = fork;
     if (timeline < own.timeline) continue;
     const { ends } = await summarizeDivergedWal([{ timeline, fromLsn, endLsn: null }], source);
-    if (ends.length === 0) continue;
-    await preserveDivergedWal(context, fork, signal, {
-      timeline,
-      history: primary.history.slice(0, index),
-    });
+    const hasRecords = ends.length > 0;
+    if (hasRecords) {
+      const history = primary.history.slice(0, index);
+      await preserveDivergedWal(context, fork, signal, { timeline, history });
+    }
+    // The beginning of an incomplete record must go too, or replay would wait for its end.
     await truncateTimelineWal(await getWalDirectory(context), timeline, fromLsn);
+    if (!hasRecords) continue;
     context.log.info("Removed WAL that is not part of the primary's history", {
       timeline,
       fromLsn,
