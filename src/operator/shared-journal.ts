@@ -52,7 +52,9 @@ export class SharedJournal implements EventJournal {
       this.#ports.own.read(cluster, since),
       ...this.#ports.peers().map((peer) => this.#readFrom(peer, cluster)),
     ]);
-    return mergeHistories(...histories.map((each) => each.filter(({ at }) => at >= since)));
+    // Each leader records the last `apply` again, under its own term. The first record is the right one.
+    const entries = histories.flat().filter(({ at }) => at >= since);
+    return mergeHistories(entries.toSorted((a, b) => a.term - b.term));
   }
 
   /** Must be called when this operator stops leading. */

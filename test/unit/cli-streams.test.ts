@@ -99,6 +99,17 @@ describe('operator client', () => {
     expect(await failWith('Permission denied')).to.include('Permission denied');
   });
 
+  it("explains Docker's error text in place of a response", async () => {
+    const tunnel: Duplex = new Duplex({
+      read: () => undefined,
+      write: (_chunk, _encoding, done) => {
+        tunnel.push('OCI runtime exec failed: the container has stopped\r\n');
+        done();
+      },
+    });
+    expect((await failureOf(getJson(tunnel, '/'))).message).to.include('may be restarting');
+  });
+
   it('reports a connection failure with a hint', async () => {
     answer = 'hang up';
     expect((await failureOf(ask())).message).to.match(

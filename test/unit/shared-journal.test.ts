@@ -63,6 +63,14 @@ describe('the event history of several operators', () => {
     expect(await daysSince('2026-01-02')).to.deep.equal([2, 3, 4]);
   });
 
+  it('keeps the term of the leader that recorded an event first', async () => {
+    const first = { ...entryOn(3), rule: 'apply', generation: 1, term: 0 };
+    stored = [first];
+    const { port } = follower.address() as AddressInfo;
+    leader = journalOf(() => [{ ...first, term: 5 }], [`127.0.0.1:${port}`]);
+    expect(await leader.read('orders', '')).to.deep.equal([first]);
+  });
+
   it('is read again after a change of leader', async () => {
     await daysSince('');
     stored.push(entryOn(5));

@@ -134,6 +134,11 @@ function describeRequestError(error: unknown): string {
   if (error instanceof Error && error.name === 'AbortError') {
     return `timed out after ${RESPONSE_TIMEOUT_MS / 1000} s`;
   }
+  // Docker writes its own error to the stream if the container stops while the command starts.
+  const { code } = error as { readonly code?: unknown };
+  if (typeof code === 'string' && code.startsWith('HPE_')) {
+    return 'its container did not answer and may be restarting';
+  }
   const message = errorMessage(error);
   return NOT_LISTENING.test(message) ? 'it is not listening and may be restarting' : message;
 }
