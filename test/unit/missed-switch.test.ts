@@ -42,7 +42,13 @@ describe('a standby that requests a new timeline', () => {
       findReplayTimeline: async () => await Promise.resolve(6),
     });
     const problemAt = async (replayedLsn: string): Promise<string | null> => {
-      const report = { ...STANDBY, timeline: 6, receiver: null, replayedLsn };
+      const report = {
+        ...STANDBY,
+        timeline: 6,
+        receiver: null,
+        replayedLsn,
+        receivedLsn: replayedLsn,
+      };
       for (const nowMs of [0, 1000]) await detector.correct(report, nowMs);
       return detector.problem;
     };
@@ -77,7 +83,7 @@ describe('a standby that requests a new timeline', () => {
 
   describe('with more WAL received than replayed, at the fork', () => {
     /** Returns the timeline and position that are reported for each received LSN, a second apart. */
-    async function receive(...lsns: readonly string[]): Promise<readonly string[]> {
+    async function receive(...lsns: readonly (string | null)[]): Promise<readonly string[]> {
       const detector = new MissedSwitchDetector({
         readStart: async () => await Promise.resolve('0/100'),
         findReplayTimeline: async () => await Promise.resolve(1),
@@ -94,6 +100,21 @@ describe('a standby that requests a new timeline', () => {
 
     it('is stuck on the old timeline if it requests a later segment', async () => {
       expect(await receive('0/2000000', '0/2000000')).to.deep.equal(['1 0/100', '1 0/100 stuck']);
+    });
+
+    it('is not believed because of a sample without a position', async () => {
+      expect(await receive(null, '0/2000000')).to.deep.equal(['1 0/100', '1 0/100 stuck']);
+    });
+
+    it("is found through the upstream's history if its request was never seen", async () => {
+      const detector = new MissedSwitchDetector({
+        readStart: async () => await Promise.resolve(null),
+        findReplayTimeline: async () => await Promise.resolve(1),
+      });
+      detector.setUpstreamForks([{ timeline: 1, endLsn: '0/100' }]);
+      const sample = { ...STANDBY, timeline: 1, replayedLsn: '0/100', receivedLsn: '0/2000000' };
+      for (const nowMs of [0, 1000]) await detector.correct(sample, nowMs);
+      expect(detector.problem).to.include('waits for the rest of a record');
     });
 
     it('is given time to replay WAL that it may have received', async () => {

@@ -80,6 +80,8 @@ export class MissedSwitchDetector {
         ? `a later timeline forked off at ${endLsn}, but this server has replayed timeline ${timeline} beyond that point`
         : `a later timeline forked off at ${endLsn}, but this server waits for the rest of a record that begins there on timeline ${timeline}`;
     }
+    // The position is that of the old timeline as long as no other was requested.
+    if (!isPassed && this.#requested <= timeline) return report;
     return {
       ...report,
       timeline,
@@ -96,7 +98,8 @@ export class MissedSwitchDetector {
     const endLsn = await this.#queries.readStart(requested);
     if (endLsn === null) return null;
     if (compareLsn(report.replayedLsn, endLsn) <= 0) {
-      if (compareLsn(report.receivedLsn ?? endLsn, endLsn) <= 0) this.#begun = requested;
+      const { receivedLsn } = report;
+      if (receivedLsn !== null && compareLsn(receivedLsn, endLsn) <= 0) this.#begun = requested;
       if (this.#begun === requested) return null;
     }
     const timeline = await this.#queries.findReplayTimeline(report.replayedLsn);
@@ -104,10 +107,13 @@ export class MissedSwitchDetector {
     return timeline < requested ? { timeline, endLsn } : null;
   }
 
-  async #checkUpstream({ replayedLsn }: StandbyReport): Promise<ForkPoint | null> {
-    const passed = this.#upstreamForks.filter(
-      ({ timeline, endLsn }) => timeline >= this.#reached && compareLsn(replayedLsn, endLsn) > 0,
-    );
+  async #checkUpstream({ replayedLsn, receivedLsn }: StandbyReport): Promise<ForkPoint | null> {
+    const hasMore = compareLsn(receivedLsn ?? replayedLsn, replayedLsn) > 0;
+    const passed = this.#upstreamForks.filter(({ timeline, endLsn }) => {
+      const order = compareLsn(replayedLsn, endLsn);
+      const mayBeStuck = order === 0 && hasMore && timeline >= this.#begun;
+      return timeline >= this.#reached && (order > 0 || mayBeStuck);
+    });
     if (passed.length === 0) return null;
     const timeline = await this.#queries.findReplayTimeline(replayedLsn);
     this.#reached = Math.max(this.#reached, timeline);

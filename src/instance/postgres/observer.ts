@@ -18,6 +18,7 @@ import { errorMessage } from '../../core/errors';
 import { maxLsn, type Lsn } from '../../core/postgres/lsn';
 import { type PrimaryReport, type StandbyReport } from '../../core/protocol';
 import { MissedSwitchDetector } from './missed-switch';
+import { ReceivedPositionTracker } from './received-position';
 import { ReplayTimelineTracker } from './replay-timeline';
 import { wakePostmaster, logStandbySnapshot, SlotSyncTrigger } from './slot-sync';
 
@@ -80,10 +81,7 @@ export class PostgresObserver {
   #reloadedAtMs = 0;
   /** The highest timeline observed since the server started. */
   #timeline = 0;
-  /** The standby's highest known LSN. Null until it has read all its local WAL. */
-  #receivedLsn: Lsn | null = null;
-  /** The timeline on which PostgreSQL last indicated the received LSN. */
-  #receivedTimeline = 0;
+  #received = new ReceivedPositionTracker();
   /** The upstream's highest LSN observed since the server started. */
   #upstreamLsn: Lsn | null = null;
   #upstreamTimeline = 0;
@@ -165,8 +163,7 @@ export class PostgresObserver {
     this.#timeline = 0;
     this.#replayTimeline.reset();
     this.missedSwitch.reset();
-    this.#receivedLsn = null;
-    this.#receivedTimeline = 0;
+    this.#received = new ReceivedPositionTracker();
     this.#upstreamLsn = null;
     this.#upstreamTimeline = 0;
     await this.observe();
@@ -269,23 +266,14 @@ export class PostgresObserver {
     running: RunningServerReport,
   ): Pick<StandbyReport, 'receivedLsn' | 'upstreamLsn'> | null {
     if (running.state !== 'standby') return null;
-    const { receivedLsn, replayedLsn, upstreamLsn } = running;
-    // The old timeline can end with an incomplete record, which the new timeline overwrites.
-    const isReplaced = running.receiver !== null || this.#timeline > this.#receivedTimeline;
-    if (receivedLsn !== null && isReplaced) {
-      [this.#receivedLsn, this.#receivedTimeline] = [null, this.#timeline];
-    }
-    // The old primary's WAL beyond the fork must not count as replication lag either.
+    const { upstreamLsn } = running;
+    // The old primary's WAL beyond the fork must not count as replication lag.
     if (upstreamLsn !== null && this.#timeline > this.#upstreamTimeline) {
       [this.#upstreamLsn, this.#upstreamTimeline] = [null, this.#timeline];
     }
-    // Remember the received LSN. While a standby is not streaming, PostgreSQL indicates only
-    // intermittently that it has read all local WAL.
-    if (receivedLsn !== null || this.#receivedLsn !== null) {
-      this.#receivedLsn = maxLsn([this.#receivedLsn, receivedLsn, replayedLsn]);
-    }
     this.#upstreamLsn = maxLsn([this.#upstreamLsn, upstreamLsn]);
-    return { receivedLsn: this.#receivedLsn, upstreamLsn: this.#upstreamLsn };
+    const receivedLsn = this.#received.track(running, this.#timeline);
+    return { receivedLsn, upstreamLsn: this.#upstreamLsn };
   }
 
   #providedOn({ state }: RunningServerReport): Pick<PrimaryReport, 'isProvided'> | null {
