@@ -170,6 +170,8 @@ spec:
     await deployment.ready(CLUSTER, 'pg2');
     await checkApplication();
     await Promise.all([lab.kill('n2'), lab.kill('n3')]);
+    // A Swarm leader answers for some seconds after it has lost its quorum.
+    await onNodes(['n1'], '! docker node ls');
     const env = { ...process.env, DOCKER_HOST: `tcp://${lab.address('n1')}:${apiPort}` };
     const status = await attempt([process.execPath, 'dist/main.js', 'status', CLUSTER], { env });
     expect(status.code).to.equal(1);
