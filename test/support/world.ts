@@ -167,11 +167,15 @@ export function withSwarm(
   };
 }
 
-export const stoppedReport = (clusterState: string, endLsn = '0/3000000'): Report['postgres'] => ({
+export const stoppedReport = (
+  clusterState: string,
+  endLsn = '0/3000000',
+  timeline = 1,
+): Report['postgres'] => ({
   state: 'stopped',
   control: {
     systemIdentifier: '7000000000000000001',
-    timeline: 1,
+    timeline,
     clusterState,
     checkpointLsn: endLsn,
     endLsn,

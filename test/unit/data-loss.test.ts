@@ -186,7 +186,12 @@ describe('the proof that a promotion loses nothing', () => {
     changes: Partial<ClusterState> = {},
   ): LosslessFailoverProof | null => {
     const changed = withState(situation, { ...state, ...changes });
-    return proveLosslessPromotion(buildClusterView(changed, changed.state!), LSN);
+    const view = buildClusterView(changed, changed.state!);
+    return proveLosslessPromotion(view, {
+      server: view.servers[1]!,
+      receivedLsn: LSN,
+      priority: 1,
+    });
   };
 
   it('is synchronous replication, if it covers all commits and was not overridden', () => {
@@ -200,13 +205,14 @@ describe('the proof that a promotion loses nothing', () => {
   });
 
   it('is a clean shutdown whose WAL the standby has received', () => {
-    const stopped = (clusterState: string, endLsn: string): ClusterSnapshot =>
+    const stopped = (clusterState: string, endLsn: string, timeline = 1): ClusterSnapshot =>
       withReport(pair, 'pg1', {
         obeys: { ...obeys, task: 'stop', rollCall: state.change!.id },
-        postgres: stoppedReport(clusterState, endLsn),
+        postgres: stoppedReport(clusterState, endLsn, timeline),
       });
     expect(proof(stopped('shut down', LSN))).to.equal('clean-shutdown');
     expect(proof(stopped('shut down', '0/3000010'))).to.equal(null);
+    expect(proof(stopped('shut down', LSN, 2))).to.equal(null);
     expect(proof(stopped('in production', LSN))).to.equal(null);
   });
 });

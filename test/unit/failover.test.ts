@@ -133,13 +133,13 @@ const FULL: VolumeSpace = { sizeBytes: 1e9, freeBytes: 5e7, fullInMs: null, stag
 const far = { receivedLsn: '0/9000000', replayedLsn: '0/9000000' };
 const near = { receivedLsn: '0/3000100', replayedLsn: '0/3000100' };
 /** The old primary reports again and has stopped as the failover instructed. */
-const returned = (situation: ClusterSnapshot, endLsn: string): ClusterSnapshot => {
+const returned = (situation: ClusterSnapshot, endLsn: string, timeline = 1): ClusterSnapshot => {
   const { report } = trio.observation.reports['pg1']!;
   const obeys = { ...report.obeys!, task: 'stop', rollCall: callId, contract: null } as const;
   const reports = {
     ...situation.observation.reports,
     pg1: {
-      report: { ...report, obeys, postgres: stoppedReport('shut down', endLsn) },
+      report: { ...report, obeys, postgres: stoppedReport('shut down', endLsn, timeline) },
       seenAtMs: NOW_MS,
     },
   };
@@ -672,6 +672,17 @@ const CASES: readonly Case[] = [
     situation: withState(answered, { timeline: 5 }),
     rule: 'failover-no-candidate',
     because: /on timeline 1, but the primary's timeline is 5/,
+  },
+  {
+    name: "one standby is on the primary's unrecorded timeline, and the other has a higher LSN",
+    situation: answering(answering(answered, 'pg2', near), 'pg3', { timeline: 2 }),
+    rule: 'failover-promote',
+    because: /pg3 has received/,
+  },
+  {
+    name: 'the primary returns on an unrecorded timeline, and a standby has a higher LSN',
+    situation: returned(answering(answered, 'pg2', near), '0/3000080', 2),
+    rule: 'failover-undo',
   },
   {
     name: 'the new primary fails during promotion',

@@ -9,6 +9,7 @@ import {
   delayedStandbyPromotionHint,
   describeDelayedStandbyRestriction,
 } from '../replication/delayed';
+import { type ControlData } from '../protocol';
 import { formatSize } from '../spec/quantities';
 import { findDataVolumeProblem } from '../servers/volume';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
@@ -118,13 +119,15 @@ const replayBacklog = ({ server, receivedLsn }: FailoverCandidate): number =>
   );
 
 /**
- * Ranks by intact pages, then highest received LSN, then fewest lost logical slots, then priority, then declared before
- * removed servers, then smallest replay backlog, then name.
+ * Ranks by intact pages, then latest timeline, then highest received LSN, then fewest lost logical
+ * slots, then priority, then declared before removed servers, then smallest replay backlog, then name.
+ * The timelines can differ if a new primary fails before its timeline is recorded.
  */
 const byRank =
   (view: ClusterView) =>
   (a: FailoverCandidate, b: FailoverCandidate): number =>
     byIntegrity(a.server, b.server) ||
+    (b.server.asStandby?.timeline ?? 0) - (a.server.asStandby?.timeline ?? 0) ||
     compareLsn(b.receivedLsn, a.receivedLsn) ||
     countMissingFailoverSlots(view, a.server) - countMissingFailoverSlots(view, b.server) ||
     b.priority - a.priority ||
@@ -160,17 +163,28 @@ function reportedEndLsn(postgres: NonNullable<ServerView['report']>['postgres'])
 }
 
 /**
- * Returns the old primary's final LSN if it reported a clean shutdown during the current role
- * change, and null otherwise.
+ * Whether the candidate has all WAL that a stopped primary is known to have. The LSN alone does not
+ * show this, because an earlier timeline can extend beyond the point where the primary's forked off.
  */
-export function cleanShutdownLsn({ state, primary }: ClusterView): Lsn | null {
+export const hasReceivedAllWal = (
+  { server, receivedLsn }: FailoverCandidate,
+  { timeline, endLsn }: ControlData,
+): boolean =>
+  (server.asStandby?.timeline ?? timeline) >= timeline && compareLsn(receivedLsn, endLsn) >= 0;
+
+/**
+ * Whether the old primary reported a clean shutdown during the current role change, and the
+ * candidate has all of its WAL.
+ */
+export function hasReceivedCleanShutdown(
+  candidate: FailoverCandidate,
+  { state, primary }: ClusterView,
+): boolean {
   const report = primary?.report;
-  if (report?.postgres.state !== 'stopped' || report.restored !== null) return null;
-  if (report.obeys?.rollCall !== state.change?.id) {
-    return null;
-  }
+  if (report?.postgres.state !== 'stopped' || report.restored !== null) return false;
+  if (report.obeys?.rollCall !== state.change?.id) return false;
   const { control } = report.postgres;
-  return control?.clusterState === 'shut down' ? control.endLsn : null;
+  return control?.clusterState === 'shut down' && hasReceivedAllWal(candidate, control);
 }
 
 /**
@@ -348,9 +362,10 @@ interface ElectionContext {
 
 /** Why promoting this candidate could lose more data than is allowed; null if it is acceptable. */
 function checkDataLoss(
-  { server, receivedLsn }: FailoverCandidate,
+  candidate: FailoverCandidate,
   { view, standbys, knownLsn }: ElectionContext,
 ): string | null {
+  const { server, receivedLsn } = candidate;
   const { sync, request } = view.state;
   if (request?.acceptsLoss === true) {
     return request.to === server.name
@@ -358,8 +373,7 @@ function checkDataLoss(
       : `a user requested the promotion of ${request.to} instead`;
   }
   if (isBeforeCutover(view.state, receivedLsn)) return BEFORE_CUTOVER;
-  const end = cleanShutdownLsn(view);
-  if (end !== null && compareLsn(receivedLsn, end) >= 0) return null;
+  if (hasReceivedCleanShutdown(candidate, view)) return null;
   // Replication counts as asynchronous until a higher durability has taken effect.
   const isAsynchronous = sync.wanted === null || view.spec.replication.synchronous === null;
   if (isAsynchronous && sync.guaranteed === null) {

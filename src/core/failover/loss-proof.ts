@@ -3,30 +3,28 @@
  * reported LSN is not sufficient, because it may have committed more transactions after that
  * report.
  */
-import { compareLsn, type Lsn } from '../postgres/lsn';
 import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterView } from '../situation';
 import { allowsUnflushedCommits, listAsyncCommitSessions } from '../spec/unprotected-commits';
 import { type DataLoss } from '../state';
-import { cleanShutdownLsn } from './candidates';
+import { hasReceivedCleanShutdown, type FailoverCandidate } from './candidates';
 
 export type LosslessFailoverProof = 'clean-shutdown' | 'shared-storage' | 'synchronous';
 
 /**
- * Returns the reason why promoting a standby at this LSN cannot lose commits, or null if data loss
+ * Returns the reason why promoting this candidate cannot lose commits, or null if data loss
  * cannot be ruled out.
  */
 export function proveLosslessPromotion(
   view: ClusterView,
-  receivedLsn: Lsn,
+  candidate: FailoverCandidate,
 ): LosslessFailoverProof | null {
   const { request, sync } = view.state;
   if (usesSharedStorage(view)) return isSharedDataFinal(view) ? 'shared-storage' : null;
   // If the user accepts data loss, the failover skips the quorum and timeline checks, so comparing
   // LSNs cannot rule out data loss.
   if (request?.acceptsLoss === true) return null;
-  const end = cleanShutdownLsn(view);
-  if (end !== null && compareLsn(receivedLsn, end) >= 0) return 'clean-shutdown';
+  if (hasReceivedCleanShutdown(candidate, view)) return 'clean-shutdown';
   return sync.guaranteed !== null && listAsyncCommitSessions(view.spec).length === 0
     ? 'synchronous'
     : null;

@@ -9,11 +9,12 @@
 import { describeCorruption } from '../activity/corruption';
 import {
   evaluateFailoverCandidates,
+  hasReceivedAllWal,
   type FailoverCandidate,
   type CandidateEvaluation,
 } from '../failover/candidates';
 import { describeSplitBrainRisk, getElectionFencingQuorum } from '../failover/fencing-quorum';
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { type ControlData } from '../protocol';
 import { formatMissingSlotsWarning } from '../replication/subscribers';
 import { type RoleChange } from '../state';
 import { hasReportGracePeriodElapsed, type ClusterView } from '../situation';
@@ -116,13 +117,13 @@ function electCandidate(found: Election, view: ClusterView): FailoverCandidate |
 }
 
 /**
- * Returns the old primary's final LSN if that server is reachable again, has stopped PostgreSQL and
+ * Returns the old primary's control data if that server is reachable again, has stopped PostgreSQL and
  * could resume as primary. Otherwise, returns null.
  */
-function returnedPrimaryLsn({ from, change }: Election): Lsn | null {
+function findReturnedPrimaryData({ from, change }: Election): ControlData | null {
   if (from?.report?.dataDisk?.state === 'stalled') return null;
   const control = findConfirmedShutdownReport(from, change)?.control;
-  return from?.report?.problem === null && control != null ? control.endLsn : null;
+  return from?.report?.problem === null ? (control ?? null) : null;
 }
 
 /**
@@ -131,15 +132,15 @@ function returnedPrimaryLsn({ from, change }: Election): Lsn | null {
  */
 function shouldKeepOldPrimary(found: Election, view: ClusterView): boolean {
   const { spec, state } = view;
-  const end = returnedPrimaryLsn(found);
-  if (end === null) return false;
+  const control = findReturnedPrimaryData(found);
+  if (control === null) return false;
   // If the user has fenced the old primary and accepted data loss, continue the failover.
   if (isOldPrimaryFenced(found, view) && state.request?.acceptsLoss === true) return false;
   const best = found.evaluation.eligible[0];
   if (best !== undefined) {
-    // After a crash, `end` is only a lower bound, and a standby has no WAL that its primary lacks.
+    // After a crash, `endLsn` is only a lower bound, and a standby has no WAL that its primary lacks.
     if (describeCandidateDamage(found, view) !== null) return true;
-    return found.change.cause !== 'unusable' && compareLsn(best.receivedLsn, end) < 0;
+    return found.change.cause !== 'unusable' && !hasReceivedAllWal(best, control);
   }
   // Limit the wait, because a standby that seems only temporarily ineligible may never become
   // eligible. For example, it may be waiting for the old primary to start.
@@ -227,7 +228,7 @@ export const failoverRules: readonly Rule[] = [
       `${change.harmless ?? ''}, and ${candidate.server.name} has received WAL up to ${candidate.receivedLsn}`,
     steps: ({ change, candidate, evaluation }, view) => {
       const { name } = candidate.server;
-      const proof = proveLosslessPromotion(view, candidate.receivedLsn);
+      const proof = proveLosslessPromotion(view, candidate);
       const named = withNewPrimary(view, withFinalLsns(change, candidate, evaluation, proof), name);
       const subscriptions = findSubscriptionsAtRisk({ ...view, state: named }, view.state.term, [
         view.primary,
