@@ -6,7 +6,7 @@ import { expect } from 'chai';
 import * as contractModule from '../../src/core/failover/contract';
 import * as selfRenewalModule from '../../src/core/failover/self-renewal';
 import { SWARM_LEADERSHIP_TRANSFER_LABEL } from '../../src/core/failover/swarm-lead';
-import { type ClusterState } from '../../src/core/state';
+import { type ClusterState, type PromotionRequest } from '../../src/core/state';
 import {
   currentLayout,
   findCriticalNodes,
@@ -38,11 +38,31 @@ function isolatePrimary(world: World, channels: readonly Channel[] | null = null
 
 const stageOf = ({ state }: World) => state?.contract?.selfRenewal;
 
-function declarePrimaryDead(world: World): void {
+function requestPromotion(world: World, flags: Partial<PromotionRequest>): void {
   const at = '2100-01-01T00:00:00.000Z';
-  const request = { to: 'pg2', at, by: 'test', acceptsLoss: true, primaryIsDead: true };
+  const request = { to: 'pg2', at, by: 'test', acceptsLoss: false, primaryIsDead: false, ...flags };
   world.changeState((state) => ({ ...state, request }));
 }
+
+const declarePrimaryDead = (world: World): void =>
+  requestPromotion(world, { acceptsLoss: true, primaryIsDead: true });
+
+/** Swarm reports the exit of a primary that is only isolated, while a user asks to replace it. */
+const survivesFalseExit =
+  (ask: (world: World) => void): Script =>
+  async (world) => {
+    world.node('n1').freezeOperator();
+    await world.scheduler.runFor(15_000);
+    const container = world.node('n1').container!;
+    const heal = isolatePrimary(world, ['control', 'peers', 'replication']);
+    world.swarm.setTask({ ...world.swarm.task(container.taskId)!, state: 'failed' });
+    await world.scheduler.runFor(10_000);
+    ask(world);
+    expect(await writersAfter(world, OUTAGE_MS)).to.deep.equal(['pg1']);
+    heal();
+    container.kill();
+    world.swarm.setNode('n1', { availability: 'active' });
+  };
 
 const loseStandbyNode: Script = async (world) => {
   world.node('n2').crash();
@@ -131,12 +151,30 @@ const SCENARIOS: readonly (readonly [string, Script, Partial<RunOptions>?])[] = 
     },
   ],
   [
-    'is replaced if its container exits on a drained node',
+    'switches over if its node is drained',
     async (world) => {
-      world.swarm.setNode('n1', { availability: 'drain' });
-      world.node('n1').container?.kill();
+      world.node('n1').drain();
       expect(await writersAfter(world, 12_000)).to.deep.equal(['pg2']);
-      world.swarm.setNode('n1', { availability: 'active' });
+      world.node('n1').fill();
+    },
+  ],
+  [
+    'is not replaced if its exit is reported wrongly during a drain',
+    survivesFalseExit(({ swarm }) => swarm.setNode('n1', { availability: 'drain' })),
+  ],
+  [
+    'is not replaced if its exit is reported wrongly during a promotion request',
+    survivesFalseExit((world) => requestPromotion(world, { primaryIsDead: false })),
+  ],
+  [
+    'is replaced after a confirmation if its container is killed on a drained node',
+    async (world) => {
+      world.node('n1').drain();
+      world.node('n1').container?.kill();
+      expect(await writersAfter(world, 12_000)).to.deep.equal([]);
+      requestPromotion(world, { primaryIsDead: true });
+      expect(await writersAfter(world, 12_000)).to.deep.equal(['pg2']);
+      world.node('n1').fill();
     },
   ],
   [

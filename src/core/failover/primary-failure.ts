@@ -65,34 +65,24 @@ export function haveActiveLeaseHoldersExited(view: ClusterView): boolean {
  * Whether every container that held a lease in this term has exited, including those whose lease
  * has expired. If so, the primary has stopped even if its peers extended its lease.
  *
- * An exit that Swarm reported late (see `isExitLate`) is not sufficient in two cases. If the
- * primary may skip a peer, an unreachable peer could have later commits or still be extending the
- * lease. If an asynchronous primary may renew its own lease, it could have kept committing while it
- * was unreachable.
+ * An exit that Swarm reported late (see `isExitLate`) is not sufficient if the primary may skip a
+ * peer. An unreachable peer could have later commits or still be extending the lease.
  *
  * Nor is any exit sufficient while an asynchronous primary could do without all reporting peers, or
- * renews its own lease and no user has asked to replace it. If Swarm were wrong, such a primary would
- * keep accepting writes.
+ * may renew its own lease. If Swarm were wrong, such a primary would keep accepting writes.
  */
 export function haveAllLeaseHoldersExited(view: ClusterView): boolean {
   const { grants } = view.situation.observation;
   const { contract, sync } = view.state;
   const maySkipPeer = maxUnreachablePeers(contract) > 0;
-  const isAsynchronous = sync.guaranteed === null;
-  if (maySkipPeer && isAsynchronous && !isFencingQuorumReachable(view)) return false;
-  const renewsUnchecked = isSelfRenewalPossible(contract) && isAsynchronous;
-  if (renewsUnchecked && !isReplacementRequested(view)) return false;
-  const mayBeAhead = maySkipPeer || renewsUnchecked;
-  if (mayBeAhead && grants.some(({ isExitLate }) => isExitLate === true)) return false;
+  const mayKeepLease =
+    isSelfRenewalPossible(contract) || (maySkipPeer && !isFencingQuorumReachable(view));
+  if (mayKeepLease && sync.guaranteed === null) return false;
+  if (maySkipPeer && grants.some(({ isExitLate }) => isExitLate === true)) return false;
   const isGone = ({ taskId, isConnected }: LeaseGrant): boolean =>
     isConnected !== true && isTaskTerminated(view.swarm, taskId);
   return grants.length > 0 && grants.every(isGone) && !hasDirectStandby(view);
 }
-
-/** Whether a user has drained the primary's node or run `pgswarm promote`. */
-const isReplacementRequested = ({ state, swarm, primary }: ClusterView): boolean =>
-  state.request !== null ||
-  swarm?.nodes.find(({ id }) => id === primary?.nodeId)?.availability === 'drain';
 
 /** Whether any standby streams directly from the primary. Cascading standbys do not count. */
 const hasDirectStandby = ({ servers }: ClusterView): boolean =>
