@@ -6,6 +6,7 @@ import { expect } from 'chai';
 import * as contractModule from '../../src/core/failover/contract';
 import * as selfRenewalModule from '../../src/core/failover/self-renewal';
 import { SWARM_LEADERSHIP_TRANSFER_LABEL } from '../../src/core/failover/swarm-lead';
+import * as containerExits from '../../src/core/memory/container-exits';
 import { type ClusterState, type PromotionRequest } from '../../src/core/state';
 import {
   currentLayout,
@@ -52,14 +53,17 @@ const survivesFalseExit =
   (ask: (world: World) => void): Script =>
   async (world) => {
     world.node('n1').freezeOperator();
-    await world.scheduler.runFor(15_000);
+    // A streaming standby or an open connection would disprove the report, so both are removed.
+    const healStandby = isolatePrimary(world, ['peers', 'replication']);
+    await world.scheduler.runFor(40_000);
     const container = world.node('n1').container!;
-    const heal = isolatePrimary(world, ['control', 'peers', 'replication']);
+    const heal = isolatePrimary(world, ['control']);
+    const restore = replaced(containerExits, { isContainerPossiblyRunning: () => false });
     world.swarm.setTask({ ...world.swarm.task(container.taskId)!, state: 'failed' });
-    await world.scheduler.runFor(10_000);
     ask(world);
-    expect(await writersAfter(world, OUTAGE_MS)).to.deep.equal(['pg1']);
+    expect(await writersAfter(world, OUTAGE_MS).finally(restore)).to.deep.equal(['pg1']);
     heal();
+    healStandby();
     container.kill();
     world.swarm.setNode('n1', { availability: 'active' });
   };
