@@ -25,6 +25,7 @@ import { failoverTable, failoverMarkdown } from './failover-report';
 interface Options {
   readonly n: number;
   readonly cells: string;
+  readonly servers?: string;
   readonly rest: number;
   readonly lab: string;
   readonly image: 'build' | 'existing';
@@ -57,6 +58,11 @@ const steadySeconds = 30;
 const program = new Command('bench:failover')
   .option('-n <count>', 'repetitions of each fault on each cluster', Number, 10)
   .option('--cells <names>', 'fault matrix cells to run', mainCells.join(','))
+  .addOption(
+    new Option('--servers <count>', 'measure only the cluster of this size').choices(
+      shapes.map(({ servers }) => String(servers)),
+    ),
+  )
   .option('--rest <seconds>', 'pause before each fault', Number, 6)
   .option('--lab <name>', 'lab name', 'bench')
   .addOption(
@@ -73,7 +79,7 @@ async function main(options: Options): Promise<void> {
     const limits = await step('measuring the baseline', () => limit(deployment, options.n));
     const steadyPercent = await step('measuring an idle cluster', () => steady(deployment));
     const outcome = await runMatrix(deployment, {
-      shapes,
+      shapes: shapes.filter(({ servers }) => servers === Number(options.servers ?? servers)),
       cells: cellsNamed(options.cells.split(',')),
       repeat: options.n,
       restMs: options.rest * 1000,
@@ -107,12 +113,13 @@ async function steady(deployment: Deployment): Promise<number> {
 }
 
 /** Describes the command, date and hardware for readers of the report. */
-const circumstances = ({ n, cells }: Options): string => {
+const circumstances = ({ n, cells, servers }: Options): string => {
   const chosen = cells === mainCells.join(',') ? '' : ` --cells ${cells}`;
+  const size = servers === undefined ? '' : ` --servers ${servers}`;
   const cores = cpus();
   const date = new Date().toISOString().slice(0, 10);
   const machine = `${cores.length} cores (${cores[0]?.model.trim() ?? 'unknown'})`;
-  return `\`npm run bench:failover -- -n ${n}${chosen}\`, ${date}, three nodes on one machine with ${machine}`;
+  return `\`npm run bench:failover -- -n ${n}${size}${chosen}\`, ${date}, three nodes on one machine with ${machine}`;
 };
 
 function isClean({ results, failures }: Outcome): boolean {
