@@ -7,6 +7,8 @@ import { networkName } from '../core/names';
 import { type Spec } from '../core/spec/spec';
 
 const CHECK_INTERVAL_MS = 10_000;
+/** Fewer consecutive failures are normal during a Swarm election. */
+const FAILURES_BEFORE_WARNING = 6;
 
 export interface PrivateNetworkPorts {
   readonly specs: () => readonly Spec[];
@@ -19,6 +21,7 @@ export class PrivateNetworkMonitor {
   #warnings = new Map<string, readonly ClusterWarning[]>();
   #timer: NodeJS.Timeout | null = null;
   #isChecking = false;
+  #failures = 0;
 
   constructor(ports: PrivateNetworkPorts) {
     this.#ports = ports;
@@ -32,10 +35,17 @@ export class PrivateNetworkMonitor {
   stop(): void {
     if (this.#timer !== null) clearInterval(this.#timer);
     this.#warnings.clear();
+    this.#failures = 0;
   }
 
   warnings(cluster: string): readonly ClusterWarning[] {
-    return this.#warnings.get(cluster) ?? [];
+    const known = this.#warnings.get(cluster) ?? [];
+    const isUnchecked =
+      this.#failures >= FAILURES_BEFORE_WARNING &&
+      this.#ports.specs().some((spec) => spec.cluster === cluster && hasBypassableRules(spec));
+    if (!isUnchecked) return known;
+    const message = `The operator cannot check whether applications on ${networkName(cluster)} bypass postgres.hba. Its log shows the cause.`;
+    return [...known, { reason: 'PrivateNetworkUnchecked', message }];
   }
 
   /** Keeps the previous warnings if Docker does not answer. */
@@ -55,7 +65,9 @@ export class PrivateNetworkMonitor {
         );
       }
       this.#warnings = warnings;
+      this.#failures = 0;
     } catch (error) {
+      this.#failures += 1;
       this.#ports.log.warn('Could not check the private networks', { error: errorMessage(error) });
     } finally {
       this.#isChecking = false;

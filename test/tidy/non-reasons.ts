@@ -24,6 +24,7 @@ export const NON_REASONS: readonly string[] = [
   'PostgresCluster PostgreSQL Git OperatingError AgeMs True False Ample Switchover Failover',
   'Degraded Unavailable Paused BackupsUnknown TooFewManagers ClientsWaiting DatabaseClosed',
   'PreviousDatabaseKept Md5PasswordsAllowed RecoveryFileOutdated ServersNotAuthenticated',
+  'PrivateNetworkUnchecked',
   'SubscriptionDisabled LoginBlocked NotificationsFailing NotificationsOff DataLost',
   'OverlayFailing QueryFailed',
   // Causes of interruptions, which appear in events and metrics.

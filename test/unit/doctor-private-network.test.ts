@@ -36,6 +36,21 @@ describe("the doctor's check of a private network", () => {
     expect(await check()).to.equal('');
   });
 
+  it('is reported as missing once it has failed for a minute', async () => {
+    const attachedTo = stub().rejects(new Error('timeout'));
+    const specs = () => [specOf({ postgres, endpoint })];
+    const monitor = new PrivateNetworkMonitor({ specs, attachedTo, log: { warn: stub() } });
+    const reasonsAfter = async (checks: number): Promise<readonly string[]> => {
+      for (let count = 0; count < checks; count += 1) await monitor.check();
+      return monitor.warnings('orders').map(({ reason }) => reason);
+    };
+    expect(await reasonsAfter(5)).to.deep.equal([]);
+    expect(await reasonsAfter(1)).to.deep.equal(['PrivateNetworkUnchecked']);
+    expect(monitor.warnings('other')).to.deep.equal([]);
+    attachedTo.resolves([]);
+    expect(await reasonsAfter(1)).to.deep.equal([]);
+  });
+
   it('names the services that bypass the rules', () => {
     const spec = specOf({ postgres, endpoint });
     expect(checkPrivateNetwork(spec, [])).to.deep.equal([]);
