@@ -181,9 +181,11 @@ function everything(): readonly Part[] {
       ],
     ]),
     swarms('swarm-operation', [
-      e2e('documented-operations maintenance configuration credentials notifications'),
-      e2e('package watch gitops applications edits'),
+      e2e('documented-operations maintenance configuration notifications'),
+      e2e('credentials watch gitops applications edits'),
     ]),
+    // npm needs minutes of CPU time, and gets too small a share beside the containers of a busy lab.
+    { name: 'swarm-package', queues: [{ lab: 'test', jobs: e2e('package') }] },
     swarms('swarm-releases', [
       releaseUpgrades(0),
       [...releaseUpgrades(1), ...e2e('subscriber tables')],
