@@ -11,11 +11,12 @@ import {
   describeParameterEffect,
 } from '../../src/core/spec/parameter-changes';
 import { type DumpLoadTask } from '../../src/core/backup/load';
+import { activeRestartId } from '../../src/core/restarts/gate';
 import { ROLLING_RESTART_BACKOFF_THRESHOLD } from '../../src/core/rules/configuration';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
-import { running, settle, withReport, withSpec, withState } from '../support/world';
+import { running, settle, withReport, withSpec, withState, withSwarm } from '../support/world';
 
 const pair = running();
 const server = (number: number): Spec['servers'][number] => ({
@@ -392,6 +393,52 @@ describe('configuration', () => {
     expect(decide(went(nowMs - 10_000, 'model')).rule).to.equal('service-update');
     const leaving = withReport(went(nowMs, 'another'), 'pg2', { isLeaving: true });
     expect(decide(leaving).rule).not.to.equal('service-update');
+  });
+
+  describe('with a standby whose state is unknown while the other standby is down', () => {
+    /** The primary streams only to these standbys. */
+    function streamingTo(situation: ClusterSnapshot, names: readonly string[]): ClusterSnapshot {
+      const primary = buildClusterView(situation, situation.state!).primary!.asPrimary!;
+      const standbys = primary.standbys.filter((each) => names.includes(each.server));
+      const down = withReport(situation, 'pg2', null);
+      return withReport(down, 'pg1', { postgres: { ...primary, standbys } });
+    }
+
+    function isReplaced(silentMs: number, state: string, streaming: readonly string[]): boolean {
+      const changed = imaged(three);
+      const task = { id: 't3', service: 'pgswarm-orders-pg3', nodeId: 'id-n3', createdAt: '' };
+      const situation = withSwarm(
+        streamingTo(simulateStep(changed, decide(changed).steps[0]!), streaming),
+        { tasks: [{ ...task, state, desiredState: 'running', error: null }] },
+      );
+      const { observation, nowMs } = situation;
+      const pg3 = { ...observation.reports['pg3']!, seenAtMs: nowMs - silentMs };
+      const reports = { ...observation.reports, pg3 };
+      return (
+        decide({ ...situation, observation: { ...observation, reports } }).rule === 'service-update'
+      );
+    }
+
+    it('keeps its container after a few missed reports, or while it streams', () => {
+      expect(isReplaced(5_000, 'running', [])).to.equal(false);
+      expect(isReplaced(120_000, 'running', ['pg3'])).to.equal(false);
+    });
+
+    it('replaces its container once it has failed', () => {
+      expect(isReplaced(5_000, 'failed', [])).to.equal(true);
+      expect(isReplaced(120_000, 'running', [])).to.equal(true);
+    });
+
+    it('restarts its PostgreSQL only if it does not stream', () => {
+      const rollout = { because: 'x', primary: 'last' } as const;
+      const due = withState(three, { restart: { id: 'r', servers: ['pg3'], rollout } });
+      const slow = withReport(due, 'pg3', { postgres: { state: 'unknown' } });
+      const restartId = (streaming: readonly string[]): string | null => {
+        const view = buildClusterView(streamingTo(slow, streaming), slow.state!);
+        return activeRestartId(view, view.servers[2]!);
+      };
+      expect([restartId(['pg3']), restartId([])]).to.deep.equal([null, 'r']);
+    });
   });
 
   it('does not complete a restart while the old container is about to be replaced', () => {

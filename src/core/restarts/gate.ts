@@ -24,6 +24,9 @@ import {
 import { isFailing } from '../membership/removal';
 import { isChangingNode } from '../membership/placement';
 
+/** A running container that has not reported for less than this time may only be overloaded. */
+const BRIEF_SILENCE_MS = 60_000;
+
 /** Returns why an automatic restart of a working server must be postponed, or null. */
 export const findUpdateBlocker = (view: ClusterView, server: string): string | null =>
   findOperationBlocker(view, 'update') ?? findRestartBlocker(view, server);
@@ -45,14 +48,26 @@ export function activeRestartId(view: ClusterView, server: ServerView): string |
   if (hasBeenRelieved(view.state, server.name) && pendingRestartParameters(server).length === 0) {
     return null;
   }
-  const blocker = hasRole(server)
-    ? findRecordedRestartBlocker(view, server.name)
-    : findOperationBlocker(view, restart.rollout === undefined ? 'restart' : 'update', server.name);
+  const blocker =
+    hasRole(server) || isStreamingUnobserved(server, view)
+      ? findRecordedRestartBlocker(view, server.name)
+      : findOperationBlocker(
+          view,
+          restart.rollout === undefined ? 'restart' : 'update',
+          server.name,
+        );
   return blocker === null ? restart.id : null;
 }
 
 const hasRole = ({ asPrimary, asStandby }: ServerView): boolean =>
   (asPrimary ?? asStandby) !== null;
+
+/** Whether the standby's own state is unknown, but its upstream shows that it is streaming. */
+const isStreamingUnobserved = ({ name, report }: ServerView, { servers }: ClusterView): boolean =>
+  (report?.postgres.state ?? 'unknown') === 'unknown' &&
+  servers
+    .flatMap(({ asPrimary, asStandby }) => (asPrimary ?? asStandby)?.standbys ?? [])
+    .some(({ server, state }) => server === name && state === 'streaming');
 
 /** Whether a user requested this server's restart, which ignores the state of the other servers. */
 export const isRestartRequested = ({ name }: ServerView, { state }: ClusterView): boolean =>
@@ -71,7 +86,7 @@ export function findReplacementBlocker(server: ServerView, view: ClusterView): s
   if (server === view.primary && !isPrimarysTurn(server, view)) {
     return 'the primary is updated last';
   }
-  if (report === null) return findBusyPeer(server, view, wasServiceRecentlyUpdated);
+  if (report === null) return findSilentServerBlocker(server, view);
   // A move that a user has confirmed is itself carried out by replacing the container.
   const isMoving =
     state.storageMove?.server === name ||
@@ -86,6 +101,19 @@ export function findReplacementBlocker(server: ServerView, view: ClusterView): s
     findOperationBlocker(view, 'repair') ??
     findBusyPeer(server, view, isStartingOrReplaced) ??
     describeProlongedPause(server, view)
+  );
+}
+
+/** A missing report does not show that a server has failed. It may be the last working standby. */
+function findSilentServerBlocker(server: ServerView, view: ClusterView): string | null {
+  const { name, task, lastSeenMs } = server;
+  const silentMs = view.nowMs - (lastSeenMs ?? view.situation.observation.leadingSinceMs);
+  if (task?.state === 'running' && silentMs < BRIEF_SILENCE_MS) {
+    return `${name} is not responding at the moment`;
+  }
+  return (
+    findBusyPeer(server, view, wasServiceRecentlyUpdated) ??
+    (isStreamingUnobserved(server, view) ? findUpdateBlocker(view, name) : null)
   );
 }
 
