@@ -164,7 +164,7 @@ describe('limits of the estimates', () => {
     expect(estimateLeaderLossDowntime('operatorLeader', long).worstMs).to.equal(
       estimateLeaderLossDowntime('operatorLeader', automatic()).worstMs,
     );
-    expect(estimateLeaderLossDowntime('swarmLeader', long).bestMs).to.equal(5000);
+    expect(estimateLeaderLossDowntime('swarmLeader', long).bestMs).to.equal(4000);
   });
 
   it('ignores the case of parameter names', () => {

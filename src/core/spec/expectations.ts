@@ -78,12 +78,12 @@ export const PROMOTION_DURATION: DurationRange = { bestMs: 0, typicalMs: 300, wo
 /**
  * The time that Swarm takes to elect a new Raft leader. An election starts after 10 to 20 s without
  * a leader (SwarmKit waits for ten one-second ticks, plus a random delay of up to ten more). The
- * worst case is the time observed with split votes.
+ * first tick can follow the failure immediately. In the worst case, a second election is needed.
  */
 export const RAFT_ELECTION_DURATION: DurationRange = {
-  bestMs: 10_000,
+  bestMs: 9_000,
   typicalMs: 15_000,
-  worstMs: 25_000,
+  worstMs: 40_000,
 };
 
 /** The measured time to clone the data on shared storage and start PostgreSQL. */
