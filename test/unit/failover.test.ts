@@ -675,7 +675,11 @@ const CASES: readonly Case[] = [
   },
   {
     name: "one standby is on the primary's unrecorded timeline, and the other has a higher LSN",
-    situation: answering(answering(answered, 'pg2', near), 'pg3', { timeline: 2 }),
+    situation: answering(
+      answering(answered, 'pg2', { ...far, upstreamLsn: far.receivedLsn }),
+      'pg3',
+      { timeline: 2 },
+    ),
     rule: 'failover-promote',
     because: /pg3 has received/,
   },

@@ -146,7 +146,10 @@ export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
   // is unrelated to that of the original.
   const isOwn = last?.obeys?.term === state.term && last.restored === null;
   const reportedLsn = isOwn ? reportedEndLsn(last.postgres) : null;
-  const upstreamLsns = view.servers.map(({ asStandby }) => asStandby?.upstreamLsn ?? null);
+  const standbys = view.servers.flatMap(({ asStandby }) => asStandby ?? []);
+  // A standby on an earlier timeline remembers the position of an earlier primary.
+  const latest = Math.max(...standbys.map(({ timeline }) => timeline));
+  const upstreamLsns = standbys.map((each) => (each.timeline === latest ? each.upstreamLsn : null));
   const lsn = maxLsn([
     state.change?.knownLsn,
     reportedLsn,
