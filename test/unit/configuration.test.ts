@@ -11,7 +11,7 @@ import {
   describeParameterEffect,
 } from '../../src/core/spec/parameter-changes';
 import { type DumpLoadTask } from '../../src/core/backup/load';
-import { activeRestartId } from '../../src/core/restarts/gate';
+import { activeRestartId, findReplacementBlocker } from '../../src/core/restarts/gate';
 import { ROLLING_RESTART_BACKOFF_THRESHOLD } from '../../src/core/rules/configuration';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
@@ -429,6 +429,18 @@ describe('configuration', () => {
       expect(isReplaced(120_000, 'running', [])).to.equal(true);
     });
 
+    it('replaces its container if the other standby is silent too, but streams', () => {
+      expect(isReplaced(120_000, 'running', ['pg2', 'pg3'])).to.equal(true);
+    });
+
+    it('keeps its container if only its status query fails, and the other standby does not stream', () => {
+      const { observation } = streamingTo(three, ['pg3']);
+      const lagging = withReport(imaged(three), 'pg1', observation.reports['pg1']!.report);
+      const slow = withReport(lagging, 'pg3', { postgres: { state: 'unknown' } });
+      const view = buildClusterView(slow, slow.state!);
+      expect(findReplacementBlocker(view.servers[2]!, view)).to.include('pg2 is not replicating');
+    });
+
     it('restarts its PostgreSQL only if it does not stream', () => {
       const rollout = { because: 'x', primary: 'last' } as const;
       const due = withState(three, { restart: { id: 'r', servers: ['pg3'], rollout } });
@@ -438,6 +450,8 @@ describe('configuration', () => {
         return activeRestartId(view, view.servers[2]!);
       };
       expect([restartId(['pg3']), restartId([])]).to.deep.equal([null, 'r']);
+      const unobserved = buildClusterView(withReport(slow, 'pg1', null), slow.state!);
+      expect(activeRestartId(unobserved, unobserved.servers[2]!)).to.equal(null);
     });
   });
 

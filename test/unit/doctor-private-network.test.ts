@@ -37,9 +37,9 @@ describe("the doctor's check of a private network", () => {
   });
 
   it('is reported as missing once it has failed for a minute', async () => {
-    const attachedTo = stub().rejects(new Error('timeout'));
+    const [attachedTo, warn] = [stub().rejects(new Error('timeout')), stub()];
     const specs = () => [specOf({ postgres, endpoint })];
-    const monitor = new PrivateNetworkMonitor({ specs, attachedTo, log: { warn: stub() } });
+    const monitor = new PrivateNetworkMonitor({ specs, attachedTo, log: { warn } });
     const reasonsAfter = async (checks: number): Promise<readonly string[]> => {
       for (let count = 0; count < checks; count += 1) await monitor.check();
       return monitor.warnings('orders').map(({ reason }) => reason);

@@ -4,7 +4,7 @@
  */
 import { isSwitchoverRequiredForRestart, nextServerToRestart } from '../restarts/order';
 import { findRestartBlocker, promotableStandbys } from '../restarts/rollout';
-import { isReplicatingAsConfigured } from '../servers/following';
+import { isReplicatingAsConfigured, mayBeWorking } from '../servers/following';
 import { type ClusterView, type ServerView } from '../situation';
 import { findServiceDrifts, hasServiceDrifted, isContainerBeingReplaced } from '../swarm/drift';
 import { describeOperation, findWait } from './conflicts';
@@ -98,9 +98,10 @@ function isRolloutPostponed(server: ServerView, view: ClusterView): boolean {
     if (targets.length > 0 && hasNoTarget) return true;
   }
   if (isSwitchoverRequiredForRestart(state) && state.refusal !== null) return true;
-  const isRunning = (server.asPrimary ?? server.asStandby) !== null;
   const hasRestarted = server.report?.restartedFor === state.restart?.id;
-  return isRunning && !hasRestarted && findRestartBlocker(view, server.name) !== null;
+  return (
+    mayBeWorking(server, view) && !hasRestarted && findRestartBlocker(view, server.name) !== null
+  );
 }
 
 function isReturningFromUpdate(server: ServerView, view: ClusterView): boolean {

@@ -3,7 +3,11 @@
  * restarted for a parameter or its container is replaced.
  */
 import { findOperationBlocker } from '../operations/active';
-import { isReplicatingAsConfigured } from '../servers/following';
+import {
+  isReplicatingAsConfigured,
+  isStreamingUnobserved,
+  mayBeWorking,
+} from '../servers/following';
 import { isIdleOnSharedStorage, usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterView, type ServerView } from '../situation';
 import {
@@ -48,26 +52,14 @@ export function activeRestartId(view: ClusterView, server: ServerView): string |
   if (hasBeenRelieved(view.state, server.name) && pendingRestartParameters(server).length === 0) {
     return null;
   }
-  const blocker =
-    hasRole(server) || isStreamingUnobserved(server, view)
-      ? findRecordedRestartBlocker(view, server.name)
-      : findOperationBlocker(
-          view,
-          restart.rollout === undefined ? 'restart' : 'update',
-          server.name,
-        );
+  const blocker = mayBeWorking(server, view)
+    ? findRecordedRestartBlocker(view, server.name)
+    : findOperationBlocker(view, restart.rollout === undefined ? 'restart' : 'update', server.name);
   return blocker === null ? restart.id : null;
 }
 
 const hasRole = ({ asPrimary, asStandby }: ServerView): boolean =>
   (asPrimary ?? asStandby) !== null;
-
-/** Whether the standby's own state is unknown, but its upstream shows that it is streaming. */
-const isStreamingUnobserved = ({ name, report }: ServerView, { servers }: ClusterView): boolean =>
-  (report?.postgres.state ?? 'unknown') === 'unknown' &&
-  servers
-    .flatMap(({ asPrimary, asStandby }) => (asPrimary ?? asStandby)?.standbys ?? [])
-    .some(({ server, state }) => server === name && state === 'streaming');
 
 /** Whether a user requested this server's restart, which ignores the state of the other servers. */
 export const isRestartRequested = ({ name }: ServerView, { state }: ClusterView): boolean =>
@@ -91,6 +83,7 @@ export function findReplacementBlocker(server: ServerView, view: ClusterView): s
   const isMoving =
     state.storageMove?.server === name ||
     (state.volumes[name] === undefined && isChangingNode(server, view) && !usesSharedStorage(view));
+  if (isStreamingUnobserved(server, view) && !isMoving) return findUpdateBlocker(view, name);
   if (report.problem !== null || isMoving) {
     return findBusyPeer(server, view, isStartingOrReplaced);
   }
@@ -104,18 +97,23 @@ export function findReplacementBlocker(server: ServerView, view: ClusterView): s
   );
 }
 
-/** A missing report does not show that a server has failed. It may be the last working standby. */
+/**
+ * A missing report does not show that a server has failed. It may be the last working standby, which
+ * only the primary can tell.
+ */
 function findSilentServerBlocker(server: ServerView, view: ClusterView): string | null {
-  const { name, task, lastSeenMs } = server;
-  const silentMs = view.nowMs - (lastSeenMs ?? view.situation.observation.leadingSinceMs);
-  if (task?.state === 'running' && silentMs < BRIEF_SILENCE_MS) {
-    return `${name} is not responding at the moment`;
-  }
+  const late = [server, view.primary].find((each) => each !== null && isBrieflySilent(each, view));
+  if (late != null) return `${late.name} is not responding at the moment`;
   return (
     findBusyPeer(server, view, wasServiceRecentlyUpdated) ??
-    (isStreamingUnobserved(server, view) ? findUpdateBlocker(view, name) : null)
+    (isStreamingUnobserved(server, view) ? findUpdateBlocker(view, server.name) : null)
   );
 }
+
+const isBrieflySilent = ({ report, task, lastSeenMs }: ServerView, view: ClusterView): boolean =>
+  report === null &&
+  task?.state === 'running' &&
+  view.nowMs - (lastSeenMs ?? view.situation.observation.leadingSinceMs) < BRIEF_SILENCE_MS;
 
 /** Commits may be waiting for a standby that is about to stream, as they do after a switchover. */
 function describeProlongedPause(server: ServerView, view: ClusterView): string | null {
@@ -150,6 +148,7 @@ function findBusyPeer(
 
 function isStartingOrReplaced(server: ServerView, view: ClusterView): boolean {
   if (server.service === null) return false;
-  const isOperational = hasRole(server) || isIdleOnSharedStorage(server, view);
+  const isOperational =
+    hasRole(server) || isStreamingUnobserved(server, view) || isIdleOnSharedStorage(server, view);
   return !isOperational || isContainerBeingReplaced(server, view);
 }

@@ -8,7 +8,7 @@ import { HOT_STANDBY_LIMIT_NAMES } from '../postgres/limits';
 import { findServiceDrifts, isContainerBeingReplaced } from '../swarm/drift';
 import { isSwitchoverDeclared } from '../membership/succession';
 import { hasBeenRelieved } from './order';
-import { isReplicatingAsConfigured } from '../servers/following';
+import { isReplicatingAsConfigured, isStreamingUnobserved } from '../servers/following';
 import { deferredParameters, pendingRestartParameters } from './pending';
 import { type ServerView, type ClusterView } from '../situation';
 import { isSameImage, readServiceImage } from '../swarm/image';
@@ -47,7 +47,7 @@ export function findRestartBlocker(view: ClusterView, server: string): string | 
     return `${server} has not yet replayed the WAL record that lowers max_connections or a similar limit`;
   }
   if (hasLowerLimitsThanPrimary(view, server)) return null;
-  const notReplicating = others.find((each) => !isReplicatingAsConfigured(each, view));
+  const notReplicating = others.find((each) => !canStandIn(each, server, view));
   if (notReplicating !== undefined) {
     return `${notReplicating.name} is not replicating from the primary`;
   }
@@ -57,6 +57,15 @@ export function findRestartBlocker(view: ClusterView, server: string): string | 
   }
   return isPauseAccepted(view, server) ? null : describeBlockedCommits(view, server);
 }
+
+/**
+ * Whether `other` keeps replicating while the server restarts. If neither can report, their upstreams'
+ * reports suffice, because they would otherwise wait for each other.
+ */
+const canStandIn = (other: ServerView, server: string, view: ClusterView): boolean =>
+  isReplicatingAsConfigured(other, view) ||
+  (isStreamingUnobserved(other, view) &&
+    view.servers.some((each) => each.name === server && isStreamingUnobserved(each, view)));
 
 /**
  * Whether commits may wait while this standby restarts. If a declared primary were restarted after

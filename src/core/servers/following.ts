@@ -11,3 +11,19 @@ export const isReplicatingAsConfigured = (server: ServerView, view: ClusterView)
   hasDelayedReplay(server.spec)
     ? isDelayedStandbyOnSchedule(server, view)
     : isReceivingWal(server, view);
+
+const isStateUnknown = (server: ServerView | null): boolean =>
+  (server?.report?.postgres.state ?? 'unknown') === 'unknown';
+
+/** Whether the standby's own state is unknown, but its upstream shows that it is streaming. */
+export const isStreamingUnobserved = (standby: ServerView, { servers }: ClusterView): boolean =>
+  isStateUnknown(standby) &&
+  servers
+    .flatMap(({ asPrimary, asStandby }) => (asPrimary ?? asStandby)?.standbys ?? [])
+    .some(({ server, state }) => server === standby.name && state === 'streaming');
+
+/** Whether the server runs in its role, or is a standby that may still be streaming. */
+export const mayBeWorking = (server: ServerView, view: ClusterView): boolean =>
+  (server.asPrimary ?? server.asStandby) !== null ||
+  isStreamingUnobserved(server, view) ||
+  (server !== view.primary && isStateUnknown(server) && isStateUnknown(view.primary));
