@@ -163,6 +163,20 @@ const SCENARIOS: readonly (readonly [string, Script, Partial<RunOptions>?])[] = 
     },
   ],
   [
+    'is replaced after its grace period if a drain allows no switchover',
+    async (world) => {
+      world.changeSpec((spec) => ({
+        ...spec,
+        switchover: { ...spec.switchover, lagBytesMax: -1 },
+      }));
+      await world.scheduler.runFor(5_000);
+      world.node('n1').drain();
+      expect(await writersAfter(world, 45_000)).to.deep.equal([]);
+      expect(await writersAfter(world, 45_000)).to.deep.equal(['pg2']);
+      world.node('n1').fill();
+    },
+  ],
+  [
     'is not replaced if its exit is reported wrongly during a drain',
     survivesFalseExit(({ swarm }) => swarm.setNode('n1', { availability: 'drain' })),
   ],

@@ -12,6 +12,7 @@ import { type LeaseGrant } from '../observation';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState, type RoleChange } from '../state';
 import { nextServerToRestart } from '../restarts/order';
+import { STOP_GRACE_PERIOD_MS } from '../swarm/desired';
 import { isTaskTerminated } from '../swarm/tasks';
 import { LEADER_DISCOVERY_TIMEOUT_MS } from './timing';
 import { describeDiskFault, findDiskFault } from '../servers/disk-health';
@@ -69,7 +70,8 @@ export function haveActiveLeaseHoldersExited(view: ClusterView): boolean {
  * peer. An unreachable peer could have later commits or still be extending the lease.
  *
  * Nor is any exit sufficient while an asynchronous primary could do without all reporting peers, or
- * may renew its own lease. If Swarm were wrong, such a primary would keep accepting writes.
+ * may renew its own lease. If Swarm were wrong, such a primary would keep accepting writes, unless
+ * it was already shutting down.
  */
 export function haveAllLeaseHoldersExited(view: ClusterView): boolean {
   const { grants } = view.situation.observation;
@@ -77,11 +79,23 @@ export function haveAllLeaseHoldersExited(view: ClusterView): boolean {
   const maySkipPeer = maxUnreachablePeers(contract) > 0;
   const mayKeepLease =
     isSelfRenewalPossible(contract) || (maySkipPeer && !isFencingQuorumReachable(view));
-  if (mayKeepLease && sync.guaranteed === null) return false;
+  if (mayKeepLease && sync.guaranteed === null && !hasShutdownTimeElapsed(view)) return false;
   if (maySkipPeer && grants.some(({ isExitLate }) => isExitLate === true)) return false;
   const isGone = ({ taskId, isConnected }: LeaseGrant): boolean =>
     isConnected !== true && isTaskTerminated(view.swarm, taskId);
   return grants.length > 0 && grants.every(isGone) && !hasDirectStandby(view);
+}
+
+/** Whether the last lease holder announced its own shutdown more than a grace period ago. */
+function hasShutdownTimeElapsed({ primary, spec, situation, nowMs }: ClusterView): boolean {
+  const { isLeaving, taskId } = primary?.lastReport ?? {};
+  const silentMs = nowMs - (primary?.lastSeenMs ?? nowMs);
+  const [latest] = situation.observation.grants.toSorted((a, b) => b.endsAtMs - a.endsAtMs);
+  return (
+    isLeaving === true &&
+    latest?.taskId === taskId &&
+    silentMs >= (spec.stopGracePeriodMs ?? STOP_GRACE_PERIOD_MS)
+  );
 }
 
 /** Whether any standby streams directly from the primary. Cascading standbys do not count. */
