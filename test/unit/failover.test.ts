@@ -917,6 +917,16 @@ describe('failover', () => {
     expect(losses[0]).to.include({ term: 1, server: 'pg1', measured: null });
   });
 
+  it("does not measure the next failover's lag against the primary before the last", () => {
+    const promoting = afterRecord(answered);
+    const change = { ...promoting.state!.change!, knownLsn: far.receivedLsn };
+    const failed = granted(withReport(withState(promoting, { change }), 'pg2', null), OVER);
+    expect(afterRecord(failed).state!.change).to.include({
+      from: 'pg2',
+      knownLsn: change.shutdownLsn,
+    });
+  });
+
   it('gives the new primary its contract, its term and the override in one write', () => {
     const { state } = afterRecord(answered);
     expect(state).to.deep.include({ term: 2, primary: 'pg2' });

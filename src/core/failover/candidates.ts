@@ -150,12 +150,11 @@ export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
   // A standby on an earlier timeline remembers the position of an earlier primary.
   const latest = Math.max(...standbys.map(({ timeline }) => timeline));
   const upstreamLsns = standbys.map((each) => (each.timeline === latest ? each.upstreamLsn : null));
-  const lsn = maxLsn([
-    state.change?.knownLsn,
-    reportedLsn,
-    observedPrimaryLsn(view),
-    ...upstreamLsns,
-  ]);
+  const { change } = state;
+  // Once a failover has chosen a primary, `knownLsn` is the position of its predecessor.
+  const isReplaced = change?.kind === 'failover' && change.phase === 'promoting';
+  const recordedLsn = isReplaced ? change.shutdownLsn : change?.knownLsn;
+  const lsn = maxLsn([recordedLsn, reportedLsn, observedPrimaryLsn(view), ...upstreamLsns]);
   // If no LSN was observed, do not fall back to the stored LSN, because it can be arbitrarily old.
   return lsn === null ? null : maxLsn([lsn, storedPrimaryLsn(view)]);
 }
