@@ -11,6 +11,7 @@ import {
   describeParameterEffect,
 } from '../../src/core/spec/parameter-changes';
 import { type DumpLoadTask } from '../../src/core/backup/load';
+import { type ServerProblem } from '../../src/core/protocol';
 import { activeRestartId, findReplacementBlocker } from '../../src/core/restarts/gate';
 import { ROLLING_RESTART_BACKOFF_THRESHOLD } from '../../src/core/rules/configuration';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
@@ -439,6 +440,17 @@ describe('configuration', () => {
       const slow = withReport(lagging, 'pg3', { postgres: { state: 'unknown' } });
       const view = buildClusterView(slow, slow.state!);
       expect(findReplacementBlocker(view.servers[2]!, view)).to.include('pg2 is not replicating');
+    });
+
+    it("keeps its container while the primary's status query fails, unless the primary is broken", () => {
+      const silent = withReport(withReport(imaged(three), 'pg2', null), 'pg3', null);
+      const blockerFor = (problem: ServerProblem | null): string | null => {
+        const slow = withReport(silent, 'pg1', { postgres: { state: 'unknown' }, problem });
+        const view = buildClusterView(slow, slow.state!);
+        return findReplacementBlocker(view.servers[2]!, view);
+      };
+      expect(blockerFor(null)).to.equal('pg1 is not responding at the moment');
+      expect(blockerFor({ reason: 'NotAnswering', message: 'timeout' })).to.equal(null);
     });
 
     it('restarts its PostgreSQL only if it does not stream', () => {

@@ -102,7 +102,9 @@ export function findReplacementBlocker(server: ServerView, view: ClusterView): s
  * only the primary can tell.
  */
 function findSilentServerBlocker(server: ServerView, view: ClusterView): string | null {
-  const late = [server, view.primary].find((each) => each !== null && isBrieflySilent(each, view));
+  const late = [server, view.primary].find(
+    (each) => each !== null && (isBrieflySilent(each, view) || hasMissedStatusQuery(each)),
+  );
   if (late != null) return `${late.name} is not responding at the moment`;
   return (
     findBusyPeer(server, view, wasServiceRecentlyUpdated) ??
@@ -114,6 +116,10 @@ const isBrieflySilent = ({ report, task, lastSeenMs }: ServerView, view: Cluster
   report === null &&
   task?.state === 'running' &&
   view.nowMs - (lastSeenMs ?? view.situation.observation.leadingSinceMs) < BRIEF_SILENCE_MS;
+
+/** A server whose status queries keep failing reports a problem. */
+const hasMissedStatusQuery = ({ report }: ServerView): boolean =>
+  report?.postgres.state === 'unknown' && report.problem === null;
 
 /** Commits may be waiting for a standby that is about to stream, as they do after a switchover. */
 function describeProlongedPause(server: ServerView, view: ClusterView): string | null {
