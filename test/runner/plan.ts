@@ -163,11 +163,10 @@ function everything(): readonly Part[] {
     },
     {
       name: 'integration',
-      queues: [
-        { jobs: integration([...SLOWEST, ...others]), width: INTEGRATION_WIDTH },
-        simulation(),
-      ],
+      queues: [{ jobs: integration([...SLOWEST, ...others]), width: INTEGRATION_WIDTH }],
     },
+    // The simulation has the lowest priority, and would exceed its time limit beside a long part.
+    { name: 'simulation', queues: [simulation()] },
     { name: 'versions', queues: [{ jobs: otherVersions(), width: INTEGRATION_WIDTH }] },
     {
       name: 'life',
