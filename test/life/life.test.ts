@@ -4,7 +4,8 @@ import { attempt } from '../lab/shell';
 import { FIXED_LIVES } from './fixed-lives';
 
 describe('cluster lifecycle', function () {
-  this.timeout(900_000);
+  // The slowest scenarios can take 15 minutes if three of them share two CPUs.
+  this.timeout(1_500_000);
 
   for (const { name, title, command, success } of FIXED_LIVES) {
     it(`[${name}] ${title}`, async () => {
