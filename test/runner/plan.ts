@@ -100,9 +100,9 @@ function otherVersions(): Jobs {
 const e2e = (names: string): readonly Job[] =>
   words(names).map((name) => swarmJob(name, NEEDS[`e2e/${name}`]));
 
-/** The upgrade from each earlier release is one job. The two labs take them in turn. */
-const releaseUpgrades = (lab: 0 | 1): Jobs =>
-  RELEASES.filter((_, index) => index % 2 === lab).flatMap(({ version }) =>
+/** The upgrade from each earlier release is one job. */
+const releaseUpgrades = (): Jobs =>
+  RELEASES.flatMap(({ version }) =>
     e2e('upgrade').map((job) =>
       onlyMatching(job, `an upgrade from ${version}`, `e2e/upgrade-${version}`),
     ),
@@ -185,10 +185,9 @@ function everything(): readonly Part[] {
     ]),
     // npm needs minutes of CPU time, and gets too small a share beside the containers of a busy lab.
     { name: 'swarm-package', queues: [{ lab: 'test', jobs: e2e('package') }] },
-    swarms('swarm-releases', [
-      releaseUpgrades(0),
-      [...releaseUpgrades(1), ...e2e('subscriber tables')],
-    ]),
+    // While all containers are replaced, a second lab can delay the primary until its lease expires.
+    { name: 'swarm-releases', queues: [{ lab: 'test', jobs: releaseUpgrades() }] },
+    swarms('swarm-logical', [e2e('subscriber'), e2e('tables')]),
     swarms('swarm-migration', [e2e('major-upgrade import'), e2e('extensions versions')]),
     // Disaster recovery destroys its Swarm, so it comes last.
     swarms('swarm-backup', [
