@@ -8,6 +8,7 @@ import * as selfRenewalModule from '../../src/core/failover/self-renewal';
 import { SWARM_LEADERSHIP_TRANSFER_LABEL } from '../../src/core/failover/swarm-lead';
 import * as containerExits from '../../src/core/memory/container-exits';
 import { type ClusterState, type PromotionRequest } from '../../src/core/state';
+import { STOP_GRACE_PERIOD_MS } from '../../src/core/swarm/desired';
 import {
   currentLayout,
   findCriticalNodes,
@@ -24,6 +25,7 @@ const THREE = [...TWO, 'n3'];
 const PREFERRED = { mode: 'any', number: 1, durability: 'preferred' } as const;
 /** Longer than a Raft election, an operator takeover and a failover together. */
 const OUTAGE_MS = 45_000;
+const THREE_SERVERS = { servers: 3, managers: THREE } as const;
 
 function isolatePrimary(world: World, channels: readonly Channel[] | null = null): () => void {
   const heals = [
@@ -48,24 +50,60 @@ function requestPromotion(world: World, flags: Partial<PromotionRequest>): void 
 const declarePrimaryDead = (world: World): void =>
   requestPromotion(world, { acceptsLoss: true, primaryIsDead: true });
 
-/** Swarm reports the exit of a primary that is only isolated, while a user asks to replace it. */
+/** Swarm reports the exit of the isolated primary, which must keep its role past the grace period. */
+async function expectFalseExitIgnored(world: World, ask: (world: World) => void): Promise<void> {
+  const container = world.node('n1').container!;
+  const heal = isolatePrimary(world, ['control']);
+  const restore = replaced(containerExits, { isContainerPossiblyRunning: () => false });
+  world.swarm.setTask({ ...world.swarm.task(container.taskId)!, state: 'failed' });
+  ask(world);
+  const writers = await writersAfter(world, STOP_GRACE_PERIOD_MS + OUTAGE_MS).finally(restore);
+  expect(writers).to.deep.equal(['pg1']);
+  heal();
+  container.kill();
+  world.swarm.setNode('n1', { availability: 'active' });
+}
+
+const markDrained = ({ swarm }: World): void => swarm.setNode('n1', { availability: 'drain' });
+
 const survivesFalseExit =
   (ask: (world: World) => void): Script =>
   async (world) => {
     world.node('n1').freezeOperator();
     // A streaming standby or an open connection would disprove the report, so both are removed.
-    const healStandby = isolatePrimary(world, ['peers', 'replication']);
+    const heal = isolatePrimary(world, ['peers', 'replication']);
     await world.scheduler.runFor(40_000);
-    const container = world.node('n1').container!;
-    const heal = isolatePrimary(world, ['control']);
-    const restore = replaced(containerExits, { isContainerPossiblyRunning: () => false });
-    world.swarm.setTask({ ...world.swarm.task(container.taskId)!, state: 'failed' });
-    ask(world);
-    expect(await writersAfter(world, OUTAGE_MS).finally(restore)).to.deep.equal(['pg1']);
+    await expectFalseExitIgnored(world, ask);
     heal();
-    healStandby();
-    container.kill();
-    world.swarm.setNode('n1', { availability: 'active' });
+  };
+
+/** The operator leads on n2 and hears only pg2, while pg3 keeps extending the primary's lease. */
+const survivesFalseExitBesideSilentStandby: Script = async (world) => {
+  for (const node of ['n1', 'n3']) world.node(node).freezeOperator();
+  await world.scheduler.runFor(30_000);
+  const heals = [
+    world.network.cut({ channels: ['peers', 'replication'], from: 'n1', to: 'n2' }),
+    world.network.cut({ channels: ['peers', 'replication'], from: 'n2', to: 'n1' }),
+    world.network.cut({ channels: ['control'], from: 'n3', to: null }),
+    world.network.cut({ channels: ['control'], from: null, to: 'n3' }),
+  ];
+  await world.scheduler.runFor(10_000);
+  await expectFalseExitIgnored(world, markDrained);
+  for (const heal of heals) heal();
+};
+
+/** Drains the primary's node while no standby qualifies for a switchover. */
+const failsOverAfterGracePeriod =
+  (silentNodes: readonly string[]): Script =>
+  async (world) => {
+    world.changeSpec((spec) => ({ ...spec, switchover: { ...spec.switchover, lagBytesMax: -1 } }));
+    for (const node of silentNodes) world.node(node).crash();
+    await world.scheduler.runFor(20_000);
+    world.node('n1').drain();
+    expect(await writersAfter(world, OUTAGE_MS)).to.deep.equal([]);
+    expect(await writersAfter(world, OUTAGE_MS)).to.deep.equal(['pg2']);
+    world.node('n1').fill();
+    for (const node of silentNodes) world.node(node).boot();
   };
 
 const loseStandbyNode: Script = async (world) => {
@@ -164,21 +202,21 @@ const SCENARIOS: readonly (readonly [string, Script, Partial<RunOptions>?])[] = 
   ],
   [
     'is replaced after its grace period if a drain allows no switchover',
-    async (world) => {
-      world.changeSpec((spec) => ({
-        ...spec,
-        switchover: { ...spec.switchover, lagBytesMax: -1 },
-      }));
-      await world.scheduler.runFor(5_000);
-      world.node('n1').drain();
-      expect(await writersAfter(world, 45_000)).to.deep.equal([]);
-      expect(await writersAfter(world, 45_000)).to.deep.equal(['pg2']);
-      world.node('n1').fill();
-    },
+    failsOverAfterGracePeriod([]),
+  ],
+  [
+    'is replaced after its grace period if one of two standbys is silent',
+    failsOverAfterGracePeriod(['n3']),
+    THREE_SERVERS,
   ],
   [
     'is not replaced if its exit is reported wrongly during a drain',
-    survivesFalseExit(({ swarm }) => swarm.setNode('n1', { availability: 'drain' })),
+    survivesFalseExit(markDrained),
+  ],
+  [
+    'is not replaced if its exit is reported wrongly while one of two standbys is silent',
+    survivesFalseExitBesideSilentStandby,
+    THREE_SERVERS,
   ],
   [
     'is not replaced if its exit is reported wrongly during a promotion request',
