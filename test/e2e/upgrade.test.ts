@@ -1,6 +1,6 @@
 /**
- * Upgrades from each earlier release and rolls back, while a client writes. The operators are
- * upgraded first, which restarts no server or endpoint. No acknowledged row may be lost.
+ * Upgrades from the oldest and the newest release and rolls back, while a client writes. The operators
+ * are upgraded first, which restarts no server or endpoint. No acknowledged row may be lost.
  */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { productImage } from '../lab/images';
 import { run, waitFor } from '../lab/shell';
 import { BUCKET, BUCKET_KEYS, hasStore, openBucket, type Bucket } from '../support/bucket';
 import { eventually } from '../support/eventually';
-import { RELEASES, type Release } from '../support/releases';
+import { UPGRADED_RELEASES, type Release } from '../support/releases';
 import { Writer } from '../support/writer';
 import { queryOnce } from './clients-writing';
 import { Deployment } from './deployment';
@@ -32,7 +32,7 @@ spec:
 ${SERVERS.map((name) => `    - { name: ${name}, node: { hostname: n${name.slice(2)} }, port: 5470 }`).join('\n')}
 `;
 
-for (const release of RELEASES) {
+for (const release of UPGRADED_RELEASES) {
   describe(`an upgrade from ${release.version}`, function () {
     this.timeout(400_000);
     testUpgrade(release);

@@ -3,7 +3,8 @@ import { expect } from 'chai';
 import { type AssignedTask } from '../../src/core/protocol';
 import { type BootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { BACKUP_ID, PRIMARY, Site, type Server } from '../contract/stored/site';
-import { versionsSince } from '../support/releases';
+import { type StoreKind } from '../contract/stored/stores';
+import { versionsSince, type ReleaseVersion } from '../support/releases';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { isPrimary } from './support/reports';
 
@@ -47,11 +48,20 @@ async function rowsAfter(
   return (await instance.sql('select * from notes order by id')).split('\n');
 }
 
-for (const version of versionsSince('0.2.0')) {
-  describe(`volumes written by ${version}`, () => testVolumes(version));
+const FIRST_RELEASES: readonly (readonly [StoreKind, ReleaseVersion])[] = [
+  ['volume', '0.2.0'],
+  ['sftp', '0.4.0'],
+  ['azure', '0.4.0'],
+];
+
+for (const [kind, first] of FIRST_RELEASES) {
+  for (const version of versionsSince(first)) {
+    describe(`volumes written by ${version}, with an off-site copy of the kind ${kind}`, () =>
+      testVolumes(version, kind));
+  }
 }
 
-function testVolumes(version: string): void {
+function testVolumes(version: ReleaseVersion, kind: StoreKind): void {
   let site: Site;
   const offSiteRows = async (): Promise<readonly string[]> =>
     rowsAfter(await site.start('copy', 'pg2'), restoreFrom({ volume: '', remoteOf: 'orders' }));
@@ -59,14 +69,27 @@ function testVolumes(version: string): void {
   before(function () {
     if (findBinDirectory()?.includes('/17/') !== true || runAs() === null) this.skip();
   });
-  beforeEach(() => {
-    site = new Site(version);
+  beforeEach(async () => {
+    site = await Site.open(kind, version);
   });
   afterEach(() => site.close());
 
   it('restore every row from the off-site copy', async () => {
     expect(await offSiteRows()).to.deep.equal(ROWS);
   });
+
+  it('let the upgraded primary extend the same off-site copy', async () => {
+    const { leader, instance } = await site.startShared('pg1');
+    leader.assign('pg1', PRIMARY, { copiesOffSite: true });
+    await leader.until('pg1', (report) => isPrimary(report) && report.backups[0]?.id === BACKUP_ID);
+    await instance.sql("insert into notes values (5, 'after the upgrade')");
+    const segment = await instance.sql('select pg_walfile_name(pg_switch_wal())');
+    await site.uploaded(`/wal/.*/${segment}.*\\.end$`);
+    await instance.die();
+    expect(await offSiteRows()).to.deep.equal([...ROWS, '5|after the upgrade']);
+  });
+
+  if (kind !== 'volume') return;
 
   it('restore every row from the archive volume', async () => {
     const server = await site.start('copy', 'pg2', { PGSWARM_SOURCE_DIR: site.path('archive') });
@@ -82,14 +105,17 @@ function testVolumes(version: string): void {
     expect(rows).to.deep.equal(ROWS);
   });
 
-  it('let the upgraded primary extend the same off-site copy', async () => {
+  if (!versionsSince('0.4.0').includes(version)) return;
+
+  it('keep a damaged page reported, although a crash has reset the count of PostgreSQL', async () => {
     const { leader, instance } = await site.startShared('pg1');
-    leader.assign('pg1', PRIMARY, { copiesOffSite: true });
-    await leader.until('pg1', (report) => isPrimary(report) && report.backups[0]?.id === BACKUP_ID);
-    await instance.sql("insert into notes values (5, 'after the upgrade')");
-    const segment = await instance.sql('select pg_walfile_name(pg_switch_wal())');
-    await site.uploaded(`/wal/.*/${segment}.*\\.end$`);
-    await instance.die();
-    expect(await offSiteRows()).to.deep.equal([...ROWS, '5|after the upgrade']);
+    leader.assign('pg1', PRIMARY);
+    const { report } = await leader.until('pg1', isPrimary);
+    const file = await instance.sql("select pg_relation_filepath('damaged')");
+    expect(report.findings).to.deep.include({
+      type: 'DataIntact',
+      reason: 'ChecksumFailures',
+      message: `the checksum is wrong in page 0 of the file ${file}`,
+    });
   });
 }

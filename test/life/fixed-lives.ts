@@ -104,6 +104,12 @@ export const FIXED_LIVES: readonly FixedLife[] = [
       `an import by ${version} resumes following its source, and cuts over`,
     ),
   ]),
+  ...versionsSince('0.4.0').map((version) =>
+    majorUpgrade(
+      `archive-${version}`,
+      `a tier, an incremental chain and the version before an upgrade are restored from the copies of ${version}`,
+    ),
+  ),
   ...['3', '4', '5', '6', '7'].map((seed) => life(`seed-${seed}`, 'random steps', '--seed', seed)),
   steps('edits', 'edits of several fields', 'backup.1 edit.1 edit.2 restore.3 accept.1'),
   steps('interrupted-load', 'interrupted loads', 'load+switchover.1 load+kill-primary.1'),

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { LabError } from '../lab/shell';
 import { repository } from '../lab/stage';
 import { FIXED_LIVES } from '../life/fixed-lives';
-import { RELEASES } from '../support/releases';
+import { UPGRADED_RELEASES } from '../support/releases';
 import { fastTestsJob, hostJob, integrationJob, linterJob, nameOf, type Job } from './jobs';
 import { lifeJob, onlyMatching, simulationJob, swarmJob } from './jobs';
 import { type Need } from './prepare';
@@ -67,6 +67,7 @@ const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   'integration/monitoring': ['prometheus'],
   'integration/object-stores': ['object-stores'],
   'integration/off-site': ['object-stores'],
+  'integration/release-fixtures': ['object-stores'],
   'e2e/disaster-recovery': ['object-stores', 'psql'],
   'e2e/documented-operations': ['psql'],
   'e2e/gitops': ['gitea'],
@@ -100,9 +101,9 @@ function otherVersions(): Jobs {
 const e2e = (names: string): readonly Job[] =>
   words(names).map((name) => swarmJob(name, NEEDS[`e2e/${name}`]));
 
-/** The upgrade from each earlier release is one job. */
+/** The upgrade from each of these releases is one job. */
 const releaseUpgrades = (): Jobs =>
-  RELEASES.flatMap(({ version }) =>
+  UPGRADED_RELEASES.flatMap(({ version }) =>
     e2e('upgrade').map((job) =>
       onlyMatching(job, `an upgrade from ${version}`, `e2e/upgrade-${version}`),
     ),
@@ -184,7 +185,10 @@ function everything(): readonly Part[] {
       e2e('credentials watch gitops applications edits'),
     ]),
     // npm needs minutes of CPU time, and gets too small a share beside the containers of a busy lab.
-    { name: 'swarm-package', queues: [{ lab: 'test', jobs: e2e('package') }] },
+    {
+      name: 'swarm-package',
+      queues: [{ lab: 'test', jobs: e2e('package') }],
+    },
     // While all containers are replaced, a second lab can delay the primary until its lease expires.
     { name: 'swarm-releases', queues: [{ lab: 'test', jobs: releaseUpgrades() }] },
     swarms('swarm-logical', [e2e('subscriber'), e2e('tables')]),

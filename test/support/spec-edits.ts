@@ -25,28 +25,9 @@ type Tree = Record<string, unknown>;
 
 const SCHEMA = join(__dirname, '../../crds/postgrescluster.schema.json');
 const FOLDER = recordFolder(RELEASES.at(-1)!.version);
-const RELEASED_DOCUMENTS = readdirSync(FOLDER)
+const DOCUMENTS = readdirSync(FOLDER)
   .filter((name) => name.endsWith('.yaml'))
   .map((name) => load(readFileSync(join(FOLDER, name), 'utf8')));
-/** Has the lists that were added after the last release. */
-const NEW_LISTS = load(
-  readFileSync(join(FOLDER, 'import.yaml'), 'utf8').replace(
-    /^( +)databases: \[shop\]$/m,
-    '$&\n$1excludeSchemas: [audit]\n$1excludeExtensions: [citext]',
-  ),
-);
-const NEW_STORES = [
-  {
-    sftp: {
-      host: 'a.example.com',
-      user: 'a',
-      path: 'a',
-      hostKey: `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${'A'.repeat(43)}`,
-    },
-  },
-  { azure: { account: 'account', container: 'container' } },
-].map((store) => withValue(NEW_LISTS, ['spec', 'archive', 'remote'], { secret: 'keys', ...store }));
-const DOCUMENTS = [...RELEASED_DOCUMENTS, NEW_LISTS, ...NEW_STORES];
 
 /** Tried after the schema's own examples. */
 const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {

@@ -77,7 +77,9 @@ export async function startSftpServer(
 
 export async function startAzurite(
   cwd: string,
-): Promise<StoreServer<AzureLocation> & { port: number; sasSecret: string }> {
+): Promise<
+  StoreServer<AzureLocation> & { port: number; sasSecret: string; container: ContainerClient }
+> {
   const [port, account, key] = [await freePort(), 'pgswarm', randomBytes(64).toString('base64')];
   const options = [
     '--silent',
@@ -109,6 +111,7 @@ export async function startAzurite(
   return {
     location: { account, container: 'backups', endpoint, prefix: 'swarm-1' },
     ...{ port, secret: `account-key = ${key}`, sasSecret: `sas-token = ${new URL(signed).search}` },
+    container,
     close: () => server.kill('SIGKILL'),
   };
 }

@@ -7,7 +7,7 @@ import { type Place } from '../../life/place/place';
 import { eventually } from '../../support/eventually';
 import { recordFolder } from '../recorded';
 
-export type StoredCluster = 'import' | 'major-upgrade';
+export type StoredCluster = 'import' | 'major-upgrade' | 'archive';
 
 export const clusterFile = (version: string, name: StoredCluster): string =>
   join(recordFolder(version), `${name}.tar.zst`);

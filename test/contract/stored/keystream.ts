@@ -4,21 +4,15 @@
  * and a second XOR restores the exact bytes. The header and the authentication tag are untouched.
  */
 import { createCipheriv } from 'node:crypto';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 
 /** The layout is described in docs/reference/formats.md. */
 const NONCE_START = 16;
 const BODY_START = 28;
 const TAG_BYTES = 16;
 
-export function toggleKeystream(folder: string, key: Buffer): void {
-  for (const entry of readdirSync(folder, { recursive: true, withFileTypes: true })) {
-    if (!entry.isFile()) continue;
-    const path = join(entry.parentPath, entry.name);
-    const object = readFileSync(path);
-    const cipher = createCipheriv('aes-256-gcm', key, object.subarray(NONCE_START, BODY_START));
-    cipher.update(object.subarray(BODY_START, -TAG_BYTES)).copy(object, BODY_START);
-    writeFileSync(path, object);
-  }
+export function toggleKeystream(object: Buffer, key: Buffer): Buffer {
+  const cipher = createCipheriv('aes-256-gcm', key, object.subarray(NONCE_START, BODY_START));
+  const toggled = Buffer.from(object);
+  cipher.update(object.subarray(BODY_START, -TAG_BYTES)).copy(toggled, BODY_START);
+  return toggled;
 }

@@ -6,11 +6,13 @@ import { format, resolveConfig } from 'prettier';
 import { dataVolumeName, stateRecordName } from '../../../src/core/names';
 import { type VolumeLedger } from '../../../src/core/rollback/ledger';
 import { type ClusterState } from '../../../src/core/state';
+import { untilRestorable } from '../../life/checks/off-site-claims';
 import { keepPlace } from '../../life/kept';
-import { type Wanted } from '../../life/life';
-import { UpgradeLife } from '../../life/major-upgrade/upgrade-life';
+import { WAIT, type Wanted } from '../../life/life';
+import { patiently, UpgradeLife } from '../../life/major-upgrade/upgrade-life';
+import { BUCKET } from '../../life/place/bucket';
 import { CLUSTER, Place } from '../../life/place/place';
-import { IMPORT_SECRET, PUBLISHER_PASSWORD } from '../../life/place/secrets';
+import { IMPORT_SECRET, offSiteSecret, PUBLISHER_PASSWORD } from '../../life/place/secrets';
 import { eventually } from '../../support/eventually';
 import {
   addNote,
@@ -89,6 +91,11 @@ async function changeVersion(life: UpgradeLife, to: number, note: string): Promi
   await addNote(life.place, life.primary, note);
 }
 
+async function removePublisher(place: Place): Promise<void> {
+  await place.outside!.stop('SIGINT');
+  rmSync(place.swarm.volume('outside'), { recursive: true });
+}
+
 /** The undo retires the first upgraded system. The second upgrade stays undecided. */
 async function upgradeTwice(life: UpgradeLife, version: string): Promise<void> {
   const { place } = life;
@@ -104,13 +111,60 @@ async function upgradeTwice(life: UpgradeLife, version: string): Promise<void> {
   for (const server of life.wanted.servers) {
     await untilNotes(place, server, ['first term', 'second term', 'undo', 'second upgrade']);
   }
-  await place.outside!.stop('SIGINT');
-  rmSync(place.swarm.volume('outside'), { recursive: true });
+  await removePublisher(place);
+}
+
+async function backUp(life: UpgradeLife, note: string, ...options: string[]): Promise<void> {
+  await addNote(life.place, 'pg1', note);
+  await life.sql('app', 'select pg_switch_wal(); checkpoint');
+  await life.type('backup', CLUSTER, ...options, ...WAIT);
+}
+
+/**
+ * Writes an archive and an off-site copy that span an undecided major upgrade. Of the new version,
+ * only the store has the first backup, for the monthly tier, and both have an incremental chain.
+ */
+async function fillArchive(life: UpgradeLife): Promise<void> {
+  const { place } = life;
+  const untilUploaded = async (): Promise<void> => {
+    await life.until(
+      'the upload of every backup',
+      ({ backupUnderWay, backups }) =>
+        backupUnderWay === null && backups.length > 0 && backups.every(({ offSite }) => offSite),
+    );
+    await untilRestorable(life, Date.now());
+  };
+  const remote = { secret: offSiteSecret([1]), s3: BUCKET, retention: { keep: 1, monthly: 12 } };
+  await life.apply({
+    primary: 'pg1',
+    servers: ['pg1'],
+    parameters: { ...SMALL.parameters, summarize_wal: 'on' },
+    more: { archive: { compression: 'none', remote }, backup: { retention: { keep: 1 } } },
+  });
+  await life.sql('app', NOTES);
+  await addNote(place, 'pg1', 'old version');
+  await untilUploaded();
+  await life.declare();
+  await life.sql('app', 'create table target as select clock_timestamp() as before_upgrade');
+  await life.majorUpgrade();
+  await untilVersion(life, 18);
+  await untilUploaded();
+  await backUp(life, 'full backup');
+  await backUp(life, 'first increment', '--incremental');
+  await backUp(life, 'second increment', '--incremental');
+  await addNote(place, 'pg1', 'only in WAL');
+  await untilUploaded();
+  await patiently(() => {
+    expect([...place.bucket.objects.keys()].join()).to.include('/without-wal/');
+  });
+  life.say(await life.type('backups', CLUSTER));
+  await removePublisher(place);
 }
 
 const STORIES: Readonly<Record<StoredCluster, typeof upgradeTwice>> = {
   import: followSource,
   'major-upgrade': upgradeTwice,
+  archive: fillArchive,
 };
 
 async function main(version: string, name: StoredCluster): Promise<void> {

@@ -221,6 +221,75 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
     },
     retiredSystems: [{ systemIdentifier: '6', at, hasDumps: true }],
   },
+  upgraded: {
+    postgresVersion: 18,
+    systemChanges: [{ from: '6', to: '7', atMs: Date.parse(at), timeline: 2 }],
+    recomputedSystem: '7',
+    recomputedAt: at,
+    loadedColumns: { count: 2, names: ['shop.public.item.words'] },
+    unconfirmedColumns: { count: 1, names: ['shop.public.item.words'] },
+  },
+  edited: {
+    term: 2,
+    members: [
+      { name: 'pg1', port: 5432, priority: 200 },
+      {
+        name: 'late',
+        port: 5433,
+        late: { replication: 'archive', hotStandby: true, applyDelayMs: 3_600_000 },
+        hasOnlyCopies: true,
+      },
+    ],
+    durability: { mode: 'any', number: 1, durability: 'required' },
+    volumes: { pg1: { volumeId: 'v1', nodeId: 'n1' } },
+    primaryPosition: { term: 2, lsn: '0/5000060', at, confirmed: { pg2: '0/5000000' } },
+    restart: {
+      id: '2.3',
+      servers: ['pg1'],
+      rollout: { because: 'ada requested it', primary: 'relieved', isRequested: true },
+    },
+    lastChange: {
+      kind: 'failover',
+      from: 'pg2',
+      to: 'pg1',
+      reason: 'its lease expired',
+      writeGapMs: 5000,
+      lostBytes: 0,
+      at,
+    },
+    earlierDivergences: ['20260101T000100Z'],
+  },
+  requests: {
+    load: {
+      request: { backup: '20260101T000100Z', database: 'shop', replace: true, by: 'ada', at },
+      begun: { server: 'pg1', bootId: 'b1' },
+      cancelledBy: 'ada',
+    },
+    fileLoads: [{ id: 'f1', by: 'ada', hasBegun: true, checkedAt: at }],
+    cancelled: [{ kind: 'switchover', id: '1.1', because: 'a failover began' }],
+    backup: {
+      request: {
+        method: 'base',
+        incremental: false,
+        format: 'tar',
+        bytesPerSecondMax: null,
+        server: null,
+        by: 'pgswarm',
+        isAutomatic: true,
+        delayMs: 60_000,
+        at,
+      },
+      begun: null,
+    },
+    import: { secret: 'old-shop', phase: 'opened', since: at, notes: [], isBackupDue: true },
+    offSiteDamage: {
+      parts: ['0123abcd'],
+      reports: ['d2'],
+      earlierDumps: ['20260101T000100Z'],
+      unchecked: '20260101T000200Z',
+    },
+    recoveryFile: { at, contents: { servers: '0123abcd', rootKey: '4567cdef' } },
+  },
 };
 
 /** Places the cluster on the three nodes of the model, with an empty database. */

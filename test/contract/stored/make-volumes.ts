@@ -1,9 +1,13 @@
 /** Writes the volume fixtures with the code of this checkout. See ../README.md. */
+import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { readdirSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { access } from 'node:fs/promises';
 import { findBinDirectory } from '../../integration/support/instance-process';
 import { isPrimary } from '../../integration/support/reports';
-import { BACKUP_ID, PRIMARY, Site } from './site';
+import { eventually } from '../../support/eventually';
+import { BACKUP_ID, PRIMARY, Site, type Server } from './site';
+import { type StoreKind } from './stores';
 
 const PGDATA = 'shared/pg1/pgdata';
 
@@ -40,6 +44,21 @@ async function createSmallCluster(site: Site): Promise<void> {
   }
 }
 
+/** Damages a table that is not in the backup, and waits until the page check has recorded it. */
+async function damagePage(site: Site, { instance }: Server): Promise<void> {
+  await instance.sql('create table damaged as select 1 as id');
+  // This writes the new file without passing it through the shared buffers.
+  await instance.sql('vacuum full damaged');
+  await instance.sql('checkpoint');
+  const file = site.path(
+    `${PGDATA}/${await instance.sql("select pg_relation_filepath('damaged')")}`,
+  );
+  writeFileSync(file, readFileSync(file).fill('damaged!', 4000, 4008));
+  await assert.rejects(instance.sql('table damaged'), /invalid page/);
+  const state = site.path(`${PGDATA}/pgswarm-page-check.json`);
+  await eventually(() => access(state));
+}
+
 async function writeRows(site: Site): Promise<void> {
   const { leader, instance } = await site.startShared('pg1');
   leader.assign('pg1', PRIMARY);
@@ -59,6 +78,7 @@ async function writeRows(site: Site): Promise<void> {
   await leader.until('pg1', ({ backup }) => backup?.state === 'done');
   leader.assign('pg1', PRIMARY, { copiesOffSite: true });
   await site.uploaded(`/backups/${BACKUP_ID}/.*\\.end$`);
+  await damagePage(site, { leader, instance });
   await instance.sql("insert into notes values (2, 'archived segment')");
   const archived = await instance.sql('select pg_walfile_name(pg_switch_wal())');
   await instance.sql("insert into notes values (3, 'open segment')");
@@ -73,16 +93,16 @@ async function writeRows(site: Site): Promise<void> {
   rmSync(site.path(`${PGDATA}/postmaster.pid`));
 }
 
-async function main(version: string): Promise<void> {
-  const site = new Site();
+async function main(version: string, kind: StoreKind): Promise<void> {
+  const site = await Site.open(kind);
   try {
     await createSmallCluster(site);
     await writeRows(site);
-    site.save(version);
+    await site.save(version);
   } finally {
     await site.close();
   }
 }
 
 // Pending long polls of the leader would keep the process alive.
-void main(process.argv[2]!).then(() => process.exit());
+void main(process.argv[2]!, process.argv[3] as StoreKind).then(() => process.exit());

@@ -1,8 +1,7 @@
 /** Runs real instance managers on a volume fixture, either to create it or to verify it. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { readdir } from 'node:fs/promises';
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type InstanceSettings, type AssignedTask } from '../../../src/core/protocol';
@@ -11,6 +10,7 @@ import { findBinDirectory, InstanceProcess } from '../../integration/support/ins
 import { eventually } from '../../support/eventually';
 import { recordFolder } from '../recorded';
 import { toggleKeystream } from './keystream';
+import { listFiles, serveFolder, type ServedFolder, type StoreKind } from './stores';
 
 const FOLDERS = ['off-site', 'archive', 'shared'];
 const KEY = Buffer.alloc(32, 'fixture');
@@ -24,13 +24,13 @@ export const PRIMARY: AssignedTask = {
   sync: null,
   restartFor: null,
 };
-export const SETTINGS: InstanceSettings = {
+const SETTINGS: InstanceSettings = {
   parameters: { shared_buffers: '32MB', autovacuum: 'off', wal_recycle: 'off' },
   hba: [],
   subnet: '10.0.200.0/24',
   database: 'postgres',
   owner: 'app',
-  archive: { compression: 'zstd', timeoutMs: 0, remote: { secret: 'key', volume: 'off-site' } },
+  archive: { compression: 'zstd', timeoutMs: 0 },
   retention: { keep: null, maxAgeMs: null },
 };
 
@@ -40,18 +40,31 @@ export interface Server {
 }
 
 export class Site {
-  readonly #root = mkdtempSync(join(tmpdir(), 'pgswarm-fixture-'));
+  readonly #root: string;
+  readonly #kind: StoreKind;
+  readonly #store: ServedFolder;
   readonly #servers: Server[] = [];
 
+  private constructor(root: string, kind: StoreKind, store: ServedFolder) {
+    this.#root = root;
+    this.#kind = kind;
+    this.#store = store;
+  }
+
   /** Starts with the fixture of the given release, or with empty folders. */
-  constructor(version?: string) {
-    chmodSync(this.#root, 0o755);
-    for (const folder of [...FOLDERS, 'shared/pg1', 'shared/pg2']) mkdirSync(this.path(folder));
-    if (version !== undefined) {
-      this.#tar(['-xf', tarFile(version)]);
-      toggleKeystream(this.path('off-site'), KEY);
+  static async open(kind: StoreKind, version?: string): Promise<Site> {
+    const root = mkdtempSync(join(tmpdir(), 'pgswarm-fixture-'));
+    chmodSync(root, 0o755);
+    for (const folder of [...FOLDERS, 'shared/pg1', 'shared/pg2', 'server']) {
+      mkdirSync(join(root, folder));
     }
-    execFileSync('chown', ['-R', 'postgres:', this.#root]);
+    if (version !== undefined) {
+      tar(root, ['-xf', tarFile(version, kind)]);
+      toggleObjects(root);
+    }
+    execFileSync('chown', ['-R', 'postgres:', root]);
+    const store = await serveFolder(kind, join(root, 'off-site'), join(root, 'server'));
+    return new Site(root, kind, store);
   }
 
   path(name: string): string {
@@ -74,7 +87,10 @@ export class Site {
   ): Promise<Server> {
     const root = this.path(cluster);
     mkdirSync(root, { recursive: true });
-    const leader = new FakeLeader(cluster, KEY, SETTINGS);
+    const leader = new FakeLeader(cluster, KEY, {
+      ...SETTINGS,
+      archive: { ...SETTINGS.archive, remote: { secret: 'key', ...this.#store.location } },
+    });
     const instance = new InstanceProcess({
       root,
       cluster,
@@ -85,7 +101,8 @@ export class Site {
     });
     this.#servers.push({ leader, instance });
     instance.variables = { PGSWARM_REMOTE_DIR: this.path('off-site'), ...variables };
-    writeFileSync(join(instance.home, 'secrets/remote'), `encryption-key = ${KEY.toString('hex')}`);
+    const secret = `encryption-key = ${KEY.toString('hex')}\n${this.#store.credentials}`;
+    writeFileSync(join(instance.home, 'secrets/remote'), secret);
     await instance.start();
     return { leader, instance };
   }
@@ -93,14 +110,15 @@ export class Site {
   /** Waits for an off-site object whose name matches the regular expression. */
   async uploaded(pattern: string): Promise<void> {
     await eventually(async () => {
-      const names = await readdir(this.path('off-site'), { recursive: true });
+      const names = await this.#store.list();
       assert.match(names.join('\n'), new RegExp(pattern, 'm'));
     });
   }
 
-  save(version: string): void {
-    toggleKeystream(this.path('off-site'), KEY);
-    this.#tar(['-cf', tarFile(version), ...FOLDERS]);
+  async save(version: string): Promise<void> {
+    await this.#store.download?.();
+    toggleObjects(this.#root);
+    tar(this.#root, ['-cf', tarFile(version, this.#kind), ...FOLDERS]);
   }
 
   async close(): Promise<void> {
@@ -108,12 +126,21 @@ export class Site {
       await instance.die();
       leader.close();
     }
-    rmSync(this.#root, { recursive: true });
-  }
-
-  #tar(options: readonly string[]): void {
-    execFileSync('tar', ['-I', 'zstd -19 --long', ...options], { cwd: this.#root });
+    this.#store.close?.();
+    rmSync(this.#root, { recursive: true, maxRetries: 3 });
   }
 }
 
-const tarFile = (version: string): string => join(recordFolder(version), 'volumes.tar.zst');
+function tar(cwd: string, options: readonly string[]): void {
+  execFileSync('tar', ['-I', 'zstd -19 --long', ...options], { cwd });
+}
+
+function toggleObjects(root: string): void {
+  for (const name of listFiles(join(root, 'off-site'))) {
+    const path = join(root, 'off-site', name);
+    writeFileSync(path, toggleKeystream(readFileSync(path), KEY));
+  }
+}
+
+const tarFile = (version: string, kind: StoreKind): string =>
+  join(recordFolder(version), kind === 'volume' ? 'volumes.tar.zst' : `volumes-${kind}.tar.zst`);

@@ -10,8 +10,9 @@ import {
   readNotes,
   untilNotes,
   untilVersion,
+  type StoredCluster,
 } from '../../contract/stored/clusters';
-import { versionsSince } from '../../support/releases';
+import { versionsSince, type ReleaseVersion } from '../../support/releases';
 import { document, WAIT } from '../life';
 import { CLUSTER, Place } from '../place/place';
 import { OWNER_PASSWORD } from '../place/root-keys';
@@ -43,17 +44,29 @@ async function undo(life: UpgradeLife): Promise<void> {
   await expectCluster(life, 17, OLD_ROWS);
 }
 
-/** Restores the system that an undo has retired, from the archive of its primary. */
-async function readRetiredRows({ place, wanted }: UpgradeLife): Promise<readonly unknown[]> {
-  const { retiredSystems } = (await place.store.read<ClusterState>(stateRecordName(CLUSTER)))!
-    .value;
-  const name = archiveVolumeName(CLUSTER, 'pg2');
-  const archive = place.swarm.volume(name);
-  const [backup] = readdirSync(join(archive, retiredSystems![0]!.systemIdentifier, 'backups'));
-  const copy = await Place.open(place.build, { cluster: 'copy', volumes: { [name]: archive } });
-  const restore = { from: CLUSTER, server: 'pg2', backup, target: { latest: true } };
-  const more = { bootstrap: { restore } };
-  const file = document({ ...wanted, primary: 'pg1', servers: ['pg1'], more }) as object;
+/** Restores into a new cluster, from the archive of `server` or, if that is null, from the store. */
+async function readRestoredRows(
+  { place, wanted }: UpgradeLife,
+  server: string | null,
+  { version = 18, ...choice }: { version?: number; backup?: string; target?: object } = {},
+): Promise<readonly unknown[]> {
+  const name = archiveVolumeName(CLUSTER, server ?? '');
+  const copy = await Place.open(place.build, {
+    cluster: 'copy',
+    ...(server === null
+      ? { objects: place.bucket.objects }
+      : { volumes: { [name]: place.swarm.volume(name) } }),
+  });
+  const source = server === null ? { remote: true } : { server };
+  const restore = { from: CLUSTER, ...source, target: { latest: true }, ...choice };
+  const file = document({
+    ...wanted,
+    version,
+    primary: 'pg1',
+    servers: ['pg1'],
+    keys: server === null ? [1] : [],
+    more: { bootstrap: { restore } },
+  }) as object;
   try {
     const { code, text } = await copy.apply({ ...file, metadata: { name: 'copy' } }, ...WAIT);
     expect(code, text).to.equal(0);
@@ -61,6 +74,61 @@ async function readRetiredRows({ place, wanted }: UpgradeLife): Promise<readonly
   } finally {
     await copy.close(join(place.root, 'logs', 'copy'));
   }
+}
+
+/** Restores the system that an undo has retired, from the archive of its primary. */
+async function readRetiredRows(life: UpgradeLife): Promise<readonly unknown[]> {
+  const state = await life.place.store.read<ClusterState>(stateRecordName(CLUSTER));
+  const { systemIdentifier } = state!.value.retiredSystems![0]!;
+  const archive = life.place.swarm.volume(archiveVolumeName(CLUSTER, 'pg2'));
+  const [backup] = readdirSync(join(archive, systemIdentifier, 'backups'));
+  return await readRestoredRows(life, 'pg2', { backup: backup! });
+}
+
+const CHAIN_ROWS = ['old version', 'full backup', 'first increment', 'second increment'];
+
+/** The archive and the off-site copy span an upgrade, and have a tier and an incremental chain. */
+async function restoreArchive(life: UpgradeLife): Promise<void> {
+  const { place } = life;
+  const rows = [...CHAIN_ROWS, 'only in WAL'];
+  await expectCluster(life, 18, rows);
+  await life.until('the store to be listed', ({ backups }) => backups.length === 4);
+  const { backups } = place.status()!;
+  const [monthly, full, first, second] = backups.map(({ id }) => id);
+  expect(backups.map(({ parent, on, problem }) => [parent, on, problem])).to.deep.equal([
+    [null, [], null],
+    [null, ['pg1'], null],
+    [full, ['pg1'], null],
+    [first, ['pg1'], null],
+  ]);
+  expect(backups[0]!.retention).to.match(/monthly.*without later WAL/);
+
+  const target = { immediate: true };
+  expect(await readRestoredRows(life, 'pg1', { backup: second!, target })).to.deep.equal(
+    CHAIN_ROWS,
+  );
+  expect(await readRestoredRows(life, null, { backup: second! })).to.deep.equal(rows);
+  expect(await readRestoredRows(life, null, { backup: monthly!, target })).to.deep.equal([
+    'old version',
+  ]);
+
+  // Only the stored history of upgrades tells that this time belongs to the old version.
+  const [stored] = await life.sql('app', 'select to_json(before_upgrade) as time from target');
+  const time = stored!['time'];
+  for (const server of ['pg1', null]) {
+    const restored = await readRestoredRows(life, server, { version: 17, target: { time } });
+    expect(restored).to.deep.equal(['old version']);
+  }
+
+  await addNote(place, 'pg1', 'third increment');
+  await life.type('backup', CLUSTER, '--incremental', ...WAIT);
+  await life.until('the upload', (status) => status.backups[4]?.offSite === true);
+  const { id, parent } = place.status()!.backups[4]!;
+  expect(parent).to.equal(second);
+  expect(await readRestoredRows(life, null, { backup: id, target })).to.deep.equal([
+    ...rows,
+    'third increment',
+  ]);
 }
 
 async function accept(life: UpgradeLife): Promise<void> {
@@ -106,10 +174,20 @@ async function cutOver(life: UpgradeLife): Promise<void> {
   ]);
 }
 
-export const STORED_SCENARIOS: Readonly<Record<string, StoredScenario>> = Object.fromEntries(
-  versionsSince('0.3.0').flatMap((version) => [
-    [`undo-${version}`, { file: clusterFile(version, 'major-upgrade'), run: undo }],
-    [`accept-${version}`, { file: clusterFile(version, 'major-upgrade'), run: accept }],
-    [`cutover-${version}`, { file: clusterFile(version, 'import'), run: cutOver }],
-  ]),
-);
+const scenariosSince = (
+  first: ReleaseVersion,
+  name: string,
+  cluster: StoredCluster,
+  run: StoredScenario['run'],
+): readonly (readonly [string, StoredScenario])[] =>
+  versionsSince(first).map((version) => [
+    `${name}-${version}`,
+    { file: clusterFile(version, cluster), run },
+  ]);
+
+export const STORED_SCENARIOS: Readonly<Record<string, StoredScenario>> = Object.fromEntries([
+  ...scenariosSince('0.3.0', 'undo', 'major-upgrade', undo),
+  ...scenariosSince('0.3.0', 'accept', 'major-upgrade', accept),
+  ...scenariosSince('0.3.0', 'cutover', 'import', cutOver),
+  ...scenariosSince('0.4.0', 'archive', 'archive', restoreArchive),
+]);

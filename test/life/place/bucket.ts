@@ -8,7 +8,9 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { deserialize, serialize } from 'node:v8';
+import { toggleKeystream } from '../../contract/stored/keystream';
 import { EXTERNAL } from './network';
+import { encryptionKey } from './secrets';
 
 export const BUCKET = {
   bucket: 'life',
@@ -60,11 +62,11 @@ export class Bucket {
 
   /** Reads a file written by `save`. Clusters saved without off-site copies have none. */
   static load(file: string): Objects {
-    return existsSync(file) ? (deserialize(readFileSync(file)) as Objects) : new Map();
+    return existsSync(file) ? toggleAll(deserialize(readFileSync(file)) as Objects) : new Map();
   }
 
   save(file: string): void {
-    writeFileSync(file, serialize(this.objects));
+    writeFileSync(file, serialize(toggleAll(this.objects)));
   }
 
   close(): void {
@@ -124,6 +126,15 @@ export class Bucket {
     return [200, xml({ ListBucketResult: head + entries.join('') })];
   }
 }
+
+/** Makes the objects that the first key has encrypted compressible, or restores them. */
+const toggleAll = (objects: Objects): Objects =>
+  new Map(
+    [...objects].map(([name, object]) => [
+      name,
+      { ...object, content: toggleKeystream(object.content, Buffer.from(encryptionKey(1), 'hex')) },
+    ]),
+  );
 
 const xml = (elements: Readonly<Record<string, string | number | boolean>>): string =>
   Object.entries(elements)

@@ -14,6 +14,8 @@ const OFF_SITE = 'off-site-';
 /** The name of the secret that contains the encryption keys with these numbers, in this order. */
 export const offSiteSecret = (keys: readonly number[]): string => `${OFF_SITE}${keys.join('-')}`;
 
+export const encryptionKey = (number: number): string => String(number).padStart(64, 'a');
+
 /** `file` is the name under which a container mounts the secret. */
 export function secretValue(name: string, file: string): string {
   if (name === PUBLISHER_SECRET) return PUBLISHER_PASSWORD;
@@ -22,7 +24,7 @@ export function secretValue(name: string, file: string): string {
   }
   if (name.startsWith(OFF_SITE)) {
     const keys = name.slice(OFF_SITE.length).split('-');
-    const lines = keys.map((key) => `encryption-key = ${key.padStart(64, 'a')}\n`);
+    const lines = keys.map((key) => `encryption-key = ${encryptionKey(Number(key))}\n`);
     return `${lines.join('')}access-key-id = life\nsecret-access-key = life\n`;
   }
   const secrets = findSecrets(name.split('.').at(-1)!);
