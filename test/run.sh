@@ -8,7 +8,7 @@ refuse() {
   echo 'Use "npm run check" to run the checks and the unit tests, which need neither.' >&2
   exit 2
 }
-if [ "$1" != check ] && [[ " $* " != *' --list '* ]]; then
+if [ "$1" != check ] && [[ ! " $* " =~ \ --(list|pending)\  ]]; then
   [ "$(id -u)" = 0 ] || refuse 'you are not root'
   # The lab installs Docker on Debian and Ubuntu.
   command -v docker > /dev/null || command -v apt-get > /dev/null || refuse 'Docker is not installed'

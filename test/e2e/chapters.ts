@@ -1,7 +1,6 @@
 /** Runs the commands in the documentation, except for the tutorial. */
 import { expect } from 'chai';
 import { eventually } from '../support/eventually';
-import { PAGES, readPage, shellLines } from '../support/doc-pages';
 import { Deployment } from './deployment';
 import { CLUSTER, Terminal } from './terminal';
 
@@ -163,20 +162,6 @@ const ROWS_AFTER: Readonly<Record<string, string>> = {
   'pgswarm restore orders --xid 731 --exclusive': '0',
   'pgswarm restore orders --accept': '0',
 };
-/** These commands need a registry, a bucket, an external repository or SSH access to the nodes. */
-const NEEDS_EXTERNAL_RESOURCES =
-  /^pgswarm image | --build\b|-b[\da-f]{8}\b|registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file|--include-secret|--site-is-lost/;
-
-/** The tests of imports, major upgrades and notifications run these, which need their own setup. */
-const IN_OWN_TEST =
-  /^pgswarm (cutover |major-upgrade |test-notification|install --notify |\w+ shop\b|apply -f examples\/import)/;
-
-export const listDocumentedCommandsExcept = (tutorial: string): readonly string[] =>
-  PAGES.filter((page) => page !== tutorial)
-    .flatMap((page) => shellLines(readPage(page)))
-    .filter((line) => /\bpgswarm [a-z]/.test(line) && !line.startsWith('docker '))
-    .filter((line) => !NEEDS_EXTERNAL_RESOURCES.test(line) && !IN_OWN_TEST.test(line));
-
 /** The spec fields that the manual page on connections assumes. */
 const APPLICATION = `  endpoint: {}
   roles: [{ name: shop }]

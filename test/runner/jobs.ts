@@ -17,6 +17,8 @@ export interface Job {
   readonly usesManager?: boolean;
   /** The test file, if the job runs only one. */
   readonly file?: string;
+  /** The starts of the paths of inputs that inputs.ts cannot find. An empty one matches every file. */
+  readonly reads?: readonly string[];
   /** Matches the titles of tests that cannot run in this job's configuration. */
   readonly expectedSkips?: RegExp;
 }
@@ -44,6 +46,7 @@ export const linterJob = (name: string, ...options: readonly string[]): Job => (
   command: [bin(name), ...options],
   needs: [],
   isLinter: true,
+  reads: [name === 'prettier' ? '' : 'test/'],
 });
 
 /** The suites that .mocharc.cjs selects. Their tests are independent of each other. */
@@ -52,6 +55,7 @@ export const fastTestsJob = (): Job => ({
   command: [bin('mocha'), '--forbid-only', '--parallel', '--jobs', String(availableParallelism())],
   needs: ['tools'],
   usesMemory: true,
+  reads: [''],
 });
 
 /**

@@ -5,12 +5,14 @@ import { Lab } from '../lab/lab';
 import { note } from '../lab/progress';
 import { LabError } from '../lab/shell';
 import { repository } from '../lab/stage';
+import { createLab, environmentOf } from './environment';
 import { execute } from './execute';
 import { type Job } from './jobs';
-import { failedWith, summarize, type Outcome, type Verdict } from './outcome';
+import { Checkout, keyFunction } from './keys';
+import { describeCompleteness, failedWith, summarize, type Outcome, type Verdict } from './outcome';
 import { jobsOf, select, SUITES, type Part, type Suite } from './plan';
-import { createMemoryFolder, prepare } from './prepare';
-import { identifySourceTree, Results } from './results';
+import { prepare } from './prepare';
+import { Results } from './results';
 import { runQueues } from './schedule';
 
 const SLOWEST_JOBS = 10;
@@ -18,42 +20,19 @@ const SLOWEST_JOBS = 10;
 interface Run {
   readonly suite: Suite;
   readonly results: Results;
-  /** The source tree that `results` belongs to, or null if the results are not reused. */
-  readonly tree: string | null;
+  /** Throws if the job's inputs differ from those for which the run was prepared. */
+  readonly assertUnchanged: (job: Job) => Promise<void>;
   readonly signal: AbortSignal;
 }
 
 const minutes = (ms: number): string => `${(ms / 60_000).toFixed(1)} min`;
 
-async function createLab(name: string): Promise<void> {
-  const lab = await Lab.open(name);
-  await lab.remove();
-  await lab.up({ image: 'existing' });
-}
-
-async function environmentOf(job: Job, lab: string | undefined): Promise<NodeJS.ProcessEnv> {
-  const { env } = process;
-  if (job.usesMemory === true) {
-    const folder = await createMemoryFolder();
-    return folder === null ? env : { ...env, TMPDIR: folder };
-  }
-  if (lab === undefined) return env;
-  const manager = job.usesManager === true ? await (await Lab.open(lab)).manager() : null;
-  return {
-    ...env,
-    ...(manager === null ? {} : { DOCKER_HOST: manager }),
-    PGSWARM_TEST_LAB: lab,
-    PGSWARM_TEST_IMAGE: 'existing',
-  };
-}
-
 async function runJob(job: Job, lab: string | undefined, run: Run): Promise<Outcome> {
-  const { results, signal, tree } = run;
+  const { results, signal } = run;
+  await run.assertUnchanged(job);
   const env = await environmentOf(job, lab);
   const outcome = await execute(job, { results, env, signal, allowsSkips: run.suite !== 'all' });
-  if (tree !== null && tree !== (await identifySourceTree(repository))) {
-    throw new LabError(`The source tree changed while ${job.name} was running.`);
-  }
+  await run.assertUnchanged(job);
   results.record(outcome);
   const verdict = outcome.failures.length === 0 ? 'ok    ' : 'FAILED';
   console.log(`${verdict} ${String(outcome.seconds).padStart(4)} s  ${job.name}`);
@@ -87,7 +66,9 @@ async function runParts(parts: readonly Part[], run: Run): Promise<void> {
   const pending = parts.filter((part) => jobsOf([part]).some(isPending));
   const jobs = jobsOf(pending).filter(isPending);
   const recorded = jobsOf(parts).length - jobs.length;
-  if (recorded > 0) console.log(`Reusing the results of ${recorded} jobs for this source tree.`);
+  if (recorded > 0) {
+    console.log(`Reusing the results of ${recorded} jobs whose inputs are unchanged.`);
+  }
   const needs = jobs.flatMap((job) => job.needs);
   // The Swarm parts come last and share their labs, because loading the image takes a minute.
   const usableLabs = new Set<string>();
@@ -116,36 +97,63 @@ function report(parts: readonly Part[], results: Results, problems: readonly Ver
   return verdicts.every(({ failures }) => failures.length === 0);
 }
 
-async function main(
-  suite: Suite,
-  names: readonly string[],
-  options: { readonly list?: true; readonly fresh?: true },
-): Promise<void> {
+/** Returns the key of each job by its name, or no keys if results are not reused. */
+async function readKeys(
+  checkout: Checkout | null,
+  jobs: readonly Job[],
+): Promise<Map<string, string>> {
+  if (checkout === null) return new Map();
+  const keyOf = keyFunction(await checkout.read(), process.env);
+  return new Map(jobs.map((job) => [job.name, keyOf(job)]));
+}
+
+function abortOnSignals(): AbortSignal {
+  const interruption = new AbortController();
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+    process.on(signal, () => interruption.abort(new LabError(`Interrupted by ${signal}.`)));
+  }
+  return interruption.signal;
+}
+
+interface Options {
+  readonly list?: true;
+  readonly pending?: true;
+  readonly fresh?: true;
+}
+
+async function main(suite: Suite, names: readonly string[], options: Options): Promise<void> {
+  const everyJob = jobsOf(SUITES[suite]());
   const parts = select(SUITES[suite](), names);
   if (options.list === true) {
     console.log(JSON.stringify(parts.map(({ name }) => name)));
     return;
   }
-  const jobs = jobsOf(parts);
   const startedMs = performance.now();
-  const tree = suite === 'all' ? await identifySourceTree(repository) : null;
-  const results = new Results(join(repository, '.build/results', tree ?? suite));
-  if (tree === null || options.fresh === true) for (const { name } of jobs) results.forget(name);
-  const interruption = new AbortController();
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-    process.on(signal, () => interruption.abort(new LabError(`Interrupted by ${signal}.`)));
+  const checkout = suite === 'all' ? await Checkout.open(repository) : null;
+  const folder = join(repository, '.build/results', suite);
+  const keys = await readKeys(checkout, everyJob);
+  const results = new Results(folder, keys);
+  // Without keys, the recorded results may belong to any inputs.
+  if (checkout === null) for (const { name } of everyJob) results.forget(name);
+  if (options.fresh === true) for (const { name } of jobsOf(parts)) results.forget(name);
+  if (options.pending === true) {
+    for (const { name } of jobsOf(parts)) if (results.find(name) === null) console.log(name);
+  } else {
+    const assertUnchanged = async (job: Job): Promise<void> => {
+      if ((await readKeys(checkout, [job])).get(job.name) === keys.get(job.name)) return;
+      throw new LabError(`The inputs of ${job.name} changed during the run.`);
+    };
+    const run = { suite, results, assertUnchanged, signal: abortOnSignals() };
+    const problems = await runParts(parts, run).then(
+      () => [],
+      (error: unknown) => [failedWith(`the run did not finish. ${describe(error)}`)],
+    );
+    console.log(`\nThe run took ${minutes(performance.now() - startedMs)}.`);
+    process.exitCode = report(parts, results, problems) ? 0 : 1;
   }
-  const problems = await runParts(parts, {
-    suite,
-    results,
-    tree,
-    signal: interruption.signal,
-  }).then(
-    () => [],
-    (error: unknown) => [failedWith(`the run did not finish. ${describe(error)}`)],
-  );
-  console.log(`\nThe run took ${minutes(performance.now() - startedMs)}.`);
-  process.exitCode = report(parts, results, problems) ? 0 : 1;
+  if (suite !== 'all') return;
+  const current = new Results(folder, await readKeys(checkout, everyJob));
+  console.log(describeCompleteness(everyJob.map(({ name }) => current.find(name))));
 }
 
 const describe = (error: unknown): string =>
@@ -155,6 +163,7 @@ new Command('test')
   .addArgument(new Argument('<suite>').choices(Object.keys(SUITES)))
   .argument('[names...]', 'run only these parts, jobs or test files')
   .option('--list', 'print the names of the parts as JSON')
+  .option('--pending', 'print the selected jobs that have no result, instead of running them')
   .option('--fresh', 'discard the recorded results of the selected jobs')
   .action(main)
   .parseAsync()

@@ -85,3 +85,13 @@ export function summarize(verdicts: readonly Verdict[]): string {
       : ` (${count(lintErrors, 'lint error')}, ${count(typeErrors, 'type error')})`)
   );
 }
+
+/** States whether every job has passed. `outcomes` has null for each job without a result. */
+export function describeCompleteness(outcomes: readonly (Verdict | null)[]): string {
+  const missing = outcomes.filter((outcome) => outcome === null).length;
+  const failed = outcomes.filter((outcome) => (outcome?.failures.length ?? 0) > 0).length;
+  const total = count(outcomes.length, 'job');
+  if (missing + failed === 0) return `Complete: all ${total} have passed for the current inputs.`;
+  const passed = outcomes.length - missing - failed;
+  return `Incomplete: of ${total}, ${passed} passed, ${failed} failed and ${missing} did not run for the current inputs.`;
+}

@@ -109,6 +109,8 @@ const releaseUpgrades = (): Jobs =>
     ),
   );
 
+const readingPackedPages = (job: Job): Job => ({ ...job, reads: ['README.md', 'CHANGELOG.md'] });
+
 const LINTERS: Queue = {
   jobs: [
     linterJob('oxlint', '--format', 'unix'),
@@ -187,7 +189,7 @@ function everything(): readonly Part[] {
     // npm needs minutes of CPU time, and gets too small a share beside the containers of a busy lab.
     {
       name: 'swarm-package',
-      queues: [{ lab: 'test', jobs: e2e('package') }],
+      queues: [{ lab: 'test', jobs: e2e('package').map(readingPackedPages) }],
     },
     // While all containers are replaced, a second lab can delay the primary until its lease expires.
     { name: 'swarm-releases', queues: [{ lab: 'test', jobs: releaseUpgrades() }] },

@@ -1,38 +1,23 @@
 /** Stores the outcome and the log of each job, so that an interrupted run can continue. */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync } from 'node:fs';
-import { renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { attempt, run } from '../lab/shell';
 import { type Outcome } from './outcome';
 
-/**
- * Returns the Git tree ID of the working directory, including uncommitted and untracked files, or
- * null outside a Git repository.
- */
-export async function identifySourceTree(cwd: string): Promise<string | null> {
-  if ((await attempt(['git', 'rev-parse', '--git-dir'], { cwd })).code !== 0) return null;
-  const folder = mkdtempSync(join(tmpdir(), 'pgswarm-index-'));
-  const env = { ...process.env, GIT_INDEX_FILE: join(folder, 'index') };
-  try {
-    await run(['git', 'add', '--all'], { cwd, env });
-    return await run(['git', 'write-tree'], { cwd, env });
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
-}
-
 export class Results {
-  readonly folder: string;
+  readonly #folder: string;
+  readonly #keys: ReadonlyMap<string, string>;
 
-  constructor(folder: string) {
-    this.folder = folder;
+  /** `keys` identifies the inputs of each job, by its name. Outcomes for other inputs are ignored. */
+  constructor(folder: string, keys: ReadonlyMap<string, string> = new Map()) {
+    this.#folder = folder;
+    this.#keys = keys;
     mkdirSync(folder, { recursive: true });
   }
 
   /** Returns the path of one of a job's files. */
   path(job: string, extension: 'json' | 'log' | 'mocha'): string {
-    return join(this.folder, `${job.replaceAll(/[^\w.-]+/g, '_')}.${extension}`);
+    const parts = [job.replaceAll(/[^\w.-]+/g, '_'), this.#keys.get(job) ?? [], extension];
+    return join(this.#folder, parts.flat().join('.'));
   }
 
   /** Returns the recorded outcome, whether the job passed or failed. */

@@ -12,7 +12,7 @@ export interface Queue {
 }
 
 export interface SchedulerPorts {
-  /** Returns the outcome that an earlier run of the same source tree recorded. */
+  /** Returns the outcome that an earlier run with the same inputs recorded. */
   readonly find: (job: Job) => Outcome | null;
   readonly run: (job: Job, lab: string | undefined) => Promise<Outcome>;
   /** Creates the lab, replacing any lab of that name. */

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import { buildProgram } from '../../src/cli/program';
 import { NOOP_CLI_PORTS } from '../../src/cli/reference';
-import { PAGES, readPage } from '../support/doc-pages';
+import { readPage } from '../support/doc-pages';
+import { PAGES } from './pages';
 
 /** Container entry points, which are not CLI commands. */
 const PROGRAMS = ['operator', 'instance'];

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { PAGES, readPage } from '../support/doc-pages';
+import { readPage } from '../support/doc-pages';
+import { PAGES } from './pages';
 
 const ROOT = join(__dirname, '../..');
 

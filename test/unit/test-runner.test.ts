@@ -1,5 +1,5 @@
 /** The test runner must not be able to hide a failure. */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,10 +7,16 @@ import { expect } from 'chai';
 import { repository } from '../lab/stage';
 import { execute } from '../runner/execute';
 import { hostJob, type Job } from '../runner/jobs';
-import { failedWith, judgeLinter, summarize, type Outcome } from '../runner/outcome';
+import {
+  describeCompleteness,
+  failedWith,
+  judgeLinter,
+  summarize,
+  type Outcome,
+} from '../runner/outcome';
 import { jobsOf, select, SUITES } from '../runner/plan';
 import { CONDA_NEEDS } from '../runner/prepare';
-import { identifySourceTree, Results } from '../runner/results';
+import { Results } from '../runner/results';
 import { runQueues, type Queue } from '../runner/schedule';
 
 describe('the test runner', () => {
@@ -79,6 +85,30 @@ describe('the test runner', () => {
     expect(summarize([judgeLinter({ status: 2, output: 'Oops!' })])).to.equal('0 passed, 1 failed');
   });
 
+  it('calls test:all complete only if every job has passed', () => {
+    const [passed, failed] = [
+      judgeLinter({ status: 0, output: '' }),
+      failedWith('a row is missing'),
+    ];
+    expect(describeCompleteness([passed, passed])).to.match(/^Complete: all 2 jobs have passed/);
+    expect(describeCompleteness([passed, failed])).to.match(
+      /^Incomplete: .* 1 passed, 1 failed and 0 /,
+    );
+    expect(describeCompleteness([passed, null])).to.match(
+      /^Incomplete: .* 0 failed and 1 did not run/,
+    );
+  });
+
+  it('finds a result only under the key with which it was recorded', () => {
+    const under = (key: string): Results => new Results(folder, new Map([['e2e/a', key]]));
+    const outcome = { ...failedWith('a row is missing'), job: 'e2e/a', seconds: 1 };
+    under('first').record(outcome);
+    expect([under('first').find('e2e/a'), under('second').find('e2e/a')]).to.deep.equal([
+      outcome,
+      null,
+    ]);
+  });
+
   describe('when it runs a queue', () => {
     const queue: Queue = {
       lab: 'x',
@@ -132,24 +162,6 @@ describe('the test runner', () => {
       expect(await trace(results)).to.deep.equal(['lab', 'e2e/c']);
       expect(results.find('e2e/a')?.failures).to.deep.equal(['rows are missing']);
     });
-  });
-
-  it('identifies a source tree by its contents, whether or not they are committed', async () => {
-    const git = (...args: string[]): unknown =>
-      execFileSync('git', ['-c', 'user.name=a', '-c', 'user.email=a@example.com', ...args], {
-        cwd: folder,
-      });
-    git('init', '-q', '-b', 'main');
-    writeFileSync(join(folder, '.gitignore'), '*.log');
-    const first = await identifySourceTree(folder);
-    git('add', '.');
-    git('commit', '-q', '--no-gpg-sign', '-m', 'first');
-    writeFileSync(join(folder, 'ignored.log'), 'text');
-    expect(await identifySourceTree(folder)).to.equal(first);
-    writeFileSync(join(folder, 'untracked.ts'), 'text');
-    expect(await identifySourceTree(folder))
-      .to.match(/^[\da-f]{40}/)
-      .and.not.equal(first);
   });
 
   describe('has a plan that', () => {
