@@ -11,8 +11,7 @@ import type { ScratchRestoreResult, ScratchRestoreTask } from './restore/scratch
 import type { RestoreResult, RestoreTask } from './restore/task';
 import type { LeaseContract, WalDivergence, SyncStandbySet } from './protocol';
 import { type ClusterIdentity } from './recovery/identity';
-import { type DetectedRollback } from './rollback/evidence';
-import { type TermHistory } from './rollback/lineage';
+import { type DetectedRollback, type TermHistory } from './rollback/types';
 import { type ServerStorage, type ServerWithStorage } from './storage/location';
 import { type ImportTask } from './import/task';
 import { type MajorUpgradeTask, type RetiredSystem } from './major-upgrade/task';

@@ -9,17 +9,16 @@ import { decide } from '../../src/core/decide';
 import { stateRecordName } from '../../src/core/names';
 import { timelineHistoryDirectory } from '../../src/core/postgres/settings';
 import { type HeartbeatResponse } from '../../src/core/protocol';
+import { appendProgressMarker, isProgressMarkerMissing } from '../../src/core/rollback/ledger';
 import {
-  appendProgressMarker,
-  isProgressMarkerMissing,
   type ProgressMarker,
+  type RecordTermHistory,
   type VolumeLedger,
-} from '../../src/core/rollback/ledger';
+} from '../../src/core/rollback/types';
 import {
   advanceTermHistory,
   checkRecordFreshness,
   getRecordTermHistory,
-  type RecordTermHistory,
 } from '../../src/core/rollback/lineage';
 import { findServerWithNewestData } from '../../src/core/rollback/evidence';
 import { listDataLossRisks, resolveRollback } from '../../src/core/rollback/resolution';

@@ -10,8 +10,7 @@ import type { StoredOffSite, UploadContext } from '../remote/report';
 import type { BootstrapRestoreConfig } from '../restore/bootstrap';
 import type { ScratchRestoreInstruction } from '../restore/scratch-restore';
 import type { InPlaceRestoreRequest } from '../restore/task';
-import type { ReplicatedProgressMarkers } from '../rollback/ledger';
-import type { RecordTermHistory } from '../rollback/lineage';
+import type { RecordTermHistory, ReplicatedProgressMarkers } from '../rollback/types';
 import type {
   ArchiveSpec,
   DatabaseSpec,

@@ -13,7 +13,7 @@ import type { LoginRotations } from '../postgres/logins';
 import type { Lsn } from '../postgres/lsn';
 import type { ScratchRestoreProgress } from '../restore/scratch-restore';
 import type { RestoreFeasibility, RestoreProgress } from '../restore/task';
-import type { VolumeLedger } from '../rollback/ledger';
+import type { VolumeLedger } from '../rollback/types';
 import type { DiskHealth } from '../servers/disk-health';
 import type { WorkerReport } from '../workers';
 import type { ArchiveReport, OffSiteReport } from './archive-report';

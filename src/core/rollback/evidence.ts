@@ -11,24 +11,9 @@ import {
   checkRecordFreshness,
   latestTerm,
   getRecordTermHistory,
-  type RecordTermHistory,
   type RecordFreshness,
 } from './lineage';
-
-/**
- * A detected rollback of the state record or the primary's volume. All servers stay stopped until a
- * user chooses which data to keep.
- */
-export interface DetectedRollback {
-  readonly reason: 'StaleRecord' | 'PrimaryRolledBack';
-  /** A description of what was detected, for use in messages. */
-  readonly evidence: string;
-  /**
-   * Set once a user has chosen the new primary. That server must start a timeline with an ID
-   * greater than this value before the other servers may start.
-   */
-  readonly forkAbove?: number;
-}
+import { type DetectedRollback, type RecordTermHistory } from './types';
 
 /** The highest term that a server is known to have seen. */
 function highestKnownTerm({ lastReport }: ServerView): number {

@@ -8,47 +8,8 @@
  * volume was rolled back.
  */
 import { hasReportGracePeriodElapsed, type ClusterView } from '../situation';
-import { containsTerm, latestTerm, getRecordTermHistory, type RecordTermHistory } from './lineage';
-import { type ConfirmedLsns } from '../replication/confirmed';
-
-export interface ProgressMarker {
-  readonly term: number;
-  /**
-   * The boot ID of the instance manager that incremented the counter. It changes when a server
-   * restarts on a restored volume.
-   */
-  readonly bootId: string;
-  readonly tick: number;
-}
-
-export interface VolumeLedger {
-  readonly lineage: RecordTermHistory;
-  /**
-   * The progress marks that this server wrote as primary, oldest first. Only the latest one is kept
-   * for each recent boot ID.
-   */
-  readonly written: readonly ProgressMarker[];
-  /** The latest progress mark that this server received from a primary. */
-  readonly witnessed?: ProgressMarker;
-  /** What the standbys had confirmed when this server last wrote a progress mark as primary. */
-  readonly confirmed?: { readonly term: number; readonly lsns: ConfirmedLsns };
-}
-
-/**
- * The progress marks that the operator relays between the primary and its standbys in heartbeat
- * responses.
- */
-export interface ReplicatedProgressMarkers {
-  /** The primary's progress marks, sent to standbys. Absent if the primary is not reporting any. */
-  readonly written?: readonly ProgressMarker[];
-  /** The progress marks that the standbys have stored in this term, sent to the primary. */
-  readonly witnessed?: readonly ProgressMarker[];
-  /**
-   * Set if `witnessed` may be incomplete, because a new operator leader has not yet heard from
-   * every standby.
-   */
-  readonly isIncomplete?: true;
-}
+import { containsTerm, latestTerm, getRecordTermHistory } from './lineage';
+import { type ProgressMarker, type ReplicatedProgressMarkers } from './types';
 
 const MAX_MARKS = 8;
 

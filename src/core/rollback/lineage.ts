@@ -5,33 +5,7 @@
  * docs/development/decisions/021.
  */
 import { type ClusterState } from '../state';
-
-export interface TermEntry {
-  readonly term: number;
-  /**
-   * An ID that distinguishes terms whose number was reused after a rollback. It defaults to the
-   * state record's ID, for example if an earlier pgswarm version started the term.
-   */
-  readonly id: string;
-  /** The last revision of the previous term, if that term ended with a role change. */
-  readonly afterRevision?: number;
-}
-
-export interface TermHistory {
-  /**
-   * Incremented for each state change that would be unsafe to lose, such as a change of synchronous
-   * standbys.
-   */
-  readonly revision: number;
-  /** The most recent terms, oldest first. */
-  readonly terms: readonly TermEntry[];
-  /** The IDs of the terms that a user discarded with `pgswarm resolve`. */
-  readonly discarded?: readonly string[];
-}
-
-export interface RecordTermHistory extends TermHistory {
-  readonly recordId: string;
-}
+import { type RecordTermHistory, type TermEntry, type TermHistory } from './types';
 
 /**
  * How the state record compares with the lineage stored on a volume:

@@ -15,13 +15,8 @@ import {
   nextTerm,
   getReportedTermHistory,
 } from './evidence';
-import {
-  appendTerm,
-  containsTerm,
-  latestTerm,
-  getRecordTermHistory,
-  type TermHistory,
-} from './lineage';
+import { appendTerm, containsTerm, latestTerm, getRecordTermHistory } from './lineage';
+import { type TermHistory } from './types';
 import { adoptSystem } from '../transitions/major-upgrade';
 
 const MAX_DISCARDED_TERMS = 48;

@@ -11,8 +11,8 @@ import {
   detectRollback,
   findServerWithNewestData,
   getRecordFreshness,
-  type DetectedRollback,
 } from '../rollback/evidence';
+import { type DetectedRollback } from '../rollback/types';
 import { type ClusterView, type ServerView } from '../situation';
 import {
   fastForwardStateRecord,

@@ -1,5 +1,5 @@
 /** State transitions that handle a rollback of the state record or of the primary's data volume. */
-import { type DetectedRollback } from '../rollback/evidence';
+import { type DetectedRollback } from '../rollback/types';
 import { getRecordTermHistory } from '../rollback/lineage';
 import { type ClusterState } from '../state';
 import { type OperationKind } from '../operations/kinds';

@@ -5,7 +5,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { type VolumeReport } from '../../core/protocol';
-import { type VolumeLedger } from '../../core/rollback/ledger';
+import { type VolumeLedger } from '../../core/rollback/types';
 import { volumeTagPath } from '../volume/volume';
 import { type LedgerStorage } from './ledger-keeper';
 import { updateTagFile } from '../volume/tag-file';

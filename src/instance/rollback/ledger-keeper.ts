@@ -15,12 +15,8 @@ import {
   type PostgresReport,
   type Report,
 } from '../../core/protocol';
-import {
-  appendProgressMarker,
-  isProgressMarkerMissing,
-  type ProgressMarker,
-  type VolumeLedger,
-} from '../../core/rollback/ledger';
+import { appendProgressMarker, isProgressMarkerMissing } from '../../core/rollback/ledger';
+import { type ProgressMarker, type VolumeLedger } from '../../core/rollback/types';
 import { checkRecordFreshness, latestTerm } from '../../core/rollback/lineage';
 import { type InstanceAction } from '../next-action/action';
 import { mergeConfirmedLsns, readConfirmedLsns } from '../../core/replication/confirmed';

@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { expect } from 'chai';
 import { format, resolveConfig } from 'prettier';
 import { dataVolumeName, stateRecordName } from '../../../src/core/names';
-import { type VolumeLedger } from '../../../src/core/rollback/ledger';
+import { type VolumeLedger } from '../../../src/core/rollback/types';
 import { type ClusterState } from '../../../src/core/state';
 import { untilRestorable } from '../../life/checks/off-site-claims';
 import { keepPlace } from '../../life/kept';

@@ -24,7 +24,7 @@ import { SimWatchdog } from './watchdog';
 import { SimLocalPostgres } from './local-postgres';
 import { perform } from './perform';
 import { type Data, type Postgres, type PostgresWorld } from './postgres';
-import { type VolumeLedger } from '../../../src/core/rollback/ledger';
+import { type VolumeLedger } from '../../../src/core/rollback/types';
 
 /** The state that survives the container. */
 export interface Volume {
