@@ -8,7 +8,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ServerEnvironment } from '../../core/postgres/settings';
-import { LocalConnection, type LocalPostgresAddress } from './local-connection';
+import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 
 const QUERY_TIMEOUT_MS = 5000;
 const CATCH_UP_WAIT_MS = 500;
@@ -41,8 +41,7 @@ export async function removeApplyWorkerPassfiles(
 export async function haveSynchronousStandbysCaughtUp(
   address: LocalPostgresAddress,
 ): Promise<boolean> {
-  const connection = new LocalConnection(address);
-  try {
+  return await withLocalConnection(address, async (connection) => {
     const [end] = await connection.query<{ lsn: string }>(
       'select pg_current_wal_flush_lsn() as lsn',
       { timeoutMs: QUERY_TIMEOUT_MS },
@@ -57,7 +56,5 @@ export async function haveSynchronousStandbysCaughtUp(
       await sleep(CATCH_UP_POLL_MS);
     } while (performance.now() < deadlineMs);
     return false;
-  } finally {
-    connection.close();
-  }
+  });
 }

@@ -6,7 +6,7 @@ import {
   type LogicalSlot,
   type TruncatedNameList,
 } from '../../core/postgres/contents';
-import { LocalConnection, type LocalPostgresAddress } from './local-connection';
+import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 
 /** The queries visit every relation, and a database can have hundreds of thousands. */
 const TIMEOUT_MS = 100_000;
@@ -146,10 +146,7 @@ async function query<T extends object>(
   text: string,
   values: readonly unknown[],
 ): Promise<readonly T[]> {
-  const connection = new LocalConnection(address);
-  try {
-    return await connection.query<T>(text, { values, timeoutMs: TIMEOUT_MS });
-  } finally {
-    connection.close();
-  }
+  return await withLocalConnection(address, (connection) =>
+    connection.query<T>(text, { values, timeoutMs: TIMEOUT_MS }),
+  );
 }

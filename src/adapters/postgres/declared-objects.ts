@@ -17,7 +17,7 @@ import { LOGIN_DISABLED_MARKER } from '../../core/postgres/logins';
 import { DISABLE_TIMESCALEDB_SQL } from '../../core/postgres/timescaledb';
 import { type DatabaseSpec, type RoleSpec } from '../../core/spec/spec';
 import { queryRows, StatementRunner } from './statement-runner';
-import { LocalConnection, type LocalPostgresAddress } from './local-connection';
+import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 import { verifierMatchesPassword, buildScramVerifier } from './scram';
 import { LIST_DATABASES_SQL, LIST_EXTENSIONS_SQL, quotePgIdentifier, LIST_ROLES_SQL } from './sql';
 
@@ -63,10 +63,9 @@ export async function reconcileDeclaredObjects(
   address: LocalPostgresAddress,
   { roles, databases, passwordOf, keepsPasswords = false }: DeclaredDatabaseObjects,
 ): Promise<ObjectReconciliationResult> {
-  const connection = new LocalConnection(address);
-  const changes = new StatementRunner(connection);
-  const passwordsChanged: string[] = [];
-  try {
+  return await withLocalConnection(address, async (connection) => {
+    const changes = new StatementRunner(connection);
+    const passwordsChanged: string[] = [];
     const before = await queryRows<RoleRow>(connection, LIST_ROLES_SQL);
     for (const role of roles) await changes.runEach(buildRoleStatements(role, found(before, role)));
     const observedRoles = await queryRows<RoleRow>(connection, LIST_ROLES_SQL);
@@ -94,11 +93,9 @@ export async function reconcileDeclaredObjects(
       );
     }
     for (const database of databases) await ensureExtensions(address, database, changes);
-  } finally {
-    connection.close();
-  }
-  const [problem = null] = changes.problems;
-  return { problem, passwordsChanged, done: changes.done };
+    const [problem = null] = changes.problems;
+    return { problem, passwordsChanged, done: changes.done };
+  });
 }
 
 const isInherited = ({ passwordSecret }: RoleSpec, { verifier, settings }: RoleRow): boolean =>
@@ -129,28 +126,27 @@ async function ensureExtensions(
   changes: StatementRunner,
 ): Promise<void> {
   if (database.extensions.length === 0) return;
-  const connection = new LocalConnection({ ...address, database: database.name });
   try {
-    await queryRows(connection, DISABLE_TIMESCALEDB_SQL);
-    const present = await queryRows<InstalledExtension>(connection, LIST_EXTENSIONS_SQL);
-    for (const extension of database.extensions) {
-      const statements = buildExtensionStatements(
-        { ...database, extensions: [extension] },
-        present,
-      );
-      if (statements.length === 0) continue;
-      // Use a new session, because TimescaleDB can be updated only by a session's first statement.
-      connection.close();
-      // Install extensions in `public`. pgswarm's sessions normally search only `pg_catalog`.
-      if (!present.some(({ name }) => extension.startsWith(`${name}=`))) {
-        await queryRows(connection, 'set search_path = public');
+    await withLocalConnection({ ...address, database: database.name }, async (connection) => {
+      await queryRows(connection, DISABLE_TIMESCALEDB_SQL);
+      const present = await queryRows<InstalledExtension>(connection, LIST_EXTENSIONS_SQL);
+      for (const extension of database.extensions) {
+        const statements = buildExtensionStatements(
+          { ...database, extensions: [extension] },
+          present,
+        );
+        if (statements.length === 0) continue;
+        // Use a new session, because TimescaleDB can be updated only by a session's first statement.
+        connection.close();
+        // Install extensions in `public`. pgswarm's sessions normally search only `pg_catalog`.
+        if (!present.some(({ name }) => extension.startsWith(`${name}=`))) {
+          await queryRows(connection, 'set search_path = public');
+        }
+        await changes.withConnection(connection).runEach(statements);
       }
-      await changes.withConnection(connection).runEach(statements);
-    }
+    });
   } catch (error) {
     changes.problems.push(`could not connect to database ${database.name}: ${errorMessage(error)}`);
-  } finally {
-    connection.close();
   }
 }
 

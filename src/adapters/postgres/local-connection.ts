@@ -146,6 +146,19 @@ export class LocalConnection {
   }
 }
 
+/** Runs `work` with a new connection, and closes the connection afterwards. */
+export async function withLocalConnection<T>(
+  address: LocalPostgresAddress,
+  work: (connection: LocalConnection) => Promise<T>,
+): Promise<T> {
+  const connection = new LocalConnection(address);
+  try {
+    return await work(connection);
+  } finally {
+    connection.close();
+  }
+}
+
 /** True for errors without a SQLSTATE, and for 57P codes, which indicate a server shutdown. */
 function isConnectionError(error: unknown): boolean {
   const code = (error as { code?: unknown } | null)?.code;

@@ -10,7 +10,11 @@ import {
 } from '../../core/postgres/logins';
 import { type InstanceSettings } from '../../core/protocol';
 import { errorMessage } from '../../core/errors';
-import { LocalConnection, type LocalPostgresAddress } from './local-connection';
+import {
+  withLocalConnection,
+  type LocalConnection,
+  type LocalPostgresAddress,
+} from './local-connection';
 import { verifierMatchesPassword, buildScramVerifier } from './scram';
 import { LIST_ROLES_SQL } from './sql';
 
@@ -48,41 +52,40 @@ export async function ensureLoginRoles(
   logins: LoginRotations,
   passwordOf: (role: string, number: number) => string,
 ): Promise<EnsureLoginRolesResult> {
-  const connection = new LocalConnection(address);
-  const ask = async <Row extends object>(text: string): Promise<readonly Row[]> =>
-    await connection.query<Row>(text, { timeoutMs: TIMEOUT_MS });
   const unconfirmed = new Set(Object.keys(logins));
   let problem: string | null = null;
   try {
-    for (const [role, login] of Object.entries(logins)) {
-      const observed = await ask<RoleWithVerifier>(LIST_ROLES_SQL);
-      // Applying a rolled-back record would revive a revoked password.
-      const later = selectLaterRotations(detectExistingPasswordRotations(observed), logins);
-      if (Object.hasOwn(later, role)) {
-        problem ??= `the database has a later password for role ${role} than the cluster state`;
-        continue;
+    await withLocalConnection(address, async (connection) => {
+      const ask = async <Row extends object>(text: string): Promise<readonly Row[]> =>
+        await connection.query<Row>(text, { timeoutMs: TIMEOUT_MS });
+      for (const [role, login] of Object.entries(logins)) {
+        const observed = await ask<RoleWithVerifier>(LIST_ROLES_SQL);
+        // Applying a rolled-back record would revive a revoked password.
+        const later = selectLaterRotations(detectExistingPasswordRotations(observed), logins);
+        if (Object.hasOwn(later, role)) {
+          problem ??= `the database has a later password for role ${role} than the cluster state`;
+          continue;
+        }
+        const password = passwordOf(role, login.number);
+        const change = planLoginChange(role, login, {
+          observed,
+          verifier: () => buildScramVerifier(password),
+        });
+        problem ??= change.problem;
+        if (change.statements.length > 0) {
+          await ask('begin');
+          for (const statement of change.statements) await ask(statement);
+          await ask('commit');
+        }
+        const after =
+          change.statements.length > 0 ? await ask<RoleWithVerifier>(LIST_ROLES_SQL) : observed;
+        const { verifier = null } = after.find(({ name }) => name === loginName(role, login)) ?? {};
+        if (verifierMatchesPassword(verifier, password)) unconfirmed.delete(role);
       }
-      const password = passwordOf(role, login.number);
-      const change = planLoginChange(role, login, {
-        observed,
-        verifier: () => buildScramVerifier(password),
-      });
-      problem ??= change.problem;
-      if (change.statements.length > 0) {
-        await ask('begin');
-        for (const statement of change.statements) await ask(statement);
-        await ask('commit');
-      }
-      const after =
-        change.statements.length > 0 ? await ask<RoleWithVerifier>(LIST_ROLES_SQL) : observed;
-      const { verifier = null } = after.find(({ name }) => name === loginName(role, login)) ?? {};
-      if (verifierMatchesPassword(verifier, password)) unconfirmed.delete(role);
-    }
+    });
   } catch (error) {
     // No explicit rollback is needed, because closing the connection aborts any open transaction.
     problem ??= `could not update a login role: ${errorMessage(error)}`;
-  } finally {
-    connection.close();
   }
   return { problem, passwordsChanged: [...unconfirmed] };
 }

@@ -8,7 +8,7 @@ import {
 } from '../../core/postgres/contents';
 import { OUTDATED_OBJECTS_SQL } from './outdated-objects-sql';
 import { queryEachDatabase } from './contents';
-import { LocalConnection, type LocalPostgresAddress } from './local-connection';
+import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 
 /** The largest value that a timer accepts. */
 const NO_TIMEOUT_MS = 2 ** 31 - 1;
@@ -96,10 +96,7 @@ async function rebuild(
         ...leftovers.map((each) => `drop index concurrently if exists ${each}`),
         `reindex index concurrently ${name}`,
       ];
-  const connection = new LocalConnection({ ...address, database });
-  try {
+  await withLocalConnection({ ...address, database }, async (connection) => {
     for (const text of statements) await connection.query(text, { timeoutMs: NO_TIMEOUT_MS });
-  } finally {
-    connection.close();
-  }
+  });
 }

@@ -11,7 +11,7 @@ import {
 } from '../../core/postgres/publications';
 import { type PublicationSpec } from '../../core/spec/spec';
 import { queryRows, StatementRunner } from './statement-runner';
-import { LocalConnection, type LocalPostgresAddress } from './local-connection';
+import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 
 /** Lists the publications that pgswarm created in each database. */
 const MANAGED_PUBLICATIONS_SQL = `
@@ -67,10 +67,9 @@ export async function ensurePublications(
   address: LocalPostgresAddress,
   wanted: readonly PublicationSpec[],
 ): Promise<EnsurePublicationsResult> {
-  const connection = new LocalConnection(address);
-  const changes = new StatementRunner(connection);
-  const withoutIdentity: string[] = [];
-  try {
+  return await withLocalConnection(address, async (connection) => {
+    const changes = new StatementRunner(connection);
+    const withoutIdentity: string[] = [];
     const notes = await queryRows<{ database: string; note: string }>(
       connection,
       MANAGED_PUBLICATIONS_SQL,
@@ -85,10 +84,8 @@ export async function ensurePublications(
       });
       withoutIdentity.push(...tables);
     }
-  } finally {
-    connection.close();
-  }
-  return { problems: changes.problems, done: changes.done, withoutIdentity };
+    return { problems: changes.problems, done: changes.done, withoutIdentity };
+  });
 }
 
 /**
@@ -104,28 +101,27 @@ async function reconcileDatabase(
   }: { readonly wanted: readonly PublicationSpec[]; readonly ownedNames: readonly string[] },
 ): Promise<readonly string[]> {
   const { database } = address;
-  const connection = new LocalConnection(address);
-  const changes = all.withConnection(connection);
   try {
-    const present = await queryRows<ObservedPublication>(connection, PUBLICATIONS);
-    let managedNames = ownedNames;
-    for (const name of new Set([...wanted.map((each) => each.name), ...ownedNames])) {
-      const change = planPublicationChange(
-        { name, database },
-        wanted.find((each) => each.name === name),
-        { observed: present.find((each) => each.name === name), ownedNames: managedNames },
-      );
-      if (await changes.runInTransaction(change.statements)) managedNames = change.ownedNames;
-    }
-    const names = JSON.stringify(wanted.map(({ name }) => name));
-    const tables = await queryRows<{ name: string }>(connection, WITHOUT_IDENTITY, [names]);
-    return tables.map(({ name }) => name);
+    return await withLocalConnection(address, async (connection) => {
+      const changes = all.withConnection(connection);
+      const present = await queryRows<ObservedPublication>(connection, PUBLICATIONS);
+      let managedNames = ownedNames;
+      for (const name of new Set([...wanted.map((each) => each.name), ...ownedNames])) {
+        const change = planPublicationChange(
+          { name, database },
+          wanted.find((each) => each.name === name),
+          { observed: present.find((each) => each.name === name), ownedNames: managedNames },
+        );
+        if (await changes.runInTransaction(change.statements)) managedNames = change.ownedNames;
+      }
+      const names = JSON.stringify(wanted.map(({ name }) => name));
+      const tables = await queryRows<{ name: string }>(connection, WITHOUT_IDENTITY, [names]);
+      return tables.map(({ name }) => name);
+    });
   } catch (error) {
     all.problems.push(
       `could not reconcile the publications in database ${database}: ${errorMessage(error)}`,
     );
     return [];
-  } finally {
-    connection.close();
   }
 }

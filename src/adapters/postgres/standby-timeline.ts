@@ -10,7 +10,7 @@ import { type Lsn } from '../../core/postgres/lsn';
 import { type ControlData } from '../../core/protocol';
 import { isInTimelineHistory, parseTimelineHistory } from '../../core/replication/timelines';
 import { readControlDataWithEndLsn, readControlFields } from './control-data';
-import { LocalConnection, type LocalPostgresAddress } from './local-connection';
+import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 import { readRecordEndLsn } from './wal-record';
 import { dumpTimelineRange } from './diverged-wal';
 
@@ -30,16 +30,13 @@ const SWITCH_RECORD =
  * this.
  */
 export async function queryReplayTimeline(address: LocalPostgresAddress): Promise<number> {
-  const connection = new LocalConnection({ ...address, isReplication: true });
-  try {
+  return await withLocalConnection({ ...address, isReplication: true }, async (connection) => {
     const [row] = await connection.query<{ timeline: number | string }>('IDENTIFY_SYSTEM', {
       timeoutMs: QUERY_TIMEOUT_MS,
     });
     if (row === undefined) throw new Error('IDENTIFY_SYSTEM returned no rows');
     return Number(row.timeline);
-  } finally {
-    connection.close();
-  }
+  });
 }
 
 /**

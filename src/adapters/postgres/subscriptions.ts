@@ -24,7 +24,11 @@ import { type SubscriptionSpec } from '../../core/spec/spec';
 import { queryRows } from './statement-runner';
 import { subscriptionPassfilePath } from './apply-workers';
 import { readTextFileIfExists, writeFileDurably } from './durable-files';
-import { LocalConnection, type LocalPostgresAddress } from './local-connection';
+import {
+  withLocalConnection,
+  type LocalConnection,
+  type LocalPostgresAddress,
+} from './local-connection';
 import { queryPublisher } from './publisher';
 
 /** PostgreSQL 19 renamed `sync_error_count`. */
@@ -122,9 +126,8 @@ export async function ensureSubscriptions(
   context: SubscriberContext,
   wanted: DesiredSubscriptions,
 ): Promise<EnsureSubscriptionsResult> {
-  const connection = new LocalConnection(context.address);
-  const done: string[] = [];
-  try {
+  return await withLocalConnection(context.address, async (connection) => {
+    const done: string[] = [];
     await writeSubscriptionPassfiles(context, wanted);
     const present = await querySubscriptions(connection);
     const subscriptions: SubscriptionCheckResult[] = [];
@@ -152,9 +155,7 @@ export async function ensureSubscriptions(
     }
     const disabledByRestore = listDisabledSubscriptions(undeclared, inherited);
     return { subscriptions, problems, done, disabledByRestore };
-  } finally {
-    connection.close();
-  }
+  });
 }
 
 type SubscriptionId = Pick<SubscriptionSpec, 'name' | 'database'>;
@@ -307,8 +308,8 @@ async function applySubscriptionChange(
     readonly recentError: string | null;
   },
 ): Promise<ReconcileResult> {
-  const connection = new LocalConnection({ ...address, database: wanted.database });
-  try {
+  const { database } = wanted;
+  return await withLocalConnection({ ...address, database }, async (connection) => {
     const values = [wanted.name, JSON.stringify(publisher.tables)];
     const [tables = NO_TABLES] = await queryRows<SubscriberTableState>(connection, TABLES, values);
     const change = planSubscriptionChange(wanted, observed, { publisher, tables, majorVersion });
@@ -317,9 +318,7 @@ async function applySubscriptionChange(
       observed === undefined ? null : detectSubscriptionStall(observed, { publisher, recentError });
     const lag = publisher.slot === null ? {} : { lagBytes: publisher.slot.lagBytes };
     return { ...(stall ?? { problem: change.problem }), tables, ...lag };
-  } finally {
-    connection.close();
-  }
+  });
 }
 
 const NO_TABLES: SubscriberTableState = {
@@ -355,18 +354,17 @@ async function drop(
 ): Promise<string | null> {
   const { name, database, publications, connection: conninfo } = seen;
   const slot = seen.slot ?? '';
-  const connection = new LocalConnection({ ...context.address, database });
   try {
-    const publisher = await queryPublisher(
-      { connection: conninfo, publications, slot },
-      context.binDirectory,
-    );
-    await runStatements(connection, buildDropSubscriptionStatements(seen, publisher), done);
-    await rm(passfilePath(context, slot), { force: true });
-    return null;
+    return await withLocalConnection({ ...context.address, database }, async (connection) => {
+      const publisher = await queryPublisher(
+        { connection: conninfo, publications, slot },
+        context.binDirectory,
+      );
+      await runStatements(connection, buildDropSubscriptionStatements(seen, publisher), done);
+      await rm(passfilePath(context, slot), { force: true });
+      return null;
+    });
   } catch (error) {
     return describeSubscriptionDropFailure({ name, database, slot }, errorMessage(error));
-  } finally {
-    connection.close();
   }
 }

@@ -3,7 +3,7 @@
  * server's archive volume. A backup that is interrupted by a restart starts over.
  */
 import { createRemainingTimeEstimator } from '../../adapters/remaining-time';
-import { LocalConnection } from '../../adapters/postgres/local-connection';
+import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { type Log } from '../../adapters/log';
 import { type BackupInstruction, type BackupVerification } from '../../core/backup/backup';
 import { markDependentBackupsCorrupt } from '../../core/backup/damage';
@@ -313,27 +313,17 @@ export class BackupManager {
     const { cluster, machine, dataDirectory, binDirectory } = this.#options;
     const catalogue = await this.catalogue();
     const { socketDirectory, port } = machine;
-    const connection = new LocalConnection({ socketDirectory, port });
-    try {
-      const source = {
-        cluster,
-        machine,
-        binDirectory,
-        dataDirectory,
-        connection,
-        spec: order.spec ?? null,
-      };
-      const estimate = createRemainingTimeEstimator();
-      const onProgress = ({ percent }: { readonly percent: number }): void =>
-        setProgress(`${percent}% written${estimate(percent, 100)}`);
-      const { verification } = await takeBackupWithFallback(
-        { order, source, catalogue, signal, onProgress },
+    const source = { cluster, machine, binDirectory, dataDirectory, spec: order.spec ?? null };
+    const estimate = createRemainingTimeEstimator();
+    const onProgress = ({ percent }: { readonly percent: number }): void =>
+      setProgress(`${percent}% written${estimate(percent, 100)}`);
+    const { verification } = await withLocalConnection({ socketDirectory, port }, (connection) =>
+      takeBackupWithFallback(
+        { order, source: { ...source, connection }, catalogue, signal, onProgress },
         this.#options.log,
-      );
-      if (verification !== null) return describeVerification(verification);
-    } finally {
-      connection.close();
-    }
+      ),
+    );
+    if (verification !== null) return describeVerification(verification);
     setProgress(
       order.method === 'dump'
         ? 'verifying the dump by restoring it into a temporary server'

@@ -1,7 +1,8 @@
 /** Drops what loads have left on the primary: expired previous databases, and abandoned databases and roles. */
 import { type Log } from '../../adapters/log';
 import {
-  LocalConnection,
+  withLocalConnection,
+  type LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { type VolumeSpace } from '../../core/disk-space';
@@ -72,13 +73,15 @@ export class LoadCleaner implements Worker {
 
   async run(): Promise<void> {
     const { machine, space, state, log } = this.#options;
-    const connection = new LocalConnection(machine);
-    const drop = async (name: string, because: string): Promise<void> => {
-      log.warn('Dropping a database that a load has left', { database: name, because });
-      await connection.query(`alter database ${quoteSqlIdentifier(name)} is_template false`, QUERY);
-      await connection.query(`drop database ${quoteSqlIdentifier(name)} with (force)`, DROP);
-    };
-    try {
+    await withLocalConnection(machine, async (connection) => {
+      const drop = async (name: string, because: string): Promise<void> => {
+        log.warn('Dropping a database that a load has left', { database: name, because });
+        await connection.query(
+          `alter database ${quoteSqlIdentifier(name)} is_template false`,
+          QUERY,
+        );
+        await connection.query(`drop database ${quoteSqlIdentifier(name)} with (force)`, DROP);
+      };
       const all = await connection.query<PreviousDatabase>(PREVIOUS_DATABASES_SQL, QUERY);
       const chosen = choosePreviousToDrop(all, space(), Date.now());
       if (chosen !== null) await drop(chosen.name, chosen.because);
@@ -102,9 +105,7 @@ export class LoadCleaner implements Worker {
         if (unused.includes(name)) await drop(name, 'its load has ended without a result');
       }
       await this.#dropLeftRoles(connection);
-    } finally {
-      connection.close();
-    }
+    });
   }
 
   /** As with the databases, the roles must be abandoned in two runs. */

@@ -16,7 +16,7 @@ import {
   RESERVED_DATABASES,
   type Staging,
 } from '../../adapters/postgres/load/staging';
-import { LocalConnection } from '../../adapters/postgres/local-connection';
+import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { IS_READ_ONLY_SQL } from '../../adapters/postgres/sql';
 import { subscriptionSlotName } from '../../adapters/postgres/subscriptions';
 import { isDatabaseTocEntry, parseTocEntry } from '../../core/backup/dump';
@@ -131,31 +131,30 @@ async function fill(
   const database = await createDatabase(staging, target, context);
   if (await hasCronExtension(context)) await staging.createCronExtension(database);
   const backup = await catalogue.get(id);
-  const connection = new LocalConnection(address);
-  try {
-    onProgress('running pg_restore');
-    await restoreDatabase(folder, {
-      address,
-      database,
-      shouldCreate: false,
-      withRows: true,
-      binDirectory,
-      signal,
-    });
-    // Drop the restored subscriptions, because a dump does not preserve their replication progress.
-    // Subscriptions declared in the spec are then recreated.
-    await dropRestoredSubscriptions(
-      connection,
-      { ...address, database },
-      ({ name, slot }) => slot === subscriptionSlotName(backup, { name, database: target }),
-    );
-  } catch (error) {
-    // A database that has subscriptions cannot be dropped.
-    await dropRestoredSubscriptions(connection, { ...address, database });
-    throw error;
-  } finally {
-    connection.close();
-  }
+  await withLocalConnection(address, async (connection) => {
+    try {
+      onProgress('running pg_restore');
+      await restoreDatabase(folder, {
+        address,
+        database,
+        shouldCreate: false,
+        withRows: true,
+        binDirectory,
+        signal,
+      });
+      // Drop the restored subscriptions, because a dump does not preserve their replication progress.
+      // Subscriptions declared in the spec are then recreated.
+      await dropRestoredSubscriptions(
+        connection,
+        { ...address, database },
+        ({ name, slot }) => slot === subscriptionSlotName(backup, { name, database: target }),
+      );
+    } catch (error) {
+      // A database that has subscriptions cannot be dropped.
+      await dropRestoredSubscriptions(connection, { ...address, database });
+      throw error;
+    }
+  });
   await staging.dropUnusedRoles();
   // The version that computed the values in such a dump is unknown.
   const isOutdated = Date.parse(backup.startedAt) < Date.parse(outdatedBefore);
@@ -179,8 +178,7 @@ export async function dropInterruptedLoads(
   binDirectory: string,
 ): Promise<void> {
   const address = { socketDirectory: machine.socketDirectory, port: machine.port };
-  const connection = new LocalConnection(address);
-  try {
+  await withLocalConnection(address, async (connection) => {
     const leftovers = await connection.query<{ database: string }>(LEFTOVERS_SQL, {
       timeoutMs: LEFTOVERS_TIMEOUT_MS,
     });
@@ -189,9 +187,7 @@ export async function dropInterruptedLoads(
       const runner = createLocalClient(machine, binDirectory);
       await runSql(runner, ADMIN_DATABASE, buildDropDatabaseSql(database));
     }
-  } finally {
-    connection.close();
-  }
+  });
 }
 
 async function hasCronExtension({ folder, binDirectory, signal }: LoadContext): Promise<boolean> {

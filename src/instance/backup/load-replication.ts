@@ -1,6 +1,7 @@
 /** Handles subscriptions when a database is loaded from a dump. */
 import {
-  LocalConnection,
+  withLocalConnection,
+  type LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { quotePgIdentifier } from '../../adapters/postgres/sql';
@@ -23,14 +24,11 @@ export async function dropRestoredSubscriptions(
 ): Promise<void> {
   const values = [address.database];
   const found = await connection.query<Subscription>(SUBSCRIPTIONS, { values, timeoutMs });
-  const inDatabase = new LocalConnection(address);
-  try {
+  await withLocalConnection(address, async (inDatabase) => {
     for (const subscription of found.filter(isSelected)) {
       const name = quotePgIdentifier(subscription.name);
       await inDatabase.query(`alter subscription ${name} set (slot_name = none)`, { timeoutMs });
       await inDatabase.query(`drop subscription ${name}`, { timeoutMs });
     }
-  } finally {
-    inDatabase.close();
-  }
+  });
 }

@@ -15,7 +15,8 @@ import {
   type FunctionPath,
 } from '../../adapters/postgres/function-paths';
 import {
-  LocalConnection,
+  withLocalConnection,
+  type LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import {
@@ -130,17 +131,15 @@ async function restoreGuarded(
   if (entries.length === 0) return;
   await queryOnce(GUARD_OWNER_FUNCTIONS_SQL, options);
   await restoreEntries(directory, entries, part, options);
-  const connection = new LocalConnection({ ...options.address, database: options.database });
-  const limit = { timeoutMs: TIMEOUT_MS };
-  try {
+  const { address, database } = options;
+  await withLocalConnection({ ...address, database }, async (connection) => {
+    const limit = { timeoutMs: TIMEOUT_MS };
     await connection.query(STOP_GUARDING_SQL, limit);
     const releases = await connection.query<{ text: string }>(RELEASE_STATEMENTS_SQL, limit);
     for (const { text } of [...releases, { text: DROP_GUARD_SQL }]) {
       await connection.query(text, limit);
     }
-  } finally {
-    connection.close();
-  }
+  });
 }
 
 async function restoreGrants(
@@ -199,12 +198,9 @@ async function queryOnce<Row extends object>(
   text: string,
   { address, database }: RestoreDatabaseOptions,
 ): Promise<readonly Row[]> {
-  const connection = new LocalConnection({ ...address, database });
-  try {
-    return await connection.query<Row>(text, { timeoutMs: TIMEOUT_MS });
-  } finally {
-    connection.close();
-  }
+  return await withLocalConnection({ ...address, database }, (connection) =>
+    connection.query<Row>(text, { timeoutMs: TIMEOUT_MS }),
+  );
 }
 
 interface Part extends Pick<PgRestoreOptions, 'omitsOwners' | 'continuesOnError'> {
@@ -242,8 +238,7 @@ async function restore(
 
 async function restoreRows(directory: string, options: RestoreDatabaseOptions): Promise<void> {
   const { address, database } = options;
-  const connection = new LocalConnection({ ...address, database });
-  try {
+  await withLocalConnection({ ...address, database }, async (connection) => {
     const [list, superusers] = await Promise.all([
       listEntries(directory, 'data', options),
       connection.query<{ entry: string }>(SUPERUSER_OWNED_TOC_ENTRIES_SQL, {
@@ -261,9 +256,7 @@ async function restoreRows(directory: string, options: RestoreDatabaseOptions): 
         restoreEntries(directory, lines, { ...part, password }, options),
       ),
     );
-  } finally {
-    connection.close();
-  }
+  });
 }
 
 /**

@@ -2,7 +2,7 @@
  * Identifies the data that is missing from a dump taken on a standby: recent commits and unlogged
  * relations.
  */
-import { LocalConnection } from '../../adapters/postgres/local-connection';
+import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { type OmittedUnloggedRelations } from '../../core/backup/backup';
 import { MAX_LISTED_NAMES, type TruncatedNameList } from '../../core/postgres/contents';
 import { type BackupSource } from './backup-context';
@@ -38,14 +38,11 @@ export async function findUnloggedRelations(
   { machine: { socketDirectory, port } }: BackupSource,
   database: string,
 ): Promise<readonly OmittedUnloggedRelations[]> {
-  const connection = new LocalConnection({ socketDirectory, port, database });
-  try {
+  return await withLocalConnection({ socketDirectory, port, database }, async (connection) => {
     const rows = await connection.query<TruncatedNameList>(UNLOGGED_RELATIONS_SQL, {
       values: [MAX_LISTED_NAMES],
       timeoutMs: TIMEOUT_MS,
     });
     return rows.map((row) => ({ database, ...row }));
-  } finally {
-    connection.close();
-  }
+  });
 }

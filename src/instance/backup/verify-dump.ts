@@ -7,7 +7,8 @@
 import { join } from 'node:path';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import {
-  LocalConnection,
+  withLocalConnection,
+  type LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { runPostgresClient } from '../../adapters/postgres/clients';
@@ -58,8 +59,7 @@ export async function verifyDump(
   options: VerifyDumpOptions,
 ): Promise<Omit<BackupVerification, 'at'>> {
   const { catalogue, machine } = options;
-  const source = new LocalConnection(machine);
-  try {
+  return await withLocalConnection(machine, async (source) => {
     const parameters = await readRestoreParameters(source);
     const spaceShortage = await findSpaceShortage(source, options);
     const socketDirectory = join(machine.socketDirectory, 'trial');
@@ -76,9 +76,7 @@ export async function verifyDump(
       async (into) => await withServer(join(into, 'pgdata'), scratchRestore, parameters),
     );
     return spaceShortage === null ? { problem } : { problem, partly: spaceShortage };
-  } finally {
-    source.close();
-  }
+  });
 }
 
 async function readRestoreParameters(
@@ -154,12 +152,9 @@ async function restoreAll(scratchRestore: ScratchRestore): Promise<string | null
   const text = (await readTextFileIfExists(join(data, DUMP_DATABASE_LIST_FILE))) ?? '[]';
   const refused = await restoreGlobals(scratchRestore);
   if (refused !== null) return `${DUMP_GLOBALS_FILE}: ${refused}`;
-  const connection = new LocalConnection(address);
-  try {
-    await connection.query('drop database postgres', { timeoutMs: TIMEOUT_MS });
-  } finally {
-    connection.close();
-  }
+  await withLocalConnection(address, (connection) =>
+    connection.query('drop database postgres', { timeoutMs: TIMEOUT_MS }),
+  );
   // Restore template1 last, so that the other databases do not inherit its contents.
   const databases = (JSON.parse(text) as readonly DumpedDatabase[]).toSorted(
     (a, b) => Number(a.name === 'template1') - Number(b.name === 'template1'),

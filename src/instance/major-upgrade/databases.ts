@@ -2,7 +2,7 @@
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import { inspectDatabases } from '../../adapters/postgres/contents';
 import {
-  LocalConnection,
+  withLocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -41,12 +41,9 @@ async function queryNames(
   text: string,
   timeoutMs = QUERY_MAX_MS,
 ): Promise<readonly string[]> {
-  const connection = new LocalConnection(address);
-  try {
+  return await withLocalConnection(address, async (connection) => {
     return (await connection.query<{ name: string }>(text, { timeoutMs })).map(({ name }) => name);
-  } finally {
-    connection.close();
-  }
+  });
 }
 
 /** Throws if the server has objects that pgswarm cannot carry through an upgrade and its undo. */

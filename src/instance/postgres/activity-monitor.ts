@@ -3,6 +3,7 @@ import { type Log } from '../../adapters/log';
 import { measureDatabase, sampleActivity } from '../../adapters/postgres/activity';
 import {
   LocalConnection,
+  withLocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { listActivityFindings, listWriters } from '../../core/activity/findings';
@@ -96,14 +97,13 @@ export class ActivityMonitor implements Worker, InstanceComponent {
 
   /** Reads the current sessions with their query text, which must never be part of a report. */
   async inspect(): Promise<ServerActivity> {
-    const connection = new LocalConnection(this.#options.machine);
     try {
-      const transactionsPerSecond = this.#activity?.transactionsPerSecond ?? null;
-      return { ...(await listSessions(connection, 'detailed')), transactionsPerSecond };
+      return await withLocalConnection(this.#options.machine, async (connection) => {
+        const transactionsPerSecond = this.#activity?.transactionsPerSecond ?? null;
+        return { ...(await listSessions(connection, 'detailed')), transactionsPerSecond };
+      });
     } catch (error) {
       throw new OperatingError('transient', 'QueryFailed', errorMessage(error), error);
-    } finally {
-      connection.close();
     }
   }
 

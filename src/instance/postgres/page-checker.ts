@@ -11,7 +11,7 @@ import { type Log } from '../../adapters/log';
 import { checkPages, listRelationFiles } from '../../adapters/postgres/data-pages';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import {
-  LocalConnection,
+  withLocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { errorMessage } from '../../core/errors';
@@ -175,12 +175,9 @@ export class PageChecker implements Worker {
   }
 
   async #isCheckable(): Promise<boolean> {
-    const connection = new LocalConnection(this.#options.machine);
-    try {
+    return await withLocalConnection(this.#options.machine, async (connection) => {
       const rows = await connection.query(IS_CHECKABLE, { timeoutMs: 10_000 });
       return rows.length > 0 && endianness() === 'LE';
-    } finally {
-      connection.close();
-    }
+    });
   }
 }

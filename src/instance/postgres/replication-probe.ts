@@ -1,7 +1,7 @@
 /** Ends a WAL receiver or sender that has hung. The standby then connects again. */
 import { type Log } from '../../adapters/log';
 import {
-  LocalConnection,
+  withLocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { readScheduling } from '../../adapters/postgres/probe';
@@ -62,13 +62,10 @@ export const describeWalSenders = ({ postgres, machine }: ProbedServer): Replica
     return report.state === 'primary' ? report.standbys.map(({ server }) => server) : [];
   },
   listPids: async () => {
-    const connection = new LocalConnection(machine);
-    try {
+    return await withLocalConnection(machine, async (connection) => {
       const rows = await connection.query<{ pid: number }>(SENDERS_SQL, { timeoutMs: 10_000 });
       return rows.map(({ pid }) => pid);
-    } finally {
-      connection.close();
-    }
+    });
   },
   mayKill: false,
 });

@@ -2,7 +2,7 @@
  * Creates database roles when a primary starts, and rechecks them periodically for manual changes.
  */
 import { deriveEndpointKey, deriveEndpointLogin } from '../../adapters/keys';
-import { LocalConnection } from '../../adapters/postgres/local-connection';
+import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { reconcileRotationMarkers } from '../../adapters/postgres/logins';
 import { ensureRoles } from '../../adapters/postgres/roles';
 import { type ServerEnvironment } from '../../core/postgres/settings';
@@ -29,8 +29,7 @@ export async function reconcileRoles(dependencies: RoleDependencies): Promise<vo
   const { machine, secrets, state } = dependencies;
   const settings = getAssignedSettings(state);
   const { owner, database } = settings;
-  const connection = new LocalConnection(machine);
-  try {
+  await withLocalConnection(machine, async (connection) => {
     const endpoints =
       settings.endpoint === undefined
         ? []
@@ -49,9 +48,7 @@ export async function reconcileRoles(dependencies: RoleDependencies): Promise<vo
       loginsInData,
       isPasswordChanged: result.isPasswordChanged,
     });
-  } finally {
-    connection.close();
-  }
+  });
 }
 
 export function createRolesWorker(

@@ -9,7 +9,7 @@
  * restarted after 10 s, but an idle postmaster takes up to a minute to restart it.
  */
 import {
-  LocalConnection,
+  withLocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { type ServerDetails, type RunningServerReport } from '../../adapters/postgres/observe';
@@ -81,13 +81,12 @@ export const wakePostmaster = async (address: LocalPostgresAddress): Promise<voi
 
 /** Runs a query on a separate connection. After a failure, the next observation retries it. */
 async function queryOnce(address: LocalPostgresAddress, text: string): Promise<void> {
-  const connection = new LocalConnection(address);
   try {
-    await connection.query(text, { timeoutMs: TIMEOUT_MS });
+    await withLocalConnection(address, (connection) =>
+      connection.query(text, { timeoutMs: TIMEOUT_MS }),
+    );
   } catch {
     // Ignore the error, because the observer already reports an unresponsive server.
-  } finally {
-    connection.close();
   }
 }
 

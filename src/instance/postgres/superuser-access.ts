@@ -4,7 +4,7 @@
  */
 import { deriveSuperuserPassword } from '../../adapters/keys';
 import {
-  LocalConnection,
+  withLocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
 import { buildScramVerifier } from '../../adapters/postgres/scram';
@@ -71,10 +71,9 @@ export class SuperuserAccess {
     const isKept = request.keepsPassword === true && performance.now() < this.#granted.untilMs;
     const { id } = isKept ? this.#granted : request;
     const { address, secrets, log } = this.#options;
-    const connection = new LocalConnection(address);
-    const query = async (text: string): Promise<readonly object[]> =>
-      await connection.query(text, { timeoutMs: TIMEOUT_MS });
-    try {
+    return await withLocalConnection(address, async (connection) => {
+      const query = async (text: string): Promise<readonly object[]> =>
+        await connection.query(text, { timeoutMs: TIMEOUT_MS });
       if ((await query('select where pg_is_in_recovery()')).length > 0) {
         const message =
           'Could not grant temporary superuser access because this server is not the primary.';
@@ -93,8 +92,6 @@ export class SuperuserAccess {
       await this.#updateHba();
       log.warn('Granted temporary superuser access for ten minutes', { by });
       return id;
-    } finally {
-      connection.close();
-    }
+    });
   }
 }

@@ -1,7 +1,7 @@
 /** Validates a restored backup by reading every table and running the user's queries. */
 import {
+  withLocalConnection,
   type LocalPostgresAddress,
-  LocalConnection,
 } from '../../adapters/postgres/local-connection';
 import { runPostgresClient, type ClientProgramOptions } from '../../adapters/postgres/clients';
 import { runProgram } from '../../adapters/postgres/programs';
@@ -170,23 +170,23 @@ async function readTables(
 ): Promise<RestoreCheckResult> {
   const name = `full scan of all tables in database ${database}`;
   const problems: string[] = [];
-  const connection = new LocalConnection({ ...server.address, database });
   try {
-    const tables = await connection.query<{ name: string }>(LIST_TABLES_SQL, {
-      timeoutMs: QUERY_MAX_MS,
-    });
-    for (const { name: table } of tables) {
-      signal.throwIfAborted();
-      const copy = `copy (select * from only ${table}) to '/dev/null'`;
-      await connection.query(copy, { timeoutMs: STATEMENT_MAX_MS }).catch((error: unknown) => {
-        problems.push(`${table}: ${errorMessage(error)}`);
+    const count = await withLocalConnection({ ...server.address, database }, async (connection) => {
+      const tables = await connection.query<{ name: string }>(LIST_TABLES_SQL, {
+        timeoutMs: QUERY_MAX_MS,
       });
-    }
-    if (problems.length === 0) return { name, passed: true, detail: `${tables.length} tables` };
+      for (const { name: table } of tables) {
+        signal.throwIfAborted();
+        const copy = `copy (select * from only ${table}) to '/dev/null'`;
+        await connection.query(copy, { timeoutMs: STATEMENT_MAX_MS }).catch((error: unknown) => {
+          problems.push(`${table}: ${errorMessage(error)}`);
+        });
+      }
+      return tables.length;
+    });
+    if (problems.length === 0) return { name, passed: true, detail: `${count} tables` };
   } catch (error) {
     problems.push(errorMessage(error));
-  } finally {
-    connection.close();
   }
   signal.throwIfAborted();
   return { name, passed: false, detail: summary(problems) };
@@ -197,12 +197,9 @@ async function queryDatabase<Row extends object>(
   database: string,
   text: string,
 ): Promise<readonly Row[]> {
-  const connection = new LocalConnection({ ...address, database });
-  try {
-    return await connection.query<Row>(text, { timeoutMs: QUERY_MAX_MS });
-  } finally {
-    connection.close();
-  }
+  return await withLocalConnection({ ...address, database }, (connection) =>
+    connection.query<Row>(text, { timeoutMs: QUERY_MAX_MS }),
+  );
 }
 
 async function hasProgram(
