@@ -25,6 +25,10 @@ export class OperatingError extends Error {
   }
 }
 
+/** Whether the error is an `OperatingError` with one of these codes. */
+export const hasErrorCode = (error: unknown, ...codes: readonly string[]): boolean =>
+  error instanceof OperatingError && codes.includes(error.code);
+
 /** Returns the message of a thrown value, which need not be an `Error`. */
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

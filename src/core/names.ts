@@ -140,8 +140,6 @@ export const rolePasswordFileName = (role: string): string => `password.${role}`
  * secret that provides it.
  */
 export const subscriptionPasswordFile = (secret: string): string => `publisher.${secret}`;
-/** The path of a secret inside an instance's container. */
-export const secretFilePath = (purpose: SecretPurpose): string => `/run/secrets/${purpose}`;
 
 /**
  * Whether a service or secret name has this cluster's prefix. The test is not exact: a service of

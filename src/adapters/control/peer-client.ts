@@ -14,6 +14,7 @@ import {
   type LeaseExtensionResponse,
   type LeaseExtensionRequest,
 } from '../../core/protocol';
+import { unlessAborted } from '../abort';
 import { awaitWithTimeout } from '../timeout';
 import { queryDns, type HostResolver } from './dns';
 import {
@@ -397,14 +398,6 @@ const unknownPeerError = (peer: string): OperatingError =>
 
 const storedName = (body: string): string =>
   (JSON.parse(body) as { readonly stored: string }).stored;
-
-/** Returns the result of `work`, or rejects with the signal's reason if it aborts first. */
-function unlessAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });
-    work.then(resolve, reject);
-  });
-}
 
 /** Collects the error messages of all attempts, flattening nested AggregateErrors. */
 const collectErrorMessages = (error: unknown): readonly string[] =>

@@ -269,10 +269,6 @@ export const LIST_EXTENSIONS_SQL =
 
 export const DATABASE_OWNER_SQL = `
 select pg_get_userbyid(datdba) as owner from pg_database where datname = $1`;
-/** Terminates all other sessions in the database, including those of superusers. */
-export const TERMINATE_SESSIONS_SQL = `
-select pg_terminate_backend(pid)
-  from pg_stat_activity where datname = $1 and pid <> pg_backend_pid()`;
 /**
  * The functions that the replication role needs for pg_rewind (manual: "pg_rewind", Notes), for
  * previews of the current data, and for upstream checks. Most are executable by PUBLIC by default,
@@ -371,12 +367,6 @@ select translate(
   join pg_roles on pg_roles.oid = relowner
   join pg_namespace on pg_namespace.oid = relnamespace
  where relkind in ('r', 'S') and rolsuper and nspname not in ('pg_catalog', 'information_schema', 'pg_toast')`;
-/**
- * Detects a database left invalid by an interrupted DROP DATABASE. Such a database is unusable and
- * must be dropped again (manual: "DROP DATABASE").
- */
-export const IS_INVALID_DATABASE_SQL = `
-select from pg_database where datname = $1 and datconnlimit = -2`;
 /**
  * Checks whether the server was made read-only because it ran out of disk space for WAL. The query
  * reads the configuration files, because pgswarm's own sessions override the setting.

@@ -4,7 +4,7 @@
  * object is not an error.
  */
 import { diffServiceSpec } from '../../core/swarm/diff';
-import { OperatingError } from '../../core/errors';
+import { hasErrorCode, OperatingError } from '../../core/errors';
 import { NETWORK_MTU_OPTION } from '../../core/installation/initial-service';
 import { imageRegistry } from '../../core/swarm/image-name';
 import {
@@ -24,7 +24,6 @@ import { secretFingerprint } from '../keys';
 import { ANONYMOUS_REGISTRY_AUTH } from '../registry-credentials';
 import { type RegistryAuthLookup } from '../registry-secrets';
 import { type Docker } from './docker';
-import { hasErrorCode } from './errors';
 import { readControlNetwork } from './networks';
 import { removeVolumes } from './volumes';
 

@@ -16,10 +16,9 @@ import {
   type TaskDiagnostics,
 } from '../../core/doctor/diagnostics';
 import { checkSwarmMembership } from '../../core/doctor/engine';
-import { errorMessage } from '../../core/errors';
+import { errorMessage, hasErrorCode } from '../../core/errors';
 import { inspectLocalHost } from '../machine';
 import { type Docker } from './docker';
-import { hasErrorCode } from './errors';
 import {
   parseDockerNetwork,
   parseDockerNode,

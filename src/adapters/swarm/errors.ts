@@ -109,10 +109,6 @@ export function classifyDockerError(
   return new OperatingError(rule.kind, rule.code, text, error);
 }
 
-export function hasErrorCode(error: unknown, code: string): boolean {
-  return error instanceof OperatingError && error.code === code;
-}
-
 interface ErrorDetails {
   readonly status: number | null;
   readonly errno: string | null;

@@ -1,11 +1,12 @@
 /** Builds, pulls and pushes images, and copies them between Docker daemons. */
 import { Readable } from 'node:stream';
 import { type DockerProgressMessage } from '../../core/building/progress';
+import { hasErrorCode } from '../../core/errors';
 import { CLUSTER_LABEL } from '../../core/names';
 import { withDefaultImageTag } from '../../core/swarm/image-name';
 import { ANONYMOUS_REGISTRY_AUTH } from '../registry-credentials';
 import { type Docker } from './docker';
-import { classifyDockerError, hasErrorCode } from './errors';
+import { classifyDockerError } from './errors';
 
 /** The timeout for registry queries, which go through the daemon. */
 export const REGISTRY_TIMEOUT_MS = 15_000;

@@ -1,5 +1,5 @@
 /** Inspects, creates and updates the operator's service, network and root key. */
-import { OperatingError } from '../../core/errors';
+import { hasErrorCode, OperatingError } from '../../core/errors';
 import { isLocalImage, withDefaultImageTag } from '../../core/swarm/image-name';
 import { type ResolvedImage } from '../../core/installation/options';
 import {
@@ -19,7 +19,6 @@ import {
 } from '../../core/names';
 import { type RegistrySecret } from '../registry-secrets';
 import { requireSwarmManager, type Docker } from './docker';
-import { hasErrorCode } from './errors';
 import { REGISTRY_TIMEOUT_MS } from './images';
 import { readControlNetwork } from './networks';
 import { ensureRootKey, findRootKeyFingerprint, importRootKey } from './root-key';

@@ -11,7 +11,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { OperatingError } from '../../core/errors';
+import { hasErrorCode, OperatingError } from '../../core/errors';
 import {
   findRootKeySecret,
   withNextRootKey,
@@ -22,7 +22,6 @@ import {
 import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../core/names';
 import { fingerprint } from '../keys';
 import { type Docker } from './docker';
-import { hasErrorCode } from './errors';
 
 const KEY_BYTES = 32;
 const ATTEMPTS_MAX = 5;

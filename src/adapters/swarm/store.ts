@@ -5,12 +5,11 @@
  * sequence" after a concurrent write.
  */
 import { toStoredRecord, upgradeStoredRecord } from '../../core/earlier-records';
-import { OperatingError } from '../../core/errors';
+import { hasErrorCode, OperatingError } from '../../core/errors';
 import { stripFormatVersion, withFormatVersion } from '../../core/format-version';
 import { RECORD_PAYLOAD_LABEL } from '../../core/names';
 import { type Store, type StoredRecord } from '../../core/ports';
 import { type Docker } from './docker';
-import { hasErrorCode } from './errors';
 
 /**
  * The size limit for a record, safely below the 900 kB that Swarm accepts in a label. Normal

@@ -4,9 +4,8 @@
  * container is removed.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { errorMessage } from '../../core/errors';
+import { errorMessage, hasErrorCode } from '../../core/errors';
 import { createDockerClient, type Docker } from './docker';
-import { hasErrorCode } from './errors';
 
 const ATTEMPTS_MAX = 30;
 const RETRY_AFTER_MS = 1_000;

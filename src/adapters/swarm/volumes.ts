@@ -7,10 +7,9 @@
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, hasErrorCode, OperatingError } from '../../core/errors';
 import { type SwarmStep } from '../../core/steps';
 import { type Docker } from './docker';
-import { hasErrorCode } from './errors';
 
 type RemoveVolumes = Extract<SwarmStep, { kind: 'remove-volumes' }>;
 

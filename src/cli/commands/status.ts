@@ -1,6 +1,5 @@
 /** `pgswarm status`: shows server roles, lag, term, problems and the last primary change. */
-import { hasErrorCode } from '../../adapters/swarm/errors';
-import { errorMessage } from '../../core/errors';
+import { errorMessage, hasErrorCode } from '../../core/errors';
 import { serviceName } from '../../core/names';
 import { formatDirectReports } from '../text/direct-reports-text';
 import { listClusterNames, loadCluster, type LoadedCluster } from '../cluster';

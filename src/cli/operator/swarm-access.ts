@@ -3,12 +3,11 @@
  * Docker context.
  */
 import { performance } from 'node:perf_hooks';
-import { OperatingError } from '../../core/errors';
+import { hasErrorCode, OperatingError } from '../../core/errors';
 import { CLUSTER_LABEL, OPERATOR_SERVICE } from '../../core/names';
 import { listAttachedServices } from '../../adapters/swarm/attached-services';
 import { Docker } from '../../adapters/swarm/docker';
 import { findDockerEndpoint, isSecureDockerEndpoint } from '../../adapters/swarm/endpoint';
-import { hasErrorCode } from '../../adapters/swarm/errors';
 import { collectSwarmDiagnostics } from '../../adapters/swarm/diagnostics';
 import { ImageClient } from '../../adapters/swarm/images';
 import { InstallationClient } from '../../adapters/swarm/installation';

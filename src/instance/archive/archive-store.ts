@@ -12,7 +12,7 @@
  */
 import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { fallbackIfNotFound } from '../../adapters/files/missing';
+import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 import { syncDirectory, syncFile } from '../../adapters/postgres/durable-files';
 import { type SegmentInventory } from '../../core/archive/inventory';
 import {
@@ -513,15 +513,5 @@ function archiveConflictError(
     `could not archive ${path} (SHA-256 prefix ${hash}): archive ${archive} already contains a file with this name but different contents ` +
       `(${names}). Two servers have written conflicting WAL. Determine which server belongs to this cluster, ` +
       'and move the archived file out of the archive if it came from the wrong server. PostgreSQL retains its copy until the conflict is resolved.',
-  );
-}
-
-async function pathExists(path: string): Promise<boolean> {
-  return await stat(path).then(
-    () => true,
-    (error: unknown) => {
-      if (getErrno(error) === 'ENOENT') return false;
-      throw error;
-    },
   );
 }

@@ -2,9 +2,9 @@
  * Selects the PostgreSQL programs in an image that contains several major versions. All components
  * run them through one symbolic link, so the version can change without restarting the container.
  */
-import { access, readdir, rename, rm, symlink } from 'node:fs/promises';
+import { readdir, rename, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfNotFound } from '../../adapters/files/missing';
+import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { detectPostgresMajorVersion } from '../../adapters/postgres/new-data-directory';
 import { OperatingError } from '../../core/errors';
@@ -75,7 +75,7 @@ async function listVersions(root: string): Promise<readonly number[]> {
   const versions: number[] = [];
   for (const name of names.filter((each) => /^\d+$/.test(each))) {
     const server = join(root, name, 'bin', 'postgres');
-    if (await access(server).then(() => true, fallbackIfNotFound(false))) versions.push(+name);
+    if (await pathExists(server)) versions.push(+name);
   }
   return versions.toSorted((a, b) => a - b);
 }

@@ -2,9 +2,9 @@
  * Carries out the file system steps in `core/major-upgrade/journal.ts`. PostgreSQL must be stopped,
  * except to release the kept data.
  */
-import { access, readdir, rename } from 'node:fs/promises';
+import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfNotFound } from '../../adapters/files/missing';
+import { pathExists } from '../../adapters/files/missing';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import {
   readTextFileIfExists,
@@ -167,7 +167,7 @@ async function executeStep(
 async function finishRevert(volume: string, { before, after }: UpgradeJournal): Promise<void> {
   const global = join(volume, NAMES.data, 'global');
   const control = join(global, 'pg_control');
-  if (!(await access(control).then(() => true, fallbackIfNotFound(false)))) {
+  if (!(await pathExists(control))) {
     // See "Reverting to old cluster" in the manual of pg_upgrade.
     await rename(`${control}.old`, control);
   }

@@ -1,7 +1,7 @@
 /** Reads and writes the files that pgswarm manages in the data directory. */
-import { access, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfNotFound } from '../../adapters/files/missing';
+import { pathExists } from '../../adapters/files/missing';
 import {
   readTextFileIfExists,
   removeFileDurably,
@@ -72,7 +72,9 @@ export async function writePostgresSettings(
   await writeFileDurably(join(directory, MAIN_CONFIG_FILE), renderMainConfig());
   await writeFileDurably(join(directory, AUTO_FILE), '');
   const summaries = join(directory, WAL_SUMMARY_CONFIG_FILE);
-  if (!(await exists(summaries))) await writeFileDurably(summaries, renderWalSummaryConfig(false));
+  if (!(await pathExists(summaries))) {
+    await writeFileDurably(summaries, renderWalSummaryConfig(false));
+  }
 }
 
 /**
@@ -87,7 +89,7 @@ export async function writeHbaFile(
   const path = join(directory, HBA_FILE);
   const kept = join(directory, KEPT_HBA_FILE);
   const before = await readTextFileIfExists(path);
-  if (before !== null && before !== text && !(await exists(kept))) {
+  if (before !== null && before !== text && !(await pathExists(kept))) {
     await writeFileDurably(kept, before);
   }
   await writeFileDurably(path, text);
@@ -142,7 +144,7 @@ export async function raiseHotStandbyLimits(
 
 /** Whether the generated settings file exists. */
 export async function hasSettingsFile(directory: string): Promise<boolean> {
-  return await exists(join(directory, SETTINGS_FILE));
+  return await pathExists(join(directory, SETTINGS_FILE));
 }
 
 export async function writeUpstreamConfig(
@@ -208,7 +210,7 @@ export async function writeStandbySignal(directory: string): Promise<void> {
 }
 
 export async function hasStandbySignal(directory: string): Promise<boolean> {
-  return await exists(join(directory, STANDBY_SIGNAL));
+  return await pathExists(join(directory, STANDBY_SIGNAL));
 }
 
 /**
@@ -216,11 +218,11 @@ export async function hasStandbySignal(directory: string): Promise<boolean> {
  * backup and no WAL has been replayed yet.
  */
 export async function hasBackupLabel(directory: string): Promise<boolean> {
-  return await exists(join(directory, 'backup_label'));
+  return await pathExists(join(directory, 'backup_label'));
 }
 
 export async function hasPostgresData(directory: string): Promise<boolean> {
-  return await exists(join(directory, 'PG_VERSION'));
+  return await pathExists(join(directory, 'PG_VERSION'));
 }
 
 /**
@@ -230,8 +232,4 @@ export async function hasPostgresData(directory: string): Promise<boolean> {
  */
 export async function removeStalePidFile(directory: string): Promise<void> {
   await rm(join(directory, 'postmaster.pid'), { force: true });
-}
-
-async function exists(path: string): Promise<boolean> {
-  return await access(path).then(() => true, fallbackIfNotFound(false));
 }

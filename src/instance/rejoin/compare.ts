@@ -1,5 +1,6 @@
 /** Determines whether the local data directory contains WAL that the upstream lacks. */
 import { join } from 'node:path';
+import { unlessAborted } from '../../adapters/abort';
 import { readControlFields } from '../../adapters/postgres/control-data';
 import { summarizeDivergedWal, type WalDumpSource } from '../../adapters/postgres/diverged-wal';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
@@ -59,6 +60,7 @@ export async function compareWalWithUpstream(
   signal: AbortSignal,
 ): Promise<UpstreamComparison> {
   const { postgres, secrets } = context;
+  // The wait must be abortable, because an upstream whose address has changed will never respond.
   const queryUpstream = async (): Promise<UpstreamTimelineInfo> =>
     await unlessAborted(signal, queryUpstreamOrExplain(upstream, secrets.replication));
   const before = await queryUpstream();
@@ -109,17 +111,6 @@ export async function findAndRecordWalMismatch(
     log.warn('Could not compare WAL with the upstream', { error: errorMessage(error) });
     return null;
   }
-}
-
-/**
- * Waits for a response unless `signal` is aborted. The wait must be abortable, because an upstream
- * whose address has changed will never respond.
- */
-async function unlessAborted<T>(signal: AbortSignal, answer: Promise<T>): Promise<T> {
-  const aborted = new Promise<never>((_, reject) => {
-    signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });
-  });
-  return await Promise.race([answer, aborted]);
 }
 
 /** Reads a stopped server's timeline history and a lower bound for its final LSN. */

@@ -3,12 +3,13 @@
  * wrong size or a restore drill reported it as damaged. Suspect objects are downloaded and
  * verified, so that a listing or transfer error never causes an intact upload to be deleted.
  */
+import { hasErrorCode } from '../../core/errors';
 import { hasWrongPartSize, uploadPartId } from '../../core/remote/damage';
 import { BACKUPS_PREFIX } from '../../core/remote/items';
 import { type UploadPartListEntry, type UploadPart } from '../../core/remote/parts';
 import { type DrillCorruptionReport } from '../../core/remote/report';
 import { type FileUpload, type OffSiteStoreIndex } from '../../core/remote/store-index';
-import { hasErrorCode, isUnreadableObjectError } from './failures';
+import { isUnreadableObjectError } from './failures';
 
 export class CorruptObjectDetector {
   readonly #reported: ReadonlySet<string> | null;

@@ -2,9 +2,8 @@
  * Deletes obsolete uploads from the off-site store. A store that denies deletions is a supported
  * configuration, not a failure.
  */
-import { errorMessage } from '../../core/errors';
+import { errorMessage, hasErrorCode } from '../../core/errors';
 import { type ObsoleteUploads } from '../../core/remote/obsolete';
-import { hasErrorCode } from './failures';
 import { type StoreListingStats, type OffSiteLocation } from './location';
 import { type TransferRunContext } from './pacing';
 

@@ -8,7 +8,7 @@ import { createRemainingTimeEstimator } from '../../adapters/remaining-time';
 import { createStallNotice } from '../../adapters/stall-notice';
 import { type Log } from '../../adapters/log';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, hasErrorCode, OperatingError } from '../../core/errors';
 import {
   chooseDatabaseSystemToRestore,
   planDownload,
@@ -25,7 +25,7 @@ import {
   type RestoreDownloadOptions,
 } from '../restore/download';
 import { createRestoreSourceError, requireBackupVersion } from '../restore/source-archive';
-import { hasErrorCode, MAX_STORE_LISTINGS, OffSiteStoreReader } from '../restore/store-reader';
+import { MAX_STORE_LISTINGS, OffSiteStoreReader } from '../restore/store-reader';
 import { createDirectoryDurably } from '../../adapters/postgres/durable-files';
 import { selectMissingFiles, type PresentFiles } from '../../core/remote/recall';
 

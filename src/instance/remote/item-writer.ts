@@ -3,11 +3,11 @@
  */
 import { splitIntoParts } from '../../adapters/remote/split-parts';
 import { RetryWindow } from '../../adapters/retry-window';
-import { OperatingError } from '../../core/errors';
+import { hasErrorCode, OperatingError } from '../../core/errors';
 import { BACKUPS_PREFIX } from '../../core/remote/items';
 import { type UploadPart } from '../../core/remote/parts';
 import { hasUploadPart, isUploadComplete } from '../../core/remote/store-index';
-import { hasErrorCode, isUnreadableObjectError } from './failures';
+import { isUnreadableObjectError } from './failures';
 import { type OffSiteLocation } from './location';
 import { type TransferRunContext } from './pacing';
 import { crc32 } from 'node:zlib';

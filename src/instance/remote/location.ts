@@ -8,6 +8,7 @@ import { text } from 'node:stream/consumers';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { type CataloguedBackup } from '../../core/backup/backup';
 import { parseBackupMetadata } from '../../core/backup/backup-json';
+import { hasErrorCode } from '../../core/errors';
 import { hasWrongPartSize } from '../../core/remote/damage';
 import {
   BACKUP_METADATA_PREFIX,
@@ -27,7 +28,7 @@ import {
 } from '../../core/remote/store-index';
 import { type WorkerRunContext } from '../workers/worker';
 import { CorruptObjectDetector } from './damage-check';
-import { hasErrorCode, isUnreadableObjectError } from './failures';
+import { isUnreadableObjectError } from './failures';
 import { detectEncryptionKeys } from './key-probe';
 import { forEachWithYield, type TransferRunContext } from './pacing';
 import { verifyDownloadedWalChecksum } from './wal-checksum';

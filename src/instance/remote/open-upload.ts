@@ -17,7 +17,7 @@ import {
   parseWalSegmentName,
   parseWalFileName,
 } from '../../core/archive/wal-files';
-import { OperatingError } from '../../core/errors';
+import { hasErrorCode, OperatingError } from '../../core/errors';
 import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
 import { type UploadPart } from '../../core/remote/parts';
 import { formatReplacementMarker, isUploadReplaced } from '../../core/remote/replacements';
@@ -25,7 +25,7 @@ import { hasUnknownLength, type FileUpload } from '../../core/remote/store-index
 import { timelineHistoryFileName } from '../../core/replication/timelines';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
 import { type WorkerRunContext } from '../workers/worker';
-import { hasErrorCode, isUnreadableObjectError } from './failures';
+import { isUnreadableObjectError } from './failures';
 import { type OffSiteLocation } from './location';
 
 type OpenSegment = NonNullable<Archive['segmentInUse']>;

@@ -1,8 +1,7 @@
 /** Plans a restore from the local archive, and downloads what it lacks from the off-site store. */
 import { type RestoreRequest } from '../../core/archive/choose-backup';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, hasErrorCode, OperatingError } from '../../core/errors';
 import { type RestorePlan } from '../restore/plan';
-import { hasErrorCode } from '../restore/store-reader';
 
 export type RecallablePlan = Pick<RestorePlan, 'backups' | 'isBehindAll'>;
 

@@ -2,7 +2,8 @@
  * Re-encrypts off-site files and backups that still use an old key. This is crash-safe, because
  * nothing is overwritten and the old upload is deleted only after the new upload is complete.
  */
-import { hasErrorCode, isUnreadableObjectError } from './failures';
+import { hasErrorCode } from '../../core/errors';
+import { isUnreadableObjectError } from './failures';
 import { type MultipartUploader } from './item-writer';
 import { type OffSiteLocation } from './location';
 import { type TransferRunContext } from './pacing';

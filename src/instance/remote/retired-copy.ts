@@ -6,8 +6,7 @@ import {
   OWNER_MARKER_PREFIX,
 } from '../../core/remote/items';
 import { type WorkerRunContext } from '../workers/worker';
-import { errorMessage } from '../../core/errors';
-import { hasErrorCode } from './failures';
+import { errorMessage, hasErrorCode } from '../../core/errors';
 
 async function listOwners(
   remote: OffSiteRepository,

@@ -14,13 +14,12 @@ import {
   formatWalFileName,
   type WalSegment,
 } from '../../core/archive/wal-files';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, hasErrorCode, OperatingError } from '../../core/errors';
 import { formatRemoteWalName } from '../../core/remote/items';
 import { isUploadReadable } from '../../core/remote/store-index';
 import { type WalArchiveReader } from '../archive/archive';
 import { type WalFileLocation } from '../archive/archive-store';
 import { type WorkerRunContext } from '../workers/worker';
-import { hasErrorCode } from './failures';
 import { MultipartUploader } from './item-writer';
 import { type StoreListingStats, type OffSiteLocation } from './location';
 import { forEachWithYield, type TransferRunContext } from './pacing';

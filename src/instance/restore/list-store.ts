@@ -3,6 +3,7 @@
  * anything.
  */
 import { rm } from 'node:fs/promises';
+import { hasErrorCode } from '../../core/errors';
 import { planDownload } from '../../core/remote/choose';
 import {
   RESTORE_TO_LATEST_REQUEST,
@@ -12,7 +13,6 @@ import {
 import { isRemoteFileAvailable } from '../../core/remote/stored-database';
 import { forEachConcurrently } from '../../adapters/concurrently';
 import {
-  hasErrorCode,
   listUploadParts,
   MAX_STORE_LISTINGS,
   OffSiteStoreReader,

@@ -37,8 +37,7 @@ import { createRestoreSourceError, SourceArchive, requireBackupVersion } from '.
 import { ScratchServer, type RecoveryRequest, type RecoveryProgress } from './scratch-server';
 import { withWalReader } from './wal-records';
 import { IMPORT_MANIFEST_FILE } from '../import/manifest';
-import { hasErrorCode } from './store-reader';
-import { errorMessage } from '../../core/errors';
+import { errorMessage, hasErrorCode } from '../../core/errors';
 import { randomUUID } from 'node:crypto';
 
 interface NewClusterOptions extends NewDataDirectoryOptions {

@@ -1,6 +1,7 @@
 /** Holds what an in-place restore has prepared while the cluster was still serving clients. */
 import { mkdir, rename } from 'node:fs/promises';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
+import { hasErrorCode } from '../../core/errors';
 import { type BackupManager } from '../backup/backups';
 import {
   checkDataVolumeReserve,
@@ -9,7 +10,6 @@ import {
 } from '../backup/disk-space';
 import { estimateBackupChainBytes, unpackBackupChain } from '../backup/unpack';
 import { unpackedBackupDirectory } from '../volume/volume';
-import { hasErrorCode } from './store-reader';
 
 export interface RestorePreparationOptions {
   /** The data volume. */

@@ -16,7 +16,7 @@ import { type RestoreRequest } from '../../core/archive/choose-backup';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/archive/wal-files';
 import { type Backup } from '../../core/backup/backup';
 import { parseBackupMetadata } from '../../core/backup/backup-json';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, hasErrorCode, OperatingError } from '../../core/errors';
 import { selectOpenWalSegments } from '../../core/remote/choose';
 import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
 import { RemoteFileCollector } from '../../core/remote/item-collector';
@@ -54,9 +54,6 @@ type Run = NonNullable<RemoteFile['completeUpload']>;
  * are listed but before they are downloaded.
  */
 export const MAX_STORE_LISTINGS = 10;
-
-export const hasErrorCode = (error: unknown, ...codes: readonly string[]): boolean =>
-  error instanceof OperatingError && codes.includes(error.code);
 
 const isUnreadable = (error: unknown): boolean =>
   hasErrorCode(error, 'RemoteKeyMissing', 'RemoteDamaged');
