@@ -12,6 +12,7 @@ import {
   segmentStartLsn,
 } from '../../core/archive/wal-files';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
+import { WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
 import { type TimelineRange } from '../../core/replication/timelines';
 import { computeRecordEndLsn } from './wal-record';
 import { runPgWaldump } from './waldump';
@@ -160,11 +161,12 @@ async function writtenSegments(
   return numbers;
 }
 
-/** Reads `xlp_pageaddr` (bytes 8 to 15) from the segment's first page header. */
+/** Reads `xlp_pageaddr` from the segment's first page header. */
 async function firstPageAddress(path: string): Promise<bigint> {
   const file = await open(path, 'r');
   try {
-    const { buffer } = await file.read(Buffer.alloc(8), 0, 8, 8);
+    const { addressAt, addressBytes } = WAL_PAGE_HEADER;
+    const { buffer } = await file.read(Buffer.alloc(addressBytes), 0, addressBytes, addressAt);
     return buffer.readBigUInt64LE();
   } finally {
     await file.close();

@@ -9,6 +9,13 @@
  * header, records can span pages, and a record's CRC-32C covers everything except the checksum
  * field.
  */
+import {
+  WAL_ALIGNMENT_BYTES,
+  WAL_LONG_PAGE_HEADER,
+  WAL_PAGE_FLAGS,
+  WAL_PAGE_HEADER,
+  WAL_RECORD_HEADER,
+} from '../../core/postgres/wal-layout';
 import { type Tablespace } from './tablespaces';
 
 /** The result of scanning one segment. */
@@ -21,8 +28,6 @@ export interface TablespaceScanResult {
   readonly unfinished: Buffer | null;
 }
 
-const PAGE_HEADER = { isContinued: 0x1, isLong: 0x2, bytes: 24, longBytes: 40, pageBytesAt: 36 };
-const RECORD = { bytes: 24, infoAt: 16, managerAt: 17, checksumAt: 20 };
 /**
  * Identifies a WAL switch record (`RM_XLOG_ID`, `XLOG_SWITCH`), which is always the last record in
  * its segment.
@@ -55,19 +60,19 @@ export function stripTablespaceLocations(
   before: Buffer | null,
 ): TablespaceScanResult {
   const tablespaces: Tablespace[] = [];
-  const magic = segment.readUInt16LE(0);
+  const magic = segment.readUInt16LE(WAL_PAGE_HEADER.magicAt);
   if (magic === 0) return { tablespaces, unfinished: null };
-  const pageBytes = segment.readUInt32LE(PAGE_HEADER.pageBytesAt);
+  const pageBytes = segment.readUInt32LE(WAL_LONG_PAGE_HEADER.pageBytesAt);
   const { position: first, left } = headerAt(segment, 0);
   const rest = collect(segment, { at: first, left, pageBytes });
   if (before !== null && left > 0) refuseCreate(joinPieces(segment, rest.pieces, before));
   for (let at = aligned(rest.end); at < segment.length;) {
     if (at % pageBytes === 0) {
-      if (segment.readUInt16LE(at) !== magic) break;
+      if (segment.readUInt16LE(at + WAL_PAGE_HEADER.magicAt) !== magic) break;
       at = headerAt(segment, at).position;
     }
-    const bytes = segment.readUInt32LE(at);
-    if (bytes < RECORD.bytes) break;
+    const bytes = segment.readUInt32LE(at + WAL_RECORD_HEADER.lengthAt);
+    if (bytes < WAL_RECORD_HEADER.bytes) break;
     const { pieces, end, state } = collect(segment, { at, left: bytes, pageBytes });
     const isSmall = bytes <= SMALL_BYTES;
     if (state === 'continued') {
@@ -105,11 +110,12 @@ function stripLocation(
 
 /** Returns the offset after a page header, and the remaining length of any continued record. */
 function headerAt(segment: Buffer, at: number): { position: number; left: number } {
-  const info = segment.readUInt16LE(at + 2);
-  const { isLong, isContinued, longBytes, bytes } = PAGE_HEADER;
+  const { infoAt, remainingLengthAt } = WAL_PAGE_HEADER;
+  const { isLong, isContinued } = WAL_PAGE_FLAGS;
+  const info = segment.readUInt16LE(at + infoAt);
   return {
-    position: at + ((info & isLong) === 0 ? bytes : longBytes),
-    left: (info & isContinued) === 0 ? 0 : segment.readUInt32LE(at + 16),
+    position: at + ((info & isLong) === 0 ? WAL_PAGE_HEADER : WAL_LONG_PAGE_HEADER).bytes,
+    left: (info & isContinued) === 0 ? 0 : segment.readUInt32LE(at + remainingLengthAt),
   };
 }
 
@@ -163,7 +169,8 @@ function writeRecord(segment: Buffer, pieces: readonly Piece[], record: Buffer):
 }
 
 const hasRecordType = (record: Buffer, { manager, info }: typeof CREATE): boolean =>
-  record[RECORD.managerAt] === manager && ((record[RECORD.infoAt] ?? 0) & INFO_MASK) === info;
+  record[WAL_RECORD_HEADER.managerAt] === manager &&
+  ((record[WAL_RECORD_HEADER.infoAt] ?? 0) & INFO_MASK) === info;
 
 /**
  * Whether the record is a CREATE TABLESPACE record with a valid checksum. Corrupt records are
@@ -171,13 +178,13 @@ const hasRecordType = (record: Buffer, { manager, info }: typeof CREATE): boolea
  */
 const isCreate = (record: Buffer): boolean =>
   hasRecordType(record, CREATE) &&
-  record.readUInt32LE(RECORD.checksumAt) === computeChecksum(record);
+  record.readUInt32LE(WAL_RECORD_HEADER.checksumAt) === computeChecksum(record);
 
 /**
  * Clears the record's location in place, updates its checksum, and returns the original location.
  */
 function clearLocation(record: Buffer): readonly Tablespace[] {
-  let at = RECORD.bytes;
+  let at = WAL_RECORD_HEADER.bytes;
   if (record[at] === BLOCK.origin) at += 3;
   if (record[at] === BLOCK.transaction) at += 5;
   if (record[at] === BLOCK.short) at += 2;
@@ -187,11 +194,12 @@ function clearLocation(record: Buffer): readonly Tablespace[] {
   const path = record.subarray(at + 4);
   const location = path.toString('utf8', 0, Math.max(path.indexOf(0), 0));
   path.fill(0);
-  record.writeUInt32LE(computeChecksum(record), RECORD.checksumAt);
+  record.writeUInt32LE(computeChecksum(record), WAL_RECORD_HEADER.checksumAt);
   return location === '' ? [] : [{ oid, location }];
 }
 
-const aligned = (position: number): number => Math.ceil(position / 8) * 8;
+const aligned = (position: number): number =>
+  Math.ceil(position / WAL_ALIGNMENT_BYTES) * WAL_ALIGNMENT_BYTES;
 
 /** The CRC-32C polynomial in reflected form (port/pg_crc32c_sb8.c). */
 const POLYNOMIAL = 0x82f63b78;
@@ -206,8 +214,9 @@ const TABLE = Uint32Array.from({ length: 256 }, (_, byte) => {
  * `XLogRecordAssemble`).
  */
 function computeChecksum(record: Buffer): number {
+  const { bytes, checksumAt } = WAL_RECORD_HEADER;
   let value = 0xffffffff;
-  for (const part of [record.subarray(RECORD.bytes), record.subarray(0, RECORD.checksumAt)]) {
+  for (const part of [record.subarray(bytes), record.subarray(0, checksumAt)]) {
     for (const byte of part) value = (value >>> 8) ^ (TABLE[(value ^ byte) & 0xff] ?? 0);
   }
   return (value ^ 0xffffffff) >>> 0;

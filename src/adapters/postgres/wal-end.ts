@@ -7,11 +7,10 @@
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { lsnToBytes, type Lsn } from '../../core/postgres/lsn';
+import { WAL_PAGE_BYTES, WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
 
 const SEGMENT_NAME = /^([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})$/;
-const PAGE_BYTES = 8192n;
-const ADDRESS_OFFSET = 8;
-const ADDRESS_BYTES = 8;
+const PAGE_BYTES = BigInt(WAL_PAGE_BYTES);
 
 interface Segments {
   readonly bytes: bigint;
@@ -77,14 +76,11 @@ async function isWritten({ bytes, paths }: Segments, page: bigint): Promise<bool
   const file = path === undefined ? null : await open(path, 'r').catch(() => null);
   if (file === null) return false;
   try {
-    const offset = Number(position % bytes) + ADDRESS_OFFSET;
-    const { bytesRead, buffer } = await file.read(
-      Buffer.alloc(ADDRESS_BYTES),
-      0,
-      ADDRESS_BYTES,
-      offset,
-    );
-    return bytesRead === ADDRESS_BYTES && buffer.readBigUInt64LE() === position;
+    const { addressAt, addressBytes } = WAL_PAGE_HEADER;
+    const offset = Number(position % bytes) + addressAt;
+    const buffer = Buffer.alloc(addressBytes);
+    const { bytesRead } = await file.read(buffer, 0, addressBytes, offset);
+    return bytesRead === addressBytes && buffer.readBigUInt64LE() === position;
   } finally {
     await file.close();
   }

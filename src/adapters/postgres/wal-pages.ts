@@ -7,18 +7,14 @@ import {
   type WalSegment,
 } from '../../core/archive/wal-files';
 import { lsnToBytes, type Lsn } from '../../core/postgres/lsn';
+import { WAL_PAGE_BYTES, WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
 import { timelineHistoryFileName, parseTimelineHistory } from '../../core/replication/timelines';
 import {
   classifyWalPage,
-  WAL_PAGE_BYTES,
   type WalPageHeader,
   type WalPageOrigin,
 } from '../../core/postgres/wal-page';
 import { readTextFileIfExists, syncDirectory } from './durable-files';
-
-const TIMELINE_OFFSET = 4;
-const ADDRESS_OFFSET = 8;
-const HEADER_BYTES = 16;
 
 export interface WalDirectory {
   readonly path: string;
@@ -190,17 +186,11 @@ async function classifyPage(
 }
 
 async function readHeader(file: FileHandle, offset: number): Promise<WalPageHeader | null> {
-  const { bytesRead, buffer } = await file.read(
-    Buffer.alloc(HEADER_BYTES),
-    0,
-    HEADER_BYTES,
-    offset,
-  );
-  if (bytesRead < HEADER_BYTES) return null;
-  return {
-    timeline: buffer.readUInt32LE(TIMELINE_OFFSET),
-    address: buffer.readBigUInt64LE(ADDRESS_OFFSET),
-  };
+  const { timelineAt, addressAt, addressBytes } = WAL_PAGE_HEADER;
+  const buffer = Buffer.alloc(addressAt + addressBytes);
+  const { bytesRead } = await file.read(buffer, 0, buffer.length, offset);
+  if (bytesRead < buffer.length) return null;
+  return { timeline: buffer.readUInt32LE(timelineAt), address: buffer.readBigUInt64LE(addressAt) };
 }
 
 async function withSegment<T>(

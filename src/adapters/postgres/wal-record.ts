@@ -1,22 +1,23 @@
 /**
  * Computes the end LSN of a WAL record in the same way as WAL replay. A record starts with its
- * total length (uint32, `XLogRecord.xl_tot_len` in access/xlogrecord.h) and continues after the
- * header of each page it spans. The end is rounded up to a multiple of 8 bytes
- * (access/xlog_internal.h; xlogreader.c, `NextRecPtr`). This holds for all supported PostgreSQL
- * versions.
+ * total length and continues after the header of each page it spans. The end is rounded up to the
+ * alignment of records (xlogreader.c, `NextRecPtr`).
  */
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { segmentNameAtLsn } from '../../core/archive/wal-files';
 import { formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
+import {
+  WAL_ALIGNMENT_BYTES,
+  WAL_LONG_PAGE_HEADER,
+  WAL_PAGE_BYTES,
+  WAL_PAGE_HEADER,
+  WAL_RECORD_HEADER,
+} from '../../core/postgres/wal-layout';
 import { fallbackIfNotFound } from '../files/missing';
 
-const PAGE_BYTES = 8192n;
-const PAGE_HEADER_BYTES = 24n;
-/** The first page of a segment has a longer header. */
-const SEGMENT_HEADER_BYTES = 40n;
-const ALIGNMENT_BYTES = 8n;
-const LENGTH_BYTES = 4;
+const PAGE_BYTES = BigInt(WAL_PAGE_BYTES);
+const ALIGNMENT_BYTES = BigInt(WAL_ALIGNMENT_BYTES);
 
 export interface WalSegmentLayout {
   readonly timeline: number;
@@ -36,13 +37,10 @@ export async function readRecordEndLsn(
   const file = await open(segment, 'r').catch(fallbackIfNotFound(null));
   if (file === null) return null;
   try {
-    const { bytesRead, buffer } = await file.read(
-      Buffer.alloc(LENGTH_BYTES),
-      0,
-      LENGTH_BYTES,
-      offset,
-    );
-    const length = bytesRead === LENGTH_BYTES ? buffer.readUInt32LE() : 0;
+    const { lengthAt, lengthBytes } = WAL_RECORD_HEADER;
+    const buffer = Buffer.alloc(lengthBytes);
+    const { bytesRead } = await file.read(buffer, 0, lengthBytes, offset + lengthAt);
+    const length = bytesRead === lengthBytes ? buffer.readUInt32LE() : 0;
     return length === 0 ? null : computeRecordEndLsn(start, length, place.segmentBytes);
   } finally {
     await file.close();
@@ -58,7 +56,8 @@ export function computeRecordEndLsn(start: Lsn, length: number, segmentBytes: nu
     if (left <= pageBytesLeft) break;
     left -= pageBytesLeft;
     position += pageBytesLeft;
-    position += position % BigInt(segmentBytes) === 0n ? SEGMENT_HEADER_BYTES : PAGE_HEADER_BYTES;
+    const header = position % BigInt(segmentBytes) === 0n ? WAL_LONG_PAGE_HEADER : WAL_PAGE_HEADER;
+    position += BigInt(header.bytes);
   }
   const end = position + left;
   return formatLsn(end + ((ALIGNMENT_BYTES - (end % ALIGNMENT_BYTES)) % ALIGNMENT_BYTES));

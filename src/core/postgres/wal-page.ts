@@ -7,15 +7,8 @@
  * timeline remain in the rest of the page. The next recovery would mistake them for the upstream's.
  */
 import { formatLsn, lsnToBytes, type Lsn } from './lsn';
+import { WAL_LONG_PAGE_HEADER, WAL_PAGE_BYTES, WAL_PAGE_HEADER } from './wal-layout';
 
-/** The WAL page size of all PostgreSQL builds that pgswarm runs (`--with-wal-blocksize`). */
-export const WAL_PAGE_BYTES = 8192;
-
-/**
- * Header sizes for a segment's first page and for other pages (`SizeOfXLogLongPHD`,
- * `SizeOfXLogShortPHD`).
- */
-const HEADER_BYTES = { long: 40n, short: 24n };
 const SEGMENT_BYTES_MIN = 1024n ** 2n;
 
 /**
@@ -25,11 +18,9 @@ const SEGMENT_BYTES_MIN = 1024n ** 2n;
  */
 export function trimTrailingPageHeader(lsn: Lsn): Lsn {
   const position = lsnToBytes(lsn);
-  if (position % SEGMENT_BYTES_MIN === HEADER_BYTES.long) {
-    return formatLsn(position - HEADER_BYTES.long);
-  }
-  const isAfterHeader = position % BigInt(WAL_PAGE_BYTES) === HEADER_BYTES.short;
-  return isAfterHeader ? formatLsn(position - HEADER_BYTES.short) : lsn;
+  const [long, short] = [BigInt(WAL_LONG_PAGE_HEADER.bytes), BigInt(WAL_PAGE_HEADER.bytes)];
+  if (position % SEGMENT_BYTES_MIN === long) return formatLsn(position - long);
+  return position % BigInt(WAL_PAGE_BYTES) === short ? formatLsn(position - short) : lsn;
 }
 
 /** Fields of `XLogPageHeaderData` (access/xlog_internal.h). */

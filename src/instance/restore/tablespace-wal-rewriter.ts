@@ -6,11 +6,9 @@ import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { stripTablespaceLocations } from '../../adapters/postgres/tablespace-records';
 import { addTablespaceLocations } from '../../adapters/postgres/tablespaces';
+import { WAL_LONG_PAGE_HEADER, WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
 
 const SEGMENT = /^[0-9A-F]{24}$/;
-/** Byte offsets in the WAL page header: the page address and the segment size (first page only). */
-const ADDRESS_AT = 8;
-const SEGMENT_BYTES_AT = 32;
 
 export class TablespaceWalRewriter {
   readonly #dataDirectory: string;
@@ -40,12 +38,14 @@ export class TablespaceWalRewriter {
     const file = await open(path, 'r+');
     try {
       const segment = await file.readFile();
-      if (segment.length < ADDRESS_AT + 8) return;
-      const start = segment.readBigUInt64LE(ADDRESS_AT);
+      const { addressAt, addressBytes } = WAL_PAGE_HEADER;
+      if (segment.length < addressAt + addressBytes) return;
+      const start = segment.readBigUInt64LE(addressAt);
       const before = this.#unfinished.get(start) ?? null;
       const { tablespaces, unfinished } = stripTablespaceLocations(segment, before);
       if (unfinished !== null) {
-        this.#unfinished.set(start + BigInt(segment.readUInt32LE(SEGMENT_BYTES_AT)), unfinished);
+        const segmentBytes = segment.readUInt32LE(WAL_LONG_PAGE_HEADER.segmentBytesAt);
+        this.#unfinished.set(start + BigInt(segmentBytes), unfinished);
       }
       if (tablespaces.length === 0) return;
       await addTablespaceLocations(this.#dataDirectory, tablespaces);
