@@ -8,6 +8,7 @@ import { Agent } from 'node:http';
 import { type Socket } from 'node:net';
 import { Duplex, type Readable, type Writable } from 'node:stream';
 import { OperatingError, type ErrorKind } from '../../core/errors';
+import { quoteShellArgument } from '../shell';
 
 /** An HTTP agent whose connections are `ssh` processes. An idle one is reused. */
 export class SshHttpAgent extends Agent {
@@ -37,7 +38,9 @@ export function buildSshArguments(address: string): readonly string[] {
       'An SSH address for Docker must have the form ssh://USER@HOST:PORT and cannot contain a password. Authenticate with a key (ssh-add), and put other options in `~/.ssh/config`.';
     throw new OperatingError('refused', 'DockerAddressUnknown', message);
   }
-  const socket = ['', '/'].includes(pathname) ? [] : ['--host', quote(`unix://${pathname}`)];
+  const socket = ['', '/'].includes(pathname)
+    ? []
+    : ['--host', quoteShellArgument(`unix://${pathname}`)];
   return [
     '-o',
     `ConnectTimeout=${CONNECT_TIMEOUT_S}`,
@@ -54,9 +57,6 @@ export function buildSshArguments(address: string): readonly string[] {
 }
 
 const CONNECT_TIMEOUT_S = 30;
-
-/** Quotes an argument for the remote shell. */
-const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
 
 type Program = ChildProcessByStdio<Writable, Readable, Readable>;
 

@@ -1,5 +1,6 @@
 /** Reads an archive's table of contents, before any of its rows are sent. */
-import { createLoadError, runClient, type ClientRunner } from '../../adapters/postgres/load/client';
+import { listArchive, printArchiveEntries } from '../../adapters/postgres/load/archive-reader';
+import { createLoadError, type ClientRunner } from '../../adapters/postgres/load/client';
 import { isDatabaseTocEntry, parseTocEntry } from '../../core/backup/dump';
 import { parseSourceVersion } from '../../core/dump-file/source-version';
 import { listStatements } from '../../core/dump-file/sql-scanner';
@@ -22,7 +23,6 @@ export interface ArchiveContents {
   readonly sourceMajorVersion: number;
 }
 
-export const TEMPORARY_DIRECTORY = `d=$(mktemp -d) && trap 'rm -rf "$d"' EXIT`;
 const FIRST_HEAD_BYTES = 1024 ** 2;
 const HEAD_GROWTH = 8;
 const ADAPTED_ENTRY = /^(SCHEMA - public |ACL .* FUNCTION "?pg_stat_statements)/;
@@ -30,42 +30,26 @@ const ADAPTED_ENTRY = /^(SCHEMA - public |ACL .* FUNCTION "?pg_stat_statements)/
 const isAdapted = (line: string): boolean =>
   isDatabaseTocEntry(line) || ADAPTED_ENTRY.test(parseTocEntry(line) ?? '');
 
-/** Returns a command that stores the list, which must be the start of the standard input. */
-export function passList(entries: readonly string[]): {
-  readonly script: string;
-  readonly bytes: Buffer;
-} {
-  const bytes = Buffer.from(entries.map((line) => `${Number.parseInt(line, 10)}\n`).join(''));
-  return { script: `head -c ${bytes.length} > "$d/list"`, bytes };
-}
-
 export async function readArchiveContents(
   input: ArchiveInput,
   runner: ClientRunner,
   note: (text: string) => void,
 ): Promise<ArchiveContents> {
-  const [file, archive] = input.format === 'custom' ? ['dump', '"$d/dump"'] : ['toc.dat', '"$d"'];
-  const run = async (
-    head: Buffer,
-    command: string,
-    entries: readonly string[] = [],
-  ): Promise<string> => {
-    const list = passList(entries);
-    const script = `${TEMPORARY_DIRECTORY} && ${list.script} && cat > "$d/${file}" && ${command}`;
-    return await runClient(runner, { script, database: 'template1' }, [list.bytes, head]);
-  };
+  const isCustom = input.format === 'custom';
   const listContents = async (head: Buffer): Promise<string> =>
-    await run(head, `pg_restore --version && pg_restore --create --list ${archive}`);
+    await listArchive(runner, { head, isCustom });
   const { head, bytes, list } =
     input.format === 'custom'
       ? await findContents(input.bytes, listContents)
       : { head: input.contents, bytes: input.bytes, list: await listContents(input.contents) };
   const all = list.split('\n').filter((line) => parseTocEntry(line) !== undefined);
-  const printing = `pg_restore --use-list="$d/list" --file="$d/sql"`;
-  const print = async (entries: readonly string[], option: string): Promise<readonly string[]> => {
+  const print = async (
+    entries: readonly string[],
+    option?: '--create',
+  ): Promise<readonly string[]> => {
     if (entries.length === 0) return [];
-    const encoded = await run(head, `${printing} ${option} ${archive} && base64 "$d/sql"`, entries);
-    return listStatements(Buffer.from(encoded, 'base64').toString('latin1'));
+    const sql = await printArchiveEntries(runner, { head, isCustom }, entries, option);
+    return listStatements(sql.toString('latin1'));
   };
   // pg_restore refuses to print a database whose name contains a line break.
   const database = await print(all.filter(isDatabaseTocEntry), '--create').catch(
@@ -76,13 +60,9 @@ export async function readArchiveContents(
       return [];
     },
   );
-  const objects = await print(
-    all.filter((line) => isAdapted(line) && !isDatabaseTocEntry(line)),
-    '',
-  );
+  const objects = await print(all.filter((line) => isAdapted(line) && !isDatabaseTocEntry(line)));
   const policies = await print(
     all.filter((line) => parseTocEntry(line)?.startsWith('POLICY ') === true),
-    '',
   );
   return {
     bytes,

@@ -1,4 +1,5 @@
 /** Loads an archive of pg_dump into a temporary database that has the recorded properties. */
+import { passList, TEMPORARY_DIRECTORY } from '../../adapters/postgres/load/archive-reader';
 import {
   buildPsqlCommand,
   createLoadError,
@@ -15,13 +16,7 @@ import {
 import { adaptStatement, classifyStatement } from '../../core/dump-file/statements';
 import { errorMessage } from '../../core/errors';
 import { quoteSqlIdentifier } from '../../core/postgres/declared';
-import {
-  passList,
-  readArchiveContents,
-  TEMPORARY_DIRECTORY,
-  type ArchiveContents,
-  type ArchiveInput,
-} from './archive-contents';
+import { readArchiveContents, type ArchiveContents, type ArchiveInput } from './archive-contents';
 import { limit, type Bytes } from './streams';
 import { addDumpedRows } from './dumped-rows';
 import { copyForData, noteSortOrder, type LoadFileOptions } from './target';

@@ -2,11 +2,15 @@
  * Loads one database from a dump backup into the running primary, through a temporary database.
  * Missing roles are created without a login, because they may have been dropped to revoke access.
  */
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { runPostgresClient } from '../../adapters/postgres/clients';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
+import {
+  listArchive,
+  printArchiveEntries,
+  TOC_FILE,
+} from '../../adapters/postgres/load/archive-reader';
 import { runSql, queryRows, type ClientRunner } from '../../adapters/postgres/load/client';
 import { createLocalClient } from '../../adapters/postgres/load/local-client';
 import { ScriptLoader } from '../../adapters/postgres/load/script';
@@ -56,7 +60,6 @@ interface LoadContext extends DumpLoadOptions {
 const ID_PREFIX = 'backup_';
 const LEFTOVERS_SQL = `select datname as database from pg_database where starts_with(datname, '${STAGING_DATABASE_PREFIX}${ID_PREFIX}')`;
 const LEFTOVERS_TIMEOUT_MS = 30_000;
-const TOC_FILE = 'toc.dat';
 
 export async function loadDump(
   order: DumpLoadInstruction,
@@ -128,8 +131,9 @@ async function fill(
   const address = { socketDirectory, port };
   await dropInterruptedLoads(machine, binDirectory);
   await staging.createMissingRoles(await listDumpedRoles(context.data), 'the dump');
-  const database = await createDatabase(staging, target, context);
-  if (await hasCronExtension(context)) await staging.createCronExtension(database);
+  const { definition, hasCronExtension } = await readDatabaseDefinition(target, context);
+  const database = await createDatabase(staging, definition, context);
+  if (hasCronExtension) await staging.createCronExtension(database);
   const backup = await catalogue.get(id);
   await withLocalConnection(address, async (connection) => {
     try {
@@ -190,15 +194,10 @@ export async function dropInterruptedLoads(
   });
 }
 
-async function hasCronExtension({ folder, binDirectory, signal }: LoadContext): Promise<boolean> {
-  const list = await runPostgresClient('pg_restore', ['--list', folder], { binDirectory, signal });
-  return list.split('\n').some((line) => parseTocEntry(line)?.trim() === 'EXTENSION - pg_cron');
-}
-
 /** Creates a temporary database with the locale, settings and privileges that the dump records. */
 async function createDatabase(
   staging: Staging,
-  name: string,
+  definition: Buffer,
   context: LoadContext,
 ): Promise<string> {
   const { databases } = await new ScriptLoader({
@@ -209,37 +208,31 @@ async function createDatabase(
     keepsOwners: true,
     keepsTablespaces: true,
     allowsSuperusers: false,
-  }).run(Readable.from([await readDatabaseDefinition(name, context)]));
+  }).run(Readable.from([definition]));
   const [database] = databases.values();
   if (database === undefined) throw new Error('the dump does not define a database');
   return database;
 }
 
-/** Returns the SQL with which `pg_restore --create` would begin. */
+/** `definition` is the SQL with which `pg_restore --create` would begin. */
 async function readDatabaseDefinition(
   name: string,
-  { folder, machine, binDirectory, signal }: LoadContext,
-): Promise<Buffer> {
-  const temporary = await mkdtemp(join(machine.socketDirectory, 'definition-'));
-  const [list, script] = [join(temporary, 'list'), join(temporary, 'script')];
-  const archive = /[\r\n]/.test(name) ? temporary : folder;
-  const pgRestore = async (...options: string[]): Promise<string> =>
-    await runPostgresClient('pg_restore', ['--create', ...options, archive], {
-      binDirectory,
-      signal,
-    });
-  try {
-    if (archive !== folder) {
-      const contents = await readFile(join(folder, TOC_FILE));
-      await writeFile(join(archive, TOC_FILE), replaceLineBreaksInName(contents, name));
-    }
-    const entries = (await pgRestore('--list')).split('\n').filter(isDatabaseTocEntry);
-    await writeFile(list, `${entries.join('\n')}\n`);
-    await pgRestore(`--use-list=${list}`, `--file=${script}`);
-    return await readFile(script);
-  } finally {
-    await rm(temporary, { recursive: true, force: true });
-  }
+  { folder, runner, signal }: LoadContext,
+): Promise<{ readonly definition: Buffer; readonly hasCronExtension: boolean }> {
+  const source = /[\r\n]/.test(name)
+    ? {
+        head: replaceLineBreaksInName(await readFile(join(folder, TOC_FILE)), name),
+        isCustom: false,
+      }
+    : { folder };
+  const lines = (await listArchive(runner, source)).split('\n');
+  const entries = lines.filter(isDatabaseTocEntry);
+  const definition = await printArchiveEntries(runner, source, entries, '--create');
+  signal.throwIfAborted();
+  const hasCronExtension = lines.some(
+    (line) => parseTocEntry(line)?.trim() === 'EXTENSION - pg_cron',
+  );
+  return { definition, hasCronExtension };
 }
 
 /**

@@ -1,0 +1,2 @@
+/** Quotes an argument for a POSIX shell. */
+export const quoteShellArgument = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
