@@ -1,0 +1,136 @@
+/** Wires up the WAL archive, backups, off-site copies and restores. */
+import { join } from 'node:path';
+import { openOffSiteRepository } from '../../adapters/remote/off-site-repository';
+import { selectVerifiedBackups } from '../../core/archive/backups';
+import { getReportedWalEndPosition } from '../../core/archive/archive-lag';
+import { type Upstream } from '../../core/protocol';
+import { Archive } from '../archive/archive';
+import { BackupManager } from '../backup/backups';
+import { OffSiteUploader } from '../remote/off-site-uploader';
+import { type LocalPostgres } from '../postgres/local-postgres';
+import { type LocalState } from '../local-state';
+import { scratchRootDirectory } from '../restore/scratch-copy';
+import { ScratchRestoreRunner } from '../restore/scratch-restores';
+import { WalSegmentSwitcher } from '../restore/wal-switcher';
+import { RestoreMonitor } from '../restore/restore-monitor';
+import { dataDirectory, spoolDirectoryPath } from '../volume/volume';
+import { ensureArchiveOpen } from '../postgres/starting';
+import { OffSiteRecall } from '../remote/recall';
+import { type BaseDependencies } from './dependencies';
+
+export interface Archives {
+  readonly archive: Archive;
+  readonly backups: BackupManager;
+  readonly remote: OffSiteUploader;
+  readonly recall: OffSiteRecall;
+  readonly scratchRestores: ScratchRestoreRunner;
+}
+
+export type Dependencies = BaseDependencies & Archives;
+
+/** Creates the components that use the archive volume. */
+export async function openArchives({
+  environment,
+  machine,
+  programs,
+  metrics,
+  peers,
+  supervisor,
+  log,
+}: BaseDependencies): Promise<Archives> {
+  const { archiveVolume, dataVolume, binDirectory, runDirectory } = environment;
+  const archive: Archive = new Archive({
+    volume: archiveVolume,
+    socket: machine.wal.socket,
+    walDirectory: join(dataDirectory(dataVolume), 'pg_wal'),
+    spoolDirectory: spoolDirectoryPath(dataVolume),
+    peers,
+    backups: () => selectVerifiedBackups(backups.listed),
+    meter: metrics,
+    log,
+  });
+  await archive.listen();
+  const { cluster, secretsDirectory, remoteVolume } = environment;
+  const offSite = { cluster, secretsDirectory, volume: remoteVolume };
+  const recall = new OffSiteRecall({
+    ...offSite,
+    archive,
+    catalogue: () => backups.catalogue(),
+    log,
+  });
+  const backups: BackupManager = new BackupManager({
+    ...{ cluster, recall },
+    machine,
+    volume: archiveVolume,
+    dataDirectory: dataDirectory(dataVolume),
+    binDirectory,
+    peers,
+    wal: archive,
+    supervisor,
+    log,
+  });
+  const remote = new OffSiteUploader({
+    ...{ cluster, archive, archiveVolume, backups, supervisor, log },
+    spoolDirectory: spoolDirectoryPath(dataVolume),
+    listIntervalMs: environment.remoteListMs,
+    connect: async (spec) =>
+      await openOffSiteRepository({ spec, secretsDirectory, volume: remoteVolume }),
+  });
+  const { walCommand, previewPort } = environment;
+  const paths = { archiveVolume, dataVolume, runDirectory, walCommand, previewPort, binDirectory };
+  const scratchRestores = new ScratchRestoreRunner({
+    ...paths,
+    ...{ archive, backups, recall, programs, log },
+    remote: offSite,
+  });
+  return { archive, backups, remote, recall, scratchRestores };
+}
+
+export async function closeArchives(archives: Archives): Promise<void> {
+  archives.archive.close();
+  archives.backups.close();
+  archives.remote.close();
+  await archives.scratchRestores.close();
+}
+
+/** Starts the archive's workers, and returns the restore monitor, which is not yet started. */
+export function connectArchives(
+  dependencies: Dependencies,
+  postgres: LocalPostgres,
+  state: LocalState,
+  onChange: () => void,
+): RestoreMonitor {
+  const { environment, keys, archive, backups, recall, scratchRestores, supervisor, log } =
+    dependencies;
+  const restored = (): string | null => state.values.markers.restored;
+  // After a restore, do not copy the current WAL segment until the restored data is accepted,
+  // because the new WAL may still be discarded.
+  archive.startWorkers(supervisor, () =>
+    restored() === null ? getReportedWalEndPosition(postgres.report) : null,
+  );
+  const unreachedRestoreId = (): string | null => state.values.unreachedRestoreId;
+  const upstream = (): Upstream | null => state.values.upstream;
+  const password = (): string => keys.replication;
+  const present = new WalSegmentSwitcher({ archive, postgres, upstream, password, log });
+  scratchRestores.setWalSwitcher(present);
+  return new RestoreMonitor({
+    archive,
+    present,
+    backups,
+    log,
+    recall,
+    freeSpace: () => scratchRestores.close('a restore needs the disk space'),
+    ensureArchiveOpen: async () => await ensureArchiveOpen({ archive, backups, environment }),
+    postgres,
+    isStarting: () =>
+      state.values.assignment?.task.kind === 'primary' &&
+      state.values.problem === null &&
+      ['stopped', 'starting'].includes(postgres.report.state),
+    restored,
+    unreachedRestoreId,
+    onChange,
+    binDirectory: environment.binDirectory,
+    volume: environment.dataVolume,
+    scratch: scratchRootDirectory(environment.archiveVolume),
+  });
+}

@@ -1,0 +1,85 @@
+/** The parts of the instance manager that exist before the instance and its state. */
+import { chooseSpawnMethod } from '../../adapters/child-process/spawn';
+import { PeerClient } from '../../adapters/control/peer-client';
+import { deriveEndpointKey } from '../../adapters/keys';
+import { createLog, type Log } from '../../adapters/log';
+import { preloadStoreClient } from '../../adapters/remote/client-loader';
+import { type ServerEnvironment } from '../../core/postgres/settings';
+import { readClusterKeys, type ClusterKeys } from '../cluster-keys';
+import { parseInstanceEnvironment, type InstanceEnvironment } from '../environment';
+import { EndpointCoordinator } from '../endpoint-coordinator';
+import { InstanceMetrics } from '../instance-metrics';
+import { prepareServerEnvironment } from '../machine';
+import { ServerCertificate } from '../server-certificate';
+import { LocalAddressResolver } from '../local-address';
+import { SuperuserAccess } from '../postgres/superuser-access';
+import { inspectDataVolume, type InitialVolumeState } from '../volume/startup';
+import { dataDirectory } from '../volume/volume';
+import { WorkerSupervisor } from '../workers/supervisor';
+import { InstalledPrograms } from '../major-upgrade/installed-programs';
+import { Probes } from '../probes';
+
+export interface BaseDependencies {
+  readonly environment: InstanceEnvironment;
+  readonly keys: ClusterKeys;
+  readonly machine: ServerEnvironment;
+  readonly programs: InstalledPrograms;
+  readonly metrics: InstanceMetrics;
+  readonly certificate: ServerCertificate;
+  readonly ownAddress: LocalAddressResolver;
+  readonly endpoints: EndpointCoordinator;
+  readonly superusers: SuperuserAccess;
+  readonly probes: Probes;
+  readonly peers: PeerClient;
+  readonly supervisor: WorkerSupervisor;
+  readonly log: Log;
+}
+
+export interface Startup extends InitialVolumeState {
+  readonly base: BaseDependencies;
+}
+
+/** Reads the environment and the keys, inspects the data volume, and selects its programs. */
+export async function startUp(variables: NodeJS.ProcessEnv): Promise<Startup> {
+  const configured = parseInstanceEnvironment(variables);
+  const { cluster, server } = configured;
+  const log = createLog({ component: 'instance', cluster, server });
+  const supervisor = new WorkerSupervisor(log);
+  await chooseSpawnMethod();
+  const programs = await InstalledPrograms.find(configured);
+  const environment = { ...configured, binDirectory: programs.binDirectory };
+  await preloadStoreClient(environment.secretsDirectory, log);
+  const keys = await readClusterKeys(environment.secretsDirectory);
+  const certificate = new ServerCertificate(environment, keys, log);
+  const machine: ServerEnvironment = {
+    ...(await prepareServerEnvironment(environment, keys, await certificate.prepare())),
+    get majorVersion() {
+      return programs.version;
+    },
+  };
+  const { volume, persisted } = await inspectDataVolume(environment, log);
+  if (volume.kind === 'tagged') await programs.selectFor(dataDirectory(environment.dataVolume));
+  log.info('Instance manager started', { volume: volume.kind, postgres: machine.majorVersion });
+  const metrics = new InstanceMetrics(environment);
+  const peers = new PeerClient({ cluster, key: keys.controls, port: environment.peerPort });
+  const ownAddress = new LocalAddressResolver();
+  const superusers = new SuperuserAccess({ address: machine, secrets: keys, log });
+  const endpoints = new EndpointCoordinator(keys.controls.map(deriveEndpointKey), log);
+  const probes = new Probes();
+  const base = {
+    environment,
+    keys,
+    machine,
+    programs,
+    certificate,
+    peers,
+    metrics,
+    ownAddress,
+    endpoints,
+    superusers,
+    supervisor,
+    log,
+    probes,
+  };
+  return { base, volume, persisted };
+}
