@@ -36,15 +36,10 @@ import { BackupProcess, type Failure } from './support/backup-process';
 import { BackupServer } from './support/backup-server';
 import { until } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 const SLOW = 256 * 1024;
 const SEGMENT_BYTES = 16n * 1024n ** 2n;
 const CHECKSUM = "select md5(string_agg(t::text, ',' order by id)) from fixed t";
-const KILLED_AFTER_MS = {
-  base: [0, 40, 120, 250, 400, 700, 1100],
-  snapshot: [40, 250, 700, 1500, 2500],
-};
 
 describe('base backups', function () {
   this.timeout(300_000);
@@ -356,32 +351,42 @@ describe('base backups', function () {
     });
 
     it(`are complete or absent after the instance manager is killed: ${method}`, async () => {
-      const outcomes: string[] = [];
-      for (const afterMs of KILLED_AFTER_MS[method]) {
-        const backups = await manager(primary);
+      const slots = (): string => primary.sql('select count(*) from pg_replication_slots');
+      const outcomes: Record<string, string> = {};
+      let backups = await manager(primary);
+      for (const phase of ['copying', 'written', 'published'] as const) {
         const ordered = order({ method, format: 'tar', compression: 'lz4' });
-        const taking = backups.begin({ kind: 'take', order: ordered });
-        await Promise.race([sleep(afterMs), taking.done]);
+        const { done } = backups.begin(
+          phase === 'copying'
+            ? { kind: 'take', order: { ...ordered, bytesPerSecondMax: SLOW } }
+            : { kind: 'take', order: ordered, haltAt: phase },
+        );
+        await Promise.race([phase === 'copying' ? backups.progress() : backups.halted(), done]);
+        if (phase === 'copying') await until(() => slots() === '1');
         await backups.end();
-        await taking.done.catch(() => undefined);
-        const next = await manager(primary);
+        expect((await failure(done)).code).to.equal('Killed');
+        const unfinished = readdirSync(folder(primary, 'incoming'));
+        expect(unfinished.includes(`backup-${ordered.id}`), phase).to.equal(phase !== 'published');
+
+        backups = await manager(primary);
         nothingIsLeft(primary);
         // A leftover slot would retain WAL indefinitely.
-        await until(() => primary.sql('select count(*) from pg_replication_slots') === '0');
-        const { backups: listed, broken } = await next.run<BackupListing>({ kind: 'list' });
+        await until(() => slots() === '0');
+        const { backups: listed, broken } = await backups.run<BackupListing>({ kind: 'list' });
         expect(broken).to.deep.equal([]);
-        for (const { id } of listed) {
-          expect((await next.run<BackupVerification>({ kind: 'verify', id })).problem).to.equal(
-            null,
-          );
-          await next.run({ kind: 'remove', id });
+        outcomes[phase] = 'absent';
+        for (const { id, isUnverified } of listed) {
+          expect({ id, isUnverified }).to.deep.equal({ id: ordered.id, isUnverified: true });
+          const { problem } = await backups.run<BackupVerification>({ kind: 'verify', id });
+          outcomes[phase] = problem ?? 'complete';
+          await backups.run({ kind: 'remove', id });
         }
-        outcomes.push(listed.length === 0 ? 'none' : 'whole');
-        await next.end();
       }
-      const moments = KILLED_AFTER_MS[method].join(', ');
-      console.log(`      killed after ${moments} ms: ${outcomes.join(', ')}`);
-      expect(outcomes).to.include('none');
+      expect(outcomes).to.deep.equal({
+        copying: 'absent',
+        written: 'absent',
+        published: 'complete',
+      });
     });
 
     it(`do not start without enough disk space, and abort when it runs out: ${method}`, async () => {

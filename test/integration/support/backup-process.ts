@@ -18,9 +18,12 @@ export interface BackupProcessOptions {
   readonly binDirectory: string;
 }
 
+/** The moments just before and after the rename that adds a backup to the catalogue. */
+export type CommitPhase = 'written' | 'published';
+
 export type Order =
   | { readonly kind: 'list' }
-  | { readonly kind: 'take'; readonly order: BackupInstruction }
+  | { readonly kind: 'take'; readonly order: BackupInstruction; readonly haltAt?: CommitPhase }
   | { readonly kind: 'verify' | 'remove'; readonly id: string }
   | {
       readonly kind: 'load';
@@ -45,6 +48,7 @@ interface Answer {
   readonly result?: unknown;
   readonly failure?: { readonly name: string; readonly code: string; readonly message: string };
   readonly progress?: BackupProgress;
+  readonly halted?: CommitPhase;
 }
 
 export class BackupProcess {
@@ -71,7 +75,8 @@ export class BackupProcess {
   private constructor(child: ChildProcess) {
     this.#child = child;
     child.setMaxListeners(100);
-    child.on('message', ({ call, result, failure, progress }: Answer) => {
+    child.on('message', ({ call, result, failure, progress, halted }: Answer) => {
+      if (halted !== undefined) this.#events.emit('halted');
       if (progress !== undefined) this.#events.emit('progress', progress);
       if (failure !== undefined) {
         this.#events.emit(
@@ -104,6 +109,11 @@ export class BackupProcess {
   async progress(): Promise<BackupProgress> {
     const [progress] = (await once(this.#events, 'progress')) as [BackupProgress];
     return progress;
+  }
+
+  /** Waits until a backup has reached its `haltAt` phase, from which it never continues. */
+  async halted(): Promise<void> {
+    await once(this.#events, 'halted');
   }
 
   /** Kills the process and all its descendants, as when a container is killed. */

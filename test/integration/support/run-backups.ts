@@ -1,4 +1,5 @@
 /** A child process that runs backup operations as the postgres user. */
+import { promises as files } from 'node:fs';
 import { createLog } from '../../../src/adapters/log';
 import { LocalConnection } from '../../../src/adapters/postgres/local-connection';
 import { type BackupProgress } from '../../../src/core/backup/base-backup';
@@ -8,7 +9,7 @@ import { takeBackupWithFallback } from '../../../src/instance/backup/full-fallba
 import { createDataDirectoryFromBackup } from '../../../src/instance/backup/unpack';
 import { verifyBackup } from '../../../src/instance/backup/verify';
 import { errorMessage, OperatingError } from '../../../src/core/errors';
-import { type BackupProcessOptions, type Order } from './backup-process';
+import { type BackupProcessOptions, type CommitPhase, type Order } from './backup-process';
 
 const { archive, systemIdentifier, machine, dataDirectory, binDirectory } = JSON.parse(
   process.argv[2] ?? '',
@@ -18,6 +19,17 @@ const controllers = new Map<number, AbortController>();
 const say = (message: object): void => {
   process.send?.(message);
 };
+
+/** Reports the phase and blocks the backup there, so that a test can kill it at an exact point. */
+function haltAt(phase: CommitPhase, destination: string): void {
+  const { rename } = files;
+  files.rename = async (from, to) => {
+    if (to !== destination || phase === 'published') await rename(from, to);
+    if (to !== destination) return;
+    say({ halted: phase });
+    await new Promise<never>(() => undefined);
+  };
+}
 
 async function carryOut(
   order: Order,
@@ -62,6 +74,7 @@ async function carryOut(
       return null;
     }
     case 'take': {
+      if (order.haltAt !== undefined) haltAt(order.haltAt, catalogue.folderOf(order.order.id));
       const { socketDirectory, port } = machine;
       const connection = new LocalConnection({ socketDirectory, port });
       const source = { cluster: 'orders', machine, binDirectory, dataDirectory, connection };
