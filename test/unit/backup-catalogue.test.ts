@@ -3,6 +3,7 @@ import {
   cpSync,
   mkdirSync,
   mkdtempSync,
+  promises as files,
   readdirSync,
   rmSync,
   symlinkSync,
@@ -14,6 +15,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
+import sinon from 'sinon';
 import { type Backup } from '../../src/core/backup/backup';
 import { type BackupFileList } from '../../src/core/backup/file-list';
 import { BackupCatalogue, UNVERIFIED_MARKER_FILE } from '../../src/instance/backup/catalogue';
@@ -182,20 +184,26 @@ describe('the backup catalogue', () => {
     expect(readdirSync(at('incoming'))).to.deep.equal([]);
   });
 
+  it('does not remove a backup that is leased just after the removal began', async () => {
+    await put('a');
+    const refusal = failureOf(catalogue.remove('a'));
+    await catalogue.lease('a');
+    expect((await refusal).code).to.equal('BackupInUse');
+    expect(await listed()).to.deep.equal(['a']);
+  });
+
   it('does not lease a backup that is being removed', async () => {
     await put('a');
-    const removing = catalogue.remove('a');
-    const outcome = await catalogue.lease('a').then(
-      ({ chain }) => chain[0]?.directory ?? '',
-      () => null,
-    );
-    const isRemoved = await removing.then(
-      () => true,
-      () => false,
-    );
-    // Exactly one of the lease and the removal must succeed.
-    expect(isRemoved).to.equal(outcome === null);
-    expect(await listed()).to.deep.equal(isRemoved ? [] : ['a']);
+    const renaming = sinon.stub(files, 'rename');
+    let outcome: unknown;
+    renaming.callsFake(async (from, to) => {
+      renaming.restore();
+      outcome = await catalogue.lease('a').catch((error: unknown) => error);
+      await files.rename(from, to);
+    });
+    await catalogue.remove('a').finally(() => renaming.restore());
+    expect(outcome).to.have.property('code', 'BackupUnknown');
+    expect(await listed()).to.deep.equal([]);
   });
 
   it('rejects a backup chain with a missing parent or a cycle', async () => {

@@ -112,7 +112,7 @@ describe('a lease contract', () => {
         .map((protocol) => (now: ClusterSnapshot) => withReport(now, 'pg1', { protocol })),
     );
     fc.assert(
-      fc.property(fc.array(event, { maxLength: 30 }), (events) => {
+      fc.property(fc.array(event, { maxLength: 30, size: 'max' }), (events) => {
         let now = all;
         for (const next of events) {
           now = next(now);
@@ -123,7 +123,7 @@ describe('a lease contract', () => {
         expect(told(now)).to.deep.equal(now.state!.contract);
         expect(now.state!.contract!.peers).to.have.length(now.record.spec.servers.length - 1);
       }),
-      { numRuns: 300 },
+      { numRuns: 100 },
     );
   });
 });

@@ -176,11 +176,11 @@ describe('an in-place restore', () => {
     it(`${name} atomically, despite a crash at any step`, async () => {
       const seen = new Set<string>();
       for (let [first, isOver] = [0, false]; !isOver; first += 1) {
-        for (let second = 0; second <= 6; second += 1) {
+        for (let [second, isOpened] = [0, false]; !isOpened; second += 1) {
           await begin();
           await before();
           isOver = await crashesAfter(first, act);
-          await crashesAfter(second, async () => await openDataVolume(volume, OWNER));
+          isOpened = await crashesAfter(second, async () => await openDataVolume(volume, OWNER));
           const state = await opened();
           expect([from, to], `${first}, ${second}`).to.include(state);
           if (isOver) expect(state).to.equal(to);
@@ -221,13 +221,16 @@ describe('an in-place restore', () => {
   });
 
   it('can be retried immediately after an interruption', async () => {
-    for (let changes = 0; changes < 12; changes += 1) {
+    for (let changes = 0; ; changes += 1) {
       await begin();
       await place('pgdata.new', 'first');
       const isDone = await crashesAfter(changes, async () => {
         await restoreInPlace(volume, noteOf('first'));
       });
-      if (isDone) break;
+      if (isDone) {
+        expect(changes).to.be.above(6);
+        return;
+      }
       await rm(join(volume, 'pgdata.new'), { recursive: true, force: true });
       await restore('second');
       expect(await opened(), String(changes)).to.equal(RESTORED('second'));

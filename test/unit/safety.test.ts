@@ -1,6 +1,6 @@
 /**
  * Exhaustively checks invariants S1, S2, S4 and S5 for every combination of two servers' reports in
- * every switchover phase.
+ * every bootstrap and switchover phase.
  */
 import { expect } from 'chai';
 import { buildAssignment } from '../../src/core/assignment';
@@ -9,7 +9,7 @@ import { compareLsn } from '../../src/core/postgres/lsn';
 import { type Report } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type ClusterState } from '../../src/core/state';
-import { settle, stoppedReport, switchover, withReport, withState } from '../support/world';
+import { empty, settle, stoppedReport, switchover, withReport, withState } from '../support/world';
 
 const { pair, asked, checkpointing, stopping, promoting } = switchover();
 
@@ -73,6 +73,14 @@ const PHASES: Record<string, ClusterSnapshot> = {
     term: 0,
     volumes: {},
   }),
+  initialising: withState(pair, {
+    systemIdentifier: null,
+    primary: null,
+    term: 0,
+    volumes: {},
+    initialising: 'pg1',
+  }),
+  'standby not cloned': withState(pair, { volumes: { pg1: pair.state!.volumes['pg1']! } }),
 };
 
 interface World {
@@ -111,7 +119,7 @@ function tasks(situation: ClusterSnapshot): string[] {
 
 describe('safety in all two-server states', () => {
   it('enumerates every state', () => {
-    expect([...worlds()]).to.have.length(6 * 16 * 16 * 2);
+    expect([...worlds()]).to.have.length(8 * 16 * 16 * 2);
   });
 
   it('S1: only the recorded primary is assigned the primary task', () => {
@@ -153,22 +161,22 @@ describe('safety in all two-server states', () => {
   });
 
   it('S4: only empty, unregistered volumes are initialized or cloned', () => {
-    let filled = 0;
+    const filling = new Set<string>();
     for (const { name, situation } of worlds()) {
       const view = buildClusterView(situation, situation.state!);
       for (const server of view.servers) {
         const { task } = buildAssignment(view, server);
         if (task.kind !== 'initialise' && task.kind !== 'clone') continue;
-        filled += 1;
+        filling.add(task.kind);
         expect(server.volume?.kind, name).to.equal('empty');
         expect(situation.state!.volumes[server.name], name).to.equal(undefined);
       }
       for (const next of written(situation)) {
-        if (next.initialising === null) continue;
+        if (next.initialising === null || situation.state!.initialising !== null) continue;
         for (const server of view.servers) expect(server.volume?.kind, name).to.equal('empty');
       }
     }
-    expect(filled).to.equal(0);
+    expect([...filling]).to.have.members(['initialise', 'clone']);
   });
 
   it('always gives a reason for waiting', () => {
@@ -202,14 +210,14 @@ describe('a new operator leader', () => {
 
   it('continues a bootstrap that was interrupted at any step', () => {
     const visited: ClusterSnapshot[] = [];
-    settle({ ...pair, state: null, observation: { ...pair.observation, reports: {} } }, (each) =>
-      visited.push(each),
-    );
-    for (const situation of visited.filter(({ state }) => state !== null)) {
-      expect(settle(successor(situation, 9)).decision.rule).to.be.oneOf([
-        'steady',
-        'await-servers',
-      ]);
+    settle(empty(), (each) => visited.push(each));
+    const begun = visited.filter(({ state }) => state !== null);
+    expect(begun.map(({ state }) => state!.initialising)).to.include('pg1');
+    for (const situation of begun) {
+      const { decision, situation: end } = settle(successor(situation, 9));
+      expect(decision.rule).to.equal('steady');
+      expect(end.state).to.deep.include({ primary: 'pg1', term: 1 });
+      expect(tasks(end)).to.deep.equal(['primary', 'standby']);
     }
   });
 });

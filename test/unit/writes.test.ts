@@ -83,7 +83,10 @@ describe('longest gap', () => {
 
   it('matches a brute-force calculation', () => {
     const outcome = fc.constantFrom<Outcome>('acknowledged', 'refused', 'unknown');
-    const steps = fc.array(fc.tuple(fc.integer({ min: 1, max: 9 }), outcome), { maxLength: 30 });
+    const steps = fc.array(fc.tuple(fc.integer({ min: 1, max: 9 }), outcome), {
+      maxLength: 30,
+      size: 'max',
+    });
     const bound = fc.integer({ min: 0, max: 150 });
     fc.assert(
       fc.property(steps, bound, bound, (rows, one, other) => {
