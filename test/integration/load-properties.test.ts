@@ -395,10 +395,32 @@ describe('a loaded database', function () {
       .map(([file, part]) =>
         Buffer.from(file).fill(file[at(file, part)]! ^ 1, at(file, part), at(file, part) + 1),
       );
+    const outcomeOf = async (file: Buffer): Promise<'loaded' | 'refused'> => {
+      const result = await loader.load(file, { database: 'damaged' });
+      if (result !== 'damaged') {
+        expect(result).to.match(/^OperatingError/);
+        expect(await sql('select count(*) from item', 'damaged'), result).to.equal('1');
+        return 'refused';
+      }
+      expect(await sql(ROWS, 'damaged')).to.equal(expected);
+      // The remaining row shows that a refused load leaves the database unchanged.
+      await sql('delete from item where n > 1', 'damaged');
+      return 'loaded';
+    };
+    // Random damage is almost always refused, and need not hit every format.
+    expect(await outcomeOf(script.subarray(0, -1))).to.equal('loaded');
+    for (const before of ['COPY ', '1000\t', '\\.\n']) {
+      const start = script.subarray(0, script.indexOf(`\n${before}`) + 1);
+      expect(start.length, before).to.be.above(0);
+      expect(await outcomeOf(start), before).to.equal('refused');
+    }
+    for (const file of [...compressed, ...archives]) {
+      expect(await outcomeOf(file)).to.equal('loaded');
+      expect(await outcomeOf(file.subarray(0, at(file, 5000)))).to.equal('refused');
+    }
     await fc.assert(
       fc.asyncProperty(fc.oneof(truncated, damaged), async (file) => {
-        const result = await loader.load(file, { database: 'damaged' });
-        if (!result.includes('Error')) expect(await sql(ROWS, 'damaged')).to.equal(expected);
+        await outcomeOf(file);
       }),
       { numRuns: 30 },
     );

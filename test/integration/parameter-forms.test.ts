@@ -87,8 +87,9 @@ describe('parameter values', () => {
         if (BUILD_DEPENDENT.includes(value.toLowerCase())) continue;
         const isTaken = await takes(name, value);
         const isFine = checkParameterValues('', { [name]: value }, { version, forms }).length === 0;
+        if (isTaken === null) continue;
         count += 1;
-        if (isTaken !== null && isTaken !== isFine) {
+        if (isTaken !== isFine) {
           differences.push(
             `${name} = ${JSON.stringify(value)}: PostgreSQL ${isTaken ? 'accepts' : 'rejects'} the value`,
           );

@@ -417,26 +417,28 @@ describe('a rejoining server', function () {
       (name: Name) => /^rewinding the data directory to .* MB/.test(leader.last(name)?.busy ?? ''),
       (name: Name) => existsSync(join(dataOf(name), 'backup_label')),
     ]) {
-      const old = await crashWithLosses(4);
-      await eventually(() => moment(old) || isDone(old));
-      await restart(old);
-      await comesBack(old, null);
-      expectLoss(old, divergenceOf(old), 4);
-      beganAtMs = performance.now();
+      await untilKilledAt(String(moment), async () => {
+        const old = await crashWithLosses(4);
+        const isReached = await restartWhen(old, () => moment(old));
+        await comesBack(old, null);
+        expectLoss(old, divergenceOf(old), 4);
+        return isReached;
+      });
     }
   });
 
   it('recovers after being killed at any stage of a reclone', async () => {
     for (const name of ['pgdata.new/base', 'pgdata.new/pg_wal/archive_status', 'pgdata.old']) {
-      const old = await crashWithLosses(2);
-      await servers[old].die();
-      servers[old].place('rewinding', 'test\n');
-      await servers[old].start();
-      await eventually(() => existsSync(join(servers[old].volume, name)) || isDone(old));
-      await restart(old);
-      await comesBack(old, null);
-      await eventually(() => !volumeOf(old).some((each) => /^pgdata\./.test(each)));
-      beganAtMs = performance.now();
+      await untilKilledAt(name, async () => {
+        const old = await crashWithLosses(2);
+        await servers[old].die();
+        servers[old].place('rewinding', 'test\n');
+        await servers[old].start();
+        const isReached = await restartWhen(old, () => existsSync(join(servers[old].volume, name)));
+        await comesBack(old, null);
+        await eventually(() => !volumeOf(old).some((each) => /^pgdata\./.test(each)));
+        return isReached;
+      });
     }
   });
 
@@ -620,6 +622,24 @@ describe('a rejoining server', function () {
     const bootBefore = leader.last(name)?.bootId;
     await servers[name].start();
     await until(name, ({ bootId }) => bootId !== bootBefore);
+  }
+
+  /** Restarts the server at a stage of its rejoin. Returns false if the rejoin finished first. */
+  async function restartWhen(name: Name, isAtStage: () => boolean): Promise<boolean> {
+    let isReached = false;
+    await eventually(() => (isReached = isAtStage()) || isDone(name));
+    await restart(name);
+    return isReached;
+  }
+
+  /** Repeats a scenario until it reaches its stage, because polling can miss a short one. */
+  async function untilKilledAt(stage: string, scenario: () => Promise<boolean>): Promise<void> {
+    for (let attempt = 1; attempt <= 4; attempt += 1) {
+      const isReached = await scenario();
+      beganAtMs = performance.now();
+      if (isReached) return;
+    }
+    expect.fail(`the rejoin never reached this stage: ${stage}`);
   }
 
   /** Points the standby at a closed port, so that it stops receiving WAL. */

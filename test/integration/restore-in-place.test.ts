@@ -192,9 +192,7 @@ describe('an in-place restore with PostgreSQL', function () {
         await pg1.sql("select count(*) from pg_hba_file_rules where type = 'host'"),
       ).to.not.equal('0'),
     );
-    expect(await pg1.sql('select count(*) from pg_settings where pending_restart')).to.be.a(
-      'string',
-    );
+    expect(await pg1.sql('select count(*) from pg_settings where pending_restart')).to.equal('0');
     expect(leader.last('pg1')!.postgres).to.deep.include({ pendingRestart: [] });
   });
 

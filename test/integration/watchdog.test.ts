@@ -51,13 +51,12 @@ describe('watchdog and fence', () => {
     it('kills all processes at the deadline, including a busy orphaned backend', async () => {
       await manager.call({ kind: 'start' });
       const orphan = await bare().busyBackend();
-      const deadlineMs = await held(600);
+      const deadlineMs = await held(3000);
       // Freeze the instance manager, or it would clean up before the watchdog does.
       manager.signal('SIGSTOP');
       process.kill(bare().postmasterPid, 'SIGKILL');
       await sleep(MARGIN_MS);
-      const left = bare().processes;
-      if (performance.now() < deadlineMs) expect(left).to.include(orphan);
+      expect(bare().processes).to.include(orphan);
       await expectGoneAfter(deadlineMs);
     });
 

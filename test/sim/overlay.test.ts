@@ -121,7 +121,8 @@ describe('simulation of overlay network faults', function () {
       expect(leaderOf(world)).not.to.equal(victim);
       victim.crash();
       expect(await writersAfter(world, OUTAGE_MS)).to.deep.equal(['pg2']);
-      if (world.raft.leader !== null) expect(world.state?.leaderEpoch).to.equal(epoch);
+      expect(world.raft.leader).not.to.equal(null);
+      expect(world.state?.leaderEpoch).to.equal(epoch);
       victim.boot();
     }, THREE);
     expect(violation).to.equal(null);

@@ -4,10 +4,12 @@
  * seed. The default is seeds 1 to 100.
  */
 import { expect } from 'chai';
+import sinon from 'sinon';
 import { matchesRecordedDecision, replayDecisions } from '../../src/core/memory/recording';
 import { runSeedsInParallel } from './farm';
+import { Network } from './kernel/network';
 import { recordAll } from './replays';
-import { runSeed } from './run';
+import { runSeed, type RunOptions } from './run';
 
 const SEEDS = Number(process.env['PGSWARM_SIM_SEEDS'] ?? 100);
 const FROM = Number(process.env['PGSWARM_SIM_FROM'] ?? 1);
@@ -21,6 +23,24 @@ const LOST_SEEDS = 5;
  */
 const TAKEN_BACK_SEEDS: readonly number[] = [2, 7, 15];
 const MINUTE = 60_000;
+
+/** These faults do nothing unless the cluster is healthy, so check that they interrupted Raft. */
+async function expectSteadyWithoutLeader(
+  seed: number,
+  options: Pick<RunOptions, 'faults' | 'faultsMs'>,
+): Promise<void> {
+  const cut = sinon.spy(Network.prototype, 'cut');
+  const { violation } = await runSeed(seed, {
+    servers: 3,
+    ttlMs: 5_000,
+    trace: null,
+    invariant: 'L2',
+    ...options,
+  }).finally(() => cut.restore());
+  expect(violation).to.equal(null);
+  const channels = cut.args.flatMap(([each]) => each.channels ?? []);
+  expect(channels, `seed ${seed}`).to.include('raft');
+}
 
 describe('simulated clusters', () => {
   it('have the same history for the same seed', async () => {
@@ -68,24 +88,14 @@ describe('simulated clusters', () => {
   it('keep their primary (L2) when one of two standbys fails without an operator leader', async () => {
     for (let seed = 1; seed <= LOST_SEEDS; seed += 1) {
       const faults = ['standby fails without an operator leader'];
-      const course = { servers: 3, ttlMs: 5_000, faults, trace: null } as const;
-      const { violation } = await runSeed(seed, { ...course, invariant: 'L2' });
-      expect(violation).to.equal(null);
+      await expectSteadyWithoutLeader(seed, { faults });
     }
   }).timeout(10 * MINUTE);
 
   it('keep their primary (L2) when a standby rejoins without an operator leader', async () => {
     for (const seed of TAKEN_BACK_SEEDS) {
       const faults = ['standby rejoins without an operator leader'];
-      const course = {
-        servers: 3,
-        ttlMs: 5_000,
-        faults,
-        faultsMs: 3 * MINUTE,
-        trace: null,
-      } as const;
-      const { violation } = await runSeed(seed, { ...course, invariant: 'L2' });
-      expect(violation).to.equal(null);
+      await expectSteadyWithoutLeader(seed, { faults, faultsMs: 3 * MINUTE });
     }
   }).timeout(10 * MINUTE);
 });
