@@ -14,11 +14,14 @@ import { type ClusterIdentity } from './recovery/identity';
 import { type DetectedRollback, type TermHistory } from './rollback/types';
 import { type ServerStorage, type ServerWithStorage } from './storage/location';
 import { type ImportTask } from './import/task';
-import { type MajorUpgradeTask, type RetiredSystem } from './major-upgrade/task';
+import {
+  type MajorUpgradeTask,
+  type RetiredSystem,
+  type SystemChange,
+} from './major-upgrade/types';
 import { type CancelledRequest } from './operations/kinds';
 import { type ConfirmedLsns } from './replication/confirmed';
 import { type DelayedStandbySpec, type SyncReplicationSpec } from './spec/spec';
-import { type SystemChange } from './major-upgrade/history';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator restart and cannot

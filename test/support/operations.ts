@@ -3,7 +3,7 @@
  * that only the table of conflicts can hold up a request.
  */
 import { type ImportTask } from '../../src/core/import/task';
-import { type MajorUpgradePhase } from '../../src/core/major-upgrade/task';
+import { type MajorUpgradePhase } from '../../src/core/major-upgrade/types';
 import { type OperationKind } from '../../src/core/operations/kinds';
 import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
 import { type ClusterSnapshot } from '../../src/core/situation';

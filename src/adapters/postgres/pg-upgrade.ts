@@ -8,7 +8,7 @@ import {
   OLD_SERVER_OPTIONS,
   renderUpgradeSettings,
 } from '../../core/major-upgrade/settings';
-import { type UpgradeTarget } from '../../core/major-upgrade/task';
+import { type UpgradeTarget } from '../../core/major-upgrade/types';
 import { buildSessionOptions } from '../../core/postgres/session';
 import { MAIN_CONFIG_FILE } from '../../core/postgres/settings';
 import { fallbackIfNotFound } from '../files/missing';

@@ -15,7 +15,7 @@ import {
   formatSeconds,
   describeUndoDowntime,
 } from '../../core/major-upgrade/status';
-import { type MajorUpgradePhase, type MajorUpgradeTask } from '../../core/major-upgrade/task';
+import { type MajorUpgradePhase, type MajorUpgradeTask } from '../../core/major-upgrade/types';
 import { type ClusterView } from '../../core/situation';
 import { type ClusterState } from '../../core/state';
 import {

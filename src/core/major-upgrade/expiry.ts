@@ -1,7 +1,7 @@
 /** Decides when the archive of a retired database system may be deleted. */
 import { type BackupSummary } from '../backup/task';
 import { type RetentionSpec } from '../spec/spec';
-import { type RetiredSystem } from './task';
+import { type RetiredSystem } from './types';
 
 /** A system identifier begins with the time of its creation, so an undo leads to a lower one. */
 export const isUndoneSystem = (system: string, current: string | null): boolean =>

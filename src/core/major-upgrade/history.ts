@@ -4,16 +4,7 @@
  */
 import { type RestoreRequest } from '../archive/choose-backup';
 import { type ClusterState } from '../state';
-
-export interface SystemChange {
-  /** System identifiers. */
-  readonly from: string;
-  readonly to: string;
-  /** Unix milliseconds, or 0 for a change by version 0.3.0, which did not record the time. */
-  readonly atMs: number;
-  /** The timeline on which `from` ended, or 0 if it is unknown. */
-  readonly timeline: number;
-}
+import { type SystemChange } from './types';
 
 /** The directory, locally and off site, in which each change is the name of an empty entry. */
 export const SYSTEM_CHANGES_DIRECTORY = 'upgrades';

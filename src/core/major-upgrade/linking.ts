@@ -3,7 +3,7 @@ import { compareLsn, lagBytes, type Lsn } from '../postgres/lsn';
 import { hasDelayedReplay } from '../replication/delayed';
 import { type ClusterView, type ServerView } from '../situation';
 import { type MajorUpgradeOrder, type MajorUpgradeReport } from './protocol';
-import { type MajorUpgradeTask, type UpgradeMethod } from './task';
+import { type MajorUpgradeTask, type UpgradeMethod } from './types';
 
 /** A standby replays this much WAL in less time than pg_upgrade takes. */
 const MAX_REPLAY_LAG_BYTES = 64 * 1024 ** 2;

@@ -3,7 +3,7 @@ import { initialLeaseContract } from '../failover/contract';
 import { haveAllLeaseHoldersExited } from '../failover/primary-failure';
 import { findUpgradeBlocker, listCompleteStandbys, needsUpdate } from './readiness';
 import { formatSeconds } from './status';
-import { type MajorUpgradePhase, type MajorUpgradeTask, type UpgradeAttempt } from './task';
+import { type MajorUpgradePhase, type MajorUpgradeTask, type UpgradeAttempt } from './types';
 import { syncStateForNewPrimary, eligibleSyncStandbys } from '../replication/sync-candidates';
 import {
   getServerVolumeTag,

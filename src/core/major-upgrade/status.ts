@@ -8,7 +8,7 @@ import {
   hasPhysicalBackup,
   hasAllOldData,
 } from './readiness';
-import { type MajorUpgradePhase, type MajorUpgradeTask } from './task';
+import { type MajorUpgradePhase, type MajorUpgradeTask } from './types';
 import { hasPersistentDiskFault } from '../servers/disk-health';
 import { chooseLinkedServers, chooseUpgradeMethod } from './linking';
 import { listEarlierBackups, type EarlierBackupStatus } from './earlier-backups';

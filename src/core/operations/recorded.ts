@@ -1,7 +1,7 @@
 /** Derives the operations from the state record alone, so that a command can check them atomically. */
 import { describeDumpLoad } from '../backup/load';
 import { isClosedForImport } from '../import/task';
-import { type MajorUpgradePhase } from '../major-upgrade/task';
+import { type MajorUpgradePhase } from '../major-upgrade/types';
 import { type ClusterState } from '../state';
 import { type Operation } from './kinds';
 

@@ -1,7 +1,7 @@
 /** The data that the operator and the uploading server exchange about the off-site copy. */
 import { type Lsn } from '../postgres/lsn';
 import { type BackupSummary } from '../backup/task';
-import { type SystemChange } from '../major-upgrade/history';
+import { type SystemChange } from '../major-upgrade/types';
 import { type EarlierBackup } from '../major-upgrade/protocol';
 import { type SegmentInventory } from '../archive/inventory';
 

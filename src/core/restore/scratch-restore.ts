@@ -10,7 +10,7 @@ import { type CorruptionReport } from '../remote/damage';
 import { formatDuration } from '../spec/quantities';
 import { type RecoveryProblem, type RecoveredPosition } from './recovery';
 import { describeRecoveryTarget, type RestoreTarget } from './target';
-import { type UpgradeRehearsal, type UpgradeTarget } from '../major-upgrade/task';
+import { type UpgradeRehearsal, type UpgradeTarget } from '../major-upgrade/types';
 
 export type ScratchRestoreKind = 'drill' | 'preview';
 

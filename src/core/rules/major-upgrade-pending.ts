@@ -1,7 +1,8 @@
 /** Rules that declare, rehearse and begin a major upgrade while the cluster serves clients. */
 import { findUpgradeBlocker, hasPhysicalBackup } from '../major-upgrade/readiness';
 import { describePendingUpgrade, type PendingUpgrade } from '../major-upgrade/status';
-import { isMajorUpgradeActive, type MajorUpgradeTask } from '../major-upgrade/task';
+import { isMajorUpgradeActive } from '../major-upgrade/task';
+import { type MajorUpgradeTask } from '../major-upgrade/types';
 import { findOffSiteStore } from '../remote/status';
 import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
 import { type ClusterView } from '../situation';

@@ -7,7 +7,7 @@ import {
   hasDumpBackup,
 } from '../major-upgrade/readiness';
 import { describeUpgrade } from '../major-upgrade/status';
-import { type UndoRequest } from '../major-upgrade/task';
+import { type UndoRequest } from '../major-upgrade/types';
 import { hasReportGracePeriodElapsed, type ServerView } from '../situation';
 import {
   cancelUpgradeUndo,

@@ -1,12 +1,12 @@
 /** State transitions for a major upgrade. The phases are described in `major-upgrade/task.ts`. */
+import { isRetiredSystem } from '../major-upgrade/task';
 import {
-  isRetiredSystem,
   type MajorUpgradeTask,
   type OriginalData,
   type RetiredSystem,
   type UndoRequest,
   type UpgradeAttempt,
-} from '../major-upgrade/task';
+} from '../major-upgrade/types';
 import { type ClusterState } from '../state';
 import { truncate } from '../truncate';
 import { recordBackupRequest } from './backups';

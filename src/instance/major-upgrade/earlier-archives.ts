@@ -8,8 +8,8 @@ import {
   formatSystemChange,
   parseSystemChanges,
   SYSTEM_CHANGES_DIRECTORY,
-  type SystemChange,
 } from '../../core/major-upgrade/history';
+import { type SystemChange } from '../../core/major-upgrade/types';
 import { type EarlierBackup } from '../../core/major-upgrade/protocol';
 import { BackupCatalogue } from '../backup/catalogue';
 

@@ -9,7 +9,7 @@ import {
 import { runProgram } from '../../adapters/postgres/programs';
 import { errorMessage } from '../../core/errors';
 import { renderUpgradeSettings } from '../../core/major-upgrade/settings';
-import { type UpgradeRehearsal, type UpgradeTarget } from '../../core/major-upgrade/task';
+import { type UpgradeRehearsal, type UpgradeTarget } from '../../core/major-upgrade/types';
 import { MAIN_CONFIG_FILE, userParameters } from '../../core/postgres/settings';
 import { type InstanceSettings } from '../../core/protocol';
 import { truncate } from '../../core/truncate';

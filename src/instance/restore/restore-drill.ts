@@ -19,7 +19,7 @@ import {
   type ValidationQueryCheck,
 } from './checks';
 import { ScratchServer, type RecoveryRequest, type ScratchServerOptions } from './scratch-server';
-import { type UpgradeRehearsal } from '../../core/major-upgrade/task';
+import { type UpgradeRehearsal } from '../../core/major-upgrade/types';
 
 export interface DrillRequest extends RecoveryRequest {
   /** The ID of the backup to restore. */
