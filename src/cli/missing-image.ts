@@ -1,8 +1,8 @@
 /** Provides the local image that the operators need. */
 import { version } from '../adapters/version';
 import { formatLocalImageName, isLocalImage } from '../core/swarm/image-name';
+import { IMAGE_SUBCOMMANDS } from './commands/image';
 import { createCommandError } from './exit';
-import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
 
 export interface MissingImageOptions {
@@ -23,7 +23,6 @@ export async function provideLocalImage(
   if (!isLocalImage(image)) return;
   const isPresent = (await ports.connect().images(ports.signal).find(image)) !== null;
   if (isPresent && !build) return;
-  const { IMAGE_SUBCOMMANDS: commands } = lazyCommands.image();
   if (!isPresent) {
     const isDefault = image === formatLocalImageName(version());
     if (!isDefault || !(build || (await agreesToBuild(ports, image)))) {
@@ -31,9 +30,9 @@ export async function provideLocalImage(
       const text = `Image ${image} was not found on this manager. Build it (pgswarm image build) and copy it to the other nodes (pgswarm image load), or specify a different image with --image.${shortcut}`;
       throw createCommandError('ImageMissing', text);
     }
-    await commands.build(ports, undefined, {});
+    await IMAGE_SUBCOMMANDS.build(ports, undefined, {});
   }
-  await commands.load(ports, image, to === undefined ? {} : { to });
+  await IMAGE_SUBCOMMANDS.load(ports, image, to === undefined ? {} : { to });
 }
 
 async function agreesToBuild({ output }: CliPorts, image: string): Promise<boolean> {

@@ -9,7 +9,7 @@ import { addRecoveryTargetOptions } from './restore-target';
 import { type ArchiveCommandOptions } from './commands/archive';
 import { type BackupOptions } from './commands/backup';
 import { type DrillOptions } from './commands/drill';
-import { type LoadDumpOptions } from './commands/load';
+import { type LoadDumpOptions } from './commands/load-options';
 import { type RestoreOptions } from './commands/restore';
 import { type CutoverOptions } from './commands/cutover';
 

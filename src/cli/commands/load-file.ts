@@ -14,7 +14,7 @@ import { createOperatorClient } from '../load-file/operator-client';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { formatByteCount } from '../text/quantity-text';
-import { type LoadDumpOptions } from './load';
+import { type LoadDumpOptions } from './load-options';
 import { FileLoadRegistration } from '../load-file/registration';
 import { createLoadError } from '../../adapters/postgres/load/client';
 

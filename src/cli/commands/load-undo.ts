@@ -12,7 +12,7 @@ import { createOperatorClient } from '../load-file/operator-client';
 import { FileLoadRegistration } from '../load-file/registration';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
-import { type LoadDumpOptions } from './load';
+import { type LoadDumpOptions } from './load-options';
 
 /** `name` is that of a previous database. */
 export async function run(

@@ -23,18 +23,7 @@ import { loadLocalFile } from './load-file';
 import { addOperationInProgressHint, describeDiscardedRequest, waitForCluster } from '../wait';
 import { cancelOperations } from '../../core/transitions/cancellation';
 import { MIN_PROTOCOL_FOR_LOAD_CANCELLATION } from '../../core/protocol';
-
-export interface LoadDumpOptions {
-  readonly database?: string;
-  readonly replace?: boolean;
-  /** False with `--no-owner`. */
-  readonly owner?: boolean;
-  readonly cancel?: boolean;
-  readonly undo?: boolean;
-  readonly discardPrevious?: boolean;
-  readonly yes?: boolean;
-  readonly wait: number;
-}
+import { type LoadDumpOptions } from './load-options';
 
 export { run as runOnPrevious } from './load-undo';
 

@@ -5,7 +5,6 @@ import { type InPlaceRestoreRequest } from '../../core/restore/task';
 import { type SyncStandbySet, type AssignedTask, type Upstream } from '../../core/protocol';
 import { type ImportSpec } from '../../core/import/task';
 import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';
-import { getUpgradeOrder } from './upgrade-actions';
 
 export type InstanceAction =
   | {
@@ -183,3 +182,6 @@ const follows = (task: AssignedTask, { server, address }: Upstream): boolean =>
   task.kind === 'standby' &&
   task.upstream.server === server &&
   (address === undefined || (task.upstream.address ?? address) === address);
+
+export const getUpgradeOrder = (task: AssignedTask | null): MajorUpgradeOrder | undefined =>
+  task?.kind === 'primary' || task?.kind === 'stop' ? task.upgrade : undefined;

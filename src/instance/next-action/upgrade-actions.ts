@@ -1,11 +1,7 @@
 /** Chooses the actions of a major upgrade. */
 import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';
-import { type AssignedTask } from '../../core/protocol';
-import { type InstanceAction } from './action';
+import { type InstanceAction, getUpgradeOrder } from './action';
 import { type LocalServerState } from './facts';
-
-export const getUpgradeOrder = (task: AssignedTask | null): MajorUpgradeOrder | undefined =>
-  task?.kind === 'primary' || task?.kind === 'stop' ? task.upgrade : undefined;
 
 export function planUpgradeActions(facts: LocalServerState): readonly InstanceAction[] {
   const order = getUpgradeOrder(facts.task);
