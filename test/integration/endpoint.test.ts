@@ -141,6 +141,8 @@ describe('PgBouncer in front of PostgreSQL', () => {
     ['host all "all" all reject', ['all']],
     ['host all "a #  ""b" all reject # comment', ['a #  "b']],
     ['host +other,postgres ,x,,w"eb" all reject', ['web']],
+    ['host app, postgres web,\t"all" all reject', ['web', 'all']],
+    ['"host" all "",web "127.0.0.0/8" "reject",', ['web']],
     ['host replication,sameuser all all reject', []],
     ['hostnogssenc all all all reject', ROLES],
   ];

@@ -1,7 +1,7 @@
 import { BlockList } from 'node:net';
 import { expect } from 'chai';
 import { translateHbaForPgBouncer } from '../../src/core/endpoint/hba';
-import { normalizeAddressRange } from '../../src/core/endpoint/hba-address';
+import { normalizeAddressRange } from '../../src/core/postgres/hba-address';
 import fc from '../support/properties';
 
 describe('hba lines translated for PgBouncer', () => {

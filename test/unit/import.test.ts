@@ -475,6 +475,8 @@ describe("an import's source", () => {
   it('has its MD5 passwords admitted by changing only the method of a rule', () => {
     const rules = {
       'host all all all scram-sha-256': 'host all all all md5',
+      'local all all scram-sha-256': 'local all all md5',
+      'host a, b, c d, e, f all "scram-sha-256"': 'host a, b, c d, e, f all md5',
       ' hostssl "a b" scram-sha-256 10.0.0.0 255.0.0.0 scram-sha-256 clientcert=verify-ca # scram-sha-256':
         ' hostssl "a b" scram-sha-256 10.0.0.0 255.0.0.0 md5 clientcert=verify-ca # scram-sha-256',
       'host all all all reject # scram-sha-256': 'host all all all reject # scram-sha-256',

@@ -5,6 +5,7 @@
  */
 import { PassThrough, Writable } from 'node:stream';
 import { POSTGRES_PORT, RESTORE_PREVIEW_PORT, serviceName } from '../../core/names';
+import { methodOf, parseHbaLine, type HbaLine } from '../../core/postgres/hba-line';
 import { type ScratchRestoreTask } from '../../core/restore/scratch-restore';
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
@@ -40,7 +41,8 @@ const NONEXISTENT_PASSWORD_FILE = '/dev/shm/pgpass.none';
 /** Runs psql and removes the password file regardless of how psql exits. */
 const RUN_PSQL = 'trap \'rm -f "$PGPASSFILE"\' EXIT; trap : INT; psql "$@"';
 
-const PLAINTEXT_RULE = /^\s*hostnossl\s(?!.*\sreject\b)/;
+const admitsPlaintext = (line: HbaLine): boolean =>
+  line.type === 'hostnossl' && methodOf(line) !== 'reject';
 
 /**
  * Channel binding proves that the server at the end of the TLS connection knows the password, so no
@@ -85,7 +87,7 @@ export async function run(
   // A preview has no certificate, and `postgres.hba` can refuse the owner's encrypted connections.
   const mayUseTls =
     preview !== true &&
-    (superuser === true || !spec.postgres.hba.some((line) => PLAINTEXT_RULE.test(line)));
+    (superuser === true || !spec.postgres.hba.map(parseHbaLine).some(admitsPlaintext));
   const environment = [
     ...server,
     `PGUSER=${credentials.owner}`,

@@ -3,7 +3,7 @@
  * that it cannot parse. Each line is parsed as in PostgreSQL (`src/backend/libpq/hba.c`) and
  * written in a form that has the same meaning in PgBouncer (`src/hba.c`).
  */
-import { parseHbaLine, textOf, type HbaField } from './hba-line';
+import { parseHbaLine, textOf, type HbaField } from '../postgres/hba-line';
 
 export interface HbaTranslation {
   /**

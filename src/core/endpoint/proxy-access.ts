@@ -6,7 +6,7 @@
  */
 import { quoteForMessage } from '../spec/findings';
 import { containsSubnet, formatSubnet, type Subnet } from '../spec/subnet';
-import { parseHbaLine, sourceOf, textOf, type HbaLine } from './hba-line';
+import { methodOf, parseHbaLine, sourceOf, type HbaLine } from '../postgres/hba-line';
 
 /** A `pg_hba.conf` line without its address. */
 export interface ProxiedHbaRule {
@@ -45,7 +45,7 @@ export function deriveProxyAccess(lines: readonly string[]): ProxyAccessResult {
     // The proxy accepts only IPv4 connections.
     if (['', 'local'].includes(line.type) || line.address?.includes(':') === true) continue;
     const range = parseRange(line.address);
-    const method = textOf(line.method[0] ?? []);
+    const method = methodOf(line);
     if (range === null) {
       return {
         index,
@@ -121,11 +121,12 @@ function simplify(rules: readonly ProxiedHbaRule[]): readonly ProxiedHbaRule[] {
   return catchAll === undefined || fallback === 'reject' ? needed : [...needed, catchAll];
 }
 
-const withoutAddress = ({ type, databases, users, method }: HbaLine): ProxiedHbaRule => ({
-  type,
-  databases: sourceOf(databases),
-  users: sourceOf(users),
-  method: method.map(sourceOf).join(' '),
+/** Removes any quotation marks from the method's name, so that rules can be compared as text. */
+const withoutAddress = (line: HbaLine): ProxiedHbaRule => ({
+  type: line.type,
+  databases: sourceOf(line.databases),
+  users: sourceOf(line.users),
+  method: [methodOf(line), ...line.method.slice(1).map(sourceOf)].join(' '),
 });
 
 /** Parses a normalized IPv4 range. Returns null for a host name or a netmask with gaps. */

@@ -1,5 +1,5 @@
 /** Determines whether the user's `hba` lines admit a role from any address. */
-import { parseHbaLine, textOf, type HbaField, type HbaLine } from '../endpoint/hba-line';
+import { methodOf, parseHbaLine, type HbaField } from './hba-line';
 
 /** Keywords, groups and regular expressions that depend on the catalogs or on PostgreSQL's syntax. */
 const MIGHT_MATCH = /^(\+|\/|sameuser$|samerole$|samegroup$)/;
@@ -10,8 +10,6 @@ const matches = (field: HbaField, name: string | null): boolean =>
 
 const mightMatch = (field: HbaField, name: string | null): boolean =>
   name === null || matches(field, name) || field.some(({ text }) => MIGHT_MATCH.test(text));
-
-const methodOf = ({ method }: HbaLine): string => textOf(method[0] ?? []);
 
 /**
  * Lists the methods of the lines that might admit the role over the network. An empty result is

@@ -10,6 +10,7 @@ import {
   SUPERUSER_ROLE,
 } from '../names';
 import { type InstanceSettings } from '../protocol';
+import { parseHbaLine } from './hba-line';
 import { GENERATED_FILE_HEADER, joinConfigLines } from './settings';
 
 /**
@@ -52,13 +53,11 @@ export function renderHba(
 }
 
 /** Under the method `md5`, PostgreSQL and PgBouncer still use SCRAM for a role with such a password. */
-export const admitMd5Passwords = (line: string, isAllowed: true | undefined): string =>
-  isAllowed === true
-    ? line.replace(
-        /^((?:(?:"[^"]*"|[^\s"#])+\s+|\s+){3,6})"?scram-sha-256"?(?=\s*(#|$)|\s+\w+=)/,
-        '$1md5',
-      )
-    : line;
+export function admitMd5Passwords(line: string, isAllowed: true | undefined): string {
+  const method = isAllowed === true ? parseHbaLine(line).method[0]?.[0] : undefined;
+  if (method?.text !== 'scram-sha-256') return line;
+  return `${line.slice(0, method.offset)}md5${line.slice(method.offset + method.source.length)}`;
+}
 
 /**
  * Rules that admit connections from the endpoints. The user's rules are enforced by the endpoints

@@ -9,7 +9,17 @@ import {
   type ValidationFinding,
 } from '../spec/findings';
 import { REPLICATION_ROLE } from '../names';
+import { isIpAddress } from './hba-address';
 import { listAdmittingMethods } from './hba-admission';
+import {
+  methodOf,
+  parseHbaFields,
+  parseHbaLine,
+  sourceOf,
+  textOf,
+  type HbaLine,
+  type HbaToken,
+} from './hba-line';
 
 const TYPES = ['local', 'host', 'hostssl', 'hostnossl', 'hostgssenc', 'hostnogssenc'];
 const STRONG = ['scram-sha-256', 'reject', 'peer', 'gss', 'ldap', 'radius', 'pam', 'ident', 'cert'];
@@ -27,6 +37,13 @@ const EXPOSED: Readonly<Record<string, string>> = {
   ldap: 'sends the password in clear text, which can be intercepted without TLS',
   radius: 'sends the password in clear text, which can be intercepted without TLS',
   pam: 'sends the password in clear text, which can be intercepted without TLS',
+};
+
+/** Methods that need certain connection types, each mapped to the prefix of these types. */
+const SUPPORTED_TYPES: Readonly<Record<string, string>> = {
+  peer: 'local',
+  gss: 'host',
+  cert: 'hostssl',
 };
 
 const FORMAT_HINT =
@@ -58,8 +75,13 @@ export function checkHba(
 
 /** Whether the line is a catch-all for network connections. */
 function isCatchAll(line: string): boolean {
-  const [type, database, user, address] = tokenize(line) ?? [];
-  return type === 'host' && database === 'all' && user === 'all' && address === 'all';
+  const { type, databases, users, address } = parseHbaLine(line);
+  return (
+    type === 'host' &&
+    sourceOf(databases) === 'all' &&
+    sourceOf(users) === 'all' &&
+    address === 'all'
+  );
 }
 
 /**
@@ -71,13 +93,13 @@ function checkOrder(
   line: string,
   { index, catchAll }: { readonly index: number; readonly catchAll: number },
 ): ValidationFinding[] {
-  const [type, , , , method] = tokenize(line) ?? [];
-  if (catchAll === -1 || type === 'local') return [];
+  const parsed = parseHbaLine(line);
+  if (catchAll === -1 || parsed.type === 'local') return [];
   if (index > catchAll) {
     const message = `this line never matches: line ${catchAll + 1} matches every connection, and the first match wins`;
     return [createFieldWarning(at, message, 'move this line above the catch-all line')];
   }
-  if (index !== 0 || catchAll !== 0 || method !== 'reject') return [];
+  if (index !== 0 || catchAll !== 0 || methodOf(parsed) !== 'reject') return [];
   const message =
     'this line rejects every client because it comes first and matches every connection';
   return [createFieldWarning(at, message, 'put the lines that allow connections above this line')];
@@ -90,38 +112,26 @@ function checkLine(at: string, line: string): ValidationFinding[] {
       'a rule must not contain line breaks or other control characters, and must not end with a backslash';
     return [createFieldError(at, message, 'write each rule as a separate list item')];
   }
-  const tokens = tokenize(line);
-  if (tokens === null) {
+  const tokens = parseHbaFields(line).flat();
+  if (tokens.length === 0) return [createFieldError(at, 'this line contains no rule', FORMAT_HINT)];
+  if (tokens.some(isUnterminated)) {
     return [createFieldError(at, 'unterminated quoted string', 'add the closing double quote')];
   }
-  return checkTokens(at, tokens);
-}
-
-/**
- * Splits a line into tokens, keeping quotation marks and dropping any comment. Returns null for an
- * unterminated quote.
- */
-function tokenize(line: string): string[] | null {
-  const tokens: string[] = [];
-  let word = '';
-  let isQuoted = false;
-  for (const character of line) {
-    if (character === '"') isQuoted = !isQuoted;
-    if (character === '#' && !isQuoted) break;
-    const isSpace = character === ' ' || character === '\t';
-    if (!isSpace || isQuoted) word += character;
-    else if (word !== '') {
-      tokens.push(word);
-      word = '';
-    }
+  if (tokens.some(isFileReference)) {
+    const message =
+      'file references with @ are not allowed, because the file is not part of the spec';
+    return [createFieldError(at, message, 'list the names directly, separated by commas')];
   }
-  if (isQuoted) return null;
-  return word === '' ? tokens : [...tokens, word];
+  return checkRule(at, parseHbaLine(line));
 }
 
-function checkTokens(at: string, tokens: readonly string[]): ValidationFinding[] {
-  const [type, database, user, ...rest] = tokens;
-  if (type === undefined) return [createFieldError(at, 'this line contains no rule', FORMAT_HINT)];
+const isUnterminated = ({ source }: HbaToken): boolean => source.split('"').length % 2 === 0;
+
+const isFileReference = ({ text, isQuoted }: HbaToken): boolean =>
+  !isQuoted && text.startsWith('@');
+
+function checkRule(at: string, line: HbaLine): ValidationFinding[] {
+  const { type, users } = line;
   if (type.startsWith('include')) {
     const message =
       'include directives are not allowed, because the included file could differ between servers';
@@ -136,74 +146,51 @@ function checkTokens(at: string, tokens: readonly string[]): ValidationFinding[]
       ),
     ];
   }
-  if (database === undefined || user === undefined) {
+  if (users.length === 0) {
     return [createFieldError(at, 'the line has too few fields', FORMAT_HINT)];
   }
-  if (/(^|,)[@+]?@/.test(database) || /(^|,)@/.test(user)) {
-    const message =
-      'file references with @ are not allowed, because the file is not part of the spec';
-    return [createFieldError(at, message, 'list the names directly, separated by commas')];
-  }
-  if (type === 'local') return checkMethod(at, type, rest);
-  return [...checkShadowedRule(at, database, user), ...checkAddress(at, type, rest)];
+  if (type === 'local') return checkMethod(at, line);
+  return [...checkShadowedRule(at, line), ...checkAddress(at, line)];
 }
 
 /** Roles whose network access is controlled only by pgswarm. */
 const INTERNAL_ROLES: readonly string[] = ['postgres', REPLICATION_ROLE];
 
 /** Warns about lines shadowed by pgswarm's own rules, which come first (`renderHba`). */
-function checkShadowedRule(at: string, database: string, user: string): ValidationFinding[] {
-  if (database.toLowerCase() === 'replication') {
+function checkShadowedRule(at: string, { databases, users }: HbaLine): ValidationFinding[] {
+  if (sourceOf(databases) === 'replication') {
     const message =
       "this line never matches: physical replication is restricted to this cluster's standbys, because other clients could impersonate a synchronous standby";
     const hint =
       'remove this line; use `spec.backup` for backups, or specify a database name for logical replication';
     return [createFieldWarning(at, message, hint)];
   }
-  const isOurs = (name: string): boolean => INTERNAL_ROLES.includes(name.replaceAll('"', ''));
-  if (!user.split(',').every(isOurs)) return [];
-  const message = `this line never matches: clients cannot log in as ${user} over the network`;
+  if (!users.every(({ text }) => INTERNAL_ROLES.includes(text))) return [];
+  const message = `this line never matches: clients cannot log in as ${sourceOf(users)} over the network`;
   return [createFieldWarning(at, message, 'create a separate role for these clients')];
 }
 
-function checkAddress(at: string, type: string, rest: readonly string[]): ValidationFinding[] {
-  const [address, ...afterAddress] = rest;
+function checkAddress(at: string, line: HbaLine): ValidationFinding[] {
+  const [address, netmask = ''] = line.addressFields.map(textOf);
   if (address === undefined) {
     return [createFieldError(at, 'the address and authentication method are missing', FORMAT_HINT)];
   }
-  const isBare = isIpv4(address) || isIpv6(address);
-  const [mask, ...afterMask] = afterAddress;
-  if (isBare && mask !== undefined && (isIpv4(mask) || isIpv6(mask))) {
-    return checkMethod(at, type, afterMask);
-  }
-  if (isBare) {
+  if (line.address !== null || isHost(address)) return checkMethod(at, line);
+  if (isIpAddress(address) && !isIpAddress(netmask)) {
     const message = `the address ${quoteForMessage(address)} has no prefix length`;
-    return [
-      createFieldError(
-        at,
-        message,
-        `use ${address}/${isIpv4(address) ? 32 : 128} to match a single address`,
-      ),
-    ];
+    const hint = `use ${address}/${address.includes(':') ? 128 : 32} to match a single address`;
+    return [createFieldError(at, message, hint)];
   }
-  if (!isRange(address) && !isHost(address)) {
-    const message = `invalid address ${quoteForMessage(address)}`;
-    return [
-      createFieldError(
-        at,
-        message,
-        'use "all", "samenet", a host name, or a range such as 10.1.0.0/16',
-      ),
-    ];
-  }
-  return checkMethod(at, type, afterAddress);
+  const message = `invalid address ${quoteForMessage(line.addressFields.map(textOf).join(' '))}`;
+  const hint = 'use "all", "samenet", a host name, or a range such as 10.1.0.0/16';
+  return [createFieldError(at, message, hint)];
 }
 
-function checkMethod(at: string, type: string, rest: readonly string[]): ValidationFinding[] {
-  const [method, ...options] = rest;
-  if (method === undefined) {
+function checkMethod(at: string, line: HbaLine): ValidationFinding[] {
+  if (line.method.length === 0) {
     return [createFieldError(at, 'the authentication method is missing', FORMAT_HINT)];
   }
+  const method = methodOf(line);
   const weakness = Object.hasOwn(WEAK, method) ? WEAK[method] : undefined;
   if (weakness !== undefined) {
     return [createFieldError(at, `${method} authentication ${weakness}`, SCRAM)];
@@ -213,22 +200,18 @@ function checkMethod(at: string, type: string, rest: readonly string[]): Validat
       createFieldError(at, `invalid authentication method ${quoteForMessage(method)}`, SCRAM),
     ];
   }
-  if (method === 'peer' && type !== 'local') {
-    return [
-      createFieldError(at, 'peer authentication is only supported for local connections', SCRAM),
-    ];
+  const supported = SUPPORTED_TYPES[method];
+  if (supported !== undefined && !line.type.startsWith(supported)) {
+    const message = `${method} authentication is only supported for ${supported} connections`;
+    return [createFieldError(at, message, SCRAM)];
   }
-  const stray = options.find((option) => !/^[^=]+=./.test(option.replaceAll('"', '')));
+  const options = line.method.slice(1).flat();
+  const stray = options.find(({ text }) => !/^[^=]+=/.test(text));
   if (stray !== undefined) {
-    return [
-      createFieldError(
-        at,
-        `invalid authentication option ${quoteForMessage(stray)}`,
-        'use the format name=value',
-      ),
-    ];
+    const message = `invalid authentication option ${quoteForMessage(stray.source)}`;
+    return [createFieldError(at, message, 'use the format name=value')];
   }
-  return checkTlsRequirement(at, type, method);
+  return checkTlsRequirement(at, line.type, method);
 }
 
 function checkTlsRequirement(at: string, type: string, method: string): ValidationFinding[] {
@@ -246,30 +229,6 @@ function checkTlsRequirement(at: string, type: string, method: string): Validati
   const message =
     'no client can log in with this rule, because client certificates are not supported';
   return [createFieldWarning(at, message, 'use hostssl and scram-sha-256')];
-}
-
-const isOctet = (text: string): boolean => /^\d{1,3}$/.test(text) && Number(text) <= 255;
-
-function isIpv4(text: string): boolean {
-  const octets = text.split('.');
-  return octets.length === 4 && octets.every(isOctet);
-}
-
-/**
- * Accepts hexadecimal groups with at most one `::`. Zone IDs and embedded IPv4 addresses are not
- * supported.
- */
-function isIpv6(text: string): boolean {
-  const halves = text.split('::');
-  const groups = halves.flatMap((half) => (half === '' ? [] : half.split(':')));
-  if (!groups.every((group) => /^[0-9a-f]{1,4}$/i.test(group))) return false;
-  return halves.length === 2 ? groups.length < 8 : halves.length === 1 && groups.length === 8;
-}
-
-function isRange(text: string): boolean {
-  const [address = '', prefix = '', ...more] = text.split('/');
-  if (more.length > 0 || !/^\d{1,3}$/.test(prefix)) return false;
-  return (isIpv4(address) && Number(prefix) <= 32) || (isIpv6(address) && Number(prefix) <= 128);
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Makes the user's `hba` rules for a role apply to the second login of its password rotation. */
-import { parseHbaFields, sourceOf, type HbaToken } from '../endpoint/hba-line';
+import { parseHbaFields, sourceOf, type HbaToken } from './hba-line';
 import { quoteSqlIdentifier } from './declared';
 import { secondLoginName } from './logins';
 

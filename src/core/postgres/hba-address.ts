@@ -1,17 +1,20 @@
 /**
- * Normalizes a `pg_hba.conf` address range for PgBouncer. PostgreSQL ignores host bits and reads
+ * Parses and normalizes the IP addresses in `pg_hba.conf`. PostgreSQL ignores host bits and reads
  * IPv4 octets with leading zeros as octal. In PgBouncer, a range with host bits or leading zeros
- * never matches.
+ * never matches. Abbreviated IPv4 addresses, IPv6 zone IDs and embedded IPv4 addresses are not
+ * supported.
  */
+
+export const isIpAddress = (text: string): boolean => groupsOf(text) !== null;
 
 /**
  * Normalizes a range given either as `ADDRESS/PREFIX` or as an address and a netmask. Returns null
  * for any other input.
  */
 export function normalizeAddressRange(range: string, netmask = ''): string | null {
-  const [text = '', prefix] = range.split('/');
+  const [text = '', prefix, extra] = range.split('/');
   const address = groupsOf(text);
-  if (address === null) return null;
+  if (address === null || extra !== undefined) return null;
   const mask = prefix === undefined ? groupsOf(netmask) : maskOf(prefix, address.length);
   if (mask?.length !== address.length) return null;
   const network = format(address.map((group, index) => group & (mask[index] ?? 0)));
