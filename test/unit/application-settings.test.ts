@@ -7,7 +7,11 @@ import { buildRolePrivilegeStatements } from '../../src/core/postgres/declared';
 import { renderHba } from '../../src/core/postgres/hba-file';
 import { extendHbaToSecondLogins } from '../../src/core/postgres/login-hba';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
-import { checkAccessAllowlists, parseAllowlists } from '../../src/core/spec/allowlists';
+import {
+  checkAccessAllowlists,
+  checkAllowlists,
+  parseAllowlists,
+} from '../../src/core/spec/allowlists';
 import { checkSpec } from '../../src/core/spec/checks';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
 import { type PostgresCluster } from '../../src/core/spec/generated';
@@ -116,10 +120,13 @@ describe('superuser access', () => {
       endpoint: { networks: [{ name: 'backend' }] },
     } as const;
     const refused = (allowed: Parameters<typeof parseAllowlists>[0]): readonly string[] =>
-      checkAccessAllowlists(spec, 'orders', parseAllowlists(allowed, [])).map(({ path }) => path);
+      [
+        ...checkAllowlists(spec, parseAllowlists(allowed, [])),
+        ...checkAccessAllowlists(spec, 'orders', parseAllowlists(allowed, [])),
+      ].map(({ path }) => path);
     expect(refused({ superuser: 'billing' })).to.deep.equal([
-      'spec.endpoint.networks[0].name',
       'spec.postgres.networkSuperuser.passwordSecret',
+      'spec.endpoint.networks[0].name',
       'spec.postgres.networkSuperuser',
       'spec.roles[0].attributes',
     ]);

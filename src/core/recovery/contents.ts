@@ -4,6 +4,7 @@
  */
 import { type InstallationOptions } from '../installation/options';
 import { type PostgresCluster } from '../spec/generated';
+import { listSecretReferences } from '../spec/secret-references';
 import { type Spec } from '../spec/spec';
 import { type ClusterIdentity } from './identity';
 
@@ -41,25 +42,18 @@ export interface RequiredSecret {
   readonly purpose: string;
 }
 
-/** Lists the user-created Docker secrets that a spec refers to. */
+/**
+ * Lists the user-created Docker secrets that a recovery needs, starting with the one that decrypts
+ * the off-site copy. A recovery does not use `bootstrap`; see `buildRecoveryClusterFile`.
+ */
 export const listRequiredSecrets = ({
   archive,
-  tls,
-  roles = [],
-  subscriptions = [],
+  bootstrap: _,
+  ...others
 }: Spec): readonly RequiredSecret[] =>
-  [
-    { name: archive.remote?.secret, purpose: 'off-site encryption key and credentials' },
-    { name: tls?.secret, purpose: 'TLS certificate' },
-    ...roles.map((role) => ({
-      name: role.passwordSecret,
-      purpose: `password for role ${role.name}`,
-    })),
-    ...subscriptions.map(({ name, from }) => ({
-      name: from.passwordSecret,
-      purpose: `password for subscription ${name}`,
-    })),
-  ].flatMap(({ name, purpose }) => (name === undefined ? [] : [{ name, purpose }]));
+  [...listSecretReferences({ archive }), ...listSecretReferences(others)].map(
+    ({ name, purpose }) => ({ name, purpose }),
+  );
 
 /** Returns a message for each required secret that is missing. */
 export const describeMissingSecrets = (

@@ -7,6 +7,7 @@
 import { type SpecDraft } from './draft';
 import { type ExistingCluster } from './existing-clusters';
 import { createFieldError, quoteForMessage, type ValidationFinding } from './findings';
+import { listSecretReferences, type SecretReference } from './secret-references';
 import { archiveVolumeName } from '../names';
 import { listDeclaredVolumes } from '../storage/checks';
 import { listSuperuserFields } from '../postgres/declared-checks';
@@ -60,20 +61,11 @@ export function parseAllowlists(
 }
 
 export function checkAllowlists(
-  {
-    image,
-    bootstrap,
-    servers = [],
-    endpoint,
-    tls,
-    archive,
-    sharedStorage,
-    roles = [],
-    subscriptions = [],
-  }: SpecDraft,
+  spec: SpecDraft,
   { images, sources, secrets, ports }: SpecAllowlists,
   own?: ExistingCluster,
 ): ValidationFinding[] {
+  const { image, bootstrap, servers = [], endpoint, archive, sharedStorage } = spec;
   const taken = (at: string, port: number | undefined): ValidationFinding[] =>
     port === undefined || !ports.includes(port)
       ? []
@@ -93,18 +85,7 @@ export function checkAllowlists(
       option: '--allow-sources',
     }),
     ...checkDrivers(servers, sources),
-    ...checkSecret('spec.archive.remote.secret', archive?.remote?.secret, secrets),
-    ...checkSecret('spec.tls.secret', tls?.secret, secrets),
-    ...roles.flatMap((role, index) =>
-      checkSecret(`spec.roles[${index}].passwordSecret`, role?.passwordSecret, secrets),
-    ),
-    ...subscriptions.flatMap((subscription, index) =>
-      checkSecret(
-        `spec.subscriptions[${index}].from.passwordSecret`,
-        subscription?.from?.passwordSecret,
-        secrets,
-      ),
-    ),
+    ...listSecretReferences(spec).flatMap((secret) => checkSecret(secret, secrets)),
     ...servers.flatMap((server, index) => taken(`spec.servers[${index}].port`, server?.port)),
     ...taken('spec.endpoint.port', endpoint?.port),
     ...taken('spec.endpoint.readOnlyPort', endpoint?.readOnlyPort),
@@ -115,7 +96,7 @@ export function checkAllowlists(
 export function checkAccessAllowlists(
   spec: SpecDraft,
   cluster: string,
-  { networks, superuser, secrets }: SpecAllowlists,
+  { networks, superuser }: SpecAllowlists,
 ): ValidationFinding[] {
   const source = spec.bootstrap?.import;
   const isTrusted = superuser.some((pattern) => matchesPattern(cluster, pattern));
@@ -126,16 +107,10 @@ export function checkAccessAllowlists(
         option: '--allow-networks',
       }),
     ),
-    ...checkSecret('spec.bootstrap.import.secret', source?.secret, secrets),
     ...checkAllowlist('spec.bootstrap.import.network', source?.network, {
       patterns: networks,
       option: '--allow-networks',
     }),
-    ...checkSecret(
-      'spec.postgres.networkSuperuser.passwordSecret',
-      spec.postgres?.networkSuperuser?.passwordSecret,
-      secrets,
-    ),
     ...(isTrusted ? [] : listSuperuserFields(spec)).map((at) =>
       createFieldError(
         at,
@@ -213,11 +188,10 @@ function checkDrivers(
 const OWN_SECRET = /^pgswarm\b/;
 
 function checkSecret(
-  at: string,
-  name: string | undefined,
+  { path: at, name }: SecretReference,
   patterns: readonly string[],
 ): ValidationFinding[] {
-  if (name !== undefined && OWN_SECRET.test(name)) {
+  if (OWN_SECRET.test(name)) {
     return [
       createFieldError(
         at,

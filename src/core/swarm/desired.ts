@@ -4,15 +4,10 @@
  * replication role, so a role change never replaces a container.
  */
 import {
-  CERTIFICATE_FILE,
   CLUSTER_LABEL,
   CONTROL_NETWORK,
-  IMPORT_SECRET_FILE,
   networkName,
   OPERATOR_SERVICE,
-  rolePasswordFileName,
-  subscriptionPasswordFile,
-  OFF_SITE_CREDENTIALS_FILE,
   POSTGRES_PORT,
   proxyNetworkName,
   secretName,
@@ -30,6 +25,7 @@ import {
   type ServerSpec,
   type Spec,
 } from '../spec/spec';
+import { listSecretReferences } from '../spec/secret-references';
 import { MANAGED_SETTINGS_LABEL } from './user-settings';
 import { type ObservedNode } from '../observation';
 import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '../steps';
@@ -329,11 +325,7 @@ function containerOf(
     ],
     Secrets: [
       ...keySecrets(spec, inputs).map(({ purpose, name }) => buildSecretMount(purpose, name)),
-      ...userCertificateMounts(spec),
-      ...rolePasswordMounts(spec),
-      ...publisherPasswords(spec),
-      ...remoteSecret(spec),
-      ...importSecret(inputs),
+      ...userSecretMounts(spec, inputs),
     ],
   };
 }
@@ -344,23 +336,18 @@ export const buildSecretMount = (file: string, name: string): unknown => ({
   File: { Name: file, UID: POSTGRES_UID, GID: POSTGRES_UID, Mode: SECRET_MODE },
 });
 
-const rolePasswordMounts = ({ roles = [] }: Spec): readonly unknown[] =>
-  roles.flatMap(({ name, passwordSecret }) =>
-    passwordSecret === undefined
-      ? []
-      : [buildSecretMount(rolePasswordFileName(name), passwordSecret)],
-  );
-
-const publisherPasswords = ({ subscriptions = [] }: Spec): readonly unknown[] =>
-  [...new Set(subscriptions.map(({ from }) => from.passwordSecret))].map((secret) =>
-    buildSecretMount(subscriptionPasswordFile(secret), secret),
-  );
-
-const remoteSecret = ({ archive: { remote } }: Spec): readonly unknown[] =>
-  remote === undefined ? [] : [buildSecretMount(OFF_SITE_CREDENTIALS_FILE, remote.secret)];
-
-const importSecret = ({ importSource }: DesiredSwarmObjectInputs): readonly unknown[] =>
-  importSource === undefined ? [] : [buildSecretMount(IMPORT_SECRET_FILE, importSource.secret)];
+/**
+ * An import's secret is mounted only while the servers need it, whatever the spec says.
+ * Subscriptions that use the same secret share one file.
+ */
+function userSecretMounts(
+  spec: Spec,
+  { importSource }: DesiredSwarmObjectInputs,
+): readonly unknown[] {
+  const secrets = listSecretReferences({ ...spec, bootstrap: { import: importSource } });
+  const files = new Map(secrets.map(({ file, name }) => [file, name]));
+  return [...files].map(([file, name]) => buildSecretMount(file, name));
+}
 
 const importNetwork = ({
   importSource,
@@ -373,7 +360,7 @@ const remoteVolume = ({ archive: { remote } }: Spec): readonly unknown[] =>
     : [{ Type: 'volume', Source: remote.volume, Target: OFF_SITE_MOUNT_PATH }];
 
 export const userCertificateMounts = ({ tls }: Spec): readonly unknown[] =>
-  tls?.secret === undefined ? [] : [buildSecretMount(CERTIFICATE_FILE, tls.secret)];
+  listSecretReferences({ tls }).map(({ file, name }) => buildSecretMount(file, name));
 
 function dataMount(
   { cluster, sharedStorage }: Spec,

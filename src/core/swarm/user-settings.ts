@@ -3,6 +3,7 @@
  * mounts. Fields that the spec sets, or previously set, are overwritten or removed.
  */
 import { IMPORT_SECRET_FILE } from '../names';
+import { isFixedSecretFile, isPasswordSecretFile } from '../spec/secret-references';
 import { type DesiredServiceSpec } from '../steps';
 
 /**
@@ -18,9 +19,9 @@ export const MANAGED_SETTINGS_LABEL = 'dev.pgswarm.from-spec';
  * port, because another server may need it.
  */
 export const isReservedServiceSetting = (item: string): boolean =>
-  /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret (next|remote|tls|import)$|^env PGSWARM_((DATA|ARCHIVE)_DISK|PROXY_CLIENTS)$|^constraint node\.id ?==|^port 5432$/.test(
+  /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret next$|^env PGSWARM_((DATA|ARCHIVE)_DISK|PROXY_CLIENTS)$|^constraint node\.id ?==|^port 5432$/.test(
     item,
-  );
+  ) || isSecret(item, isFixedSecretFile);
 
 /**
  * Whether a service update removes this setting once it is no longer wanted. This includes unused
@@ -28,7 +29,10 @@ export const isReservedServiceSetting = (item: string): boolean =>
  * justify a restart.
  */
 const isRemovedOnUpdate = (item: string): boolean =>
-  isReservedServiceSetting(item) || /^secret (password|publisher)\./.test(item);
+  isReservedServiceSetting(item) || isSecret(item, isPasswordSecretFile);
+
+const isSecret = (item: string, hasFile: (file: string) => boolean): boolean =>
+  item.startsWith('secret ') && hasFile(item.slice('secret '.length));
 
 type Fields = Readonly<Record<string, unknown>>;
 
