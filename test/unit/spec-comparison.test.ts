@@ -14,6 +14,7 @@ import { recorded, recordFolder } from '../contract/recorded';
 import { specsRead } from '../contract/spec';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { RELEASES } from '../support/releases';
+import { planPathOf } from '../support/plan-paths';
 import { editOf, specFields, withValue } from '../support/spec-edits';
 
 describe('spec comparison', () => {
@@ -54,13 +55,7 @@ describe('spec comparison', () => {
     if (name === 'spec.bootstrap.restore.remote') continue;
     it(`plans and applies a change of ${name}`, async () => {
       const changes = await applyEdit(...editOf(field));
-      // The plan summarizes some fields, such as node selectors and lists, at their parent.
-      const shown = name.replace(
-        /(?<=^spec\.bootstrap\.restore|\.node)\..*|\.(access|name|\*)$/,
-        '',
-      );
-      const pattern = new RegExp(`^${shown.replaceAll('*', '[^.]+')}(\\.|$)`, 'm');
-      expect(changes.map(({ path }) => path).join('\n')).to.match(pattern);
+      expect(changes.map(({ path }) => path).join('\n')).to.match(planPathOf(field));
     });
   }
 
@@ -79,8 +74,8 @@ describe('spec comparison', () => {
     const { document } = validateClusterFile(join(recordFolder('0.2.0'), 'shared-path.yaml'), []);
     const local = withValue(document, ['spec', 'archive'], {});
     expect(await applyEdit(local, document)).to.deep.equal([
-      { path: 'spec.archive.remote.secret', from: null, to: 'orders-off-site' },
       { path: 'spec.archive.remote.volume', from: null, to: 'off-site' },
+      { path: 'spec.archive.remote.secret', from: null, to: 'orders-off-site' },
     ]);
     expect((await applyEdit(document, local)).map(({ to }) => to)).to.deep.equal([null, null]);
   });
@@ -89,6 +84,26 @@ describe('spec comparison', () => {
     expect(
       listSpecChanges(spec, { ...spec, databases: spec.databases!.toReversed() }),
     ).to.deep.equal([{ path: 'spec.databases', from: 'stock, scratch', to: 'scratch, stock' }]);
+  });
+
+  it('shows a reordered list next to a change in one of its items', () => {
+    const [stock, scratch] = spec.databases!;
+    const databases = [scratch!, { ...stock!, connectionLimit: 30 }];
+    expect(listSpecChanges(spec, { ...spec, databases })).to.deep.equal([
+      { path: 'spec.databases', from: 'stock, scratch', to: 'scratch, stock' },
+      { path: 'spec.databases.stock.connectionLimit', from: '20', to: '30' },
+    ]);
+  });
+
+  it('shows different values that have the same text as JSON', () => {
+    const withHba = (owner: string, ...hba: string[]) => ({
+      ...spec,
+      postgres: { ...spec.postgres, owner, hba },
+    });
+    expect(listSpecChanges(withHba('x', 'a # | b'), withHba('y', 'a #', 'b'))).to.deep.equal([
+      { path: 'spec.postgres.hba', from: '["a # | b"]', to: '["a #","b"]' },
+      { path: 'spec.postgres.owner', from: 'x', to: 'y' },
+    ]);
   });
 
   it('shows a field that has no formatter, next to other changes', () => {

@@ -13,6 +13,8 @@ export interface FieldSchema {
   readonly properties?: Readonly<Record<string, FieldSchema>>;
   readonly additionalProperties?: FieldSchema | boolean;
   readonly items?: FieldSchema;
+  /** The syntax of a string, such as `duration` or `size`. */
+  readonly 'x-form'?: string;
 }
 
 let schema: FieldSchema | null = null;

@@ -1,15 +1,18 @@
-/** Lists the differences between two specs, using the field names of the cluster file. */
-import { listSpecDifferences, type SpecDifference } from '../../core/spec/compare';
+/**
+ * Lists the differences between two specs, using the field names of the cluster file. The schema
+ * supplies the names and units. Every value is compared, so the tables in this file affect only how
+ * a change is shown.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { clusterSchema, type FieldSchema } from '../../adapters/files/definitions';
+import { type SpecDifference } from '../../core/spec/compare';
 import { describeParameterEffect } from '../../core/spec/parameter-changes';
 import { formatDuration, formatSize } from '../../core/spec/quantities';
-import { describeBootstrapRestore } from '../../core/restore/bootstrap';
 import {
-  type ResourceQuantities,
-  type DelayedStandbySpec,
-  type NodeSelector,
-  type RoleSpec,
-  type Spec,
-} from '../../core/spec/spec';
+  describeBootstrapRestore,
+  type BootstrapRestoreConfig,
+} from '../../core/restore/bootstrap';
+import { type NodeSelector, type RoleSpec, type Spec } from '../../core/spec/spec';
 import { DEFAULT_DISK_TIMEOUT_MS } from '../../core/servers/disk-health';
 
 export interface SpecChange extends SpecDifference {
@@ -17,22 +20,22 @@ export interface SpecChange extends SpecDifference {
   readonly effect?: string;
 }
 
-/** Returns the changes in the field order of the new spec, followed by removed fields. */
+/** Returns the added and changed fields, followed by the removed fields. */
 export function listSpecChanges(before: Spec, after: Spec): readonly SpecChange[] {
-  const old = new Map(flattenSpec(before));
-  const fields = new Map(flattenSpec(after));
-  const formatted = [...new Set([...fields.keys(), ...old.keys()])]
-    .map((path) => ({ path, from: old.get(path) ?? null, to: fields.get(path) ?? null }))
-    .filter(({ from, to }) => from !== to)
+  const root = { path: 'spec', pattern: 'spec', schema: clusterSchema().properties?.['spec'] };
+  return compareMembers(root, toFileLayout(before), toFileLayout(after))
+    .toSorted((a, b) => Number(a.to === null) - Number(b.to === null) || rankOf(a) - rankOf(b))
+    .map((change) => ({ ...change, path: change.path.replace(SUPERUSER_ROLE, SUPERUSER_FIELD) }))
     .map((change) => withEffect(change, before, after));
-  // List every changed section of the spec, even if its old and new values look identical after
-  // formatting.
-  const shown = new Set(formatted.map(sectionOf));
-  const others = listSpecDifferences(before, after).filter((each) => !shown.has(sectionOf(each)));
-  return [...formatted, ...others];
 }
 
-const sectionOf = ({ path }: SpecDifference): string | undefined => path.split('.')[1];
+/** The sections that are shown first. The others follow in the order of the schema. */
+const FIRST_SECTIONS = ['primary', 'servers', 'bootstrap', 'image', 'network', 'postgres'];
+
+function rankOf({ path }: SpecDifference): number {
+  const rank = FIRST_SECTIONS.indexOf(path.split('.')[1] ?? '');
+  return rank === -1 ? FIRST_SECTIONS.length : rank;
+}
 
 const PARAMETER = 'spec.postgres.parameters.';
 
@@ -43,221 +46,95 @@ function withEffect(change: SpecChange, before: Spec, after: Spec): SpecChange {
   return { ...change, effect };
 }
 
-type Field = readonly [path: string, value: string];
+// ── differences between `Spec` and the cluster file ──────────────────────────────────────────
 
-function flattenSpec(spec: Spec): Field[] {
-  const { postgres, switchover } = spec;
-  return [
-    ['spec.primary', spec.primary],
-    ...spec.servers.flatMap(({ name, node, port, late, upstream, storage }): Field[] => [
-      [`spec.servers.${name}.node`, selectorText(node)],
-      [`spec.servers.${name}.port`, String(port)],
-      ...(late === undefined ? [] : delayedStandbyFields(`spec.servers.${name}`, late)),
-      ...(upstream === undefined ? [] : [[`spec.servers.${name}.upstream`, upstream] as const]),
-      ...flattenFields(`spec.servers.${name}.storage`, storage ?? {}),
-    ]),
-    ...bootstrapFields(spec),
-    ['spec.image', spec.image ?? "the operator's image"],
-    ...flattenFields('spec.network', spec.network),
-    ['spec.postgres.version', String(postgres.version)],
-    ...Object.entries(postgres.parameters).map(([name, value]): Field => [
-      `spec.postgres.parameters.${name}`,
-      value,
-    ]),
-    ['spec.postgres.hba', postgres.hba.join(' | ')],
-    ['spec.postgres.database', postgres.database],
-    ['spec.postgres.owner', postgres.owner],
-    ['spec.switchover.maxLag', formatSize(switchover.lagBytesMax)],
-    ['spec.switchover.timeout', formatDuration(switchover.timeoutMs)],
-    ...synchronousFields(spec.replication),
-    ['spec.update.primary', spec.update.primary],
-    ...windowFields(spec.update),
-    ...failoverFields(spec.failover),
-    ...endpointFields(spec),
-    ...declaredFields(spec),
-    ...logicalFields(spec),
-    ...flattenFields('spec.tls', spec.tls ?? {}),
-    ['spec.archive.compression', spec.archive.compression],
-    ['spec.archive.timeout', formatDuration(spec.archive.timeoutMs)],
-    ...offSiteFields(spec.archive),
-    ...flattenFields('spec.sharedStorage', spec.sharedStorage ?? {}),
-    ...backupFields(spec.backup),
-    ...containerFields(spec),
-    ['spec.deletionPolicy', spec.deletionPolicy ?? 'retain'],
-  ];
-}
+/** The keys in `Spec` of renamed fields. Any other duration has the suffix `Ms`. */
+const SPEC_KEYS = new Map([
+  ['maxLag', 'lagBytesMax'],
+  ['maxRate', 'bytesPerSecondMax'],
+  ['maxClients', 'clientsMax'],
+  ['memory', 'memoryBytes'],
+  ['duration', 'forMs'],
+]);
 
-const declaredFields = ({ roles = [], databases = [] }: Spec): Field[] => [
-  ...roles.flatMap(roleFields),
-  ...databases.flatMap(({ name, extensions, settings = {}, ...fields }) => [
-    ...flattenFields(`spec.databases.${name}`, {
-      ...fields,
-      extensions: extensions.join(', ') || null,
-    }),
-    ...flattenFields(`spec.databases.${name}.settings`, settings),
-  ]),
-];
+const specKeyOf = (name: string, schema: FieldSchema): string =>
+  SPEC_KEYS.get(name) ?? (schema['x-form'] === 'duration' ? `${name}Ms` : name);
 
-function roleFields({ name, settings, memberOf, attributes = [], ...fields }: RoleSpec): Field[] {
-  if (name === 'postgres') {
-    return [['spec.postgres.networkSuperuser.passwordSecret', fields.passwordSecret ?? '']];
-  }
-  const lists = {
-    memberOf: memberOf.join(', ') || null,
-    attributes: attributes.join(', ') || null,
-  };
-  return [
-    ...flattenFields(`spec.roles.${name}`, { ...fields, ...lists }),
-    ...flattenFields(`spec.roles.${name}.settings`, settings),
-  ];
-}
+const SUPERUSER_ROLE = 'spec.roles.postgres.';
+const SUPERUSER_FIELD = 'spec.postgres.networkSuperuser.';
 
-const logicalFields = ({ publications = [], subscriptions = [] }: Spec): Field[] => [
-  ...publications.flatMap(({ name, database, tables, schemas, publish }) =>
-    flattenFields(`spec.publications.${name}`, {
-      database,
-      tables: tables.join(', ') || null,
-      schemas: schemas.join(', ') || null,
-      publish: publish.join(', '),
-    }),
-  ),
-  ...subscriptions.flatMap(({ name, database, publications: of, from }) => [
-    ...flattenFields(`spec.subscriptions.${name}`, { database, publications: of.join(', ') }),
-    ...flattenFields(`spec.subscriptions.${name}.from`, { ...from, hosts: from.hosts.join(', ') }),
-  ]),
-];
+/** The key of a text that is shown under the path of its parent. */
+const SUMMARY = '';
 
-function endpointFields({ endpoint }: Spec): Field[] {
-  if (endpoint === undefined) return [];
-  const { clientsMax, nodes, drainTimeoutMs, networks = [], ...fields } = endpoint;
-  return [
-    ...(nodes === undefined
-      ? []
-      : [['spec.endpoint.nodes', nodes.map(selectorText).join(', ')] as const]),
-    ...flattenFields('spec.endpoint', {
-      ...fields,
-      maxClients: clientsMax,
-      drainTimeout: drainTimeoutMs === undefined ? null : formatDuration(drainTimeoutMs),
-    }),
-    ...networks.flatMap(({ name, aliases, readOnlyAliases }) =>
-      flattenFields(`spec.endpoint.networks.${name}`, {
-        aliases: aliases.join(', ') || 'none',
-        readOnlyAliases: readOnlyAliases.join(', ') || null,
-      }),
-    ),
-  ];
-}
+const toFileLayout = ({ servers, roles, bootstrap, ...others }: Spec): object => ({
+  ...others,
+  servers: servers.map(({ late, ...server }) => ({ ...server, ...late })),
+  roles: roles?.map(withoutSuperuserDefaults),
+  bootstrap:
+    bootstrap?.restore === undefined
+      ? bootstrap
+      : { ...bootstrap, restore: summarizeRestore(bootstrap.restore) },
+});
 
-function offSiteFields({ remote }: Spec['archive']): Field[] {
-  if (remote === undefined) return [];
-  const { bytesPerSecondMax: rate, retention, ...rest } = remote;
-  const { maxAgeMs = null, ...counts } = retention ?? {};
-  const maxAge = maxAgeMs === null ? null : formatDuration(maxAgeMs);
-  const maxRate = rate === undefined ? {} : { maxRate: formatSize(rate) };
-  return flattenFields('spec.archive.remote', {
-    ...rest,
-    ...maxRate,
-    retention: { ...counts, maxAge },
-  });
-}
+/** Omits the role's fields that `postgres.networkSuperuser` cannot set. */
+const withoutSuperuserDefaults = (role: RoleSpec): object =>
+  role.name === 'postgres' ? omit(role, ['password', 'connectionLimit']) : role;
 
-function containerFields({ resources, ulimits, logging, stopGracePeriodMs }: Spec): Field[] {
-  const amounts = (at: string, { cpus, memoryBytes }: ResourceQuantities): Field[] => [
-    ...(cpus === 0 ? [] : [[`${at}.cpus`, String(cpus)] as const]),
-    ...(memoryBytes === 0 ? [] : [[`${at}.memory`, formatSize(memoryBytes)] as const]),
-  ];
-  return [
-    ...(resources === undefined
-      ? []
-      : [
-          ...amounts('spec.resources.limits', resources.limits),
-          ...amounts('spec.resources.reservations', resources.reservations),
-        ]),
-    ...(stopGracePeriodMs === undefined
-      ? []
-      : [['spec.stopGracePeriod', formatDuration(stopGracePeriodMs)] as const]),
-    ...flattenFields('spec.ulimits', ulimits ?? {}),
-    ...(logging === undefined ? [] : [['spec.logging.driver', logging.driver] as const]),
-    ...flattenFields('spec.logging.options', logging?.options ?? {}),
-  ];
-}
+const omit = <T extends object>(fields: T, keys: readonly (keyof T)[]): object =>
+  Object.fromEntries(Object.entries(fields).filter(([key]) => !keys.includes(key as keyof T)));
 
-function backupFields({ retention, schedules, drill }: Spec['backup']): Field[] {
-  const { keep, maxAgeMs } = retention;
-  const at = 'spec.backup';
-  return [
-    ...(keep === null ? [] : [[`${at}.retention.keep`, String(keep)] as const]),
-    ...(maxAgeMs === null ? [] : [[`${at}.retention.maxAge`, formatDuration(maxAgeMs)] as const]),
-    ...schedules.flatMap(({ name, ...fields }) => flattenFields(`${at}.schedules.${name}`, fields)),
-    ...flattenFields(`${at}.drill`, drill ?? {}),
-  ];
-}
-
-function windowFields({ window }: Spec['update']): Field[] {
-  if (window === undefined) return [];
-  const { schedule, timeZone, forMs } = window;
-  return flattenFields('spec.update.window', {
-    schedule,
-    timeZone,
-    duration: formatDuration(forMs),
-  });
-}
-
-/** Flattens an object recursively into path and value pairs, omitting null values. */
-const flattenFields = (at: string, fields: object): Field[] =>
-  Object.entries(fields as Record<string, string | boolean | object | null>).flatMap(
-    ([field, value]): Field[] => {
-      if (value === null) return [];
-      const path = `${at}.${field}`;
-      return typeof value === 'object' ? flattenFields(path, value) : [[path, String(value)]];
+/** Replaces the source and the target with one sentence, and keeps whatever the sentence omits. */
+function summarizeRestore(restore: BootstrapRestoreConfig): object {
+  const { point, timeline } = restore.target;
+  const summary = describeBootstrapRestore(restore);
+  const isShortened = point.kind === 'name' && !summary.includes(JSON.stringify(point.name));
+  return {
+    ...omit(restore, ['volume', 'path', 'remoteOf', 'backup']),
+    [SUMMARY]: summary,
+    target: {
+      name: isShortened ? point.name : undefined,
+      timeline: timeline === 'current' ? timeline : undefined,
     },
-  );
-
-const delayedStandbyFields = (at: string, late: DelayedStandbySpec): Field[] => [
-  [`${at}.replication`, late.replication],
-  [`${at}.hotStandby`, String(late.hotStandby)],
-  [`${at}.applyDelay`, formatDuration(late.applyDelayMs)],
-];
-
-function bootstrapFields({ bootstrap }: Spec): Field[] {
-  const { restore, import: source } = bootstrap ?? {};
-  if (restore !== undefined) {
-    return [
-      ['spec.bootstrap.restore', describeBootstrapRestore(restore)],
-      ...flattenFields('spec.bootstrap.restore', {
-        upload: restore.upload ?? null,
-        lostAt: restore.lostAt ?? null,
-      }),
-    ];
-  }
-  return source === undefined ? [] : flattenFields('spec.bootstrap.import', source);
+  };
 }
 
-function synchronousFields({ synchronous }: Spec['replication']): Field[] {
-  if (synchronous === null) return [];
-  const at = 'spec.replication.synchronous';
-  return [
-    [`${at}.mode`, synchronous.mode],
-    [`${at}.number`, String(synchronous.number)],
-    [`${at}.durability`, synchronous.durability],
-  ];
-}
+// ── values ───────────────────────────────────────────────────────────────────────────────────
 
-function failoverFields(failover: Spec['failover']): Field[] {
-  const at = 'spec.failover';
-  return [
-    [`${at}.mode`, failover.mode],
-    [`${at}.ttl`, formatDuration(failover.ttlMs)],
-    [`${at}.maxLag`, formatSize(failover.lagBytesMax)],
-    [`${at}.delay`, formatDuration(failover.delayMs)],
-    [`${at}.diskTimeout`, formatDuration(failover.diskTimeoutMs ?? DEFAULT_DISK_TIMEOUT_MS)],
-    ...Object.entries(failover.priorities).map(([name, priority]): Field => [
-      `${at}.priorities.${name}`,
-      String(priority),
-    ]),
-    [`${at}.failback`, failover.failback],
-    [`${at}.failbackAfter`, formatDuration(failover.failbackAfterMs)],
-  ];
+/** Returns the text of a value, or null to show the field as absent. */
+type Formatter = (value: never) => string | null;
+
+const formatCpus = (cpus = 0): string | null => (cpus === 0 ? null : String(cpus));
+const formatMemory = (bytes = 0): string | null => (bytes === 0 ? null : formatSize(bytes));
+
+/** The fields whose text does not follow from the schema. `*` stands for a list item. */
+const FORMATTERS: Readonly<Record<string, Formatter>> = {
+  'spec.image': (image: string | null) => image ?? "the operator's image",
+  'spec.postgres.hba': (lines: readonly string[]) => lines.join(' | '),
+  'spec.servers.*.node': (node?: NodeSelector) => (node === undefined ? null : selectorText(node)),
+  'spec.endpoint.nodes': (nodes?: readonly NodeSelector[]) =>
+    nodes?.map(selectorText).join(', ') ?? null,
+  'spec.endpoint.networks.*.aliases': (aliases?: readonly string[]) =>
+    aliases === undefined ? null : aliases.join(', ') || 'none',
+  'spec.failover.diskTimeout': (ms?: number) => formatDuration(ms ?? DEFAULT_DISK_TIMEOUT_MS),
+  'spec.resources.limits.cpus': formatCpus,
+  'spec.resources.limits.memory': formatMemory,
+  'spec.resources.reservations.cpus': formatCpus,
+  'spec.resources.reservations.memory': formatMemory,
+  'spec.deletionPolicy': (policy?: string) => policy ?? 'retain',
+};
+
+/** The lists of strings that are shown with one line per index. */
+const INDEXED_LISTS = /^spec\.(tls|bootstrap\.import)\./;
+
+function formatValue({ pattern, schema }: Field, value: unknown): string | null {
+  const formatter = FORMATTERS[pattern];
+  if (formatter !== undefined) return formatter(value as never);
+  if (value === undefined || value === null) return null;
+  if (Array.isArray(value)) return value.join(', ') || null;
+  if (typeof value === 'string') return value;
+  if (schema?.['x-form'] === 'duration') return formatDuration(Number(value));
+  if (schema?.['x-form'] === 'size') return formatSize(Number(value));
+  return JSON.stringify(value);
 }
 
 function selectorText(node: NodeSelector): string {
@@ -266,4 +143,90 @@ function selectorText(node: NodeSelector): string {
   return Object.entries(node.labels)
     .map(([name, value]) => `${name}=${value}`)
     .join(', ');
+}
+
+// ── comparison ───────────────────────────────────────────────────────────────────────────────
+
+interface Field {
+  readonly path: string;
+  /** The path with `*` in place of list items and map keys. */
+  readonly pattern: string;
+  readonly schema: FieldSchema | undefined;
+}
+
+function compareField(field: Field, before: unknown, after: unknown): readonly SpecDifference[] {
+  if (hasMembers(field, before) || hasMembers(field, after)) {
+    return compareMembers(field, before, after);
+  }
+  const [from, to] = [formatValue(field, before), formatValue(field, after)];
+  return from === to ? [] : [{ path: field.path, from, to }];
+}
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+
+const hasMembers = ({ pattern }: Field, value: unknown): boolean =>
+  isObject(value) &&
+  FORMATTERS[pattern] === undefined &&
+  (!Array.isArray(value) || value.some(isObject) || INDEXED_LISTS.test(pattern));
+
+/** Compares two objects or lists. One of them is absent if the field was added or removed. */
+function compareMembers(field: Field, before: unknown, after: unknown): readonly SpecDifference[] {
+  const [old, current] = [membersOf(before), membersOf(after)];
+  const isKept = isObject(before) && isObject(after);
+  const changes = [...listMemberFields(field, [...current.keys(), ...old.keys()])].flatMap(
+    ([key, member]) => {
+      const [from, to] = [old.get(key), current.get(key)];
+      if (isDeepStrictEqual(from, to)) return [];
+      const found = compareField(member, from, to);
+      // Different values can have the same text, such as an absent section and an empty one.
+      const isHidden = found.length === 0 && isKept;
+      return isHidden ? [{ path: member.path, from: jsonOf(from), to: jsonOf(to) }] : found;
+    },
+  );
+  return Array.isArray(after) ? [...compareOrder(field, old, current), ...changes] : changes;
+}
+
+const jsonOf = (value: unknown): string | null =>
+  value === undefined ? null : JSON.stringify(value);
+
+type Members = ReadonlyMap<string, unknown>;
+
+/** List items are identified by their names if they have any, and otherwise by their indexes. */
+function membersOf(value: unknown): Members {
+  if (!Array.isArray(value)) return new Map(isObject(value) ? Object.entries(value) : []);
+  const members = new Map<string, unknown>();
+  for (const [index, item] of (value as readonly unknown[]).entries()) {
+    if (isObject(item) && 'name' in item) {
+      const { name, ...fields } = item;
+      const key = String(name);
+      // Publications in different databases can have the same name.
+      members.set(members.has(key) ? `${key}[${index}]` : key, fields);
+    } else {
+      members.set(String(index), item);
+    }
+  }
+  return members;
+}
+
+/** Maps the keys in `Spec` to fields: those that the schema declares, followed by any others. */
+function listMemberFields(parent: Field, keys: readonly string[]): ReadonlyMap<string, Field> {
+  const { path, pattern, schema } = parent;
+  const fields = new Map<string, Field>(keys.includes(SUMMARY) ? [[SUMMARY, parent]] : []);
+  for (const [name, each] of Object.entries(schema?.properties ?? {})) {
+    const field = { path: `${path}.${name}`, pattern: `${pattern}.${name}`, schema: each };
+    fields.set(specKeyOf(name, each), field);
+  }
+  for (const key of keys) {
+    if (fields.has(key)) continue;
+    fields.set(key, { path: `${path}.${key}`, pattern: `${pattern}.*`, schema: schema?.items });
+  }
+  return fields;
+}
+
+/** Reports a reordered list as one change. Adding or removing an item does not reorder a list. */
+function compareOrder({ path }: Field, before: Members, after: Members): readonly SpecDifference[] {
+  const [from, to] = [[...before.keys()], [...after.keys()]];
+  const isKept = (name: string): boolean => before.has(name) && after.has(name);
+  if (isDeepStrictEqual(from.filter(isKept), to.filter(isKept))) return [];
+  return [{ path, from: from.join(', '), to: to.join(', ') }];
 }
