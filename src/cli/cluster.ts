@@ -6,7 +6,7 @@
 import { performance } from 'node:perf_hooks';
 import { randomUUID } from 'node:crypto';
 import { decide } from '../core/decide';
-import { errorMessage } from '../core/errors';
+import { errorMessage, OperatingError } from '../core/errors';
 import { findClosestMatch } from '../core/spec/suggestions';
 import { type UpstreamConnections } from '../core/memory/upstream-connections';
 import { specRecordName, stateRecordName, type KeyPurpose } from '../core/names';
@@ -154,7 +154,7 @@ async function queryOperator(
   try {
     return { answer: await operator.cluster(cluster), operatorError: null };
   } catch (error) {
-    const code = error instanceof Error && 'code' in error ? error.code : null;
+    const code = error instanceof OperatingError ? error.code : null;
     const operatorError = code === 'UnknownCluster' ? null : errorMessage(error);
     const isLeaderChanging =
       code === 'NoLeader' || code === 'TakingOver' || code === 'LeaderSilent';

@@ -19,6 +19,7 @@ import { formatImport } from './text/import-text';
 import { formatMajorUpgrade } from './text/major-upgrade-text';
 import { type OperationKind } from '../core/operations/kinds';
 import { findCancellation } from '../core/transitions/cancellation';
+import { type Reason } from '../core/reasons';
 
 export interface ClusterWaitOptions {
   readonly cluster: string;
@@ -292,7 +293,7 @@ export const getServerState = ({ servers }: ClusterStatus, server: string): stri
   servers.find(({ name }) => name === server)?.state ?? 'unknown';
 
 /** Condition reasons for which `PrimaryAsDeclared` is expected to be false only temporarily. */
-const TRANSIENT_REASONS: readonly string[] = [
+const TRANSIENT_REASONS: readonly Reason[] = [
   'SwitchoverUnderWay',
   'SwitchoverPending',
   'RestartUnderWay',
@@ -311,7 +312,7 @@ export const findPrimaryMismatch = ({ conditions }: ClusterStatus): Condition | 
   ) ?? null;
 
 /** Condition reasons that require user intervention. */
-const BLOCKING_REASONS: ReadonlySet<string> = new Set([
+const BLOCKING_REASONS: ReadonlySet<Reason> = new Set([
   'Fenced',
   'HbaRefused',
   'ImageUnsuitable',
@@ -322,7 +323,6 @@ const BLOCKING_REASONS: ReadonlySet<string> = new Set([
   'MajorUpgradeBlocked',
   'NetworkDiffers',
   'ParameterRefused',
-  'Paused',
   'PortShared',
   'RecloneRequired',
   'RestoreRefused',

@@ -1,3 +1,5 @@
+import { type Reason } from './reasons';
+
 /**
  * How the caller should handle an operating error:
  *
@@ -15,9 +17,9 @@ export type ErrorKind = 'transient' | 'stale' | 'refused' | 'fatal';
 export class OperatingError extends Error {
   readonly kind: ErrorKind;
   /** A stable identifier, such as `DockerUnreachable`, `StaleRecord` or `ImageMissing`. */
-  readonly code: string;
+  readonly code: Reason;
 
-  constructor(kind: ErrorKind, code: string, message: string, cause?: unknown) {
+  constructor(kind: ErrorKind, code: Reason, message: string, cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });
     this.name = 'OperatingError';
     this.kind = kind;
@@ -26,7 +28,7 @@ export class OperatingError extends Error {
 }
 
 /** Whether the error is an `OperatingError` with one of these codes. */
-export const hasErrorCode = (error: unknown, ...codes: readonly string[]): boolean =>
+export const hasErrorCode = (error: unknown, ...codes: readonly Reason[]): boolean =>
   error instanceof OperatingError && codes.includes(error.code);
 
 /** Returns the message of a thrown value, which need not be an `Error`. */

@@ -1,4 +1,5 @@
 /** Status reports for the instance manager's background workers. */
+import { type Reason } from './reasons';
 
 /**
  * The status of one background worker. Durations are measured on the instance manager's monotonic
@@ -20,7 +21,7 @@ export interface WorkerFailure {
    * The failure code: `WorkerStalled` if the worker is stalled, the error's code if it threw an
    * `OperatingError`, and `WorkerFailed` for any other error.
    */
-  readonly reason: string;
+  readonly reason: Reason;
   readonly message: string;
   /**
    * How long the worker has been failing or, if it is stalled, how long ago it last made progress.

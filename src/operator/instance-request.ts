@@ -3,6 +3,7 @@ import { SignedHttpClient } from '../adapters/control/signed-client';
 import { decodeControlKey } from '../adapters/keys';
 import { errorMessage, OperatingError } from '../core/errors';
 import { PEER_PORT, serviceName } from '../core/names';
+import { type Reason } from '../core/reasons';
 
 export interface InstanceRequest {
   readonly cluster: string;
@@ -13,7 +14,7 @@ export interface InstanceRequest {
   readonly fields?: object;
   readonly timeoutMs: number;
   /** The code and the beginning of the message of any error. */
-  readonly failure: { readonly code: string; readonly attempted: string };
+  readonly failure: { readonly code: Reason; readonly attempted: string };
 }
 
 export async function askInstance(request: InstanceRequest): Promise<unknown> {

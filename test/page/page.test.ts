@@ -9,6 +9,7 @@ import {
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { createFieldError, formatFindings } from '../../src/core/spec/findings';
 import { buildClusterStatus } from '../../src/core/status';
+import { type Reason } from '../../src/core/reasons';
 import { empty, running, settle, withSpec } from '../support/world';
 import {
   findChromium,
@@ -156,7 +157,12 @@ describe('the web UI in a browser', function () {
     await open();
     const since = new Date(Date.now() - 3_600_000).toISOString();
     const [first, ...others] = detail(Date.now()).conditions;
-    const problem = { status: 'False', reason: 'ArchiveFails', message: 'the disk is full', since };
+    const problem = {
+      status: 'False',
+      reason: 'ArchiveFails' as Reason,
+      message: 'the disk is full',
+      since,
+    };
     served.say = () =>
       changed({ conditions: [{ ...first!, ...problem, status: 'False' }, ...others] });
     await page.waitForSelector('.problem');

@@ -1,44 +1,22 @@
 /**
- * Reasons are plain strings, and several conditions pass on the code of an arbitrary error. To
- * avoid missing a new reason, this test treats every PascalCase string in the source as one, unless
- * it is explicitly excluded in non-reasons.ts.
+ * Checks that each reason is explained in the runbook of the condition that reports it. Several
+ * conditions pass on the code of an arbitrary error, so the location of the code determines the
+ * runbook.
  */
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect } from 'chai';
 import ts from 'typescript';
 import { readPage } from '../support/doc-pages';
-import { DIRECTORIES_WITHOUT_REASONS, NON_REASONS } from './non-reasons';
+import {
+  findLiterals,
+  isCommandSource,
+  isCompared,
+  listUnionMembers,
+  SOURCE_LITERALS,
+  type Literal,
+} from './source-literals';
 
-const SOURCE = join(__dirname, '../../src');
-
-interface Literal {
-  readonly path: string;
-  readonly node: ts.StringLiteralLike;
-}
-
-function findLiterals(path: string, text: string): readonly Literal[] {
-  const found: Literal[] = [];
-  const visit = (node: ts.Node): void => {
-    if (ts.isStringLiteralLike(node) && /^[A-Z]+[a-z0-9][A-Za-z0-9]*$/.test(node.text)) {
-      found.push({ path, node });
-    }
-    ts.forEachChild(node, visit);
-  };
-  visit(ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true));
-  return found;
-}
-
-const literals = readdirSync(SOURCE, { recursive: true, encoding: 'utf8' })
-  .filter((path) => path.endsWith('.ts'))
-  .filter((path) => !DIRECTORIES_WITHOUT_REASONS.some((prefix) => path.startsWith(prefix)))
-  .flatMap((path) => findLiterals(path, readFileSync(join(SOURCE, path), 'utf8')));
-
-const conditionTypes = literals
-  .filter(
-    ({ node }) => ts.findAncestor(node, ts.isTypeAliasDeclaration)?.name.text === 'ConditionType',
-  )
-  .map(({ node }) => node.text);
+const conditionTypes = listUnionMembers('ConditionType');
+const conditionReasons = listUnionMembers('ConditionReason');
 
 /** Reasons that any condition can have. The page on conditions explains them. */
 const SHARED_REASONS = [
@@ -81,13 +59,10 @@ function findPages({ path, node }: Literal): readonly string[] {
   return runbooks.map((name) => `docs/runbooks/${name}.md`);
 }
 
-const isCompared = ({ parent }: ts.Node): boolean =>
-  ts.isBinaryExpression(parent) && /^[!=]==$/.test(parent.operatorToken.getText());
-
 const findUndocumented = (candidates: readonly Literal[]): readonly string[] =>
   candidates
-    .filter(({ node }) => !conditionTypes.includes(node.text) && !isCompared(node))
-    .filter(({ node }) => !NON_REASONS.includes(node.text))
+    .filter(({ node }) => conditionReasons.includes(node.text) && !isCompared(node))
+    .filter(({ path }) => path !== 'core/reasons.ts' && !isCommandSource(path))
     .filter(
       (each) => !findPages(each).some((page) => readPage(page).includes(`\`${each.node.text}\``)),
     )
@@ -96,8 +71,9 @@ const findUndocumented = (candidates: readonly Literal[]): readonly string[] =>
 describe('runbooks', () => {
   it('explain every condition reason', () => {
     expect(conditionTypes).to.include.members(['Ready', 'WorkersHealthy']);
-    const missing = [...new Set(findUndocumented(literals))];
-    const hint = `add these to a runbook or to non-reasons.ts:\n${missing.join('\n')}\n`;
+    expect(conditionReasons).to.include.members(['AsDeclared', 'WalMissing']);
+    const missing = [...new Set(findUndocumented(SOURCE_LITERALS))];
+    const hint = `add these to a runbook:\n${missing.join('\n')}\n`;
     expect(missing.length, hint).to.equal(0);
   });
 
@@ -110,7 +86,7 @@ describe('runbooks', () => {
 
 describe('the search for undocumented reasons', () => {
   const cases = [
-    ['a new error code in a new directory', 'new/file.ts', "fail('DiskMelted')"],
+    ["an error code from another subject's runbook", 'instance/backup/new.ts', "fail('GitDenied')"],
     [
       "a reason from another condition's runbook",
       'core/rules/new.ts',
@@ -122,9 +98,4 @@ describe('the search for undocumented reasons', () => {
       expect(findUndocumented(findLiterals(path, text))).to.have.length(1);
     });
   }
-
-  it('excludes only strings that still occur in the source', () => {
-    const present = new Set(literals.map(({ node }) => node.text));
-    expect(NON_REASONS.filter((name) => !present.has(name))).to.deep.equal([]);
-  });
 });

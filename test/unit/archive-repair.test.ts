@@ -11,6 +11,7 @@ import { type PeerClient } from '../../src/adapters/control/peer-client';
 import { truncateFileHash } from '../../src/core/archive/stored-files';
 import { formatSegmentName } from '../../src/core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../src/core/errors';
+import { type Reason } from '../../src/core/reasons';
 import { Archive } from '../../src/instance/archive/archive';
 import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 import { eventually } from '../support/eventually';
@@ -121,7 +122,7 @@ describe('archive repair', () => {
     const { listArchive: holdingsOf } = peer;
     afterEach(() => (peer.listArchive = holdingsOf));
 
-    async function repairTwice(code: string): Promise<string | null> {
+    async function repairTwice(code: Reason): Promise<string | null> {
       const error = new OperatingError('transient', code, 'pg3 timed out');
       peer.listArchive = (name) => (name === 'pg3' ? Promise.reject(error) : holdingsOf(name));
       archive.setPeers(['pg3', 'pg2']);

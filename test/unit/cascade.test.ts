@@ -285,7 +285,7 @@ describe('a cascading standby under synchronous replication', () => {
 describe('upstream connection tracking', () => {
   const tree = settled();
   const { report } = tree.observation.reports['pg3']!;
-  const problem = { reason: 'NotStreaming', message: 'requested starting point is ahead' };
+  const problem = { reason: 'NotStreaming', message: 'requested starting point is ahead' } as const;
 
   it('treats a rejected connection as broken even if PostgreSQL reports streaming', () => {
     const feeds = updateUpstreamConnections(

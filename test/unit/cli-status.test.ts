@@ -13,6 +13,7 @@ import {
   type ServerStatus,
   type ClusterStatus,
 } from '../../src/core/status';
+import { type Reason } from '../../src/core/reasons';
 
 const NOW = new Date('2026-01-01T12:00:00.000Z');
 
@@ -431,7 +432,7 @@ describe('status text', () => {
     const without = (type: 'WalArchived' | 'ServersReady'): ClusterStatus => ({
       ...READY,
       phase: 'Degraded',
-      conditions: [{ type, status: 'False', reason: 'Broken', message: 'it is broken' }],
+      conditions: [{ type, status: 'False', reason: 'Broken' as Reason, message: 'it is broken' }],
     });
     expect(isClusterRunningAsDeclared(without('WalArchived'))).to.equal(true);
     expect(isClusterRunningAsDeclared(without('ServersReady'))).to.equal(false);

@@ -540,7 +540,7 @@ describe('commands', () => {
     });
 
     it('fails with the reported problem', async () => {
-      const problem = { reason: 'WalMissing', message: 'WAL is missing in the archive' };
+      const problem = { reason: 'WalMissing', message: 'WAL is missing in the archive' } as const;
       const ran = await type('drill orders', pair, ended(problem));
       expect(ran.code).to.equal(1);
       expect(ran.text).to.include('Restore drill failed on pg2: WAL is missing in the archive');

@@ -30,7 +30,7 @@ describe('the time limit of a wait', () => {
   });
 
   it('includes a copy that keeps failing', async () => {
-    const problem = { reason: 'CloneFailed', message: 'no route to host' };
+    const problem = { reason: 'CloneFailed', message: 'no route to host' } as const;
     expect(await secondsUntilTimeout({ ...CLONING, problem }, true)).to.equal(10);
   });
 

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import { getConditionSummary } from '../../src/core/conditions/summaries';
+import { type Reason } from '../../src/core/reasons';
 
-const headline = (type: string, reason: string): string => getConditionSummary({ type, reason });
+const headline = (type: string, reason: Reason): string => getConditionSummary({ type, reason });
 
 describe('getConditionHeadline', () => {
   it('depends on both the type and the reason', () => {
@@ -16,7 +17,7 @@ describe('getConditionHeadline', () => {
   });
 
   it('falls back to the type for an unknown reason', () => {
-    expect(headline('WalArchived', 'NewReason')).to.equal('archiving is failing');
+    expect(headline('WalArchived', 'NewReason' as Reason)).to.equal('archiving is failing');
   });
 
   it('names an unknown type', () => {

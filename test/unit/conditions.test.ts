@@ -23,6 +23,7 @@ import {
   type ClusterStatus,
 } from '../../src/core/status';
 import { type WorkerReport } from '../../src/core/workers';
+import { type Reason } from '../../src/core/reasons';
 import { ARCHIVE, BACKUP, healthy, SPACE, withReports, WORKERS } from '../support/healthy';
 import {
   empty,
@@ -69,10 +70,15 @@ function after(...history: readonly (readonly [number, ClusterSnapshot])[]): Clu
 const worker = (name: string, changes: Partial<WorkerReport>): Partial<Report> => ({
   workers: WORKERS.map((each) => (each.name === name ? { ...each, ...changes } : each)),
 });
-const failing = (name: string, forMs = 90_000, reason = 'WorkerStalled'): Partial<Report> =>
+const failing = (name: string, forMs = 90_000, reason: Reason = 'WorkerStalled'): Partial<Report> =>
   worker(name, { failure: { reason, message: 'no progress', forMs } });
 
-const ARCHIVE_FAILURE = { reason: 'ArchiveVolumeFull', message: 'full', file: 'x', forMs: 600_000 };
+const ARCHIVE_FAILURE = {
+  reason: 'ArchiveVolumeFull',
+  message: 'full',
+  file: 'x',
+  forMs: 600_000,
+} as const;
 const PER_SERVER = [
   'WalArchived',
   'DataVolume',

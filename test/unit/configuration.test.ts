@@ -49,7 +49,10 @@ const begun = (situation: ClusterSnapshot): ClusterState => {
   }
   return step.next;
 };
-const REFUSED = { heldBack: [], refused: { reason: 'SettingsRolledBack', message: 'too much' } };
+const REFUSED = {
+  heldBack: [],
+  refused: { reason: 'SettingsRolledBack', message: 'too much' },
+} as const;
 const LOAD: DumpLoadTask = {
   request: { backup: 'd1', database: 'app', replace: false, by: 'grace', at: pair.now },
   begun: { server: 'pg1', bootId: 'model' },

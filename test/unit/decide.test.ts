@@ -269,7 +269,10 @@ const OUTCOME: ScratchRestoreOutcome = {
   durations: { unpackMs: 1000, recoverMs: 3000, checkMs: 500 },
   problem: null,
 };
-const UNPROVEN = { ...OUTCOME, problem: { reason: 'WalMissing', message: 'WAL is missing' } };
+const UNPROVEN = {
+  ...OUTCOME,
+  problem: { reason: 'WalMissing', message: 'WAL is missing' },
+} as const;
 
 const TAKING: BackupTask = {
   request: REQUEST,

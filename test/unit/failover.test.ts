@@ -1007,7 +1007,7 @@ describe('failover', () => {
     }
 
     it('succeeds if the old primary is reporting but cannot start', () => {
-      const problem = { reason: 'StartFailed', message: 'no checkpoint record' };
+      const problem = { reason: 'StartFailed', message: 'no checkpoint record' } as const;
       const broken = withReport(unstreamed(trio), 'pg1', {
         postgres: stoppedReport('in production'),
         problem,

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { explainPostgresFailure } from '../../src/adapters/postgres/failures';
 import { OperatingError } from '../../src/core/errors';
+import { type Reason } from '../../src/core/reasons';
 import { type LogEntry } from '../../src/adapters/postgres/log-line';
 import { RepeatedMessageFilter } from '../../src/instance/postgres/repeated-messages';
 import { FailureLogCollector } from '../../src/instance/postgres/server-messages';
@@ -82,7 +83,9 @@ describe('a PostgreSQL error', () => {
 
   it('is returned unchanged if it is an abort', () => {
     const error = new DOMException('aborted', 'AbortError');
-    expect(explainPostgresFailure(error, { attempted: 'x', fallbackReason: 'y' })).to.equal(error);
+    expect(
+      explainPostgresFailure(error, { attempted: 'x', fallbackReason: 'y' as Reason }),
+    ).to.equal(error);
   });
 });
 

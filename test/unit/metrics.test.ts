@@ -16,6 +16,7 @@ import { type ClusterSnapshot, buildClusterView } from '../../src/core/situation
 import { buildClusterStatus } from '../../src/core/status';
 import { type Report } from '../../src/core/protocol';
 import { type DataLoss } from '../../src/core/state';
+import { type Reason } from '../../src/core/reasons';
 import { Archiver } from '../../src/instance/archive/archiver';
 import { InstanceMetrics } from '../../src/instance/instance-metrics';
 import { instrumentReconcileLoop, instrumentStore } from '../../src/operator/instrumentation';
@@ -48,7 +49,12 @@ function valueIn(
 
 const archive: NonNullable<Report['archive']> = {
   last: { file: '000000010000000000000003', at: '2026-01-01T00:09:00.000Z' },
-  failure: { file: '000000010000000000000004', forMs: 60_000, reason: 'Full', message: 'no room' },
+  failure: {
+    file: '000000010000000000000004',
+    forMs: 60_000,
+    reason: 'Full' as Reason,
+    message: 'no room',
+  },
   waiting: 3,
   pausedLeftMs: null,
   room: { sizeBytes: 100 * MEGABYTE, freeBytes: 5 * MEGABYTE, fullInMs: 30_000, stage: 'short' },

@@ -88,7 +88,10 @@ const primary = (
   ...changes,
 });
 
-const SILENCE = { reason: 'NotAnswering', message: 'role "postgres" is not permitted to log in' };
+const SILENCE = {
+  reason: 'NotAnswering',
+  message: 'role "postgres" is not permitted to log in',
+} as const;
 
 /** The facts of a healthy, fully configured server. */
 const facts = (changes: Partial<LocalServerState>): LocalServerState => ({

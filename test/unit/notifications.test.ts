@@ -144,7 +144,10 @@ describe('the notifier', () => {
   });
 
   it('announces closed logins once, and keeps calling the heartbeat', async () => {
-    const closed = { ...WELL, warnings: [{ reason: 'DatabaseClosed', message: 'app is closed' }] };
+    const closed = {
+      ...WELL,
+      warnings: [{ reason: 'DatabaseClosed', message: 'app is closed' }],
+    } as const;
     await show(
       createNotifier(),
       [0, closed],
@@ -159,7 +162,7 @@ describe('the notifier', () => {
   });
 
   it('names a failing overlay network before the remedy for a condition', async () => {
-    const warnings = [{ reason: 'OverlayFailing', message: 'n1 cannot reach n2.' }];
+    const warnings = [{ reason: 'OverlayFailing', message: 'n1 cannot reach n2.' }] as const;
     await show(createNotifier(), [0, BACKUP_FAILED], [120, { ...BACKUP_FAILED, warnings }]);
     expect(requests[0]!.notifications[0]!.message).to.match(/^n1 cannot reach n2\. Repair/);
   });

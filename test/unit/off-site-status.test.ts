@@ -30,6 +30,7 @@ import {
 import { buildClusterView, type ClusterView } from '../../src/core/situation';
 import { type ClusterState } from '../../src/core/state';
 import { recordScratchRestoreResult } from '../../src/core/transitions/backups';
+import { type Reason } from '../../src/core/reasons';
 import { afterRecord, running, withReport, withSpec } from '../support/world';
 
 describe('the off-site status', () => {
@@ -79,7 +80,11 @@ describe('the off-site status', () => {
   });
 
   it('delays a major upgrade as soon as an upload fails', () => {
-    const problem = { reason: 'RemoteUnreachable', message: 'connection refused', forMs: 1000 };
+    const problem = {
+      reason: 'RemoteUnreachable',
+      message: 'connection refused',
+      forMs: 1000,
+    } as const;
     const view = viewWith({ workers: [], remote: { ...listed({}).remote!, problem } });
     expect(findOffSiteProblem(view)).to.equal(null);
     expect(describeOffSiteProblem(view)).to.equal('connection refused');
@@ -105,7 +110,7 @@ describe('the off-site status', () => {
 
   it('names a failed upload instead of asking for a backup', () => {
     const { remote } = listed({ obstacle: { reason: 'NoBackup', message: 'no backup' } });
-    const problem = { reason: 'RemoteFull', message: 'the store is full', forMs: 1000 };
+    const problem = { reason: 'RemoteFull', message: 'the store is full', forMs: 1000 } as const;
     expect(findOffSiteProblem(viewWith({ remote: { ...remote!, problem } }))?.because).to.equal(
       'the off-site copy cannot be restored: no backup. The last upload failed: the store is full',
     );
@@ -267,7 +272,7 @@ describe('the off-site status', () => {
       problem: null,
     };
     const passed = { ...local, isRemote: true } as const;
-    const failed = (reason: string): ScratchRestoreResult => ({
+    const failed = (reason: Reason): ScratchRestoreResult => ({
       ...passed,
       problem: { reason, message: 'failed' },
     });
@@ -282,7 +287,7 @@ describe('the off-site status', () => {
       title: string,
       results: ScratchRestoreResult[],
       checked: string,
-      reason?: string,
+      reason?: Reason,
     ][] = [
       ['unchecked damage', [damaged, local], 'd0', 'RemoteDamaged'],
       ['repaired damage', [damaged], 'd1'],
@@ -321,7 +326,7 @@ describe('the off-site status', () => {
 
   it('moves uploads away from a standby whose archive keeps failing or hangs', () => {
     const uploaderWith = (forMs: number, behindMs = 0): string | null => {
-      const failure = { reason: 'ArchiveFailed', message: 'denied', file: '', forMs };
+      const failure = { reason: 'ArchiveFailed', message: 'denied', file: '', forMs } as const;
       const idle = { last: null, waiting: 0, pausedLeftMs: null, room: null, window: null };
       return chooseOffSiteUploader(viewWith({ archive: { ...idle, failure, behindMs } }));
     };
@@ -354,7 +359,7 @@ describe('the off-site status', () => {
   }
 
   it('names a recent error as the cause of an unverified copy', () => {
-    const problem = { reason: 'RemoteRefused', message: 'access denied', forMs: 1000 };
+    const problem = { reason: 'RemoteDenied', message: 'access denied', forMs: 1000 } as const;
     const view = viewWith({ workers: [], remote: { ...COUNTS, problem } });
     expect(findOffSiteProblem(view)?.because).to.equal(
       'pg2 has not verified the contents of the off-site store yet: access denied',

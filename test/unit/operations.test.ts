@@ -211,7 +211,7 @@ describe('a rolling update of containers', () => {
   const required = running({
     replication: { synchronous: { mode: 'any', number: 1, durability: 'required' } },
   });
-  const problem = { reason: 'OutOfMemory', message: 'out of memory' };
+  const problem = { reason: 'OutOfMemory', message: 'out of memory' } as const;
 
   it('does not stop the only required standby for an edit', () => {
     expect(decide(withSpec(required, { resources }))).to.include({ rule: 'update-postponed' });

@@ -5,6 +5,7 @@ import { OperatingError } from '../../src/core/errors';
 import { LEADER_RECORD_NAME } from '../../src/core/names';
 import { type Store } from '../../src/core/ports';
 import { type LeaderRecord } from '../../src/core/failover/leadership';
+import { type Reason } from '../../src/core/reasons';
 import { LeaderElection } from '../../src/operator/leadership';
 import { MemoryStore, through, type Connection } from '../support/memory-store';
 
@@ -147,7 +148,7 @@ describe('operator leadership', () => {
         const written = await store.update(record, value);
         if (isLost) return written;
         isLost = true;
-        throw new OperatingError('transient', 'AnswerLost', 'the answer was lost');
+        throw new OperatingError('transient', 'AnswerLost' as Reason, 'the answer was lost');
       },
     };
     const b = start('b', lossy);

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { type RestoreRequest } from '../../src/core/archive/choose-backup';
 import { OperatingError } from '../../src/core/errors';
 import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
+import { type Reason } from '../../src/core/reasons';
 import { planWithRecall } from '../../src/instance/remote/plan-with-recall';
 
 type Extent = 'nothing' | 'part' | 'all';
@@ -16,14 +17,14 @@ const TIME: Point = { kind: 'time', time: '2026-01-05T14:00:00.000Z' };
 async function plan(
   point: Point,
   present: Extent,
-  outcomes: Partial<Record<Extent, string>>,
+  outcomes: Partial<Record<Extent, Reason | 'end' | 'found'>>,
 ): Promise<string> {
   let extent = present;
   const request = { backup: null, target: { ...DRILL_RECOVERY_TARGET, point } };
   return await planWithRecall(request, {
     planLocally: () => {
       const outcome = outcomes[extent] ?? 'TargetUnreachable';
-      return ['end', 'found'].includes(outcome)
+      return outcome === 'end' || outcome === 'found'
         ? Promise.resolve({ backups: ['b1'], isBehindAll: outcome === 'end', extent })
         : Promise.reject(new OperatingError('refused', outcome, 'no'));
     },
@@ -54,7 +55,11 @@ describe('planning a restore with the off-site store', () => {
   });
 
   it('does not download the store for a target that never existed', async () => {
-    const outcomes = { nothing: 'TargetNotReached', part: 'TargetNotReached', all: 'found' };
+    const outcomes = {
+      nothing: 'TargetNotReached',
+      part: 'TargetNotReached',
+      all: 'found',
+    } as const;
     expect(await plan(TIME, 'nothing', outcomes)).to.equal('TargetNotReached');
     expect(await plan({ kind: 'name', name: 'typo' }, 'part', outcomes)).to.equal(
       'TargetNotReached',

@@ -15,6 +15,7 @@ import { cancelPendingWork } from '../../src/core/transitions/rollback';
 import { acts, portsOf, recordingOutput, world } from '../support/cli-ports';
 import { running, withReport, withState } from '../support/world';
 import { cancelOperations } from '../../src/core/transitions/cancellation';
+import { type Reason } from '../../src/core/reasons';
 
 const cancelDrill = (state: ClusterState): ClusterState =>
   cancelOperations(state, ['drill'], 'ann cancelled it');
@@ -33,7 +34,10 @@ const drillOf = (id: string, at = LATER) => ({
 const pair = withState(running(), {
   lastBackup: resultOf('earlier', EARLIER),
   lastDrill: drillOf('earlier', EARLIER),
-  lastPreview: { ...drillOf('earlier', EARLIER), problem: { reason: 'Old', message: 'earlier' } },
+  lastPreview: {
+    ...drillOf('earlier', EARLIER),
+    problem: { reason: 'Old' as Reason, message: 'earlier' },
+  },
 });
 
 /** Runs a command. Each list of steps happens between two of its polls. */

@@ -29,6 +29,7 @@ import { type UploadPart } from '../../src/core/remote/parts';
 import { timelineHistoryFileName } from '../../src/core/replication/timelines';
 import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { verifyDrillEndLsn } from '../../src/core/restore/drill-position';
+import { type Reason } from '../../src/core/reasons';
 import { downloadOffSiteArchive } from '../../src/instance/remote/fetch-archive';
 import { pruneDirectory } from '../../src/instance/restore/download';
 import { downloadDump } from '../../src/instance/restore/download-dump';
@@ -169,7 +170,7 @@ describe('reading an off-site store', () => {
       const file = join(String(path), 'data');
       if (!existsSync(file)) return Promise.resolve(lstatSync(path));
       rmSync(file);
-      return Promise.reject(new OperatingError('transient', 'Crash', 'crash'));
+      return Promise.reject(new OperatingError('transient', 'Crash' as Reason, 'crash'));
     });
     await failureOf(pruneDirectory(backups, () => false)).finally(() => remove.restore());
     expect(await fetch()).to.equal('b2 to 0/4000000 on 1');

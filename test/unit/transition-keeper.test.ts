@@ -5,7 +5,7 @@ import { TransitionKeeper } from '../../src/operator/transition-keeper';
 import { MemoryStore } from '../support/memory-store';
 
 const condition = (status: Condition['status'], time: string): Condition => ({
-  ...{ type: 'BackupRecent', status, reason: '', message: '' },
+  ...{ type: 'BackupRecent', status, reason: 'AsDeclared', message: '' },
   since: `2026-01-01T${time}.000Z`,
 });
 

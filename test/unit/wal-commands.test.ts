@@ -16,6 +16,7 @@ import {
 } from '../../src/core/archive/wal-files';
 import { OperatingError } from '../../src/core/errors';
 import { MAX_ARCHIVE_PAUSE_MS } from '../../src/core/archive/pause';
+import { type Reason } from '../../src/core/reasons';
 import { Archiver } from '../../src/instance/archive/archiver';
 import { WalRestorer, type PeerFetchResult } from '../../src/instance/archive/restorer';
 import {
@@ -175,7 +176,7 @@ describe('archive_command and restore_command', () => {
     });
 
     it('logs each failure reason once, and logs the recovery', async () => {
-      const fail = async (code: string): Promise<WalResponse> => {
+      const fail = async (code: Reason): Promise<WalResponse> => {
         const asked = ask(segmentName(1));
         puts.get(segmentName(1))!.fail(new OperatingError('transient', code, `${code}!`));
         return await asked;

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
 import { OperatingError } from '../../src/core/errors';
+import { type Reason } from '../../src/core/reasons';
 import { WorkerSupervisor, type SupervisedWorker } from '../../src/instance/workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../../src/instance/workers/worker';
 
@@ -38,7 +39,7 @@ describe('the supervisor of background workers', () => {
   const startSeconds = (): readonly number[] => runs.map(({ atMs }) => Math.round(atMs / 1000));
   const taking = (ms: number) => () => new Promise<void>((resolve) => setTimeout(resolve, ms));
   const failing = (): Promise<void> =>
-    Promise.reject(new OperatingError('transient', 'DiskFull', 'no space'));
+    Promise.reject(new OperatingError('transient', 'DiskFull' as Reason, 'no space'));
 
   it('waits for the interval after each run, and reports the age of the last success', async () => {
     const worker = start(taking(3000));
@@ -58,7 +59,7 @@ describe('the supervisor of background workers', () => {
     await clock.tickAsync(20_000);
     expect(startSeconds()).to.deep.equal([0, 1, 3, 7, 12, 17]);
     expect(worker.report()?.failure).to.deep.equal({
-      reason: 'DiskFull',
+      reason: 'DiskFull' as Reason,
       message: 'no space',
       forMs: 20_000,
     });

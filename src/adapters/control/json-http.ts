@@ -2,6 +2,7 @@
 import { type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
 import { type Readable } from 'node:stream';
 import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
+import { type Reason } from '../../core/reasons';
 import { type Log } from '../log';
 
 /** The maximum request body size. It is large enough for any report or spec. */
@@ -23,7 +24,7 @@ export const jsonResponse = (value: unknown, status = 200): JsonResponse => ({
   body: JSON.stringify(value),
 });
 
-export const errorResponse = (status: number, code: string, message: string): JsonResponse =>
+export const errorResponse = (status: number, code: Reason, message: string): JsonResponse =>
   jsonResponse({ code, message }, status);
 
 const STATUS_BY_ERROR_KIND: Readonly<Record<ErrorKind, number>> = {

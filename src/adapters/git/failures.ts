@@ -1,9 +1,10 @@
 /** Converts git's error output to an OperatingError with a code and a hint. */
 import { OperatingError } from '../../core/errors';
+import { type Reason } from '../../core/reasons';
 
 interface KnownGitError {
   readonly pattern: RegExp;
-  readonly code: string;
+  readonly code: Reason;
   readonly hint: string;
 }
 
@@ -72,7 +73,7 @@ export function classifyGitError(command: string, stderr: string): OperatingErro
  * so the lock must have been left by a fetch that was killed.
  */
 export const isCorruptRepositoryError = (error: unknown): boolean =>
-  error instanceof OperatingError && ['GitFailed', 'GitOutrun'].includes(error.code);
+  error instanceof OperatingError && (error.code === 'GitFailed' || error.code === 'GitOutrun');
 
 /**
  * Joins the server's own messages and the last lines of git's error output. Commit IDs are omitted,

@@ -2,10 +2,11 @@
 import { isLockTableFull } from '../../core/activity/logins';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type ServerProblem } from '../../core/protocol';
+import { type Reason } from '../../core/reasons';
 
 interface KnownFailure {
   readonly pattern: RegExp;
-  readonly reason: string;
+  readonly reason: Reason;
   readonly hint: string;
 }
 
@@ -151,7 +152,7 @@ export interface PostgresFailureContext {
   /** The operation and its target, used as the message prefix. */
   readonly attempted: string;
   /** Fallback reason code if no known failure matches. */
-  readonly fallbackReason: string;
+  readonly fallbackReason: Reason;
 }
 
 /**

@@ -5,6 +5,7 @@ import { ContainerClient, newPipeline, StorageSharedKeyCredential } from '@azure
 import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
 import { type OffSiteCredentials } from '../../core/remote/secret';
 import { azureEndpoint, type AzureLocation } from '../../core/remote/spec';
+import { type Reason } from '../../core/reasons';
 import { createHttpAgents } from './http-agents';
 import { watchProgress } from './idle-timeout';
 import {
@@ -163,7 +164,7 @@ export class AzureStore implements ObjectStore {
 }
 
 /** See "Blob Storage error codes" in the Azure Storage REST API reference. */
-function diagnose({ statusCode, code }: RestError): readonly [ErrorKind, string, string] {
+function diagnose({ statusCode, code }: RestError): readonly [ErrorKind, Reason, string] {
   if (code === 'BlobNotFound') {
     return ['refused', 'RemoteGone', 'Check that no lifecycle rule or other client deletes blobs'];
   }

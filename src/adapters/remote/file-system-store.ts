@@ -13,6 +13,7 @@ import {
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { errorMessage, OperatingError } from '../../core/errors';
+import { type Reason } from '../../core/reasons';
 import { fallbackIfNotFound } from '../files/missing';
 import { syncDirectory } from '../postgres/durable-files';
 import { fetchAllPages, type ObjectListingEntry, type ObjectStore } from './object-store';
@@ -189,7 +190,7 @@ const NOT_PRUNABLE = ['ENOTEMPTY', 'EEXIST', 'EBUSY', 'ENOTDIR', 'EACCES', 'EPER
 
 const errorCode = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
 
-function diagnose(code: string): readonly [reason: string, hint: string] {
+function diagnose(code: string): readonly [reason: Reason, hint: string] {
   if (['ENOSPC', 'EDQUOT'].includes(code)) {
     return ['RemoteFull', 'Free up disk space on the volume'];
   }

@@ -1,5 +1,6 @@
 /** Translates failed S3 requests into condition reasons and hints. */
 import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
+import { type Reason } from '../../core/reasons';
 
 /** Thrown when the object store responds with a non-2xx status. */
 export class HttpStatusError extends Error {
@@ -21,7 +22,7 @@ export class InvalidResponseError extends Error {}
 /** Thrown when the idle timeout expires without any data being transferred. */
 export class TransferStalledError extends Error {}
 
-type Diagnosis = readonly [kind: ErrorKind, reason: string, hint: string];
+type Diagnosis = readonly [kind: ErrorKind, reason: Reason, hint: string];
 
 const DENIED: Diagnosis = [
   'refused',

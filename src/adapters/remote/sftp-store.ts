@@ -8,6 +8,7 @@ import { type FileEntryWithStats, type Stats } from 'ssh2';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type OffSiteCredentials } from '../../core/remote/secret';
 import { type SftpLocation } from '../../core/remote/spec';
+import { type Reason } from '../../core/reasons';
 import { ABANDONED_AFTER_MS, parentDirectories, TEMPORARY } from './file-system-store';
 import {
   fetchAllPages,
@@ -220,7 +221,7 @@ export class SftpStore implements ObjectStore {
 
 function explain(error: unknown): Pick<OperatingError, 'kind' | 'code' | 'message'> {
   if (error instanceof OperatingError) return error;
-  const [code, hint] =
+  const [code, hint]: readonly [Reason, string] =
     statusOf(error) === STATUS.denied
       ? ['RemoteDenied', 'Check that the user has read and write access to the directory']
       : ['RemoteFailed', "Check the server's free disk space and its log"];

@@ -3,9 +3,10 @@
  * gRPC errors as text with status 500. The first matching rule wins.
  */
 import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
+import { type Reason } from '../../core/reasons';
 
 interface ErrorRule {
-  readonly code: string;
+  readonly code: Reason;
   readonly kind: ErrorKind;
   readonly status?: number;
   readonly message?: RegExp;

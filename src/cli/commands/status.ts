@@ -9,6 +9,7 @@ import { type CliPorts } from '../ports';
 import { formatReplicationStatus } from '../text/replication-text';
 import { formatClusterList, formatClusterStatus, type StatusView } from '../text/status-text';
 import { describeGitPoll } from '../../core/git/poll';
+import { type Reason } from '../../core/reasons';
 import { findLastGitPoll } from '../operator/git-poll';
 import { printOrWatch } from '../watch';
 
@@ -21,7 +22,7 @@ export interface StatusOptions {
 /** How long to wait for a new operator leader, without which every server is unknown. */
 const NEW_LEADER_TIMEOUT_MS = 8_000;
 const RETRY_INTERVAL_MS = 500;
-const NO_QUORUM_CODES = ['SwarmWithoutLeader', 'DockerTimeout'];
+const NO_QUORUM_CODES: readonly Reason[] = ['SwarmWithoutLeader', 'DockerTimeout'];
 
 export async function run(
   ports: CliPorts,

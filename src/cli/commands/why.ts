@@ -6,6 +6,7 @@ import { evaluateFailoverCandidates } from '../../core/failover/candidates';
 import { decide } from '../../core/decide';
 import { formatDuration } from '../../core/spec/quantities';
 import { describeStep } from '../../core/steps';
+import { type Reason } from '../../core/reasons';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { formatFailedCondition } from '../text/condition-text';
@@ -170,4 +171,4 @@ function decisionLines(
 }
 
 /** Condition reasons that come from the operator leader and cannot be computed locally. */
-const OPERATOR_FAILURE_REASONS: readonly string[] = ['SpecRefused', 'StepFailed'];
+const OPERATOR_FAILURE_REASONS: readonly Reason[] = ['SpecRefused', 'StepFailed'];

@@ -20,6 +20,7 @@ import { type GitPollStatus } from '../../core/git/poll';
 import { type TestResult } from '../../operator/notifications/notifier';
 import { type OverlayFault } from '../../core/overlay/faults';
 import { type ServerActivity } from '../../core/activity/sessions';
+import { type Reason } from '../../core/reasons';
 
 /**
  * Timeout for operator requests. A response normally arrives within milliseconds if there is an
@@ -146,7 +147,7 @@ function describeRequestError(error: unknown): string {
 function parseResponse(status: number, text: string): unknown {
   const isSuccess = status >= 200 && status < 300;
   try {
-    const answer = JSON.parse(text) as { readonly message?: string; readonly code?: string };
+    const answer = JSON.parse(text) as { readonly message?: string; readonly code?: Reason };
     if (isSuccess) return answer;
     const kind = status < 500 ? 'refused' : 'transient';
     throw new OperatingError(kind, answer.code ?? 'OperatorError', answer.message ?? text);

@@ -45,7 +45,8 @@ export async function waitForOperators(ports: CliPorts, wait: RolloutWaitOptions
     runningSinceMs = progress.kind === 'running' ? (runningSinceMs ?? nowMs) : null;
     if (runningSinceMs !== null && nowMs - runningSinceMs >= STABILITY_PERIOD_MS) return;
     show(progress.sentence);
-    const refused = taskError === null ? null : { reason: 'OperatorsFail', message: taskError };
+    const refused =
+      taskError === null ? null : ({ reason: 'OperatorsFail', message: taskError } as const);
     // Fail only if the same error persists. During a normal rollout, each node briefly reports an
     // error while its new operator waits for the old operator to release the port.
     const problem = afterGracePeriod(refused, taskError ?? '');

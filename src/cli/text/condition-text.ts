@@ -16,8 +16,8 @@ export function formatConditions(
 ): readonly string[] {
   // Collect the conditions that could not be checked. They are shown grouped by cause, because one
   // unavailable server affects many conditions.
-  const unknown = conditions.filter(({ reason }) =>
-    [SERVER_UNAVAILABLE_REASON, AWAITING_EVIDENCE_REASON].includes(reason),
+  const unknown = conditions.filter(
+    ({ reason }) => reason === SERVER_UNAVAILABLE_REASON || reason === AWAITING_EVIDENCE_REASON,
   );
   const failed = conditions.filter((each) => each.status === 'False' && !unknown.includes(each));
   const labelled = (label: string, text: string): string =>

@@ -14,6 +14,7 @@ import {
   type ConditionCheckContext,
   type ConditionCheckResult,
 } from './verdict';
+import { type Reason } from '../reasons';
 
 export const checkReady: ConditionCheck = (view, context) => {
   const { change } = view.state;
@@ -27,7 +28,7 @@ export const checkReady: ConditionCheck = (view, context) => {
   return writeObstacle(primary, context) ?? createPassedResult('the primary is accepting writes');
 };
 
-const WRITE_OBSTACLES = ['WraparoundLimit', 'CommitsWaiting'];
+const WRITE_OBSTACLES: readonly Reason[] = ['WraparoundLimit', 'CommitsWaiting'];
 
 /** Explains why a running primary cannot commit, or returns null if it can. */
 function writeObstacle(

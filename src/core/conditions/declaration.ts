@@ -19,13 +19,14 @@ import {
 } from './verdict';
 import { findRoutingProblem } from '../endpoint/health';
 import { resolveJoinedNetworks } from '../swarm/joined-networks';
+import { type Reason } from '../reasons';
 
 type NamedObjects = readonly { readonly name: string }[];
 
 const findMissingNames = (wanted: NamedObjects, existing: NamedObjects): readonly string[] =>
   wanted.map(({ name }) => name).filter((name) => !existing.some((each) => each.name === name));
 
-const failIfMissing = (reason: string, names: readonly string[]): ConditionCheckResult | null =>
+const failIfMissing = (reason: Reason, names: readonly string[]): ConditionCheckResult | null =>
   names.length === 0
     ? null
     : createFailedResult(reason, `missing Swarm objects: ${names.join(', ')}`);

@@ -1,12 +1,13 @@
 /** Short headlines that the CLI and the web UI show for failed conditions. */
 import { type ConditionType } from '../rules/rule';
+import { type Reason } from '../reasons';
 
 interface Headlines {
   /** What the condition checks, as a noun phrase. */
   readonly subject: string;
   /** The headline for any reason not listed in `reasons`, such as one added by a newer operator. */
   readonly fallback: string;
-  readonly reasons?: Readonly<Record<string, string>>;
+  readonly reasons?: Readonly<Partial<Record<Reason, string>>>;
 }
 
 const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
@@ -254,7 +255,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
 };
 
 /** Headlines for reasons that have the same meaning for every condition type. */
-const SHARED_HEADLINES: Readonly<Record<string, string>> = {
+const SHARED_HEADLINES: Readonly<Partial<Record<Reason, string>>> = {
   CertificateUnusable: 'certificate cannot be used',
   Creating: 'cluster is being created',
   DataVolumeFull: 'data volume is full',
@@ -265,7 +266,7 @@ const SHARED_HEADLINES: Readonly<Record<string, string>> = {
  * These reasons mean that the condition could not be checked, so the headline must not report a
  * failure.
  */
-const UNCHECKED_REASONS = [
+const UNCHECKED_REASONS: readonly Reason[] = [
   'EvaluationFailed',
   'EvidenceMissing',
   'EvidenceStale',
@@ -281,7 +282,7 @@ export function getConditionSummary({
   reason,
 }: {
   readonly type: string;
-  readonly reason: string;
+  readonly reason: Reason;
 }): string {
   if (!Object.hasOwn(HEADLINES, type)) return `condition ${type} is false`;
   const { subject, fallback, reasons } = HEADLINES[type as ConditionType];

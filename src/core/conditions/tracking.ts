@@ -5,11 +5,12 @@
 import { type ConditionType } from '../rules/rule';
 import { type ClusterSnapshot } from '../situation';
 import { type EvaluatedCondition } from './verdicts';
+import { type Reason } from '../reasons';
 
 export interface Condition {
   readonly type: ConditionType;
   readonly status: 'True' | 'False';
-  readonly reason: string;
+  readonly reason: Reason;
   readonly message: string;
   /**
    * When the operator leader saw `status` change (ISO 8601); absent if no operator is reachable.

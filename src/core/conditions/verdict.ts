@@ -1,6 +1,7 @@
 /** The input and the result of a condition check. */
 import { type ConditionType } from '../rules/rule';
 import { type ClusterView } from '../situation';
+import { type Reason } from '../reasons';
 
 export interface ConditionCheckResult {
   /**
@@ -10,7 +11,7 @@ export interface ConditionCheckResult {
    * - `inactive`: there is nothing to check, so the condition is True without being verified.
    */
   readonly kind: 'met' | 'failed' | 'unknown' | 'inactive';
-  readonly reason: string;
+  readonly reason: Reason;
   readonly message: string;
   /** If the result is `unknown`, a lower bound on how long observations have been missing. */
   readonly forMs?: number;
@@ -31,7 +32,7 @@ export interface OperatorProblems {
 
 export interface GitSourceProblem {
   /** A stable CamelCase identifier. */
-  readonly reason: string;
+  readonly reason: Reason;
   readonly message: string;
 }
 
@@ -56,7 +57,7 @@ export const CONDITION_VERIFIED_REASON = 'AsDeclared';
 
 const verdict =
   (kind: ConditionCheckResult['kind']) =>
-  (reason: string, message: string): ConditionCheckResult => ({ kind, reason, message });
+  (reason: Reason, message: string): ConditionCheckResult => ({ kind, reason, message });
 
 export const createFailedResult = verdict('failed');
 export const createUnknownResult = verdict('unknown');

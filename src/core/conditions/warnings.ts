@@ -8,9 +8,10 @@ import { buildQuorumWarning } from '../what-if/quorum-warning';
 import { describeDisabledSubscription } from '../restore/inherited-subscriptions';
 import { describeOutdatedRecoveryFile } from '../recovery/freshness';
 import { listEndpointWarnings } from '../endpoint/health';
+import { type Reason } from '../reasons';
 
 export interface ClusterWarning {
-  readonly reason: string;
+  readonly reason: Reason;
   readonly message: string;
 }
 
@@ -44,10 +45,10 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
     ...checkSubscriptions(view),
     ...checkBackups(view),
     ...checkDataDisks(view),
-    ...(outdated === null ? [] : [{ reason: 'RecoveryFileOutdated', message: outdated }]),
+    ...(outdated === null ? [] : [{ reason: 'RecoveryFileOutdated' as const, message: outdated }]),
     ...listEndpointWarnings(view),
     ...(isPoolerUnauthenticated(spec) ? [POOLER_WARNING] : []),
-    ...(quorum === null ? [] : [{ reason: 'TooFewManagers', message: quorum.message }]),
+    ...(quorum === null ? [] : [{ reason: 'TooFewManagers' as const, message: quorum.message }]),
   ];
 }
 
@@ -55,7 +56,7 @@ const listServerWarnings = (
   server: ServerView,
   { primary }: ClusterView,
 ): readonly ClusterWarning[] =>
-  (server.report?.findings ?? []).flatMap(({ type, reason, message }) => {
+  (server.report?.findings ?? []).flatMap<ClusterWarning>(({ type, reason, message }) => {
     if (reason === PROCESS_STOPPED_REASON) {
       return [{ reason, message: `On ${server.name}, ${message}` }];
     }

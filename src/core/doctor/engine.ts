@@ -1,6 +1,7 @@
 /** Checks the Swarm membership and configuration of the connected Docker daemon. */
 import { type EngineDiagnostics, type OperatorDiagnostics } from './diagnostics';
 import { joinWithAnd, type DoctorFinding } from './finding';
+import { type Reason } from '../reasons';
 
 /** The first Docker Engine release that supports API version 1.41. */
 export const MIN_DOCKER_VERSION = '20.10';
@@ -21,7 +22,7 @@ export const createDockerUnreachableFinding = (because: string): DoctorFinding =
 export function checkSwarmMembership(engine: EngineDiagnostics): DoctorFinding | null {
   const { hostname, swarmState, isManager, swarmError, managers } = engine;
   const errorFinding = (
-    code: string,
+    code: Reason,
     what: string,
     why: string,
     remedy: string,

@@ -1,4 +1,5 @@
 /** An issue reported by `pgswarm doctor`, with its impact and a suggested fix. */
+import { type Reason } from '../reasons';
 
 /**
  * An error prevents pgswarm or a cluster from working, a warning is a risk, and a note is
@@ -9,7 +10,7 @@ export type Severity = 'error' | 'warning' | 'note';
 export interface DoctorFinding {
   readonly severity: Severity;
   /** A stable CamelCase identifier. */
-  readonly code: string;
+  readonly code: Reason;
   /** A sentence that describes the problem. */
   readonly what: string;
   /** The impact on pgswarm. */

@@ -3,9 +3,10 @@ import { type ClusterView } from '../situation';
 import { identifyEndpoint } from '../swarm/endpoints';
 import { describeEndpoint, describeLoad, ENDPOINT_GRACE_MS, type EndpointStatus } from './status';
 import { isClosedForImport } from '../import/task';
+import { type Reason } from '../reasons';
 
 interface Finding {
-  readonly reason: string;
+  readonly reason: Reason;
   readonly message: string;
 }
 

@@ -20,6 +20,7 @@ import {
 import { type ServerView, type ClusterView } from '../situation';
 import { describeUnconfirmedPeers } from './primary-failure';
 import { describeDiskFault } from '../servers/disk-health';
+import { type Reason } from '../reasons';
 
 /**
  * Explains why a switchover to `target` is not currently possible, or returns null if it is
@@ -179,6 +180,6 @@ function lagObstacle(
 }
 
 export interface SwitchoverBlocker {
-  readonly reason: string;
+  readonly reason: Reason;
   readonly because: string;
 }

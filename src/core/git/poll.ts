@@ -1,6 +1,7 @@
 /** The result of the operator leader's last poll of the Git repository. */
 import { type DoctorFinding } from '../doctor/finding';
 import { describeCommit, type Commit } from './source';
+import { type Reason } from '../reasons';
 
 export interface GitPollStatus {
   /** Absent until the first poll has finished. */
@@ -8,7 +9,7 @@ export interface GitPollStatus {
 }
 
 export type GitPoll = { readonly at: string } & (
-  | { readonly problem: { readonly reason: string; readonly message: string } }
+  | { readonly problem: { readonly reason: Reason; readonly message: string } }
   | { readonly commit: Commit; readonly files: readonly PolledFile[] }
 );
 

@@ -8,6 +8,7 @@ import {
   type ImportReport,
   type ImportTask,
 } from './task';
+import { type Reason } from '../reasons';
 
 export interface ImportStatus {
   /**
@@ -82,13 +83,20 @@ export function getReportedLastChange(state: ClusterState): LastRoleChange | nul
 export const isOpeningAfterImport = ({ state, primary }: ClusterView): boolean =>
   !isClosedForImport(state) && primary?.report?.isClosedToClients === true;
 
+/** The source may still hold the endpoint's alias, and the first backup follows the cutover. */
+const EXPECTED_REASONS: readonly Reason[] = [
+  'Importing',
+  'AwaitingCutover',
+  'AliasInUse',
+  'NoBackup',
+];
+
 /** Whether a condition is false only because a healthy import has not opened the cluster yet. */
-export const isExpectedDuringImport = ({ reason }: { readonly reason: string }): boolean =>
-  // The source may still hold the endpoint's alias, and the first backup follows the cutover.
-  ['Importing', 'AwaitingCutover', 'AliasInUse', 'NoBackup'].includes(reason);
+export const isExpectedDuringImport = ({ reason }: { readonly reason: Reason }): boolean =>
+  EXPECTED_REASONS.includes(reason);
 
 interface Explanation {
-  readonly reason: string;
+  readonly reason: Reason;
   readonly message: string;
 }
 

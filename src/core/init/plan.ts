@@ -8,6 +8,7 @@ import { DEFAULT_POSTGRES_VERSION, stripImageDigest } from '../swarm/image-name'
 import { resolveNode } from '../swarm/nodes';
 import { lacksManagerFaultTolerance, plannedLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
+import { type Reason } from '../reasons';
 
 export interface SwarmInventory {
   readonly nodes: readonly NodeDiagnostics[];
@@ -52,7 +53,7 @@ const MEMORY_LIMIT_MIN_MB = 512;
 const CLUSTER_NAME_PATTERN = /^[a-z0-9]([a-z0-9-]{0,28}[a-z0-9])?$/;
 const HOSTNAME_PATTERN = /^[A-Za-z0-9][\w.-]{0,252}$/;
 
-export const createInitError = (code: string, cause: string): OperatingError =>
+export const createInitError = (code: Reason, cause: string): OperatingError =>
   new OperatingError('refused', code, `could not generate a cluster file: ${cause}`);
 
 export function assertValidClusterName(name: string): void {

@@ -3,9 +3,10 @@ import { type DiagnosticResults } from '../doctor/diagnostics';
 import { type DoctorFinding } from '../doctor/finding';
 import { CONTROL_NETWORK } from '../names';
 import { DEFAULT_MTU } from './initial-service';
+import { type Reason } from '../reasons';
 
 /** The installation itself resolves these findings. */
-const RESOLVED = ['NotDeployed', 'OperatorsDiffer', 'OtherVersion'];
+const RESOLVED: readonly Reason[] = ['NotDeployed', 'OperatorsDiffer', 'OtherVersion'];
 /** Leadership is moved only while this many managers are up. */
 const MIN_MANAGERS_FOR_MOVE = 3;
 

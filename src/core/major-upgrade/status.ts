@@ -12,6 +12,7 @@ import { type MajorUpgradePhase, type MajorUpgradeTask } from './types';
 import { hasPersistentDiskFault } from '../servers/disk-health';
 import { chooseLinkedServers, chooseUpgradeMethod } from './linking';
 import { listEarlierBackups, type EarlierBackupStatus } from './earlier-backups';
+import { type Reason } from '../reasons';
 
 export interface MajorUpgradeStatus {
   readonly from: number;
@@ -28,7 +29,7 @@ export interface PendingUpgrade {
 }
 
 /** Whether a condition's reason only says that a declared upgrade has not happened yet. */
-export const isUpgradePending = (reason: string): boolean =>
+export const isUpgradePending = (reason: Reason): boolean =>
   reason === 'MajorUpgradeWaiting' || reason === 'MajorUpgradeUnconfirmed';
 
 export const formatSeconds = (ms: number): string =>

@@ -10,6 +10,7 @@ import { type DataLoss } from '../state';
 import { type ClusterStatus, type Condition } from '../status';
 import { SERVER_JOINING_REASON } from '../servers/planned-work';
 import { isUpgradePending } from '../major-upgrade/status';
+import { type Reason } from '../reasons';
 
 export interface Notification {
   /** The same for every delivery of this notification. */
@@ -50,7 +51,7 @@ const DELAYS_MS: Readonly<Partial<Record<ConditionType, number>>> = {
   PrimaryAsDeclared: 60 * MINUTE_MS,
 };
 
-const INCONCLUSIVE_REASONS = [
+const INCONCLUSIVE_REASONS: readonly Reason[] = [
   SERVER_UNAVAILABLE_REASON,
   AWAITING_EVIDENCE_REASON,
   SERVER_JOINING_REASON,
@@ -94,8 +95,12 @@ interface Topic {
   readonly runbook: string;
 }
 
+interface WarningTopic extends Pick<Topic, 'name' | 'summary' | 'recovery'> {
+  readonly reasons: readonly Reason[];
+}
+
 /** The causes of these warnings may be deliberate, so they are announced but do not stop the heartbeat. */
-const WARNING_TOPICS = [
+const WARNING_TOPICS: readonly WarningTopic[] = [
   {
     ...{ name: 'logins', reasons: ['LoginBlocked', 'DatabaseClosed'] },
     ...{ summary: 'logins are refused', recovery: 'logins are allowed again' },

@@ -1,11 +1,12 @@
 /** The parts of a report that describe PostgreSQL. */
 import type { Lsn } from '../postgres/lsn';
 import type { ServerProblem } from './report';
+import { type Reason } from '../reasons';
 
 export interface ActivityFinding {
   /** The condition that the finding makes False. Absent for a warning. */
   readonly type?: 'ClientsServed' | 'TransactionAge' | 'DataIntact';
-  readonly reason: string;
+  readonly reason: Reason;
   readonly message: string;
 }
 

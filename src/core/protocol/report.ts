@@ -27,6 +27,7 @@ import type {
   SettingsReport,
   WalDivergence,
 } from './postgres-report';
+import { type Reason } from '../reasons';
 
 export interface Report {
   readonly cluster: string;
@@ -272,7 +273,7 @@ export interface VolumeTag {
 
 export interface ServerProblem {
   /** A stable condition reason, such as `PortInUse`, `DataVolumeFull` or `CloneFailed`. */
-  readonly reason: string;
+  readonly reason: Reason;
   /** States the operation, the affected object, the cause of the failure and the remedy. */
   readonly message: string;
 }

@@ -39,9 +39,10 @@ import {
   type ArchivedSystem,
 } from '../major-upgrade/history';
 import { BACKUPS_PREFIX, SYSTEM_CHANGE_PREFIX } from './items';
+import { type Reason } from '../reasons';
 
 export interface DownloadPlanFailure {
-  readonly code: string;
+  readonly code: Reason;
   readonly because: string;
 }
 

@@ -51,7 +51,11 @@ export function computeOffSiteCoverage(
 ): OffSiteCoverage {
   const coverage = intactCoverage(store, timeline, histories);
   const { obstacle } = coverage;
-  if (obstacle === null || ['NotVerified', 'HistoryConflict'].includes(obstacle.reason)) {
+  if (
+    obstacle === null ||
+    obstacle.reason === 'NotVerified' ||
+    obstacle.reason === 'HistoryConflict'
+  ) {
     return coverage;
   }
   const damaged = findCorruptObjects(store);

@@ -1,6 +1,7 @@
 /** Tracks problems found by the last off-site restore drill until they are resolved. */
 import { type ScratchRestoreResult } from '../restore/scratch-restore';
 import { type CorruptionReport } from './damage';
+import { type Reason } from '../reasons';
 
 export interface RestoreDrillFinding {
   readonly id: string;
@@ -18,7 +19,7 @@ export interface RestoreDrillFinding {
  * Drill failure reasons to ignore, because they are unrelated to the store's contents or are
  * already reported by the uploader.
  */
-const INCONCLUSIVE = new Set([
+const INCONCLUSIVE: ReadonlySet<Reason> = new Set([
   'ClockWrong',
   'NoRoom',
   'PositionUnknown',
@@ -33,7 +34,7 @@ const INCONCLUSIVE = new Set([
   'ServerGone',
   'SourceEmpty',
 ]);
-const EXPLAINED_BY_DAMAGE = new Set([
+const EXPLAINED_BY_DAMAGE: ReadonlySet<Reason> = new Set([
   'RestoreIncomplete',
   'SourceUnreadable',
   'TargetUnreachable',
@@ -71,7 +72,7 @@ export function findUnresolvedDrillFailure(
   finding: RestoreDrillFinding | undefined,
   isChecked: boolean,
   cluster: string,
-): { readonly reason: string; readonly because: string } | null {
+): { readonly reason: Reason; readonly because: string } | null {
   if (finding === undefined) return null;
   const { at, damage, failure } = finding;
   if (failure !== null) {

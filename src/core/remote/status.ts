@@ -8,6 +8,7 @@ import { chooseOffSiteUploader, isUploadSuspended, misreadsOffSiteSettings } fro
 import { isDamagedEarlierDump, listSuspectParts } from './known-damage';
 import { findUnresolvedDrillFailure } from './drill-finding';
 import { type OffSiteStoreReport, type OffSiteCatalogue, type StoredOffSite } from './report';
+import { type Reason } from '../reasons';
 
 /** The status of the off-site copy. Operators older than 0.3.0 omit the optional fields. */
 export interface OffSiteStatus {
@@ -43,7 +44,7 @@ export interface OffSiteStatus {
 }
 
 export interface OffSiteProblem {
-  readonly reason: string;
+  readonly reason: Reason;
   readonly because: string;
   /**
    * Set if the state of the off-site copy is unknown. This is normal for a short time after a
@@ -257,7 +258,7 @@ function findUploader(view: ClusterView): ServerView | undefined {
 
 const isStale = (store: OffSiteStoreReport): boolean => store.listingAgeMs > store.listingMaxAgeMs;
 
-const unknown = (reason: string, because: string): OffSiteProblem => ({
+const unknown = (reason: Reason, because: string): OffSiteProblem => ({
   reason,
   because,
   isUnknown: true,

@@ -12,9 +12,10 @@ import {
   type RestoreTarget,
   type RecoveryTargetDocument,
 } from './target';
+import { type Reason } from '../reasons';
 
 /** The errors for which retrying a restore cannot help until a user changes something. */
-export const RESTORE_REFUSALS: readonly string[] = [
+export const RESTORE_REFUSALS: readonly Reason[] = [
   'SourceAmbiguous',
   'SourceEmpty',
   'SourceUnreadable',

@@ -13,13 +13,14 @@ import { findTimelineHistory, type TimelineHistoryFiles } from '../replication/t
 import { advanceLsn, formatAcceptDataLossHint } from './later-wal';
 import { postgresTimestampToIso, type RecoveryLog } from './recovery-log';
 import { describeRecoveryTarget, type RestorePoint, type RestoreTarget } from './target';
+import { type Reason } from '../reasons';
 
 /** The server's state after recovery. `failed` means that it has exited and cannot be queried. */
 export type RecoveryEndState = 'paused' | 'promoted' | 'shut down' | 'failed';
 
 export interface RecoveryProblem {
   /** A stable reason code, such as `TargetTooEarly` or `WalMissing`. */
-  readonly reason: string;
+  readonly reason: Reason;
   /** Describes the problem and its remedy. */
   readonly message: string;
 }

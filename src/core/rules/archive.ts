@@ -8,6 +8,7 @@ import { formatDuration } from '../spec/quantities';
 import { type ClusterView } from '../situation';
 import { clearArchivePause } from '../transitions/maintenance';
 import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
+import { type Reason } from '../reasons';
 
 /**
  * How long archiving must keep failing before the failure is reported. Brief failures are ignored
@@ -15,7 +16,7 @@ import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './
  */
 const FAILING_AFTER_MS = 15_000;
 
-const notArchived = (reason: string): FailedCondition => ({ type: 'WalArchived', reason });
+const notArchived = (reason: Reason): FailedCondition => ({ type: 'WalArchived', reason });
 
 interface FailingArchive {
   readonly server: string;

@@ -30,8 +30,9 @@ import { inheritTermHistory } from '../rollback/adoption';
 import { canImport, describeImport } from '../import/spec';
 import { withImportTask } from '../import/task';
 import { type Spec } from '../spec/spec';
+import { type Reason } from '../reasons';
 
-const notReady = (reason: string): FailedCondition => ({ type: 'Ready', reason });
+const notReady = (reason: Reason): FailedCondition => ({ type: 'Ready', reason });
 
 const isNew = ({ state }: ClusterView): boolean => state.systemIdentifier === null;
 

@@ -36,8 +36,9 @@ import { isSwitchoverDeclared } from '../membership/succession';
 import { isFailing } from '../membership/removal';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { hasImageCheckFailed } from '../swarm/image-checks';
+import { type Reason } from '../reasons';
 
-const notApplied = (reason: string): FailedCondition => ({ type: 'UpToDate', reason });
+const notApplied = (reason: Reason): FailedCondition => ({ type: 'UpToDate', reason });
 
 /**
  * The number of rolling restarts allowed for one spec generation before exponential backoff
@@ -55,7 +56,7 @@ const rolloutBackoffMs = (count: number): number =>
     ? 0
     : ROLLOUTS_WITHIN_MS * 2 ** (count - ROLLING_RESTART_BACKOFF_THRESHOLD);
 
-const REJECTION_REASONS: readonly string[] = ['ParameterRefused', 'HbaRefused'];
+const REJECTION_REASONS: readonly Reason[] = ['ParameterRefused', 'HbaRefused'];
 
 interface Refusal {
   readonly server: string;
@@ -324,7 +325,7 @@ export const configurationRules: readonly Rule[] = [
     },
     because: (refusals) =>
       refusals.map(({ server, problem }) => `${server}: ${problem.message}`).join('; '),
-    condition: ([first]) => notApplied(first?.problem.reason ?? ''),
+    condition: ([first]) => notApplied(first?.problem.reason ?? 'ParameterRefused'),
   }),
   rule<Update>({
     id: 'update-begin',

@@ -8,6 +8,7 @@ import { serverArchiveLocation, serverDataLocation } from '../spec/volumes';
 import { type ServerView, type ClusterView } from '../situation';
 import { rule, type ConditionType, type Rule } from './rule';
 import { findServersWithAbandonedSlots } from '../replication/abandoned-slots';
+import { type Reason } from '../reasons';
 
 interface LowSpaceVolume {
   readonly server: ServerView;
@@ -120,7 +121,7 @@ function filling(volume: {
   });
 }
 
-const REASONS: Readonly<Record<VolumeSpace['stage'], string>> = {
+const REASONS: Readonly<Record<VolumeSpace['stage'], Reason>> = {
   ample: 'Ample',
   tight: 'FillingUp',
   short: 'RoomShort',

@@ -18,8 +18,9 @@ import { findServiceDrifts, isContainerBeingReplaced } from '../swarm/drift';
 import { findProxySubnet } from '../swarm/proxy-network';
 import { rule, type FailedCondition, type Rule } from './rule';
 import { isAwaitingImage } from '../swarm/image-checks';
+import { type Reason } from '../reasons';
 
-const notReady = (reason: string): FailedCondition => ({ type: 'EndpointReady', reason });
+const notReady = (reason: Reason): FailedCondition => ({ type: 'EndpointReady', reason });
 
 /** Returns the desired endpoints. There are none until the cluster has been initialized. */
 const endpointsOf = ({

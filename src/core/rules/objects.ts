@@ -24,8 +24,9 @@ import { isImageMissing } from '../servers/unresponsive';
 import { type ServiceDrift, findServiceDrifts } from '../swarm/drift';
 import { isAwaitingImage } from '../swarm/image-checks';
 import { findPendingNode } from '../membership/placement';
+import { type Reason } from '../reasons';
 
-const notReady = (reason: string): FailedCondition => ({ type: 'ObjectsReady', reason });
+const notReady = (reason: Reason): FailedCondition => ({ type: 'ObjectsReady', reason });
 
 /** The next service that may be updated now. Servers are updated one at a time. */
 function nextUpdate(view: ClusterView): ServiceDrift | null {

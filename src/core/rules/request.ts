@@ -24,6 +24,7 @@ import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { isContainerBeingReplaced } from '../swarm/drift';
 import { isUpdateExpected } from './configuration';
 import { byIntegrity, describeCorruption } from '../activity/corruption';
+import { type Reason } from '../reasons';
 
 /** The initial retry delay after an aborted switchover. It doubles each time, up to an hour. */
 export const INITIAL_SWITCHOVER_RETRY_DELAY_MS = 60_000;
@@ -84,7 +85,12 @@ function findUnfinishedEdit(view: ClusterView, target: ServerView): SwitchoverBl
 }
 
 /** The obstacles that a new standby overcomes without help. */
-const CATCHING_UP = ['TargetUnknown', 'TargetNotStandby', 'TargetNotStreaming', 'TargetLagging'];
+const CATCHING_UP: readonly Reason[] = [
+  'TargetUnknown',
+  'TargetNotStandby',
+  'TargetNotStreaming',
+  'TargetLagging',
+];
 
 /**
  * Finds a removed standby that will give up its port without a user's help. It goes first, because

@@ -21,6 +21,7 @@ import { syncStateForNewPrimary } from '../replication/sync-candidates';
 import { findOperationBlocker } from '../operations/active';
 import { describeIncompleteImport } from '../import/task';
 import { buildInspectCommand } from '../recovery/passwords';
+import { type Reason } from '../reasons';
 
 interface ActiveRestore {
   readonly task: RestoreTask;
@@ -226,7 +227,7 @@ function describeUndo(found: ActiveRestore): string {
 const describeResult = ({ target }: InPlaceRestoreRequest): string =>
   `restored to ${describeRecoveryTarget(target)}`;
 
-function reasonOf(found: RestoreAttempt): string {
+function reasonOf(found: RestoreAttempt): Reason {
   const state = progressOf(found)?.state;
   if (found.task.decision !== null) return 'RestoreEnding';
   if (state === 'reached') return 'RestoreUndecided';

@@ -9,6 +9,7 @@ import { type WriteStateRecordStep, type ReconcileStep } from '../steps';
 import { describeServerStates, describeSpecSource } from '../history';
 import { appendClusterEvent } from '../transitions/roles';
 import { advanceTermHistory } from '../rollback/lineage';
+import { type Reason } from '../reasons';
 
 export type RuleSection =
   | 'deletion'
@@ -59,7 +60,7 @@ export interface RuleOutcome {
 export interface FailedCondition {
   readonly type: ConditionType;
   /** A stable CamelCase identifier. */
-  readonly reason: string;
+  readonly reason: Reason;
 }
 
 /**

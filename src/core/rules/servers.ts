@@ -18,8 +18,9 @@ import { isReplicatingAsConfigured } from '../servers/following';
 import { describeDiskFault } from '../servers/disk-health';
 import { isReportingFromItsNode } from '../membership/placement';
 import { isJoining, SERVER_JOINING_REASON } from '../servers/planned-work';
+import { type Reason } from '../reasons';
 
-const notReady = (reason: string): FailedCondition => ({ type: 'ServersReady', reason });
+const notReady = (reason: Reason): FailedCondition => ({ type: 'ServersReady', reason });
 
 const isInitialised = ({ state }: ClusterView): boolean => state.systemIdentifier !== null;
 

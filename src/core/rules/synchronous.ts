@@ -28,8 +28,9 @@ import { chooseDurability, findDurabilityBlocker } from '../membership/durabilit
 import { isContainerBeingReplaced } from '../swarm/drift';
 import { isChangingNode } from '../membership/placement';
 import { isAnyPromotable } from '../failover/contract';
+import { type Reason } from '../reasons';
 
-const notSynchronous = (reason: string): FailedCondition => ({ type: 'Synchronous', reason });
+const notSynchronous = (reason: Reason): FailedCondition => ({ type: 'Synchronous', reason });
 
 /**
  * Returns the primary's latest report. Returns null if the report is stale, the server is not

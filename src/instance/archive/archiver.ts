@@ -11,6 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MAX_ARCHIVE_PAUSE_MS } from '../../core/archive/pause';
 import { formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
+import { type Reason } from '../../core/reasons';
 import { type Log } from '../../adapters/log';
 import { type ArchiveStore } from './archive-store';
 import { listWalFilesReadyToArchive } from './ready-files';
@@ -38,7 +39,7 @@ export interface ArchiverOptions {
 export interface ArchivingFailure {
   readonly file: string;
   /** The error's code: `ArchiveVolumeFull`, `ArchiveConflict`, … */
-  readonly reason: string;
+  readonly reason: Reason;
   readonly message: string;
   /** When archiving started to fail, as a wall-clock timestamp (`Date.now()`). */
   readonly sinceMs: number;

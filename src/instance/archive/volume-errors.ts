@@ -1,9 +1,10 @@
 /** Translates system errors on the archive volume into messages for users. */
 import { OperatingError, type ErrorKind } from '../../core/errors';
+import { type Reason } from '../../core/reasons';
 
 interface VolumeProblem {
   readonly kind: ErrorKind;
-  readonly code: string;
+  readonly code: Reason;
   readonly message: string;
 }
 

@@ -38,6 +38,7 @@ import { isBackupId } from '../../core/backup/names';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { withFormatVersion } from '../../core/format-version';
+import { type Reason } from '../../core/reasons';
 import { parseFileList, renderFileList } from './file-list-json';
 
 export const BACKUP_DATA_DIRECTORY = 'data';
@@ -213,7 +214,7 @@ export class BackupCatalogue {
   async remove(id: string, isReplaced = false): Promise<void> {
     if (!(await this.#has(id))) return;
     const children = (await this.list()).backups.filter(({ parent }) => parent === id);
-    const refuse = (code: string, because: string): never => {
+    const refuse = (code: Reason, because: string): never => {
       throw new OperatingError('refused', code, `could not remove backup ${id}: ${because}`);
     };
     if (children.length > 0 && !isReplaced) {

@@ -2,6 +2,7 @@
 import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
 import { truncate } from '../../core/truncate';
+import { type Reason } from '../../core/reasons';
 
 export const MAX_ERROR_SUMMARY_LENGTH = 1000;
 const LINE_MAX_LENGTH = 400;
@@ -11,7 +12,7 @@ const STATEMENT = /(Query|Command) was: /;
 interface KnownFailure {
   readonly pattern: RegExp;
   readonly kind: ErrorKind;
-  readonly reason: string;
+  readonly reason: Reason;
   readonly hint: string;
 }
 

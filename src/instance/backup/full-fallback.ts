@@ -8,11 +8,12 @@ import { OperatingError } from '../../core/errors';
 import { takeBackup } from './take-backup';
 import { type TakeBackupOptions } from './backup-context';
 import { INCREMENTAL_DEFECT } from '../../core/backup/incremental-defect';
+import { type Reason } from '../../core/reasons';
 
 /**
  * Errors that do not trigger the fallback, because they are transient or affect full backups too.
  */
-const NO_FALLBACK_CODES: readonly string[] = [
+const NO_FALLBACK_CODES: readonly Reason[] = [
   'ArchiveVolumeFull',
   'BackupBusy',
   'CompressionUnavailable',
@@ -54,7 +55,7 @@ export async function takeBackupWithFallback(
   }
 }
 
-const FALLBACK_REASONS: Readonly<Record<string, string>> = {
+const FALLBACK_REASONS: Readonly<Partial<Record<Reason, string>>> = {
   SummariesMissing: 'WAL summaries do not cover the entire period since the parent backup',
   NothingReplayed: 'this standby has not replayed enough WAL since the parent backup',
   IncrementalUnsafe: INCREMENTAL_DEFECT,

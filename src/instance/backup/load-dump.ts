@@ -30,6 +30,7 @@ import { listStatements } from '../../core/dump-file/sql-scanner';
 import { classifyStatement } from '../../core/dump-file/statements';
 import { OperatingError } from '../../core/errors';
 import { type ServerEnvironment } from '../../core/postgres/settings';
+import { type Reason } from '../../core/reasons';
 import { BACKUP_DATA_DIRECTORY, type BackupCatalogue } from './catalogue';
 import { DUMP_DATABASE_LIST_FILE, DUMP_GLOBALS_FILE, type DumpedDatabase } from './dump';
 import { explainBackupFailure } from './failures';
@@ -67,7 +68,7 @@ export async function loadDump(
 ): Promise<void> {
   const { catalogue, machine, binDirectory, signal, onNote: note } = options;
   const attempted = `could not load ${describeDumpLoad(order)}`;
-  const refuse = (code: string, because: string): never => {
+  const refuse = (code: Reason, because: string): never => {
     throw new OperatingError('refused', code, `${attempted}: ${because}`);
   };
   if (RESERVED_DATABASES.includes(order.database)) {
@@ -105,7 +106,7 @@ export async function loadDump(
 async function findDatabaseFolder(
   data: string,
   { database }: DumpLoadInstruction,
-  refuse: (code: string, because: string) => never,
+  refuse: (code: Reason, because: string) => never,
 ): Promise<string> {
   const text = await readTextFileIfExists(join(data, DUMP_DATABASE_LIST_FILE));
   const databases = text === null ? [] : (JSON.parse(text) as readonly DumpedDatabase[]);

@@ -28,6 +28,7 @@ import {
   INCREMENTAL_DEFECT,
   mayHaveWrongVisibilityMaps,
 } from '../../core/backup/incremental-defect';
+import { type Reason } from '../../core/reasons';
 
 /** The database size query reads the attributes of every file and reports no progress. */
 const FACTS_TIMEOUT_MS = 15 * 60_000;
@@ -127,7 +128,7 @@ async function prepare(options: TakeBackupOptions): Promise<Facts> {
   const [facts] = await source.connection.query<Facts>(BACKUP_SOURCE_INFO_SQL, {
     timeoutMs: FACTS_TIMEOUT_MS,
   });
-  const refuse = (code: string, because: string): never => {
+  const refuse = (code: Reason, because: string): never => {
     throw new OperatingError('refused', code, `${errorPrefix(options)}: ${because}`);
   };
   if (facts === undefined) {

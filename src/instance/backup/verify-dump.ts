@@ -141,7 +141,7 @@ async function withServer(
     binDirectory,
     socketDirectory,
     description: 'a temporary server to verify the dump',
-    errorCode: 'TrialFailed',
+    errorCode: 'TrialFailed' as const,
     isLowPriority: true,
   };
   return await TemporaryServer.use(options, signal, async () => await restoreAll(scratchRestore));

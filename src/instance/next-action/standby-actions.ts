@@ -3,6 +3,7 @@
  */
 import { getStreamingSource } from '../../core/postgres/settings';
 import { type AssignedTask, type Upstream } from '../../core/protocol';
+import { type Reason } from '../../core/reasons';
 import { isStreaming } from '../postgres/stream-failures';
 import {
   chooseRejoinMethod,
@@ -161,7 +162,7 @@ function chooseRejoinAction(
 }
 
 /** Streaming failures that do not resolve on their own. */
-export const PERMANENT_STREAMING_FAILURES: readonly string[] = [
+export const PERMANENT_STREAMING_FAILURES: readonly Reason[] = [
   'TimelineDiverged',
   'WalRemoved',
   'RecoveryImpossible',

@@ -9,6 +9,7 @@ import { type HotStandbyLimits } from '../../core/postgres/limits';
 import { type InstanceSettings, type PostgresReport } from '../../core/protocol';
 import { renderHba, renderRestoreInspectionHba } from '../../core/postgres/hba-file';
 import { getRequiredStandbyLimits, renderSettings } from '../../core/postgres/settings';
+import { type Reason } from '../../core/reasons';
 import {
   hasSettingsFile,
   hasStandbySignal,
@@ -80,7 +81,7 @@ async function hasFormerSettings(error: unknown, directory: string): Promise<boo
 }
 
 /** Error codes for startup failures that can be caused by invalid settings. */
-const SETTINGS_FAILURE_CODES: readonly string[] = [
+const SETTINGS_FAILURE_CODES: readonly Reason[] = [
   'StartFailed',
   'OutOfMemory',
   'ParameterTooLow',

@@ -108,7 +108,7 @@ type StoppedReport = Extract<PostgresReport, { state: 'stopped' }>;
 const CONTROL_DATA_ERROR_CONTEXT = {
   attempted: "could not determine PostgreSQL's final LSN from pg_control and the WAL",
   fallbackReason: 'ControlDataUnreadable',
-};
+} as const;
 const KILLED = /signal (9|SIGKILL)\b/;
 const SHUT_DOWN_POLL_MS = 5;
 /** During a long shutdown, the polling interval grows to this fraction of the elapsed time. */

@@ -8,6 +8,7 @@ import { readControlFields } from '../../adapters/postgres/control-data';
 import { type LogEntry } from '../../adapters/postgres/log-line';
 import { Postmaster } from '../../adapters/postgres/postmaster';
 import { OperatingError } from '../../core/errors';
+import { type Reason } from '../../core/reasons';
 import { awaitWhileProgressing } from './checkpoint-progress';
 
 export interface TemporaryServerOptions {
@@ -18,7 +19,7 @@ export interface TemporaryServerOptions {
   /** Names the server in error messages, as in "could not start PostgreSQL 18". */
   readonly description: string;
   /** The code of the error that is thrown if the server cannot start or shut down. */
-  readonly errorCode: string;
+  readonly errorCode: Reason;
   readonly isLowPriority?: boolean;
   readonly onLog?: (entry: LogEntry) => void;
 }

@@ -3,10 +3,11 @@ import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { OperatingError } from '../../core/errors';
+import { type Reason } from '../../core/reasons';
 
 export interface DataVolumeSpaceRequirement {
   /** Stable error code, e.g. `NoRoomToRewind`. */
-  readonly reason: string;
+  readonly reason: Reason;
   /** The error message prefix, which names the operation that failed. */
   readonly errorPrefix: string;
   readonly bytes: number;

@@ -16,6 +16,7 @@ import {
 } from '../../adapters/postgres/upstream-check';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Upstream } from '../../core/protocol';
+import { type Reason } from '../../core/reasons';
 import {
   MANAGED_CONFIG_FILES,
   removeStalePidFile,
@@ -45,7 +46,7 @@ const SEES_PROMOTION_SINCE = 16;
  * Error codes that are not retried. Any other error is treated as a transient network or host
  * failure.
  */
-const PERMANENT_FAILURE_CODES: readonly string[] = ['RewindFailed', 'RecoveryFailed'];
+const PERMANENT_FAILURE_CODES: readonly Reason[] = ['RewindFailed', 'RecoveryFailed'];
 
 /**
  * Rewinds the data directory if it has diverged. Cancellation is ignored once the rewind has been

@@ -1,6 +1,7 @@
 /** Plans a restore from the local archive, and downloads what it lacks from the off-site store. */
 import { type RestoreRequest } from '../../core/archive/choose-backup';
 import { errorMessage, hasErrorCode, OperatingError } from '../../core/errors';
+import { type Reason } from '../../core/reasons';
 import { type RestorePlan } from '../restore/plan';
 
 export type RecallablePlan = Pick<RestorePlan, 'backups' | 'isBehindAll'>;
@@ -12,7 +13,7 @@ export interface RecallPorts<Plan> {
   readonly listRecalled: () => Promise<readonly string[]>;
 }
 
-const INCOMPLETE = ['TargetNotReached', 'WalMissing'];
+const INCOMPLETE: readonly Reason[] = ['TargetNotReached', 'WalMissing'];
 
 export async function planWithRecall<Plan extends RecallablePlan>(
   { backup, target: { point } }: RestoreRequest,

@@ -7,11 +7,16 @@ import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { OperatingError } from '../../core/errors';
 import { type TimelineHistoryFiles } from '../../core/replication/timelines';
 import { verifyDrillEndLsn } from '../../core/restore/drill-position';
+import { type Reason } from '../../core/reasons';
 
 const GRACE_MS = 60_000;
 const FIRST_DELAY_MS = 250;
 const DELAY_MAX_MS = 8000;
-const RETRIED = new Set(['PositionUnknown', 'RestoreIncomplete', 'WalMissing']);
+const RETRIED: ReadonlySet<Reason> = new Set([
+  'PositionUnknown',
+  'RestoreIncomplete',
+  'WalMissing',
+]);
 
 /**
  * Retries until the primary's latest WAL is available. The grace period starts at the first

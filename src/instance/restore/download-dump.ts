@@ -6,6 +6,7 @@ import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { syncDirectory, syncTree } from '../../adapters/postgres/durable-files';
 import { parseBackupWarnings } from '../../core/backup/warnings';
 import { errorMessage, OperatingError } from '../../core/errors';
+import { type Reason } from '../../core/reasons';
 import { unpackBackupStream } from '../remote/packed-backup';
 import { OffSiteStoreReader, type StoreLocation } from './store-reader';
 
@@ -18,7 +19,7 @@ export async function downloadDump(
   id: string,
   destination: string,
 ): Promise<readonly string[]> {
-  const refuse = (code: string, cause: string): never => {
+  const refuse = (code: Reason, cause: string): never => {
     throw new OperatingError('refused', code, `could not download dump ${id}: ${cause}`);
   };
   if (existsSync(destination)) refuse('DestinationUnusable', `${destination} already exists`);

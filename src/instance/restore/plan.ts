@@ -22,6 +22,7 @@ import {
 import { describeCorruptWal } from '../../core/restore/lost-wal';
 import { computeWalReplayRange } from '../../core/restore/replay-range';
 import { describeRecoveryTarget, type RestoreTarget } from '../../core/restore/target';
+import { type Reason } from '../../core/reasons';
 import { type RecoveryWalBounds } from '../archive/recovery-source';
 import { type BackupCatalogue } from '../backup/catalogue';
 import { resolveRecoveryTarget } from './resolve-target';
@@ -177,7 +178,7 @@ function buildPlan(
 const unreachable = (
   target: RestoreTarget,
   because: string,
-  code = 'TargetUnreachable',
+  code: Reason = 'TargetUnreachable',
 ): OperatingError =>
   new OperatingError(
     'refused',

@@ -55,6 +55,7 @@ import {
 } from '../../core/major-upgrade/history';
 import { readSystemChanges } from '../major-upgrade/earlier-archives';
 import { type Backup } from '../../core/backup/backup';
+import { type Reason } from '../../core/reasons';
 
 export interface SourceArchiveOptions {
   /** Where the volume is mounted. */
@@ -315,7 +316,7 @@ function noBackup({ backup }: BootstrapRestoreConfig, broken: readonly BrokenBac
 
 export function createRestoreSourceError(
   order: BootstrapRestoreConfig,
-  code: string,
+  code: Reason,
   because: string,
 ): OperatingError {
   const place =

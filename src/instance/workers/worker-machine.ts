@@ -7,6 +7,7 @@ import { type Log } from '../../adapters/log';
 import { backoffMs } from '../../core/backoff';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { WORKER_FAILED_CODE, WORKER_STALLED_CODE } from '../../core/workers';
+import { type Reason } from '../../core/reasons';
 import { type Worker } from './worker';
 
 const STALL_AFTER_MS = 120_000;
@@ -24,7 +25,7 @@ interface WorkerInput {
 }
 
 interface Failure {
-  readonly reason: string;
+  readonly reason: Reason;
   readonly message: string;
   readonly sinceMs: number;
   readonly attempts: number;

@@ -295,7 +295,7 @@ function rejectUnnamedFile({ path, findings, document }: ParsedGitFile): FileSyn
   );
   const found = findings.length > 0 || extractClusterName(document) !== null ? findings : [unnamed];
   const message = formatFindings(found);
-  const problem = { reason: 'FileRefused', message };
+  const problem = { reason: 'FileRefused', message } as const;
   const outcome = 'refused' as const;
   return { cluster: null, path, generation: null, outcome, message, problem };
 }

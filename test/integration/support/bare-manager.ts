@@ -5,6 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { OperatingError } from '../../../src/core/errors';
 import { type PostgresReport } from '../../../src/core/protocol';
+import { type Reason } from '../../../src/core/reasons';
 import { runAs } from './instance-process';
 import { LOADER } from '../../support/loader';
 
@@ -21,7 +22,7 @@ export interface ManagerState {
 }
 
 interface Failure {
-  readonly code: string;
+  readonly code: Reason;
   readonly message: string;
 }
 

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { OperatingError } from '../../../src/core/errors';
 import { type RecoveryResult } from '../../../src/core/restore/recovery';
+import { type Reason } from '../../../src/core/reasons';
 import { type DrillRequest, type DrillReport } from '../../../src/instance/restore/restore-drill';
 import {
   type RecoveryRequest,
@@ -35,7 +36,7 @@ export interface Recovered {
 interface Answer {
   readonly id: number;
   readonly value?: unknown;
-  readonly error?: { readonly code: string; readonly message: string };
+  readonly error?: { readonly code: Reason; readonly message: string };
 }
 
 export class Restorer {

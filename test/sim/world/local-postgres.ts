@@ -12,6 +12,7 @@ import {
 } from '../../../src/instance/postgres/stopping';
 import { type PostgresPort } from '../../../src/instance/ports';
 import { slotName } from '../../../src/core/names';
+import { type Reason } from '../../../src/core/reasons';
 import { type SimProcess } from '../kernel/process';
 import { controlDataOf, replayTimeline } from './control-data';
 import { type Postgres } from './postgres';
@@ -165,7 +166,7 @@ export class SimLocalPostgres implements PostgresPort {
     const fences = this.#fences;
     this.#throwIfFencedSince(fences);
     if (this.#ended === null) {
-      throw new OperatingError('transient', 'NotRunning', 'PostgreSQL is stopped');
+      throw new OperatingError('transient', 'NotRunning' as Reason, 'PostgreSQL is stopped');
     }
     this.#setMayWrite(true);
     this.#throwIfFencedSince(fences);

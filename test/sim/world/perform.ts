@@ -5,6 +5,7 @@ import { findForkPoint } from '../../../src/core/replication/timelines';
 import { compareLsn } from '../../../src/core/postgres/lsn';
 import { type Upstream } from '../../../src/core/protocol';
 import { renderSynchronousStandbyNames } from '../../../src/core/replication/sync';
+import { type Reason } from '../../../src/core/reasons';
 import { type LocalState } from '../../../src/instance/local-state';
 import { type InstanceAction } from '../../../src/instance/next-action/action';
 import { PERMANENT_STREAMING_FAILURES } from '../../../src/instance/next-action/standby-actions';
@@ -442,5 +443,5 @@ async function takes(
   await pause(random.between(minMs, maxMs), undefined, signal === undefined ? {} : { signal });
 }
 
-const unreachable = (code: string): OperatingError =>
+const unreachable = (code: Reason): OperatingError =>
   new OperatingError('transient', code, 'the server is not responding');

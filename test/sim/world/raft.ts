@@ -4,6 +4,7 @@
  */
 import { OperatingError } from '../../../src/core/errors';
 import { type StoredRecord } from '../../../src/core/ports';
+import { type Reason } from '../../../src/core/reasons';
 import { type Network } from '../kernel/network';
 import { type SimProcess } from '../kernel/process';
 import { type Random } from '../kernel/random';
@@ -149,4 +150,4 @@ export class Raft {
 
 const stale = (why: string): OperatingError => new OperatingError('stale', 'StaleRecord', why);
 const unavailable = (): OperatingError =>
-  new OperatingError('transient', 'StoreUnavailable', 'the swarm does not have a leader');
+  new OperatingError('transient', 'StoreUnavailable' as Reason, 'the swarm does not have a leader');

@@ -1,6 +1,7 @@
 /** Runs psql and pg_restore against the primary as a superuser. */
 import { Readable } from 'node:stream';
 import { OperatingError } from '../../../core/errors';
+import { type Reason } from '../../../core/reasons';
 
 export interface ClientCommand {
   /** A shell script. libpq's environment variables select the primary and the database. */
@@ -18,7 +19,7 @@ export interface ClientResult {
 
 export type ClientRunner = (command: ClientCommand) => Promise<ClientResult>;
 
-export const createLoadError = (problem: string, code = 'LoadFailed'): Error =>
+export const createLoadError = (problem: string, code: Reason = 'LoadFailed'): Error =>
   new OperatingError('refused', code, problem);
 
 /** Runs standard input. With a key, psql starts in restricted mode. */
