@@ -18,9 +18,7 @@ import { type Lsn } from './postgres/lsn';
 import { endpointAlias, isEndpointService, POSTGRES_PORT, serverHostName, slotName } from './names';
 import {
   HEARTBEAT_INTERVAL_MS,
-  MIN_PROTOCOL_FOR_CASCADING,
-  MIN_PROTOCOL_FOR_EARLY_REJOIN,
-  MIN_PROTOCOL_FOR_LOGICAL_REPLICATION,
+  PROTOCOL_0_2_0,
   type Assignment,
   type InstanceSettings,
   type ServerLocation,
@@ -338,7 +336,7 @@ function buildLogicalSettings(
   { publications = [], subscriptions = [], replication }: Spec,
   { lastReport }: ServerView,
 ): Pick<InstanceSettings, 'logical'> {
-  if ((lastReport?.protocol ?? 1) < MIN_PROTOCOL_FOR_LOGICAL_REPLICATION) return {};
+  if ((lastReport?.protocol ?? 1) < PROTOCOL_0_2_0) return {};
   const isSynchronous = subscriptions.length > 0 && replication.synchronous !== null;
   return {
     logical: { publications, subscriptions, ...(isSynchronous ? { isSynchronous: true } : {}) },
@@ -558,7 +556,7 @@ function isNeededAsSyncStandby(
   const { wanted } = state.sync;
   if (state.change?.kind !== 'switchover' || state.change.shutdownLsn === null) return false;
   if (wanted?.names.includes(name) !== true) return false;
-  if ((report?.protocol ?? 1) < MIN_PROTOCOL_FOR_EARLY_REJOIN) return false;
+  if ((report?.protocol ?? 1) < PROTOCOL_0_2_0) return false;
   const others = servers.filter(
     (other) => other.name !== name && other.asStandby !== null && wanted.names.includes(other.name),
   );
@@ -582,7 +580,7 @@ function idleSlots(
   { report }: ServerView,
 ): { readonly idleSlots?: readonly string[] } {
   const idle = cascadingStandbys(view).map(({ name }) => slotName(name));
-  const isSupported = (report?.protocol ?? 1) >= MIN_PROTOCOL_FOR_CASCADING;
+  const isSupported = (report?.protocol ?? 1) >= PROTOCOL_0_2_0;
   return idle.length > 0 && isSupported ? { idleSlots: idle } : {};
 }
 

@@ -146,7 +146,7 @@ const transcripts: readonly Transcript[] = [
   },
   {
     name: 'earlier-servers',
-    world: () => activeWorld(withReport(pair(), 'pg2', { protocol: 2 })),
+    world: () => activeWorld(withReport(pair(), 'pg2', { protocol: 1 })),
     commands: ['reclone orders pg2 --replace-data --yes'],
   },
   {

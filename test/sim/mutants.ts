@@ -11,7 +11,6 @@ import * as lossProofModule from '../../src/core/failover/loss-proof';
 import * as ruleOutModule from '../../src/core/failover/fencing-quorum';
 import * as endingsModule from '../../src/core/memory/container-exits';
 import * as promiseModule from '../../src/core/failover/lease-extension';
-import * as protocolModule from '../../src/core/protocol/versions';
 import * as situationModule from '../../src/core/situation';
 import * as sharedStorageModule from '../../src/core/shared-storage/shared-storage';
 import * as confirmedModule from '../../src/core/replication/confirmed';
@@ -87,6 +86,24 @@ const seenAs = (change: (view: ClusterView) => ClusterView): (() => void) => {
       change(buildClusterView(situation, state)),
   });
 };
+
+/** Makes the operator issue only lease contracts that require a promise from every peer. */
+function withoutSkipping(): Undo {
+  const strict =
+    <Args extends unknown[]>(build: (...args: Args) => LeaseContract | null) =>
+    (...args: Args): LeaseContract | null => {
+      const contract = build(...args);
+      if (contract === null) return null;
+      const { maySkip: _, ...rest } = contract;
+      return rest;
+    };
+  return replaced(contractModule, {
+    desiredLeaseContract: strict(contractModule.desiredLeaseContract),
+    initialLeaseContract: strict(contractModule.initialLeaseContract),
+    assignedLeaseContract: strict(contractModule.assignedLeaseContract),
+    restrictLeaseContract: strict(contractModule.restrictLeaseContract),
+  });
+}
 
 /** Modifies the standbys' reports before the rules see them. */
 const heardAs = (change: (standby: StandbyReport) => StandbyReport): Undo =>
@@ -187,7 +204,7 @@ export const MUTANTS: readonly Mutant[] = [
     install: () =>
       together(
         replaced(promiseModule, { invalidatesLeaseExtensions: () => false }),
-        replaced(protocolModule, { MIN_PROTOCOL_FOR_PEER_QUORUM: Infinity }),
+        withoutSkipping(),
       ),
   },
   {

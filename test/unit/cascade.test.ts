@@ -8,11 +8,7 @@ import {
   updateUpstreamConnections,
   type UpstreamConnections,
 } from '../../src/core/memory/upstream-connections';
-import {
-  MIN_PROTOCOL_FOR_CASCADING,
-  type PostgresReport,
-  type StandbyReport,
-} from '../../src/core/protocol';
+import { type PostgresReport, type StandbyReport } from '../../src/core/protocol';
 import {
   chooseUpstream,
   buildUpstreamStatus,
@@ -143,7 +139,7 @@ describe('a standby with an upstream', () => {
     },
     {
       name: 'runs an earlier version',
-      situation: withReport(tree, 'pg2', { protocol: MIN_PROTOCOL_FOR_CASCADING - 1 }),
+      situation: withReport(tree, 'pg2', { protocol: 1 }),
       because: /earlier pgswarm version/,
     },
     {

@@ -887,7 +887,7 @@ describe('commands', () => {
     it('keeps waiting for a target with an active promise', async () => {
       let looks = 0;
       const leased = running({ failover: { ...spec().failover, mode: 'automatic' } });
-      const promised = withReport(leased, 'pg2', { protocol: 4, promiseLeftMs: 14_500 });
+      const promised = withReport(leased, 'pg2', { protocol: 1, promiseLeftMs: 14_500 });
       const ran = await type('promote orders pg2', promised, {
         acts: (situation) => ((looks += 1) > 40 ? done.acts(situation) : situation),
       });

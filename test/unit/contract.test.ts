@@ -7,11 +7,7 @@ import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
 import { assignedLeaseContract, maxUnreachablePeers } from '../../src/core/failover/contract';
 import { simulateStep } from '../../src/core/model';
-import {
-  PROTOCOL_VERSION,
-  MIN_PROTOCOL_FOR_PEER_QUORUM,
-  type LeaseContract,
-} from '../../src/core/protocol';
+import { PROTOCOL_VERSION, type LeaseContract } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type ServerSpec } from '../../src/core/spec/spec';
 import { running, spec, withReport, withSpec } from '../support/world';
@@ -78,7 +74,7 @@ describe('a lease contract', () => {
 
   it('does not allow skipping if the primary does not support it', () => {
     const trio = withServers(NAMES.slice(0, 3));
-    const earlier = withReport(trio, 'pg1', { protocol: MIN_PROTOCOL_FOR_PEER_QUORUM - 1 });
+    const earlier = withReport(trio, 'pg1', { protocol: 1 });
     const settled = written(heard(earlier));
     expect(settled.state!.contract).to.deep.equal({ ttlMs: 5000, peers: ['pg2', 'pg3'] });
     const renewed = withReport(settled, 'pg1', { protocol: PROTOCOL_VERSION });
@@ -108,7 +104,7 @@ describe('a lease contract', () => {
             withSpec(now, { servers: ['pg1', ...peers].map(serverOf) }),
         ),
       fc
-        .constantFrom(PROTOCOL_VERSION, MIN_PROTOCOL_FOR_PEER_QUORUM - 1)
+        .constantFrom(PROTOCOL_VERSION, 1)
         .map((protocol) => (now: ClusterSnapshot) => withReport(now, 'pg1', { protocol })),
     );
     fc.assert(

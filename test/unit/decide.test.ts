@@ -19,7 +19,7 @@ import {
 import { type VolumeSpace } from '../../src/core/disk-space';
 import { type ObservedTask } from '../../src/core/observation';
 import {
-  MIN_PROTOCOL_FOR_FAST_SWITCHOVER,
+  PROTOCOL_0_2_0,
   PROTOCOL_VERSION,
   type ArchiveReport,
   type PrimaryReport,
@@ -739,14 +739,14 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'retained volumes with an unaccepted restore',
-    situation: withReport(fresh('both'), 'pg1', { restored: COPY, protocol: 3 }),
+    situation: withReport(fresh('both'), 'pg1', { restored: COPY, protocol: PROTOCOL_0_2_0 }),
     rule: 'await-servers',
     because:
       /^pg1 is reverting to its original data because an earlier in-place restore was not accepted$/,
   },
   {
     name: 'retained volumes with an unaccepted restore under an earlier version',
-    situation: withReport(fresh('both'), 'pg1', { restored: COPY, protocol: 2 }),
+    situation: withReport(fresh('both'), 'pg1', { restored: COPY, protocol: 1 }),
     rule: 'adopt-kept-volumes',
   },
   {
@@ -1124,13 +1124,13 @@ const CASES: readonly Case[] = [
     },
     {
       first: PROTOCOL_VERSION,
-      second: 8,
+      second: 1,
       rule: 'rehearsal-begin',
       who: /pg1 is available to run an off-site restore drill/,
     },
     {
-      first: 8,
-      second: 8,
+      first: 1,
+      second: 1,
       rule: 'rehearsal-waits',
       who: /off-site restore drill is waiting for a running server/,
     },
@@ -1320,12 +1320,12 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'the target has an active promise to the primary',
-    situation: promised(MIN_PROTOCOL_FOR_FAST_SWITCHOVER),
+    situation: promised(PROTOCOL_0_2_0),
     rule: 'switchover-begin',
   },
   {
     name: "the target's version cannot release its promise early",
-    situation: promised(MIN_PROTOCOL_FOR_FAST_SWITCHOVER - 1),
+    situation: promised(1),
     rule: 'switchover-refused',
     because: /cannot be promoted for another 20.0 s/,
   },
@@ -1576,7 +1576,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: "the primary's version does not support declared databases",
-    situation: withReport(withMaps, 'pg1', { protocol: 3 }),
+    situation: withReport(withMaps, 'pg1', { protocol: 1 }),
     rule: 'databases-differ',
     because: /earlier version.*pgswarm upgrade orders$/,
   },
@@ -1609,7 +1609,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: "the primary's version does not support declared subscriptions",
-    situation: withReport(withSales, 'pg1', { protocol: 10 }),
+    situation: withReport(withSales, 'pg1', { protocol: 1 }),
     rule: 'replication-of-tables',
     because: /earlier version.*pgswarm upgrade orders$/,
   },

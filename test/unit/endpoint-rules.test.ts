@@ -64,7 +64,7 @@ const CASES: readonly {
   },
   {
     name: 'a server runs an earlier version',
-    situation: withReport(with_, 'pg2', { protocol: 3 }),
+    situation: withReport(with_, 'pg2', { protocol: 1 }),
     rule: 'endpoint-too-old',
     because: /^pg2 runs an earlier version.*pgswarm upgrade orders$/,
   },

@@ -395,7 +395,7 @@ describe("an import's rules", () => {
     while (decide(situation).rule !== 'initialise') situation = round(situation).situation;
     situation = afterRecord(situation);
     expect(assignmentOf(situation).task).to.deep.include(bootstrap);
-    const older = withReport(situation, 'pg1', { protocol: 15 });
+    const older = withReport(situation, 'pg1', { protocol: 13 });
     expect([assignmentOf(older).task.kind, readiness(older)]).to.deep.equal([
       'wait',
       'ImportFailed',

@@ -127,7 +127,7 @@ describe('a root key rotation', () => {
     },
     {
       name: 'a server that runs an earlier version',
-      situation: withReport(waiting, 'pg2', { protocol: 5 }),
+      situation: withReport(waiting, 'pg2', { protocol: 1 }),
       because: /pg2 runs an earlier version of pgswarm; run: pgswarm upgrade orders$/,
     },
   ]) {

@@ -196,7 +196,7 @@ const ends: readonly {
   },
   {
     name: 'the instance manager does not support recloning',
-    situation: withReport(copied, 'pg2', { protocol: 2 }),
+    situation: withReport(copied, 'pg2', { protocol: 1 }),
     because:
       /earlier version .*\. To upgrade, run: pgswarm upgrade orders; the server's data was not changed$/,
   },

@@ -106,7 +106,7 @@ describe('logical subscribers', () => {
   });
 
   it('do not wait if slot synchronization is unsupported or disabled', () => {
-    expect(awaitedIn(withReport(subscribed, 'pg1', { protocol: 8 }))).to.equal(undefined);
+    expect(awaitedIn(withReport(subscribed, 'pg1', { protocol: 1 }))).to.equal(undefined);
     const refused = { wal_level: 'logical', hot_standby_feedback: 'off' };
     const postgres = { ...POSTGRES, parameters: refused };
     expect(awaitedIn(withSpec(subscribed, { postgres }))).to.equal(null);

@@ -22,7 +22,7 @@ import { assertHasPrimary, assertNoConflict, submitRequest } from '../submit-req
 import { loadLocalFile } from './load-file';
 import { addOperationInProgressHint, describeDiscardedRequest, waitForCluster } from '../wait';
 import { cancelOperations } from '../../core/transitions/cancellation';
-import { MIN_PROTOCOL_FOR_LOAD_CANCELLATION } from '../../core/protocol';
+import { PROTOCOL_0_4_0 } from '../../core/protocol';
 import { type LoadDumpOptions } from './load-options';
 
 export { run as runOnPrevious } from './load-undo';
@@ -147,7 +147,7 @@ export async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode
 async function assertCanCancel(ports: CliPorts, cluster: string): Promise<void> {
   if ((await readState(ports.connect().store, cluster))?.value.load?.begun == null) return;
   const report = (await loadClusterWithReports(ports, cluster)).view.primary?.report;
-  if (report == null || (report.protocol ?? 1) >= MIN_PROTOCOL_FOR_LOAD_CANCELLATION) return;
+  if (report == null || (report.protocol ?? 1) >= PROTOCOL_0_4_0) return;
   const text = 'Could not cancel the load, because the primary runs a version before 0.4.0.';
   throw createCommandError('VersionTooOld', text);
 }

@@ -3,7 +3,7 @@
  * until the user has updated all clients and runs `--finish`.
  */
 import { type LoginRotation } from '../../core/postgres/logins';
-import { MIN_PROTOCOL_FOR_FAST_SWITCHOVER } from '../../core/protocol';
+import { PROTOCOL_0_2_0 } from '../../core/protocol';
 import { type ClusterState } from '../../core/state';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
@@ -100,7 +100,7 @@ function requireRole({ view: { spec } }: LoadedCluster, role: string): void {
 }
 
 function requireVersion({ view: { primary, spec } }: LoadedCluster): void {
-  if ((primary?.report?.protocol ?? 1) >= MIN_PROTOCOL_FOR_FAST_SWITCHOVER) return;
+  if ((primary?.report?.protocol ?? 1) >= PROTOCOL_0_2_0) return;
   const sentence = `Cannot change the password: the primary is not responding or is running an older version of pgswarm. To upgrade, run: pgswarm upgrade ${spec.cluster}`;
   throw createCommandError('ServersTooOld', sentence);
 }

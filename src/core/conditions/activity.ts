@@ -1,7 +1,7 @@
 /** Conditions on what applications experience, from the findings of each server's activity worker. */
 import { describeCorruption } from '../activity/corruption';
 import { describeExhaustedPool } from '../endpoint/health';
-import { MIN_PROTOCOL_FOR_ACTIVITY, type ActivityFinding, type Report } from '../protocol';
+import { PROTOCOL_0_4_0, type ActivityFinding, type Report } from '../protocol';
 import {
   checkRunningServers,
   NO_PRIMARY_RESULT,
@@ -25,7 +25,7 @@ export const ACTIVITY_MEASUREMENT: MeasurementDefinition = {
 
 function checkEvidence(report: Report): ConditionCheckResult | null {
   const { server, protocol = 1, workers, findings } = report;
-  if (protocol >= MIN_PROTOCOL_FOR_ACTIVITY && workers !== undefined) {
+  if (protocol >= PROTOCOL_0_4_0 && workers !== undefined) {
     return requireFreshMeasurement(report, ACTIVITY_MEASUREMENT, findings);
   }
   const message = `${server} runs an earlier version of pgswarm and does not report its activity`;

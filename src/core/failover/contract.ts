@@ -6,7 +6,7 @@
  */
 import { isReceivingWal } from '../replication/cascade';
 import { hasDelayedReplay } from '../replication/delayed';
-import { MIN_PROTOCOL_FOR_PEER_QUORUM, type LeaseContract } from '../protocol';
+import { PROTOCOL_0_2_0, type LeaseContract } from '../protocol';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ServerSpec } from '../spec/spec';
@@ -157,7 +157,7 @@ const withMaySkip = (maySkip: number, contract: LeaseContract): LeaseContract =>
 function canSkip(primary: ServerView | null, { state }: ClusterView): boolean {
   const report = primary?.report ?? null;
   if (report === null) return maxUnreachablePeers(state.contract) > 0;
-  return (report.protocol ?? 1) >= MIN_PROTOCOL_FOR_PEER_QUORUM;
+  return (report.protocol ?? 1) >= PROTOCOL_0_2_0;
 }
 
 /**

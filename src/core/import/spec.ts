@@ -2,7 +2,7 @@
 import { type SpecDraft } from '../spec/draft';
 import { createFieldError, type ValidationFinding } from '../spec/findings';
 import { type ImportSpec } from './task';
-import { MIN_PROTOCOL_FOR_IMPORT, type Report } from '../protocol';
+import { PROTOCOL_0_3_0, type Report } from '../protocol';
 import { type Spec } from '../spec/spec';
 
 export function checkImportSpec({ bootstrap }: SpecDraft): ValidationFinding[] {
@@ -21,4 +21,4 @@ export const describeImport = ({ secret, databases, follow }: ImportSpec): strin
 
 /** An older instance manager would ignore the import and create an empty database. */
 export const canImport = ({ bootstrap }: Spec, report: Report | null): boolean =>
-  bootstrap?.import === undefined || (report?.protocol ?? 1) >= MIN_PROTOCOL_FOR_IMPORT;
+  bootstrap?.import === undefined || (report?.protocol ?? 1) >= PROTOCOL_0_3_0;

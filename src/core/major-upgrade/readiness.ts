@@ -21,7 +21,7 @@ import { isMajorUpgradeActive } from './task';
 import { type MajorUpgradeTask, type OriginalData } from './types';
 import { buildOffSiteStatus, findOffSiteProblem } from '../remote/status';
 import { formatMegabytes } from '../spec/quantities';
-import { MIN_PROTOCOL_FOR_MEASURED_STOP, type Report } from '../protocol';
+import { PROTOCOL_0_4_0, type Report } from '../protocol';
 import { type WalPosition } from '../replication/timelines';
 import { getDataPosition, isWalEndReportPending } from '../servers/data-position';
 import { findLinkingDelay, listCurrentStandbys } from './linking';
@@ -201,7 +201,7 @@ export function hasAllOldData(
   }
   return (
     getServerVolumeTag(server)?.systemIdentifier === systemIdentifier &&
-    (protocol < MIN_PROTOCOL_FOR_MEASURED_STOP || reachesEnd(getDataPosition(server)))
+    (protocol < PROTOCOL_0_4_0 || reachesEnd(getDataPosition(server)))
   );
 }
 
@@ -229,7 +229,7 @@ export function isUndoTargetPending({ state, servers }: ClusterView): boolean {
       getServerVolumeTag(server)?.systemIdentifier === original.systemIdentifier;
     const { report } = server;
     if (!isHolder || report?.problem !== null) return false;
-    if ((report.protocol ?? 1) < MIN_PROTOCOL_FOR_MEASURED_STOP) return false;
+    if ((report.protocol ?? 1) < PROTOCOL_0_4_0) return false;
     return (
       ['starting', 'stopping'].includes(report.postgres.state) || isWalEndReportPending(server)
     );

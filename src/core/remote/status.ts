@@ -1,6 +1,6 @@
 /** Computes the status of the off-site copy and evaluates the OffSiteCopy condition. */
 import { selectBaseBackups } from '../archive/backups';
-import { MIN_PROTOCOL_FOR_OFF_SITE, type OffSiteReport } from '../protocol';
+import { PROTOCOL_0_2_0, type OffSiteReport } from '../protocol';
 import { formatDuration } from '../spec/quantities';
 import { type ServerView, type ClusterView } from '../situation';
 import { hasServiceDrifted } from '../swarm/drift';
@@ -153,7 +153,7 @@ function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
     );
   }
   const { name, report } = uploader;
-  if ((report.protocol ?? 1) < MIN_PROTOCOL_FOR_OFF_SITE) {
+  if ((report.protocol ?? 1) < PROTOCOL_0_2_0) {
     const because = `${name} runs an earlier version of pgswarm that does not support off-site copies`;
     return { reason: 'ServersTooOld', because };
   }

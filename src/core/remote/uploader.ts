@@ -9,7 +9,7 @@ import { WAL_POSITION_MAX_AGE_MS } from './positions';
 import { type UploadContext } from './report';
 import { isRestoringFromOwnBackup } from '../recovery/identity';
 import { type Spec } from '../spec/spec';
-import { MIN_PROTOCOL_FOR_EXTENDED_OFF_SITE } from '../protocol';
+import { PROTOCOL_0_4_0 } from '../protocol';
 import { usesExtendedOffSiteSettings } from './spec';
 
 /**
@@ -39,7 +39,7 @@ export const isUploadSuspended = (spec: Spec): boolean =>
 
 export const misreadsOffSiteSettings = ({ lastReport }: ServerView, { archive }: Spec): boolean =>
   lastReport !== null &&
-  (lastReport.protocol ?? 1) < MIN_PROTOCOL_FOR_EXTENDED_OFF_SITE &&
+  (lastReport.protocol ?? 1) < PROTOCOL_0_4_0 &&
   usesExtendedOffSiteSettings(archive.remote);
 
 function chooseAmongServers(view: ClusterView): string | null {

@@ -12,7 +12,7 @@
 import { backoffMs } from '../backoff';
 import { lagBytes, type Lsn } from '../postgres/lsn';
 import { RECONNECT_TIMEOUT_MS, type UpstreamConnection } from '../memory/upstream-connections';
-import { MIN_PROTOCOL_FOR_CASCADING } from '../protocol';
+import { PROTOCOL_0_2_0 } from '../protocol';
 import {
   usesSharedStorage,
   findSharedStorageTakeoverBlocker,
@@ -162,7 +162,7 @@ function directStreamingReason(view: ClusterView, server: ServerView): string | 
   // Until the standby reaches a consistent state, it may need WAL that is available only on the
   // primary.
   if (asStandby === null) return 'the server is not running as a standby yet';
-  if ((lastReport?.protocol ?? 1) < MIN_PROTOCOL_FOR_CASCADING) {
+  if ((lastReport?.protocol ?? 1) < PROTOCOL_0_2_0) {
     return 'the server runs an earlier pgswarm version that does not support cascading replication';
   }
   if (spec.late?.replication === 'archive') return 'the standby receives WAL only from the archive';
@@ -228,7 +228,7 @@ function checkUpstreamHealth(
       : `${name} is not responding`;
   }
   if (server.asStandby === null) return `${name} is not running as a standby`;
-  if ((server.report.protocol ?? 1) < MIN_PROTOCOL_FOR_CASCADING) {
+  if ((server.report.protocol ?? 1) < PROTOCOL_0_2_0) {
     return `${name} runs an earlier pgswarm version`;
   }
   if (server.report.strayLsn !== undefined) {

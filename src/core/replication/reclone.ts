@@ -1,5 +1,5 @@
 /** Handles user requests to replace a standby's data with a new copy from the primary. */
-import { MIN_PROTOCOL_FOR_RECLONE } from '../protocol';
+import { PROTOCOL_0_2_0 } from '../protocol';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { type ServerView, type ClusterView } from '../situation';
 import { findOperationBlocker } from '../operations/active';
@@ -47,7 +47,7 @@ export function checkRecloneSupport(
   { name, report }: ServerView,
   { spec }: ClusterView,
 ): string | null {
-  if (report === null || (report.protocol ?? 1) >= MIN_PROTOCOL_FOR_RECLONE) return null;
+  if (report === null || (report.protocol ?? 1) >= PROTOCOL_0_2_0) return null;
   return `${name} runs an earlier version of pgswarm that does not support recloning. To upgrade, run: pgswarm upgrade ${spec.cluster}`;
 }
 

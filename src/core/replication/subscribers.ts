@@ -31,7 +31,7 @@ import {
 } from '../postgres/logical-slots';
 import { compareLsn } from '../postgres/lsn';
 import { userParameters } from '../postgres/settings';
-import { MIN_PROTOCOL_FOR_LOGICAL_SLOTS, type AssignedTask } from '../protocol';
+import { PROTOCOL_0_2_0, type AssignedTask } from '../protocol';
 import { isInReconnectGracePeriod, syncStateForNewPrimary } from './sync-candidates';
 import { type ServerView, type ClusterView } from '../situation';
 import { cascadingStandbys } from './cascade';
@@ -48,7 +48,7 @@ const hasSlotSync = ({ spec: { postgres } }: ClusterView): boolean =>
   isSlotSyncEnabled(userParameters(postgres), postgres.version);
 
 const supportsLogicalSlots = ({ report }: ServerView): boolean =>
-  (report?.protocol ?? 1) >= MIN_PROTOCOL_FOR_LOGICAL_SLOTS;
+  (report?.protocol ?? 1) >= PROTOCOL_0_2_0;
 
 /**
  * Computes the value of `synchronized_standby_slots` that `server` uses as primary, either now or
@@ -268,7 +268,7 @@ export function formatMissingSlotsWarning(view: ClusterView, successor: string |
 export function buildSwitchoverWarnings(view: ClusterView, successor: string): readonly string[] {
   const { protocol = 1, contents } = view.primary?.lastReport ?? {};
   const target = view.servers.find(({ name }) => name === successor);
-  if (protocol < MIN_PROTOCOL_FOR_LOGICAL_SLOTS || target === undefined) {
+  if (protocol < PROTOCOL_0_2_0 || target === undefined) {
     return describeUnreplicatedObjects(contents);
   }
   const tables =

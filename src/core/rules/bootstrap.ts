@@ -4,7 +4,7 @@
  */
 import { highestReceivedLsn } from '../failover/candidates';
 import { initialLeaseContract } from '../failover/contract';
-import { MIN_PROTOCOL_FOR_RESTORE_ROLLBACK, type Report, type VolumeTag } from '../protocol';
+import { PROTOCOL_0_2_0, type Report, type VolumeTag } from '../protocol';
 import { describeAbandonedLocation } from '../recovery/identity';
 import { withInheritedPasswords } from '../recovery/passwords';
 import { describeBootstrapRestore, RESTORE_REFUSALS } from '../restore/bootstrap';
@@ -67,7 +67,7 @@ function whyUnknown(server: ServerView, view: ClusterView): string | null {
  * pgswarm versions, which keep the restored copy until the cluster has a primary.
  */
 const isRevertingRestore = ({ restored, protocol = 1 }: Report): boolean =>
-  restored !== null && protocol >= MIN_PROTOCOL_FOR_RESTORE_ROLLBACK;
+  restored !== null && protocol >= PROTOCOL_0_2_0;
 
 function findExistingVolumes(view: ClusterView): ExistingVolumes | null {
   if (!isNew(view) || findInitializingServer(view) !== null) return null;

@@ -1,10 +1,5 @@
 /** Rules that report on the declared roles, databases, publications and subscriptions. */
-import {
-  MIN_PROTOCOL_FOR_DATABASES,
-  MIN_PROTOCOL_FOR_ROLE_ATTRIBUTES,
-  MIN_PROTOCOL_FOR_LOGICAL_REPLICATION,
-  type Report,
-} from '../protocol';
+import { PROTOCOL_0_2_0, PROTOCOL_0_3_0, type Report } from '../protocol';
 import { quoteSqlIdentifier } from '../postgres/declared';
 import { formatResyncHint } from '../postgres/subscriptions';
 import { findSubscriptionDataLoss, type Subscription } from '../replication/lost-changes';
@@ -22,11 +17,11 @@ function findUnsupportedFields(
   { roles = [] }: ClusterView['spec'],
   protocol: number,
 ): string | null {
-  if (protocol < MIN_PROTOCOL_FOR_DATABASES) return '`spec.roles` and `spec.databases`';
+  if (protocol < PROTOCOL_0_2_0) return '`spec.roles` and `spec.databases`';
   const isUsed = roles.some(
     ({ name, attributes }) => attributes !== undefined || name === 'postgres',
   );
-  return isUsed && protocol < MIN_PROTOCOL_FOR_ROLE_ATTRIBUTES
+  return isUsed && protocol < PROTOCOL_0_3_0
     ? '`roles[].attributes` and `postgres.networkSuperuser`'
     : null;
 }
@@ -66,7 +61,7 @@ function findLogicalDifference({ spec, state, primary }: ClusterView): LogicalDi
   if (report === null || report.postgres.state !== 'primary') return null;
   const { publications = [], subscriptions = [], roles = [] } = spec;
   const isWanted = publications.length + subscriptions.length > 0;
-  const isKnown = (report.protocol ?? 1) >= MIN_PROTOCOL_FOR_LOGICAL_REPLICATION;
+  const isKnown = (report.protocol ?? 1) >= PROTOCOL_0_2_0;
   const name = primary?.name ?? '';
   if (!isKnown && (isWanted || roles.some(({ replication }) => replication === true))) {
     const sentence = `${name} runs an earlier version of pgswarm that does not support \`spec.publications\` and \`spec.subscriptions\`; run: pgswarm upgrade ${spec.cluster}`;

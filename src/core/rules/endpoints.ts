@@ -3,7 +3,7 @@ import { hasStaleServerList, isInContact } from '../endpoint/discovery';
 import { listEndpointStatuses } from '../endpoint/health';
 import { type EndpointKind } from '../endpoint/route';
 import { type ObservedService, type ObservedTask } from '../observation';
-import { MIN_PROTOCOL_FOR_ENDPOINTS, MIN_PROTOCOL_FOR_PROXY } from '../protocol';
+import { PROTOCOL_0_2_0, PROTOCOL_0_3_0 } from '../protocol';
 import { findTaskError, type ServerView, type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
 import { diffServiceSpec } from '../swarm/diff';
@@ -183,7 +183,7 @@ function findStoppedEndpoints(view: ClusterView): readonly StoppedEndpoint[] | n
 function findOutdatedServer(view: ClusterView): ServerView | null {
   if (endpointsOf(view) === null) return null;
   const isProxy = view.spec.endpoint?.pooling === 'none';
-  const required = isProxy ? MIN_PROTOCOL_FOR_PROXY : MIN_PROTOCOL_FOR_ENDPOINTS;
+  const required = isProxy ? PROTOCOL_0_3_0 : PROTOCOL_0_2_0;
   return (
     view.servers.find(({ report }) => report !== null && (report.protocol ?? 1) < required) ?? null
   );

@@ -2,7 +2,7 @@
 import { nextBackupId } from '../backup/names';
 import { type BackupSummary } from '../backup/task';
 import { compareLsn } from '../postgres/lsn';
-import { MIN_PROTOCOL_FOR_OFF_SITE_DRILLS } from '../protocol';
+import { PROTOCOL_0_2_0 } from '../protocol';
 import {
   describeScratchRestore,
   ZERO_RESTORE_DURATIONS,
@@ -140,7 +140,7 @@ const hasBackup = (
   );
 
 const supportsOffSiteDrills = ({ report }: ServerView): boolean =>
-  (report?.protocol ?? 1) >= MIN_PROTOCOL_FOR_OFF_SITE_DRILLS;
+  (report?.protocol ?? 1) >= PROTOCOL_0_2_0;
 
 /**
  * Whether the backup ends before the recovery target. Returns true if this cannot be determined

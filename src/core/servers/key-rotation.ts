@@ -1,5 +1,5 @@
 /** Checks whether the servers are ready to switch to a new root key. */
-import { MIN_PROTOCOL_FOR_KEY_ROTATION } from '../protocol';
+import { PROTOCOL_0_2_0 } from '../protocol';
 import { type ClusterView } from '../situation';
 import { isContainerBeingReplaced, hasServiceDrifted } from '../swarm/drift';
 import { findOperationBlocker } from '../operations/active';
@@ -38,10 +38,7 @@ export function findKeyRotationBlocker(view: ClusterView): string | null {
   if (operation !== null) return operation;
   const missing = describePendingServiceUpdate(view);
   if (missing !== null) return missing;
-  const old = servers.find(
-    ({ report }) =>
-      (report?.protocol ?? MIN_PROTOCOL_FOR_KEY_ROTATION) < MIN_PROTOCOL_FOR_KEY_ROTATION,
-  );
+  const old = servers.find(({ report }) => (report?.protocol ?? PROTOCOL_0_2_0) < PROTOCOL_0_2_0);
   if (old !== undefined) {
     return `${old.name} runs an earlier version of pgswarm; run: pgswarm upgrade ${spec.cluster}`;
   }

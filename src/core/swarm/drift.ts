@@ -1,6 +1,6 @@
 /** Detects Swarm services that have drifted from the spec or are being updated. */
 import { IMPORT_SECRET_FILE } from '../names';
-import { MIN_PROTOCOL_FOR_UNMOUNT } from '../protocol';
+import { PROTOCOL_0_4_0 } from '../protocol';
 import { type DesiredService } from '../steps';
 import { RESTORE_SOURCE_MOUNT_PATH } from './desired';
 import {
@@ -30,7 +30,7 @@ const isKeptSourceMount = (
   { spec }: ClusterView,
 ): boolean =>
   path === describeUnexpectedMount(RESTORE_SOURCE_MOUNT_PATH) &&
-  (spec.bootstrap?.restore !== undefined || (lastReport?.protocol ?? 1) < MIN_PROTOCOL_FOR_UNMOUNT);
+  (spec.bootstrap?.restore !== undefined || (lastReport?.protocol ?? 1) < PROTOCOL_0_4_0);
 
 /**
  * Detaching the primary from an import's source takes a switchover, which would empty the unlogged
