@@ -7,7 +7,8 @@
 import { describeCommit } from './git/source';
 import { type ReconcileStep } from './steps';
 import { createInitialClusterState } from './state';
-import { buildClusterView, type ClusterSnapshot, type ClusterView } from './situation';
+import { type ClusterSnapshot, type ClusterView } from './situation';
+import { buildClusterView } from './build-view';
 import { type FailedCondition, type Rule } from './rules/rule';
 import { archiveRules } from './rules/archive';
 import { backupRules } from './rules/backup';

@@ -19,12 +19,8 @@ import {
 } from './protocol';
 import { describeBootstrapRestore } from './restore/bootstrap';
 import { deferredParameters, pendingRestartParameters } from './restarts/pending';
-import {
-  buildClusterView,
-  type ServerView,
-  type ClusterSnapshot,
-  type ClusterView,
-} from './situation';
+import { type ServerView, type ClusterSnapshot, type ClusterView } from './situation';
+import { buildClusterView } from './build-view';
 import { type ReconcileStep } from './steps';
 import { chooseUpstream } from './replication/cascade';
 import { renderSynchronousStandbyNames } from './replication/sync';

@@ -2,7 +2,8 @@
 import { join } from 'node:path';
 import { validateClusterFile } from '../../src/cli/documents';
 import { decide } from '../../src/core/decide';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { buildClusterStatus, type ClusterStatus } from '../../src/core/status';
 import { running } from '../support/cli-ports';
 

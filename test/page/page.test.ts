@@ -6,7 +6,8 @@ import {
   type ClusterDetail,
   type DashboardData,
 } from '../../src/core/overview';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { createFieldError, formatFindings } from '../../src/core/spec/findings';
 import { buildClusterStatus } from '../../src/core/status';
 import { type Reason } from '../../src/core/reasons';

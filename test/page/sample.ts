@@ -10,7 +10,7 @@ import { type ClusterEvent } from '../../src/core/state';
 import { type BackupStatus, type Condition, type ServerStatus } from '../../src/core/status';
 import { healthy } from '../support/healthy';
 import { decide } from '../../src/core/decide';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { buildClusterStatus } from '../../src/core/status';
 
 const GB = 1024 ** 3;

@@ -11,7 +11,7 @@ import * as lossProofModule from '../../src/core/failover/loss-proof';
 import * as ruleOutModule from '../../src/core/failover/fencing-quorum';
 import * as endingsModule from '../../src/core/memory/container-exits';
 import * as promiseModule from '../../src/core/failover/lease-extension';
-import * as situationModule from '../../src/core/situation';
+import * as viewModule from '../../src/core/build-view';
 import * as sharedStorageModule from '../../src/core/shared-storage/shared-storage';
 import * as confirmedModule from '../../src/core/replication/confirmed';
 import * as syncModule from '../../src/core/replication/sync';
@@ -80,8 +80,8 @@ const together =
 
 /** Makes the rules evaluate a modified view. */
 const seenAs = (change: (view: ClusterView) => ClusterView): (() => void) => {
-  const { buildClusterView } = situationModule;
-  return replaced(situationModule, {
+  const { buildClusterView } = viewModule;
+  return replaced(viewModule, {
     buildClusterView: (...[situation, state]: Parameters<typeof buildClusterView>) =>
       change(buildClusterView(situation, state)),
   });

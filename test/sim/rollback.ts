@@ -5,7 +5,8 @@
  */
 import { findServerWithNewestData } from '../../src/core/rollback/evidence';
 import { findRollbackResolutionBlocker, resolveRollback } from '../../src/core/rollback/resolution';
-import { buildClusterView, type ClusterView } from '../../src/core/situation';
+import { type ClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { recordRecloneRequest } from '../../src/core/transitions/maintenance';
 import { missing } from './checkers/recovery';
 import { DataOutranksRecord } from './checkers/rollbacks';

@@ -2,7 +2,8 @@ import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
 import { type DiskSpaceLevel } from '../../src/core/disk-space';
 import { type ArchiveReport } from '../../src/core/protocol';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { running, spec, withReport } from '../support/world';
 
 const ARCHIVE: ArchiveReport = {

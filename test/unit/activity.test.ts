@@ -21,7 +21,8 @@ import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { collectClusterSamples } from '../../src/core/metrics/cluster';
 import { type ActivityFinding, type Report } from '../../src/core/protocol';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import {
   buildClusterStatus,
   isClusterRunningAsDeclared,

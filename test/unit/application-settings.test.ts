@@ -6,7 +6,8 @@ import { type ObservedNetworkNames } from '../../src/core/observation';
 import { buildRolePrivilegeStatements } from '../../src/core/postgres/declared';
 import { renderHba } from '../../src/core/postgres/hba-file';
 import { extendHbaToSecondLogins } from '../../src/core/postgres/login-hba';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import {
   checkAccessAllowlists,
   checkAllowlists,

@@ -2,7 +2,8 @@ import { expect } from 'chai';
 import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
 import { findAssignment } from '../../src/core/assignment';
 import { type Upstream } from '../../src/core/protocol';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type RoleChange } from '../../src/core/state';
 import { running, settle, spec, withReport, withSpec, withState } from '../support/world';
 

@@ -3,7 +3,7 @@ import { findBackupProblem } from '../../src/core/backup/health';
 import { type BackupResult } from '../../src/core/backup/task';
 import { decide } from '../../src/core/decide';
 import { collectClusterSamples } from '../../src/core/metrics/cluster';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { buildClusterStatus } from '../../src/core/status';
 import { running } from '../support/world';
 

@@ -16,7 +16,7 @@ import { type ClusterSnapshot } from '../../src/core/situation';
 import { type ScheduleSpec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
 import { buildClusterStatus } from '../../src/core/status';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type BackupTask } from '../../src/core/backup/task';
 import { BACKUP } from '../support/healthy';
 import {

@@ -3,7 +3,7 @@ import sinon from 'sinon';
 import { createLogger } from 'winston';
 import { elapsedMs } from '../../src/adapters/clock';
 import { findAssignment } from '../../src/core/assignment';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { LeaseKeeper } from '../../src/instance/lease/lease-keeper';
 import { running, spec } from '../support/world';
 

@@ -16,12 +16,8 @@ import {
   UPSTREAM_STABILIZATION_MS,
 } from '../../src/core/replication/cascade';
 import { getUpstreamChain } from '../../src/core/replication/tree';
-import {
-  buildClusterView,
-  type ServerView,
-  type ClusterSnapshot,
-  type ClusterView,
-} from '../../src/core/situation';
+import { type ServerView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type Spec } from '../../src/core/spec/spec';
 import { buildClusterStatus } from '../../src/core/status';
 import { decide } from '../../src/core/decide';

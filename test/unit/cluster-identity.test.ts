@@ -7,7 +7,8 @@ import { withIdentity, type ClusterIdentity } from '../../src/core/recovery/iden
 import { isPasswordUnverified, recordInheritedLogins } from '../../src/core/recovery/passwords';
 import { buildUploadContext, chooseOffSiteUploader } from '../../src/core/remote/uploader';
 import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type Spec } from '../../src/core/spec/spec';
 import { createInitialClusterState, type ClusterState } from '../../src/core/state';
 import { ClusterRecords } from '../../src/operator/cluster/records';

@@ -15,7 +15,8 @@ import {
 import { collectClusterSamples } from '../../src/core/metrics/cluster';
 import { type Report } from '../../src/core/protocol';
 import { type ConditionType } from '../../src/core/rules/rule';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import {
   isClusterRunningAsDeclared,
   buildClusterStatus,

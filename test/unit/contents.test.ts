@@ -7,7 +7,7 @@ import {
 } from '../../src/core/postgres/contents';
 import { decide } from '../../src/core/decide';
 import { planReconciliation } from '../../src/core/forecast';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { isClusterRunningAsDeclared, buildClusterStatus } from '../../src/core/status';
 import { running, withReport, withSpec } from '../support/world';
 

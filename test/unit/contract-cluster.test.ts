@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
 import { type CliPorts } from '../../src/cli/ports';
 import { decide } from '../../src/core/decide';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { buildClusterStatus } from '../../src/core/status';
 import { recorded } from '../contract/recorded';
 import { sentences, takenAway } from '../contract/taken-away';

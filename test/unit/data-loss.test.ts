@@ -7,7 +7,8 @@ import {
   type LosslessFailoverProof,
 } from '../../src/core/failover/loss-proof';
 import { type WalDivergence, type Report } from '../../src/core/protocol';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type ClusterState } from '../../src/core/state';
 import {
   recordDataLossAssessment,

@@ -14,7 +14,8 @@ import {
 } from '../../src/core/protocol';
 import { findSwitchoverBlocker } from '../../src/core/failover/switchover-blocker';
 import { syncStateForNewPrimary } from '../../src/core/replication/sync-candidates';
-import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
+import { type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type DelayedStandbySpec, type Spec } from '../../src/core/spec/spec';
 import { buildClusterStatus } from '../../src/core/status';
 import { NOW_MS, running, spec, withDurability, withReport, withState } from '../support/world';

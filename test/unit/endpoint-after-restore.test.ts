@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { buildAssignment } from '../../src/core/assignment';
 import { type StandbyReport } from '../../src/core/protocol';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type ClusterState } from '../../src/core/state';
 import { endRestore } from '../../src/core/transitions/restore';
 import { buildRouteReport } from '../../src/instance/endpoint-report';

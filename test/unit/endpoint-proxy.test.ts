@@ -7,7 +7,8 @@ import { hasSlots, isSupportedHaproxy, SLOT_COUNT } from '../../src/core/endpoin
 import { deriveProxyAccess } from '../../src/core/endpoint/proxy-access';
 import { renderHba } from '../../src/core/postgres/hba-file';
 import { type Assignment } from '../../src/core/protocol';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type EndpointSpec } from '../../src/core/spec/spec';
 import { createProxyReporter } from '../../src/instance/endpoint-report';
 import { round, running, settle, spec, withReport, withSpec } from '../support/world';

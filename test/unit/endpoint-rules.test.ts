@@ -4,7 +4,8 @@
  */
 import { expect } from 'chai';
 import { decide, RULES } from '../../src/core/decide';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { buildClusterStatus, findUnmetRequiredCondition } from '../../src/core/status';
 import { type EndpointSpec } from '../../src/core/spec/spec';
 import { type DesiredServiceSpec } from '../../src/core/steps';

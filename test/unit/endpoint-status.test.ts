@@ -12,7 +12,7 @@ import {
 } from '../../src/core/endpoint/route';
 import { type EndpointAnnouncement, type EndpointStatus } from '../../src/core/endpoint/status';
 import { collectClusterSamples } from '../../src/core/metrics/cluster';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type Spec } from '../../src/core/spec/spec';
 import { buildClusterStatus, type ClusterStatus } from '../../src/core/status';
 import { StatusMonitor } from '../../src/endpoint/status-monitor';

@@ -18,7 +18,8 @@ import {
   type ServerProblem,
   type Report,
 } from '../../src/core/protocol';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type ClusterState, type PromotionRequest } from '../../src/core/state';
 import {
   afterRecord,

@@ -28,7 +28,7 @@ import {
   describeSpecSource,
   type HistoryEntry,
 } from '../../src/core/history';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { ClusterHistory } from '../../src/operator/cluster/history';
 import { FileEventJournal } from '../../src/operator/journal';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';

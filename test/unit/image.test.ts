@@ -3,7 +3,8 @@ import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
 import { isInUpdateWindow, isSameImage } from '../../src/core/swarm/image';
 import { buildClusterStatus } from '../../src/core/status';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { recordLeaderTakeover } from '../../src/core/transitions/roles';
 import { running, settle, withReport, withSpec, withState, withSwarm } from '../support/world';
 

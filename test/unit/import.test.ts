@@ -17,7 +17,8 @@ import { setImportPhase, type ImportReport, type ImportTask } from '../../src/co
 import { admitMd5Passwords } from '../../src/core/postgres/hba-file';
 import { type Assignment } from '../../src/core/protocol';
 import { isRecoverySourceMissing } from '../../src/core/recovery/identity';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { buildClusterStatus } from '../../src/core/status';
 import { type RoleChange } from '../../src/core/state';
 import { diffServiceSpec } from '../../src/core/swarm/diff';

@@ -6,7 +6,7 @@ import {
   listDisabledSubscriptions,
   selectInheritedSubscriptions,
 } from '../../src/core/restore/inherited-subscriptions';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { running, withReport } from '../support/world';
 
 const SEEN: ObservedSubscription = {

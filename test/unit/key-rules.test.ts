@@ -4,7 +4,8 @@ import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { type KeyFingerprints } from '../../src/core/names';
 import { type LoginRotation } from '../../src/core/postgres/logins';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type RoleSpec } from '../../src/core/spec/spec';
 import { running, settle, withReport, withState } from '../support/world';
 

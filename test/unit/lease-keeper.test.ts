@@ -4,7 +4,7 @@ import { createLogger } from 'winston';
 import { elapsedMs } from '../../src/adapters/clock';
 import { findAssignment } from '../../src/core/assignment';
 import { type Assignment } from '../../src/core/protocol';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { LeaseKeeper } from '../../src/instance/lease/lease-keeper';
 import { running } from '../support/world';
 

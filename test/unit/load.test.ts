@@ -3,7 +3,8 @@ import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
 import { type DumpLoadRequest } from '../../src/core/backup/load';
 import { decide } from '../../src/core/decide';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { recordDumpLoadRequest } from '../../src/core/transitions/backups';
 import { afterRecord, running, switchover, withReport, withState } from '../support/world';
 

@@ -7,7 +7,7 @@ import { decide } from '../../src/core/decide';
 import { type WalDivergence, type Report } from '../../src/core/protocol';
 import { findSubscriptionsAtRisk } from '../../src/core/replication/lost-changes';
 import { type ClusterState, type DataLoss } from '../../src/core/state';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { buildClusterStatus } from '../../src/core/status';
 import { beginFailover, recordNewPrimary } from '../../src/core/transitions/roles';
 import { afterRecord, switchover, withReport, withDurability, withState } from '../support/world';

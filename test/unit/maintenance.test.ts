@@ -3,7 +3,8 @@ import { buildAssignment } from '../../src/core/assignment';
 import { PROTOCOL_VERSION } from '../../src/core/protocol';
 import { maintenanceRules } from '../../src/core/rules/maintenance';
 import { type RuleOutcome } from '../../src/core/rules/rule';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type ClusterState } from '../../src/core/state';
 import {
   clearRecloneRequest,

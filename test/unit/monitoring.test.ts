@@ -15,7 +15,7 @@ import {
   operatorMetricFamilies,
 } from '../../src/core/metrics/operator';
 import { processMetricFamilies } from '../../src/core/metrics/process';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { buildClusterStatus } from '../../src/core/status';
 import { alertRules, metricsNamedIn, readMonitoring } from '../support/monitoring';
 import { running } from '../support/world';

@@ -15,7 +15,7 @@ import { NOTIFICATIONS_RECORD_NAME } from '../../src/core/names';
 import { type Notification } from '../../src/core/notifications/changes';
 import { buildPayload, MAX_GROUP_SIZE } from '../../src/core/notifications/payloads';
 import { parseReceivers } from '../../src/core/notifications/receivers';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { buildClusterStatus, type ClusterStatus, type Condition } from '../../src/core/status';
 import { Notifier } from '../../src/operator/notifications/notifier';
 import { healthy } from '../support/healthy';

@@ -27,7 +27,8 @@ import {
   ZERO_RESTORE_DURATIONS,
   type ScratchRestoreResult,
 } from '../../src/core/restore/scratch-restore';
-import { buildClusterView, type ClusterView } from '../../src/core/situation';
+import { type ClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type ClusterState } from '../../src/core/state';
 import { recordScratchRestoreResult } from '../../src/core/transitions/backups';
 import { type Reason } from '../../src/core/reasons';

@@ -7,7 +7,8 @@ import {
   topologyKey,
   trackTopologyStability,
 } from '../../src/core/failover/placement';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { empty, running, spec, withReport, withState } from '../support/world';
 
 const nodes = empty().observation.swarm!.nodes;

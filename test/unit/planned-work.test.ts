@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { buildClusterStatus } from '../../src/core/status';
 import { running, withReport, withState } from '../support/world';
 

@@ -6,7 +6,7 @@ import { findDisprovedDataLoss } from '../../src/core/failover/loss-proof';
 import { decide } from '../../src/core/decide';
 import { type WalDivergence } from '../../src/core/protocol';
 import { type RestoreTask, type InPlaceRestoreRequest } from '../../src/core/restore/task';
-import { buildClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { buildClusterStatus } from '../../src/core/status';
 import { beginFailover } from '../../src/core/transitions/roles';
 import {

@@ -22,7 +22,8 @@ import {
 } from '../../src/core/rollback/lineage';
 import { findServerWithNewestData } from '../../src/core/rollback/evidence';
 import { listDataLossRisks, resolveRollback } from '../../src/core/rollback/resolution';
-import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
+import { type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { createInitialClusterState, type ClusterState } from '../../src/core/state';
 import { beginStorageMove, commitStorageMove } from '../../src/core/transitions/storage';
 import { TimelineHistoryCache } from '../../src/instance/archive/histories';

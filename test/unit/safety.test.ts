@@ -7,7 +7,8 @@ import { buildAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import { type Report } from '../../src/core/protocol';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type ClusterState } from '../../src/core/state';
 import { empty, settle, stoppedReport, switchover, withReport, withState } from '../support/world';
 

@@ -8,7 +8,8 @@ import { decide } from '../../src/core/decide';
 import { type NodeDiagnostics } from '../../src/core/doctor/diagnostics';
 import { checkCriticalNodes } from '../../src/core/doctor/managers';
 import { isLeaseExpired } from '../../src/core/failover/primary-failure';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { computeReliabilityEstimates } from '../../src/core/spec/expectations';
 import {
   decodeStoredLeaseContract,

@@ -14,7 +14,8 @@ import {
   SLOT_SYNC_TIMEOUT_MS,
   findUnsynchronizedSlots,
 } from '../../src/core/replication/subscribers';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { round, running, withReport, withSpec, withState } from '../support/world';
 
 const SERVERS = ['pg1', 'pg2', 'pg3'].map((name, index) => ({

@@ -11,7 +11,8 @@ import {
   RECONNECT_GRACE_MS,
   syncStateForNewPrimary,
 } from '../../src/core/replication/sync-candidates';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { type SyncReplicationSpec } from '../../src/core/spec/spec';
 import { type ClusterState, type SyncReplicationState } from '../../src/core/state';
 import { renderSynchronousStandbyNames } from '../../src/core/replication/sync';

@@ -2,7 +2,8 @@
 import { expect } from 'chai';
 import { type ObservedNode } from '../../src/core/observation';
 import { type SyncReplicationSpec } from '../../src/core/spec/spec';
-import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { buildClusterView } from '../../src/core/build-view';
 import { resolveFailureTargets, type FailureTargets } from '../../src/core/what-if/failure-targets';
 import {
   predictFailureImpact,

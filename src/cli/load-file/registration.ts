@@ -4,7 +4,7 @@ import { FILE_LOAD_ID_PREFIX } from '../../core/dump-file/previous';
 import { FILE_LOAD_RENEWAL_MS } from '../../core/backup/load';
 import { errorMessage } from '../../core/errors';
 import { findOperationBlocker } from '../../core/operations/active';
-import { buildClusterView } from '../../core/situation';
+import { buildClusterView } from '../../core/build-view';
 import { type ClusterState } from '../../core/state';
 import { findCancellation } from '../../core/transitions/cancellation';
 import { findFileLoad, recordFileLoad, removeFileLoad } from '../../core/transitions/file-loads';

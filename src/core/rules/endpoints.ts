@@ -4,7 +4,7 @@ import { listEndpointStatuses } from '../endpoint/health';
 import { type EndpointKind } from '../endpoint/route';
 import { type ObservedService, type ObservedTask } from '../observation';
 import { PROTOCOL_0_2_0, PROTOCOL_0_3_0 } from '../protocol';
-import { findTaskError, type ServerView, type ClusterView } from '../situation';
+import { type ServerView, type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
 import { diffServiceSpec } from '../swarm/diff';
 import { resolveNode } from '../swarm/nodes';
@@ -19,6 +19,7 @@ import { findProxySubnet } from '../swarm/proxy-network';
 import { rule, type FailedCondition, type Rule } from './rule';
 import { isAwaitingImage } from '../swarm/image-checks';
 import { type Reason } from '../reasons';
+import { findTaskError } from '../swarm/tasks';
 
 const notReady = (reason: Reason): FailedCondition => ({ type: 'EndpointReady', reason });
 

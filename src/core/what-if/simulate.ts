@@ -14,12 +14,8 @@ import {
   type PrimaryReport,
   type Report,
 } from '../protocol';
-import {
-  buildClusterView,
-  type ServerView,
-  type ClusterSnapshot,
-  type ClusterView,
-} from '../situation';
+import { type ServerView, type ClusterSnapshot, type ClusterView } from '../situation';
+import { buildClusterView } from '../build-view';
 import { renderSynchronousStandbyNames } from '../replication/sync';
 import { describeStep } from '../steps';
 import { type FailureTargets } from './failure-targets';

@@ -12,7 +12,8 @@ import {
 import { computeLeaseTimings } from '../failover/lease';
 import { describeAsyncCommitRisk } from '../spec/unprotected-commits';
 import { formatDuration, formatSize } from '../spec/quantities';
-import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../situation';
+import { type ClusterSnapshot, type ClusterView } from '../situation';
+import { buildClusterView } from '../build-view';
 import { type ClusterState } from '../state';
 import { describeSyncSet } from '../replication/sync';
 import { type FailureTargets } from './failure-targets';

@@ -12,7 +12,8 @@ import {
 import { type ClusterCacheEvent } from '../../core/memory/events';
 import { type ClusterObservation } from '../../core/observation';
 import { type Clock } from '../../core/ports';
-import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../core/situation';
+import { type ClusterSnapshot, type ClusterView } from '../../core/situation';
+import { buildClusterView } from '../../core/build-view';
 import { type DecisionRecorder } from './recorder';
 
 export interface ClusterObservationTrackerPorts {

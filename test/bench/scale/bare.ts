@@ -7,7 +7,7 @@ import { createControlServer } from '../../../src/adapters/control/server';
 import { findAssignment } from '../../../src/core/assignment';
 import { OPERATOR_PORT } from '../../../src/core/names';
 import { type HeartbeatResponse } from '../../../src/core/protocol';
-import { buildClusterView } from '../../../src/core/situation';
+import { buildClusterView } from '../../../src/core/build-view';
 import { running } from '../../support/world';
 import { pairs } from './clusters';
 
