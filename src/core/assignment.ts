@@ -21,9 +21,7 @@ import {
   PROTOCOL_0_2_0,
   type Assignment,
   type InstanceSettings,
-  type ServerLocation,
   type AssignedTask,
-  type Upstream,
 } from './protocol';
 import {
   chooseOffSiteUploader,
@@ -60,6 +58,7 @@ import { closeForImport } from './import/settings';
 import { canImport } from './import/spec';
 import { buildImportOrder, isClosedForImport } from './import/task';
 import { withMajorUpgrade } from './major-upgrade/assignment';
+import { type ServerLocation, type Upstream } from './replication/types';
 
 /**
  * The report interval while the old primary is stopping. The switchover target already reports

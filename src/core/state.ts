@@ -20,7 +20,7 @@ import {
   type SystemChange,
 } from './major-upgrade/types';
 import { type CancelledRequest } from './operations/kinds';
-import { type ConfirmedLsns } from './replication/confirmed';
+import { type ConfirmedLsns } from './replication/types';
 import { type DelayedStandbySpec, type SyncReplicationSpec } from './spec/spec';
 
 /**

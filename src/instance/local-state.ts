@@ -13,7 +13,6 @@ import {
   type PostgresReport,
   type ServerProblem,
   type Report,
-  type Upstream,
   type VolumeReport,
 } from '../core/protocol';
 import { MAX_RETAINED_INTERRUPTIONS } from '../core/interruptions';
@@ -25,6 +24,7 @@ import { type InstanceComponent, type ComponentReportFields } from './instance-c
 import { type RejoinState } from './rejoin/rejoin-method';
 import { EMPTY_VOLUME_MARKERS, type VolumeMarkers } from './volume/volume';
 import { type UpgradeAttemptReport } from '../core/major-upgrade/protocol';
+import { type Upstream } from '../core/replication/types';
 
 export interface InstanceIdentity {
   readonly cluster: string;

@@ -23,12 +23,8 @@ import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { lagBytes } from '../../src/core/postgres/lsn';
 import { slotName } from '../../src/core/names';
-import {
-  type WalDivergence,
-  type Report,
-  type AssignedTask,
-  type Upstream,
-} from '../../src/core/protocol';
+import { type WalDivergence, type Report, type AssignedTask } from '../../src/core/protocol';
+import { type Upstream } from '../../src/core/replication/types';
 import { FakeLeader, type TimedReport } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';

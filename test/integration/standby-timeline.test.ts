@@ -12,7 +12,8 @@ import { readControlDataWithEndLsn } from '../../src/adapters/postgres/control-d
 import { readStandbyControlData } from '../../src/adapters/postgres/standby-timeline';
 import { slotName } from '../../src/core/names';
 import { lagBytes } from '../../src/core/postgres/lsn';
-import { type AssignedTask, type Report, type Upstream } from '../../src/core/protocol';
+import { type AssignedTask, type Report } from '../../src/core/protocol';
+import { type Upstream } from '../../src/core/replication/types';
 import { eventually } from '../support/eventually';
 import { primaryWith, settingsWith } from './support/assignments';
 import { FakeLeader } from './support/fake-leader';

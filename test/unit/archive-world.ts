@@ -3,7 +3,7 @@ import { type BaseBackup } from '../../src/core/archive/backups';
 import { mergeSegmentInventories, type SegmentInventory } from '../../src/core/archive/inventory';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
-import { type TimelineHistoryEntry } from '../../src/core/replication/timelines';
+import { type TimelineHistoryEntry } from '../../src/core/replication/types';
 
 /** `10.5` is the middle of segment 10. */
 export const position = (segments: number): Lsn =>

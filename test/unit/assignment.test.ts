@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
 import { findAssignment } from '../../src/core/assignment';
-import { type Upstream } from '../../src/core/protocol';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
+import { type Upstream } from '../../src/core/replication/types';
 import { type RoleChange } from '../../src/core/state';
 import { running, settle, spec, withReport, withSpec, withState } from '../support/world';
 

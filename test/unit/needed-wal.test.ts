@@ -6,9 +6,9 @@ import { segmentNumberAtLsn } from '../../src/core/archive/wal-files';
 import { formatLsn, lsnToBytes } from '../../src/core/postgres/lsn';
 import {
   findTimelineHistory,
-  type TimelineHistoryEntry,
   type TimelineHistoryFiles,
 } from '../../src/core/replication/timelines';
+import { type TimelineHistoryEntry } from '../../src/core/replication/types';
 import { findNeededWal } from '../../src/core/retention/needed-wal';
 import fc from '../support/properties';
 

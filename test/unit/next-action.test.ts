@@ -1,7 +1,8 @@
 import { type PhysicalSlotInfo } from '../../src/adapters/postgres/observe';
 import { type LogicalSlotReport } from '../../src/core/postgres/logical-slots';
 import { expect } from 'chai';
-import { type PostgresReport, type AssignedTask, type Upstream } from '../../src/core/protocol';
+import { type PostgresReport, type AssignedTask } from '../../src/core/protocol';
+import { type Upstream } from '../../src/core/replication/types';
 import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
 import { isActionSuperseded, type InstanceAction } from '../../src/instance/next-action/action';
 import { type LocalServerState } from '../../src/instance/next-action/facts';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type Upstream } from '../../src/core/protocol';
+import { type Upstream } from '../../src/core/replication/types';
 import {
   applyComparisonResult,
   clearComparisonResult,

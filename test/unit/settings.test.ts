@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type InstanceSettings, type Upstream } from '../../src/core/protocol';
+import { type InstanceSettings } from '../../src/core/protocol';
 import { renderHba } from '../../src/core/postgres/hba-file';
 import {
   parseUpstreamConfig,
@@ -12,6 +12,7 @@ import {
   applyRequiredStandbyLimits,
   type ServerEnvironment,
 } from '../../src/core/postgres/settings';
+import { type Upstream } from '../../src/core/replication/types';
 
 const GIGABYTE = 1024 ** 3;
 

@@ -2,7 +2,7 @@
 import { dirname } from 'node:path';
 import { OperatingError, errorMessage } from '../../core/errors';
 import { renderClientToolConninfo, type ServerEnvironment } from '../../core/postgres/settings';
-import { type Upstream } from '../../core/protocol';
+import { type Upstream } from '../../core/replication/types';
 import { createCopyProgressParser } from './backup-progress';
 import { watchCopyForStall } from './copy-stall-watch';
 import { runProgram } from './programs';

@@ -4,7 +4,6 @@ import { Client, type ClientConfig } from 'pg';
 import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { REPLICATION_ROLE } from '../../core/names';
-import { type Upstream } from '../../core/protocol';
 import { COLUMN_TYPE_PARSERS } from './column-types';
 import { CLONE_APPLICATION_NAME, SWITCH_WAL_SQL, type WalSwitchRow } from './sql';
 import {
@@ -12,6 +11,7 @@ import {
   parseTimelineHistory,
   type TimelineHistory,
 } from '../../core/replication/timelines';
+import { type Upstream } from '../../core/replication/types';
 import { connectWithFallback, type ConnectionTarget } from './session';
 import {
   CHECKPOINT_TIMELINE_SQL,

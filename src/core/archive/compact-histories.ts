@@ -2,7 +2,8 @@
  * Encodes timeline histories for transfer between servers. Every history file repeats that of its
  * parent timeline, so their total size grows with the square of the number of timelines.
  */
-import { type TimelineHistoryEntry, type TimelineHistoryFiles } from '../replication/timelines';
+import { type TimelineHistoryFiles } from '../replication/timelines';
+import { type TimelineHistoryEntry } from '../replication/types';
 
 type History = readonly TimelineHistoryEntry[];
 

@@ -7,7 +7,8 @@ import { compareLsn, lagBytes, maxLsn, type Lsn } from '../postgres/lsn';
 import { hasDelayedReplay } from '../replication/delayed';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { hasReportGracePeriodElapsed, type ClusterView, type ServerView } from '../situation';
-import { mergeConfirmedLsns, type ConfirmedLsns } from '../replication/confirmed';
+import { mergeConfirmedLsns } from '../replication/confirmed';
+import { type ConfirmedLsns } from '../replication/types';
 import { type PrimaryPosition } from '../state';
 
 /**

@@ -1,6 +1,6 @@
 /** Adds the steps of a major upgrade to a server's assignment. */
 import { listUsableBackups } from '../conditions/recovery';
-import { type AssignedTask, type Assignment, type Upstream } from '../protocol';
+import { type AssignedTask, type Assignment } from '../protocol';
 import { type ClusterView, type ServerView } from '../situation';
 import { hasRetiredArchiveExpired, isUndoneSystem } from './expiry';
 import { type MajorUpgradeOrder, type UpgradeFollowUp } from './protocol';
@@ -11,6 +11,7 @@ import { listSystemChanges } from './history';
 import { POSTGRES_VERSIONS } from '../building/build-config';
 import { type RetentionSpec } from '../spec/spec';
 import { findOffSiteCatalogue } from '../remote/status';
+import { type Upstream } from '../replication/types';
 import { effectiveOffSiteRetention, withTiersAsWindow } from '../retention/off-site';
 
 /** `upstream` returns the primary's connection details. */

@@ -1,8 +1,7 @@
 /** The parts of reports and assignments that concern major upgrades. */
 import { type Lsn } from '../postgres/lsn';
-import { type Upstream } from '../protocol';
 import { type SystemChange, type UpgradeTarget } from './types';
-import { type WalPosition } from '../replication/timelines';
+import { type Upstream, type WalPosition } from '../replication/types';
 import { type BackupSummary } from '../backup/task';
 
 /** A step that the instance manager runs as part of its task. */

@@ -22,7 +22,7 @@ import { type MajorUpgradeTask, type OriginalData } from './types';
 import { buildOffSiteStatus, findOffSiteProblem } from '../remote/status';
 import { formatMegabytes } from '../spec/quantities';
 import { PROTOCOL_0_4_0, type Report } from '../protocol';
-import { type WalPosition } from '../replication/timelines';
+import { type WalPosition } from '../replication/types';
 import { getDataPosition, isWalEndReportPending } from '../servers/data-position';
 import { findLinkingDelay, listCurrentStandbys } from './linking';
 

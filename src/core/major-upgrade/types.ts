@@ -9,7 +9,7 @@
  * The step to `starting` is the commit point. Before it, the new data directory has never run and
  * can be discarded. After it, only a user can return to the old version.
  */
-import { type WalPosition } from '../replication/timelines';
+import { type WalPosition } from '../replication/types';
 
 export type MajorUpgradePhase =
   /** Waiting for the image, the rehearsal or a user's confirmation. */

@@ -18,12 +18,8 @@ import { REPLICATION_ROLE, serverOfHostName } from '../names';
 import { buildSessionOptions } from './session';
 import { type ArchiveSpec, type DelayedStandbySpec } from '../spec/spec';
 import { renderSynchronousStandbyNames } from '../replication/sync';
-import {
-  type InstanceSettings,
-  type ServerLocation,
-  type SyncStandbySet,
-  type Upstream,
-} from '../protocol';
+import { type InstanceSettings, type SyncStandbySet } from '../protocol';
+import { type ServerLocation, type Upstream } from '../replication/types';
 
 /** Local properties of a server and its host. */
 export interface ServerEnvironment {

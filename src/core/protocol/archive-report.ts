@@ -4,7 +4,7 @@ import type { RecoveryWindowReport } from '../archive/window-report';
 import type { VolumeSpace } from '../disk-space';
 import type { Lsn } from '../postgres/lsn';
 import type { OffSiteStoreReport } from '../remote/report';
-import type { TimelineHistoryEntry } from '../replication/timelines';
+import type { TimelineHistoryEntry } from '../replication/types';
 import type { ServerProblem } from './report';
 
 /** The status of WAL archiving on this server. */

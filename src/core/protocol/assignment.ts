@@ -7,6 +7,7 @@ import type { MajorUpgradeOrder, UpgradeFollowUp } from '../major-upgrade/protoc
 import type { LoginRotations } from '../postgres/logins';
 import type { Lsn } from '../postgres/lsn';
 import type { StoredOffSite, UploadContext } from '../remote/report';
+import type { Upstream } from '../replication/types';
 import type { BootstrapRestoreConfig } from '../restore/bootstrap';
 import type { ScratchRestoreInstruction } from '../restore/scratch-restore';
 import type { InPlaceRestoreRequest } from '../restore/task';
@@ -292,30 +293,6 @@ export interface HeartbeatResponse {
    * responses that arrive out of order. Absent in earlier versions, which respond only to reports.
    */
   readonly atMs?: number;
-}
-
-/** The network location of a server's PostgreSQL. */
-export interface ServerLocation {
-  readonly server: string;
-  /** Docker host name on the cluster's network. */
-  readonly host: string;
-  /** The address that the server reported. If absent, the client resolves `host`. */
-  readonly address?: string;
-  /** The server is known to support TLS, so connections to it must use TLS. */
-  readonly isEncrypted?: true;
-  readonly port: number;
-}
-
-/**
- * Connection details for the primary, which a standby uses for WAL divergence checks, rewinding and
- * cloning.
- */
-export interface Upstream extends ServerLocation {
-  /** The standby to stream from; absent to stream directly from the primary. */
-  readonly through?: ServerLocation;
-  /** This standby's slot on the server it streams from; null if it replays only archived WAL. */
-  readonly slot: string | null;
-  readonly systemIdentifier: string;
 }
 
 /** The part of the spec from which an instance renders its configuration. */

@@ -4,8 +4,7 @@
  */
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import { type PrimaryReport } from '../protocol';
-
-export type ConfirmedLsns = Readonly<Record<string, Lsn>>;
+import { type ConfirmedLsns } from './types';
 
 /**
  * Uses the replay position, because the flush position can lie inside a record, and a restarted

@@ -4,12 +4,7 @@
  * the PostgreSQL manual).
  */
 import { compareLsn, type Lsn, normalizeLsn } from '../postgres/lsn';
-
-/** An ancestor timeline and the LSN at which the next one branched off. */
-export interface TimelineHistoryEntry {
-  readonly timeline: number;
-  readonly endLsn: Lsn;
-}
+import { type TimelineHistoryEntry } from './types';
 
 /** A server's current timeline and its ancestors, oldest first. */
 export interface TimelineHistory {
@@ -206,9 +201,3 @@ const isSameHistory = (
     const same = other[index];
     return same?.timeline === timeline && compareLsn(same.endLsn, endLsn) === 0;
   });
-
-/** An LSN together with its timeline, without which it cannot be compared with other LSNs. */
-export interface WalPosition {
-  readonly timeline: number;
-  readonly lsn: Lsn;
-}

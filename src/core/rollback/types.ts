@@ -1,5 +1,5 @@
 /** The histories that reveal a rollback, as they appear in messages and records. */
-import { type ConfirmedLsns } from '../replication/confirmed';
+import { type ConfirmedLsns } from '../replication/types';
 
 export interface TermEntry {
   readonly term: number;

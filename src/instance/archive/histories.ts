@@ -23,9 +23,9 @@ import {
   parseTimelineHistory,
   timelineHistoryFileName,
   type TimelineHistory,
-  type TimelineHistoryEntry,
   type TimelineHistoryFiles,
 } from '../../core/replication/timelines';
+import { type TimelineHistoryEntry } from '../../core/replication/types';
 import { type ArchiveStore } from './archive-store';
 import { type PeerArchives } from './peer-archives';
 

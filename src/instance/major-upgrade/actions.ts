@@ -13,7 +13,6 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { UPGRADE_FILE_NAMES } from '../../core/major-upgrade/journal';
 import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';
 import { renderSettings, userParameters } from '../../core/postgres/settings';
-import { type Upstream } from '../../core/protocol';
 import { truncate } from '../../core/truncate';
 import { type ActionContext } from '../action-context';
 import { checkpointBeforeShutdown } from '../postgres/checkpoint';
@@ -40,7 +39,7 @@ import {
   setDiscardedDataAside,
 } from './volume';
 import { COPY_GROWTH } from '../../core/major-upgrade/readiness';
-import { type WalPosition } from '../../core/replication/timelines';
+import { type Upstream, type WalPosition } from '../../core/replication/types';
 import { readLocalWalState } from '../rejoin/compare';
 import { measureWalEnd } from '../rollback/measure-wal';
 import { bundlePath, packBundle } from './bundle';

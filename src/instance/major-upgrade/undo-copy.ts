@@ -32,7 +32,7 @@ import {
 import { OperatingError } from '../../core/errors';
 import { needsUndoCopy, UPGRADE_FILE_NAMES } from '../../core/major-upgrade/journal';
 import { COPY_GROWTH } from '../../core/major-upgrade/readiness';
-import { type WalPosition } from '../../core/replication/timelines';
+import { type WalPosition } from '../../core/replication/types';
 import { type ActionDependencies } from '../action-context';
 import { checkDataVolumeReserve } from '../backup/disk-space';
 import { findWalDamage } from '../backup/verify-contents';

@@ -2,9 +2,10 @@
 import { type Lsn } from '../../core/postgres/lsn';
 import { type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
 import { type InPlaceRestoreRequest } from '../../core/restore/task';
-import { type SyncStandbySet, type AssignedTask, type Upstream } from '../../core/protocol';
+import { type SyncStandbySet, type AssignedTask } from '../../core/protocol';
 import { type ImportSpec } from '../../core/import/task';
 import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';
+import { type Upstream } from '../../core/replication/types';
 
 export type InstanceAction =
   | {

@@ -6,12 +6,12 @@ import {
   type PostgresReport,
   type ServerProblem,
   type AssignedTask,
-  type Upstream,
   type VolumeReport,
 } from '../../core/protocol';
 import { type RejoinState } from '../rejoin/rejoin-method';
 import { type VolumeMarkers } from '../volume/volume';
 import { type UpgradeAttemptReport } from '../../core/major-upgrade/protocol';
+import { type Upstream } from '../../core/replication/types';
 
 /** The operations that the lease permits. */
 export interface LeasePermissions {

@@ -7,12 +7,8 @@
  * after it is assigned a role. A data directory with `standby.signal` becomes primary only by
  * promotion, which starts a new timeline.
  */
-import {
-  type ServerProblem,
-  type AssignedTask,
-  type Upstream,
-  type VolumeTag,
-} from '../../core/protocol';
+import { type ServerProblem, type AssignedTask, type VolumeTag } from '../../core/protocol';
+import { type Upstream } from '../../core/replication/types';
 import { type InPlaceRestoreRequest } from '../../core/restore/task';
 import { type InstanceAction } from './action';
 import { planPrimaryActions } from './primary-actions';

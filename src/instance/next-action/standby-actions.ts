@@ -2,8 +2,9 @@
  * Chooses the actions that make a server a streaming standby, with a rewind or reclone if needed.
  */
 import { getStreamingSource } from '../../core/postgres/settings';
-import { type AssignedTask, type Upstream } from '../../core/protocol';
+import { type AssignedTask } from '../../core/protocol';
 import { type Reason } from '../../core/reasons';
+import { type Upstream } from '../../core/replication/types';
 import { isStreaming } from '../postgres/stream-failures';
 import {
   chooseRejoinMethod,

@@ -8,7 +8,7 @@ import {
   writeFileDurably,
 } from '../../adapters/postgres/durable-files';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
-import { type SyncStandbySet, type Upstream } from '../../core/protocol';
+import { type SyncStandbySet } from '../../core/protocol';
 import {
   MAIN_CONFIG_FILE,
   HBA_FILE,
@@ -31,6 +31,7 @@ import {
   applyRequiredStandbyLimits,
   type ServerEnvironment,
 } from '../../core/postgres/settings';
+import { type Upstream } from '../../core/replication/types';
 
 const STANDBY_SIGNAL = 'standby.signal';
 const KEPT_HBA_FILE = `${HBA_FILE}.kept`;

@@ -8,8 +8,8 @@ import {
   listUpstreamTablespaces,
 } from '../../adapters/postgres/upstream-check';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { type Upstream } from '../../core/protocol';
 import { renderSynchronousStandbyNames } from '../../core/replication/sync';
+import { type Upstream } from '../../core/replication/types';
 import { applyAssignedSettings, startWithPreviousSettings } from './configuration';
 import {
   saveFallbackSettings,

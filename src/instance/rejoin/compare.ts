@@ -21,7 +21,8 @@ import {
 } from '../../adapters/postgres/upstream-check';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
-import { type ControlData, type Upstream } from '../../core/protocol';
+import { type ControlData } from '../../core/protocol';
+import { type Upstream } from '../../core/replication/types';
 import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';
 import { hasBackupLabel } from '../postgres/data-directory';

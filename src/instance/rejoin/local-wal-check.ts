@@ -2,13 +2,13 @@
 import { clearStaleWalPages } from '../../adapters/postgres/wal-pages';
 import { createTimeoutSignal } from '../../adapters/timeout';
 import { errorMessage } from '../../core/errors';
-import { type Upstream } from '../../core/protocol';
 import { hasBackupLabel, readUpstreamConfig } from '../postgres/data-directory';
 import { type ActionDependencies } from '../action-context';
 import { dataDirectory } from '../volume/volume';
 import { readLocalWalState, findAndRecordWalMismatch, getWalDirectory } from './compare';
 import { clearMismatchedWalTail, loadUpstreamContext, type UpstreamContext } from './stray-wal';
 import { type TimelineHistory } from '../../core/replication/timelines';
+import { type Upstream } from '../../core/replication/types';
 import { discardAbandonedWal } from './abandoned-wal';
 
 /**

@@ -4,7 +4,7 @@
  */
 import { queryUpstreamSize } from '../../adapters/postgres/upstream-check';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { type Upstream } from '../../core/protocol';
+import { type Upstream } from '../../core/replication/types';
 import { hasStandbySignal } from '../postgres/data-directory';
 import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';

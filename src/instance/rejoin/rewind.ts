@@ -15,8 +15,8 @@ import {
   listUpstreamTablespaces,
 } from '../../adapters/postgres/upstream-check';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { type Upstream } from '../../core/protocol';
 import { type Reason } from '../../core/reasons';
+import { type Upstream } from '../../core/replication/types';
 import {
   MANAGED_CONFIG_FILES,
   removeStalePidFile,

@@ -16,9 +16,9 @@ import {
 } from '../../adapters/postgres/upstream-check';
 import { formatSegmentName } from '../../core/archive/wal-files';
 import { compareLsn, formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
-import { type Upstream } from '../../core/protocol';
 import { findForkPoint, type TimelineHistory } from '../../core/replication/timelines';
 import { findWalDivergence, type UpstreamWalBytes } from '../../core/postgres/wal-page';
+import { type Upstream } from '../../core/replication/types';
 
 export interface UpstreamContext {
   readonly upstream: Upstream;

@@ -13,7 +13,8 @@ import {
   segmentEndLsn,
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { type PostgresReport, type Upstream } from '../../core/protocol';
+import { type PostgresReport } from '../../core/protocol';
+import { type Upstream } from '../../core/replication/types';
 import { type Archive } from '../archive/archive';
 
 export interface WalSegmentSwitcherOptions {

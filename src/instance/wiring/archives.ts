@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { openOffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { selectVerifiedBackups } from '../../core/archive/backups';
 import { getReportedWalEndPosition } from '../../core/archive/archive-lag';
-import { type Upstream } from '../../core/protocol';
+import { type Upstream } from '../../core/replication/types';
 import { Archive } from '../archive/archive';
 import { BackupManager } from '../backup/backups';
 import { OffSiteUploader } from '../remote/off-site-uploader';

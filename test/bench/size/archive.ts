@@ -18,9 +18,9 @@ import { truncateFileHash } from '../../../src/core/archive/stored-files';
 import { formatSegmentName, segmentStartLsn } from '../../../src/core/archive/wal-files';
 import {
   timelineHistoryFileName,
-  type TimelineHistoryEntry,
   type TimelineHistoryFiles,
 } from '../../../src/core/replication/timelines';
+import { type TimelineHistoryEntry } from '../../../src/core/replication/types';
 import { step } from '../../lab/progress';
 import { run } from '../../lab/shell';
 import { repository } from '../../lab/stage';

@@ -5,12 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { slotName } from '../../../src/core/names';
-import {
-  type InstanceSettings,
-  type Report,
-  type AssignedTask,
-  type Upstream,
-} from '../../../src/core/protocol';
+import { type InstanceSettings, type Report, type AssignedTask } from '../../../src/core/protocol';
+import { type Upstream } from '../../../src/core/replication/types';
 import { eventually } from '../../support/eventually';
 import { FakeLeader } from './fake-leader';
 import { InstanceProcess } from './instance-process';

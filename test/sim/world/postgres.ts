@@ -3,7 +3,8 @@
  * server, and every acknowledgement is reported to the checkers.
  */
 import { type LogicalSlotReport } from '../../../src/core/postgres/logical-slots';
-import { type SyncStandbySet, type Upstream } from '../../../src/core/protocol';
+import { type SyncStandbySet } from '../../../src/core/protocol';
+import { type Upstream } from '../../../src/core/replication/types';
 import { type Network } from '../kernel/network';
 import { type SimProcess } from '../kernel/process';
 import { type Random } from '../kernel/random';
