@@ -2,6 +2,7 @@
 import { findClosestMatch } from '../core/spec/suggestions';
 import { type ServerSpec, type Spec } from '../core/spec/spec';
 import { type ClusterState } from '../core/state';
+import { formatCount } from '../core/plural';
 import { createCommandError } from './exit';
 
 /**
@@ -30,5 +31,5 @@ export function explainBlockedCommits(
   );
   return remainingStandbys.length >= synchronous.number
     ? null
-    : `Synchronous replication requires ${synchronous.number} standby${synchronous.number === 1 ? '' : 's'}, but ${remainingStandbys.length} would remain without ${server}. All writes will block`;
+    : `Synchronous replication requires ${formatCount(synchronous.number, 'standby')}, but ${remainingStandbys.length} would remain without ${server}. All writes will block`;
 }

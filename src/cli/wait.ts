@@ -20,6 +20,7 @@ import { formatMajorUpgrade } from './text/major-upgrade-text';
 import { type OperationKind } from '../core/operations/kinds';
 import { findCancellation } from '../core/transitions/cancellation';
 import { type Reason } from '../core/reasons';
+import { formatCount } from '../core/plural';
 
 export interface ClusterWaitOptions {
   readonly cluster: string;
@@ -225,7 +226,7 @@ function printReady({ output }: CliPorts, { cluster, primary, servers }: Cluster
   // On shared storage, standbys do not run PostgreSQL, so describe them as "ready to take over"
   // instead of "streaming".
   const idle = servers.find(({ state }) => state === 'ready to take over');
-  const standbys = `${count} ${count === 1 ? 'standby' : 'standbys'} ${idle?.state ?? 'streaming'}`;
+  const standbys = `${formatCount(count, 'standby')} ${idle?.state ?? 'streaming'}`;
   const others = count === 0 ? '' : `, ${standbys}`;
   output.print(`${cluster} is ${output.paint('good', 'ready')}: primary ${primary ?? ''}${others}`);
   return EXIT_SUCCESS;

@@ -6,6 +6,7 @@ import {
   truncateNames,
 } from '../../core/major-upgrade/recomputation';
 import { type Spec } from '../../core/spec/spec';
+import { pluralize } from '../../core/plural';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { openDumpPath, openDumpStream, withInputContext } from '../load-file/input';
@@ -66,7 +67,7 @@ export async function loadLocalFile(
     ports.output.print(
       loaded.length === 0
         ? `Loaded ${source}. It has no tables or functions, so no database was changed.`
-        : `Loaded ${source} into ${loaded.length === 1 ? 'database' : 'databases'} ${loaded.join(', ')}.`,
+        : `Loaded ${source} into ${pluralize(loaded.length, 'database', 'databases')} ${loaded.join(', ')}.`,
     );
     return EXIT_SUCCESS;
   } catch (error) {

@@ -12,6 +12,7 @@ import { type CliPorts } from '../ports';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type ObservedNode } from '../../core/observation';
 import { plannedLayout } from '../../core/what-if/quorum-loss';
+import { formatCount } from '../../core/plural';
 
 export interface ValidateOptions {
   readonly file: readonly string[];
@@ -62,7 +63,7 @@ function show({ output }: CliPorts, checked: FileValidationResult): void {
   printFindings(output, checked);
   const { file, spec } = checked;
   if (spec === null) return;
-  const servers = `${spec.servers.length} ${spec.servers.length === 1 ? 'server' : 'servers'}`;
+  const servers = formatCount(spec.servers.length, 'server');
   const valid = output.paint('good', 'valid');
   output.print(`${file}: ${valid} (cluster ${spec.cluster}, ${servers}, primary ${spec.primary})`);
 }

@@ -1,6 +1,7 @@
 /** Formats a server's sessions for `pgswarm top`. */
 import { type ServerActivity, type SessionActivity } from '../../core/activity/sessions';
 import { formatDuration } from '../../core/spec/quantities';
+import { formatCount } from '../../core/plural';
 import { formatTable, wrapText } from './output';
 
 const QUERY_CHARACTERS = 200;
@@ -16,7 +17,7 @@ export function formatActivity(
   const counts = Object.entries(states).toSorted(([a], [b]) => a.localeCompare(b));
   const total = counts.reduce((sum, [, count]) => sum + count, 0);
   const detail = counts.map(([state, count]) => `${count} ${state}`).join(', ');
-  const connections = `${total} ${total === 1 ? 'connection' : 'connections'}`;
+  const connections = formatCount(total, 'connection');
   const speed = rate === null ? 'transaction rate not measured yet' : `${rate} transactions/s`;
   const summary = wrapText(
     `${server}: ${connections}${total === 0 ? '' : ` (${detail})`}, ${speed}`,

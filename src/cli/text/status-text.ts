@@ -25,6 +25,7 @@ import { formatDataLossHistory, summarizeDataLoss } from './data-loss-text';
 import { wrapText, formatTable, type TextStyler, type TextStyle } from './output';
 import { formatAge, formatByteCount } from './quantity-text';
 import { describeEndpoint, describeLoad } from '../../core/endpoint/status';
+import { formatCount } from '../../core/plural';
 import { formatImport } from './import-text';
 import { formatMajorUpgrade } from './major-upgrade-text';
 import { formatOperations } from './operation-text';
@@ -268,7 +269,7 @@ function offSiteText({ offSite }: ClusterStatus): readonly string[] {
 const subscriptionsText = ({ subscriptions = [] }: ClusterStatus): readonly string[] =>
   subscriptions.map(({ name, tables, copied, copiedBytes, lagBytes, ...each }) => {
     const { errors, problem, lacksSince } = each;
-    const failed = errors === 0 ? '' : `, ${errors} ${errors === 1 ? 'error' : 'errors'} so far`;
+    const failed = errors === 0 ? '' : `, ${formatCount(errors, 'error')} so far`;
     if (problem !== null) return `subscription ${name}: stalled${failed}`;
     const size = copiedBytes === 0 ? '' : ` (${formatByteCount(copiedBytes)} in progress)`;
     const copy = copied === tables ? '' : `, ${copied} of ${tables} tables copied${size}`;

@@ -5,6 +5,7 @@ import { quoteForMessage } from '../spec/findings';
 import { type DatabaseSpec, type RoleSpec } from '../spec/spec';
 import { findLoginObstacles, type FindingSettings } from './logins';
 import { type ActivitySample, type CounterAge, type HorizonHolder, type Writer } from './sample';
+import { formatCount } from '../plural';
 
 /** PostgreSQL refuses to assign IDs three million before they wrap around (varsup.c, multixact.c). */
 const STOP_AGE = 2 ** 31 - 1 - 3_000_000;
@@ -41,7 +42,7 @@ const findCorruption = ({ checksumFailures: count }: ActivitySample): ActivityFi
     : {
         type: 'DataIntact',
         reason: 'ChecksumFailures',
-        message: `PostgreSQL has found ${count} checksum ${count === 1 ? 'failure' : 'failures'}`,
+        message: `PostgreSQL has found ${formatCount(count, 'checksum failure')}`,
       };
 
 function findWraparound(

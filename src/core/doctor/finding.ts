@@ -27,7 +27,3 @@ export function joinWithAnd(names: readonly string[]): string {
   const last = names.at(-1) ?? '';
   return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;
 }
-
-/** Chooses the singular or plural form for a count. */
-export const pluralize = (number: number, one: string, many: string): string =>
-  number === 1 ? one : many;

@@ -3,9 +3,10 @@ import { findSwarmLeaderOnPrimaryNode } from '../failover/swarm-lead';
 import { type Spec } from '../spec/spec';
 import { resolveNode } from '../swarm/nodes';
 import { type DiagnosticData, type EngineDiagnostics, type NodeDiagnostics } from './diagnostics';
-import { pluralize, joinWithAnd, type DoctorFinding } from './finding';
+import { joinWithAnd, type DoctorFinding } from './finding';
 import { currentLayout } from '../what-if/quorum-loss';
 import { buildQuorumWarning } from '../what-if/quorum-warning';
+import { pluralize } from '../plural';
 
 interface Nodes {
   readonly nodes: readonly NodeDiagnostics[];

@@ -4,7 +4,8 @@ import { type Spec } from '../spec/spec';
 import { isNewerVersion } from '../versions';
 import { MIN_DOCKER_VERSION } from './engine';
 import { type NodeDiagnostics } from './diagnostics';
-import { pluralize, joinWithAnd, type DoctorFinding } from './finding';
+import { joinWithAnd, type DoctorFinding } from './finding';
+import { pluralize } from '../plural';
 
 interface Nodes {
   readonly nodes: readonly NodeDiagnostics[];

@@ -1,5 +1,6 @@
 /** The status that endpoints send to the servers, which pass it on to the operator. */
 import { type EndpointKind } from './route';
+import { formatCount } from '../plural';
 
 export interface EndpointLoad {
   readonly clients: number;
@@ -75,7 +76,7 @@ export function describeLoad({
   connectionsMax,
 }: EndpointLoad): string {
   return [
-    `${clients} ${clients === 1 ? 'client' : 'clients'}`,
+    formatCount(clients, 'client'),
     ...(waiting === 0 ? [] : [`${waiting} waiting`]),
     ...(connectionsMax === undefined
       ? []

@@ -4,6 +4,7 @@ import { findOffSiteStore } from '../remote/status';
 import { effectiveOffSiteRetention, withTiersAsWindow } from '../retention/off-site';
 import { type ClusterView } from '../situation';
 import { type EarlierBackup } from './protocol';
+import { formatCount } from '../plural';
 
 export interface EarlierBackupStatus extends EarlierBackup {
   readonly on: readonly string[];
@@ -48,6 +49,6 @@ function describeExpiry(
     maxAgeMs === null
       ? []
       : [new Date(Date.parse(retired.at) + maxAgeMs).toISOString().slice(0, 10)];
-  const count = keep === null ? [] : [`${keep} new ${keep === 1 ? 'backup' : 'backups'}`];
+  const count = keep === null ? [] : [formatCount(keep, 'new backup')];
   return `after ${[...date, ...count].join(' and ')}`;
 }

@@ -5,6 +5,7 @@ import { type SyncReplicationSpec } from '../spec/spec';
 import { type SyncReplicationState } from '../state';
 import { listRemainingStandbys } from './substitutes';
 import { isAnyUpdatePending } from './removal';
+import { pluralize } from '../plural';
 
 /** Returns what the declared durability is waiting for, or null if it can take effect. */
 export function findDurabilityBlocker(
@@ -16,7 +17,7 @@ export function findDurabilityBlocker(
   const hasSpare = listRemainingStandbys(view).length > number;
   if (!hasSpare && isAnyUpdatePending(view)) return 'the servers have been updated';
   return (guaranteed?.number ?? 0) < number
-    ? `${number} ${number === 1 ? 'standby has' : 'standbys have'} caught up`
+    ? `${number} ${pluralize(number, 'standby has', 'standbys have')} caught up`
     : null;
 }
 

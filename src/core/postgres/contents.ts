@@ -1,3 +1,5 @@
+import { pluralize } from '../plural';
+
 /**
  * Database contents that warrant a warning: indexes built with a different collation version than
  * the image provides, and objects that do not survive a change of primary. Each server reports
@@ -66,7 +68,11 @@ export function describeUnreplicatedObjects(
 ): readonly string[] {
   if (contents === undefined) return [];
   const { unlogged, slots } = contents;
-  const tables = unlogged.count === 1 ? 'an unlogged table' : `${unlogged.count} unlogged tables`;
+  const tables = pluralize(
+    unlogged.count,
+    'an unlogged table',
+    `${unlogged.count} unlogged tables`,
+  );
   const names = slots.slice(0, MAX_LISTED_NAMES).map(({ name }) => name);
   return [
     ...(unlogged.count === 0

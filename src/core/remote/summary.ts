@@ -1,5 +1,6 @@
 /** Formats the off-site status as a one-line summary. */
 import { type OffSiteStatus } from './status';
+import { formatCount } from '../plural';
 
 export function formatOffSiteSummary(status: OffSiteStatus): string {
   const { restorableUntil, problem, progress, oldKeysNeeded, warnings = [] } = status;
@@ -23,12 +24,9 @@ export function formatOffSiteSummary(status: OffSiteStatus): string {
 function details({ server, backups, waiting }: OffSiteStatus): string {
   if (server === null) return '';
   const facts = [
-    ...(backups === null ? [] : [count(backups, 'backup')]),
-    ...(waiting === null || waiting === 0 ? [] : [`${count(waiting, 'file')} waiting`]),
+    ...(backups === null ? [] : [formatCount(backups, 'backup')]),
+    ...(waiting === null || waiting === 0 ? [] : [`${formatCount(waiting, 'file')} waiting`]),
     `uploader ${server}`,
   ];
   return ` (${facts.join(', ')})`;
 }
-
-const count = (number: number, noun: string): string =>
-  `${number} ${noun}${number === 1 ? '' : 's'}`;

@@ -32,6 +32,7 @@ import {
   type ReplicationTree,
 } from './tree';
 import { describeDiskFault, hasPersistentDiskFault } from '../servers/disk-health';
+import { pluralize } from '../plural';
 
 /** How long a standby must stream without interruption before it is used as an upstream. */
 export const UPSTREAM_STABILIZATION_MS = 20_000;
@@ -189,7 +190,7 @@ function checkDirectStandbyCount(view: ClusterView, server: ServerView): string 
       checkUpstreamHealth(view, name, isCurrentUpstream) === null,
   );
   if (direct.length >= needed) return null;
-  const wanted = needed === 1 ? 'one promotable standby' : `${needed} promotable standbys`;
+  const wanted = pluralize(needed, 'one promotable standby', `${needed} promotable standbys`);
   const who = direct.map(({ name }) => name).join(' and ') || 'none';
   return `at least ${wanted} must stream directly from the primary (other direct standbys: ${who})`;
 }

@@ -9,6 +9,7 @@ import { type ClusterView } from '../situation';
 import { clearArchivePause } from '../transitions/maintenance';
 import { buildStateUpdateSteps, rule, type FailedCondition, type Rule } from './rule';
 import { type Reason } from '../reasons';
+import { pluralize } from '../plural';
 
 /**
  * How long archiving must keep failing before the failure is reported. Brief failures are ignored
@@ -148,4 +149,4 @@ function collectFromArchives<Found>(
 const duration = (ms: number): string => formatDuration(Math.round(ms / 1000) * 1000);
 
 const describeWaitingFiles = (count: number): string =>
-  count === 1 ? '1 file is waiting' : `${count} files are waiting`;
+  pluralize(count, '1 file is waiting', `${count} files are waiting`);

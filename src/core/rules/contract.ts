@@ -19,6 +19,7 @@ import { type PromotionRequest } from '../state';
 import { recordLeaseContract, clearPromotionForceFlags } from '../transitions/roles';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { nextSelfRenewalStage } from '../failover/self-renewal';
+import { formatCount } from '../plural';
 
 function describeContract(contract: LeaseContract | null): string {
   if (contract === null) return 'no lease';
@@ -26,7 +27,7 @@ function describeContract(contract: LeaseContract | null): string {
   const without =
     skipped === 0
       ? ''
-      : `; lease extensions tolerate ${skipped} unreachable ${skipped === 1 ? 'standby' : 'standbys'}`;
+      : `; lease extensions tolerate ${formatCount(skipped, 'unreachable standby')}`;
   return `${contract.ttlMs / 1000} s lease; failover candidates: ${contract.peers.join(', ') || 'none'}${without}`;
 }
 

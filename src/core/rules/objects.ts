@@ -25,6 +25,7 @@ import { type ServiceDrift, findServiceDrifts } from '../swarm/drift';
 import { isAwaitingImage } from '../swarm/image-checks';
 import { findPendingNode } from '../membership/placement';
 import { type Reason } from '../reasons';
+import { pluralize } from '../plural';
 
 const notReady = (reason: Reason): FailedCondition => ({ type: 'ObjectsReady', reason });
 
@@ -237,7 +238,7 @@ export const swarmObjectRules: readonly Rule[] = [
         : missing.map((secret) => ({ kind: 'create-secret', secret }));
     },
     because: (steps) =>
-      `${steps.length} of the cluster's secrets ${steps.length === 1 ? 'is' : 'are'} missing`,
+      `${steps.length} of the cluster's secrets ${pluralize(steps.length, 'is', 'are')} missing`,
     steps: (steps) => steps,
   }),
   rule<ServerView>({
@@ -274,7 +275,7 @@ export const swarmObjectRules: readonly Rule[] = [
       return missing.length === 0 ? null : missing;
     },
     because: (missing) =>
-      `${missing.map(({ server }) => server).join(' and ')} ${missing.length === 1 ? 'has' : 'have'} no service`,
+      `${missing.map(({ server }) => server).join(' and ')} ${pluralize(missing.length, 'has', 'have')} no service`,
     steps: (missing) => missing.map((service) => ({ kind: 'create-service', service })),
   }),
   rule<ServiceDrift>({

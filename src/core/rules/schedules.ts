@@ -16,6 +16,7 @@ import {
 import { describeTaskWait, chooseBackupServer } from './backup';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { findOperationBlocker } from '../operations/active';
+import { formatCount } from '../plural';
 
 type Schedules = ClusterState['schedules'];
 
@@ -177,4 +178,4 @@ const describe = (schedules: Schedules): string =>
 const describeDueRuns = ({ at, count }: DueCronRuns, since: string): string =>
   count === 1
     ? `due at ${at}`
-    : `due at ${at}, with ${count - 1} missed ${count === 2 ? 'run' : 'runs'} since ${since}`;
+    : `due at ${at}, with ${formatCount(count - 1, 'missed run')} since ${since}`;

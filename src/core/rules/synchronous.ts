@@ -29,6 +29,7 @@ import { isContainerBeingReplaced } from '../swarm/drift';
 import { isChangingNode } from '../membership/placement';
 import { isAnyPromotable } from '../failover/contract';
 import { type Reason } from '../reasons';
+import { formatCount, pluralize } from '../plural';
 
 const notSynchronous = (reason: Reason): FailedCondition => ({ type: 'Synchronous', reason });
 
@@ -163,7 +164,7 @@ export const synchronousReplicationRules: readonly Rule[] = [
       return wanted.names.length - absent.length < wanted.number ? absent : null;
     },
     because: (absent, { state }) =>
-      `writes are blocked: each commit must reach ${describeSyncSet(state.sync.wanted)}, but ${absent.join(' and ')} ${absent.length === 1 ? 'is' : 'are'} not streaming`,
+      `writes are blocked: each commit must reach ${describeSyncSet(state.sync.wanted)}, but ${absent.join(' and ')} ${pluralize(absent.length, 'is', 'are')} not streaming`,
     condition: notSynchronous('SyncStandbyMissing'),
   }),
   rule<string>({
@@ -216,7 +217,7 @@ export const synchronousReplicationRules: readonly Rule[] = [
       return state.primary !== null && (state.sync.wanted?.number ?? 0) < number ? number : null;
     },
     because: (number, { state }) =>
-      `commits currently wait for ${describeSyncSet(state.sync.wanted)}, but the spec requires ${number} synchronous ${number === 1 ? 'standby' : 'standbys'}. Until enough standbys are streaming, a failover may lose acknowledged commits`,
+      `commits currently wait for ${describeSyncSet(state.sync.wanted)}, but the spec requires ${formatCount(number, 'synchronous standby')}. Until enough standbys are streaming, a failover may lose acknowledged commits`,
     condition: notSynchronous('SyncReduced'),
   }),
 ];

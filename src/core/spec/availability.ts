@@ -20,6 +20,7 @@ import { DEFAULTS } from './generated';
 import { findClosestMatch } from './suggestions';
 import { checkUpstreams } from './upstream-checks';
 import { describeUnsafeCommitMode } from './unprotected-commits';
+import { pluralize } from '../plural';
 
 /** Validates `replication` and `failover` against the declared servers. */
 export function checkHighAvailabilitySpec(spec: SpecDraft): ValidationFinding[] {
@@ -55,7 +56,7 @@ function checkNumber({ servers, replication }: SpecDraft): ValidationFinding[] {
   if (standbys < 0) return [];
   if (number > standbys) return [tooMany(at, number, standbys)];
   if (number < standbys || durability !== 'required') return [];
-  const all = standbys === 1 ? 'the only standby' : `each of the ${standbys} standbys`;
+  const all = pluralize(standbys, 'the only standby', `each of the ${standbys} standbys`);
   return [
     createFieldWarning(
       at,
@@ -66,7 +67,7 @@ function checkNumber({ servers, replication }: SpecDraft): ValidationFinding[] {
 }
 
 function tooMany(at: string, number: number, standbys: number): ValidationFinding {
-  const wanted = number === 1 ? 'a standby' : `${number} standbys`;
+  const wanted = pluralize(number, 'a standby', `${number} standbys`);
   const message = `synchronous replication requires ${wanted}, but ${standbys === 0 ? 'none' : `only ${standbys}`} ${standbys > 1 ? 'are' : 'is'} eligible`;
   const hint =
     standbys === 0

@@ -26,6 +26,7 @@ import {
   type ClusterLayout,
 } from '../what-if/quorum-loss';
 import { buildQuorumWarning, type QuorumWarning } from '../what-if/quorum-warning';
+import { pluralize } from '../plural';
 
 export interface ReliabilityEstimates {
   /**
@@ -296,7 +297,7 @@ function estimateLoss(
   const asynchronousLoss = lossOfAsynchronous(spec, isAutomatic, layout);
   if (synchronous === null) return asynchronousLoss;
   const { number, durability } = synchronous;
-  const awaited = number === 1 ? 'a standby' : `${number} standbys`;
+  const awaited = pluralize(number, 'a standby', `${number} standbys`);
   const uncovered = describeAsyncCommitRisk(spec);
   if (uncovered !== null) {
     const while_ = durability === 'required' ? '' : ' as long as a standby is streaming';
@@ -381,7 +382,7 @@ const formatApproximateSize = (bytes: number): string =>
 function estimateArchiveSpace({ archive, backup, servers }: Spec): DiskSpaceEstimate {
   const { keep, maxAgeMs } = backup.retention;
   const wanted = [
-    ...(keep === null ? [] : [`the newest ${keep === 1 ? 'backup' : `${keep} backups`}`]),
+    ...(keep === null ? [] : [`the newest ${pluralize(keep, 'backup', `${keep} backups`)}`]),
     ...(maxAgeMs === null ? [] : [`a ${formatDuration(maxAgeMs)} recovery window`]),
   ];
   const kept =

@@ -9,6 +9,7 @@ import {
   type ValidationFinding,
 } from './findings';
 import { findClosestMatch } from './suggestions';
+import { pluralize } from '../plural';
 
 /** The server fields needed for upstream validation. */
 interface NamedServer {
@@ -101,7 +102,7 @@ function checkDirect(spec: SpecDraft, servers: readonly NamedServer[]): Validati
   const candidates = direct.filter(({ name }) => failover?.priorities?.[name] !== 0);
   const number = replication?.synchronous?.number ?? 1;
   if (direct.length === standbys.length || candidates.length >= number) return [];
-  const needed = number === 1 ? 'one failover candidate' : `${number} failover candidates`;
+  const needed = pluralize(number, 'one failover candidate', `${number} failover candidates`);
   const who = candidates.map(({ name }) => name).join(' and ') || 'none';
   const message = `\`upstream\` is ignored on all servers, because at least ${needed} must stream directly from ${primary} (candidates configured to stream directly: ${who})`;
   const hint = `remove \`upstream\` from failover candidates until this minimum is met${number > 1 ? ', or lower `replication.synchronous.number`' : ''}`;

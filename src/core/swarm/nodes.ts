@@ -1,6 +1,7 @@
 /** Resolves a server's node selector to exactly one Swarm node, or explains why it cannot. */
 import { type ObservedNode } from '../observation';
 import { type NodeSelector } from '../spec/spec';
+import { pluralize } from '../plural';
 
 export type NodeResolution = { readonly nodeId: string } | { readonly problem: string };
 
@@ -63,7 +64,7 @@ function describeSelector(selector: NodeSelector): string {
   if ('hostname' in selector) return `the host name ${selector.hostname}`;
   if ('id' in selector) return `the ID ${selector.id}`;
   const labels = Object.entries(selector.labels).map(([name, value]) => `${name}=${value}`);
-  return labels.length === 1 ? `the label ${labels.join()}` : `the labels ${labels.join(', ')}`;
+  return `the ${pluralize(labels.length, 'label', 'labels')} ${labels.join(', ')}`;
 }
 
 function describeNodes(nodes: readonly ObservedNode[]): string {

@@ -4,6 +4,7 @@ import { type LosslessFailoverProof } from '../failover/loss-proof';
 import { lagBytes } from '../postgres/lsn';
 import { type WalDivergence } from '../protocol';
 import { MAX_DATA_LOSS_RECORDS, type ClusterState, type DataLoss } from '../state';
+import { formatCount } from '../plural';
 
 /** Replaces the list of data losses and updates the summary of the last failover accordingly. */
 export function setDataLossRecords(state: ClusterState, losses: readonly DataLoss[]): ClusterState {
@@ -148,6 +149,6 @@ export function describeLostTransactions({ transactions, isIncomplete }: WalDive
   if (transactions === 0) {
     return isIncomplete === true ? 'an unknown number of transactions' : 'no transactions';
   }
-  const count = `${transactions} transaction${transactions === 1 ? '' : 's'}`;
+  const count = formatCount(transactions, 'transaction');
   return isIncomplete === true ? `at least ${count}` : count;
 }

@@ -3,6 +3,7 @@
  * and no server can be promoted.
  */
 import { type ObservedNode } from '../observation';
+import { formatCount } from '../plural';
 
 export interface ManagerQuorum {
   readonly all: number;
@@ -24,4 +25,4 @@ export function computeManagerQuorum(
 
 /** Returns a clause such as `1 of 3 managers available (quorum is 2)`. */
 export const describeManagerQuorum = ({ all, left, needed }: ManagerQuorum): string =>
-  `${left} of ${all} manager${all === 1 ? '' : 's'} available (quorum is ${needed})`;
+  `${left} of ${formatCount(all, 'manager')} available (quorum is ${needed})`;

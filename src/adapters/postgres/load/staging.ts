@@ -61,6 +61,7 @@ import {
   runClient,
 } from './client';
 import { EVENT_TRIGGERS_SETTING_SINCE } from '../../../core/postgres/session';
+import { formatCount } from '../../../core/plural';
 
 export interface StagingOptions {
   readonly runner: ClientRunner;
@@ -403,7 +404,7 @@ export class Staging {
       tables: number;
       rows: number;
     }>(this.#options.runner, database, CONTENTS_SUMMARY_SQL);
-    return `${tables} ${tables === 1 ? 'table' : 'tables'}, about ${Math.round(rows)} rows`;
+    return `${formatCount(tables, 'table')}, about ${Math.round(rows)} rows`;
   }
 
   /** The swap may have been committed even if it reports an error. */
