@@ -7,22 +7,7 @@
  * - `full`: ordinary sessions cannot start write transactions, but running ones can finish.
  */
 import { formatDuration, formatSize } from './spec/quantities';
-
-export type DiskSpaceLevel = 'ample' | 'tight' | 'short' | 'full';
-
-/** A volume's disk space, as reported by its server. */
-export interface VolumeSpace {
-  readonly sizeBytes: number;
-  readonly freeBytes: number;
-  /**
-   * Time until the volume is full at its current growth rate; null if usage is not growing or there
-   * is no forecast.
-   */
-  readonly fullInMs: number | null;
-  readonly stage: DiskSpaceLevel;
-  /** Set if the file system loses its contents when the node restarts. */
-  readonly isInMemory?: true;
-}
+import { type DiskSpaceLevel, type VolumeSpace } from './storage/types';
 
 export interface VolumeMeasurement {
   readonly sizeBytes: number;

@@ -12,7 +12,7 @@ import type { RestoreResult, RestoreTask } from './restore/task';
 import type { LeaseContract, WalDivergence, SyncStandbySet } from './protocol';
 import { type ClusterIdentity } from './recovery/identity';
 import { type DetectedRollback, type TermHistory } from './rollback/types';
-import { type ServerStorage, type ServerWithStorage } from './storage/location';
+import { type ServerStorage, type ServerWithStorage } from './storage/types';
 import { type ImportTask } from './import/task';
 import {
   type MajorUpgradeTask,

@@ -3,7 +3,6 @@ import { describeCorruption } from './activity/corruption';
 import { type ArchiveStatus } from './archive/status';
 import { type BackupResult } from './backup/task';
 import { type ScratchRestoreResult } from './restore/scratch-restore';
-import { type VolumeSpace } from './disk-space';
 import { isSameImage, getRecordedImage } from './swarm/image';
 import {
   buildBackupStatuses,
@@ -49,7 +48,7 @@ import { findSubscriptionDataLoss, type Subscription } from './replication/lost-
 import { buildReplicationStatus, type ReplicationStatus } from './replication/replication-status';
 import { describeSyncSet } from './replication/sync';
 import { findUnsynchronizedSlots, type UnsynchronizedSlot } from './replication/subscribers';
-import { findDiskFault, type DiskHealth } from './servers/disk-health';
+import { findDiskFault } from './servers/disk-health';
 import { listEndpointStatuses } from './endpoint/health';
 import { type EndpointStatus } from './endpoint/status';
 import {
@@ -69,6 +68,7 @@ import { readPlacement } from './membership/placement';
 import { isLeaseEnforced } from './failover/contract';
 import { describePlannedWork } from './servers/planned-work';
 import { type EarlierBackupStatus } from './major-upgrade/earlier-backups';
+import { type DiskHealth, type VolumeSpace } from './storage/types';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
-import { type DiskSpaceLevel } from '../../src/core/disk-space';
 import { type ArchiveReport } from '../../src/core/protocol';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
+import { type DiskSpaceLevel } from '../../src/core/storage/types';
 import { running, spec, withReport } from '../support/world';
 
 const ARCHIVE: ArchiveReport = {

@@ -7,7 +7,7 @@ import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
 import { type DesiredService } from '../../src/core/steps';
 import { MOUNTED_DISK_PATTERN } from '../../src/core/storage/archive-disk';
-import { type ServerStorage } from '../../src/core/storage/location';
+import { type ServerStorage } from '../../src/core/storage/types';
 import { running, spec, withReport, withSwarm } from '../support/world';
 
 const SOURCE = '/mnt/bulk/pgswarm.orders.pg2.archive';

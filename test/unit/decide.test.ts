@@ -16,7 +16,6 @@ import {
   type BackupSummary,
   type BackupTask,
 } from '../../src/core/backup/task';
-import { type VolumeSpace } from '../../src/core/disk-space';
 import { type ObservedTask } from '../../src/core/observation';
 import {
   PROTOCOL_0_2_0,
@@ -37,6 +36,7 @@ import { volumeIdForTerm } from '../../src/core/shared-storage/shared-storage';
 import { unregisterVolume } from '../../src/core/transitions/roles';
 import { type ScheduleSpec, type Spec, type SubscriptionSpec } from '../../src/core/spec/spec';
 import { type ClusterSnapshot } from '../../src/core/situation';
+import { type VolumeSpace } from '../../src/core/storage/types';
 import {
   empty,
   round,

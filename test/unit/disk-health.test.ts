@@ -10,12 +10,12 @@ import { createWriteProbe, type WriteProbe } from '../../src/adapters/write-prob
 import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { collectClusterSamples } from '../../src/core/metrics/cluster';
-import { type DiskHealth } from '../../src/core/servers/disk-health';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
 import { checkSpecValueRanges } from '../../src/core/spec/bounds';
 import { applySpecDefaults } from '../../src/core/spec/defaults';
 import { buildClusterStatus, type ClusterStatus } from '../../src/core/status';
+import { type DiskHealth } from '../../src/core/storage/types';
 import { DiskHealthMonitor } from '../../src/instance/volume/disk-health-monitor';
 import { document } from '../support/documents';
 import { running, spec, withReport } from '../support/world';

@@ -3,8 +3,8 @@ import {
   describeVolumeSpace,
   freeSpaceThresholds,
   classifyVolumeSpace,
-  type DiskSpaceLevel,
 } from '../../src/core/disk-space';
+import { type DiskSpaceLevel } from '../../src/core/storage/types';
 
 const MB = 1024 ** 2;
 const GB = 1024 ** 3;

@@ -7,7 +7,6 @@ import { expect } from 'chai';
 import { explainQueryFailure } from '../../src/adapters/postgres/failures';
 import { CATALOG_LOCKED } from '../../src/core/activity/logins';
 import { buildAssignment } from '../../src/core/assignment';
-import { type VolumeSpace } from '../../src/core/disk-space';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { desiredLeaseContract } from '../../src/core/failover/contract';
 import { decide, RULES } from '../../src/core/decide';
@@ -21,6 +20,7 @@ import {
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
 import { type ClusterState, type PromotionRequest } from '../../src/core/state';
+import { type VolumeSpace } from '../../src/core/storage/types';
 import {
   afterRecord,
   NOW_MS,

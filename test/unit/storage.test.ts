@@ -16,7 +16,8 @@ import { deletedClusterIdentity, withIdentity } from '../../src/core/recovery/id
 import { createInitialClusterState, type ClusterState } from '../../src/core/state';
 import { type DesiredServiceSpec } from '../../src/core/steps';
 import { withRecordedStorage } from '../../src/core/storage/active';
-import { volumeSource, type ServerStorage } from '../../src/core/storage/location';
+import { volumeSource } from '../../src/core/storage/location';
+import { type ServerStorage } from '../../src/core/storage/types';
 import { mergeUserSettings } from '../../src/core/swarm/user-settings';
 import { listExistingClusters } from '../../src/operator/accept-spec';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';

@@ -9,7 +9,8 @@ import {
   serverDataLocation,
   serverVolumeNames as namesOfVolumes,
 } from '../../core/spec/volumes';
-import { VOLUME_KINDS, volumeSource } from '../../core/storage/location';
+import { volumeSource } from '../../core/storage/location';
+import { VOLUME_KINDS } from '../../core/storage/types';
 import { type Store, type StoredRecord } from '../../core/ports';
 import { listClusterNames, loadCluster, readSpec, type LoadedCluster } from '../cluster';
 import { type ClusterView, type ServerView } from '../../core/situation';

@@ -1,6 +1,6 @@
 /** Builds the archive section of a server's status. */
-import { type VolumeSpace } from '../disk-space';
 import { type ArchiveReport } from '../protocol';
+import { type VolumeSpace } from '../storage/types';
 import { type RecoveryWindowReport } from './window-report';
 
 export interface ArchiveStatus {

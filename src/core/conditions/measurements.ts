@@ -4,8 +4,8 @@
  */
 import { getReportedWalEndPosition } from '../archive/archive-lag';
 import { buildArchiveStatus, type ArchiveStatus } from '../archive/status';
-import { type VolumeSpace } from '../disk-space';
 import { type Report } from '../protocol';
+import { type VolumeSpace } from '../storage/types';
 import {
   ARCHIVE_CONTENTS_MEASUREMENT,
   ARCHIVE_LAG_MEASUREMENT,

@@ -1,8 +1,9 @@
 /** The databases that a load has replaced, which are kept so that it can be undone. */
-import { freeSpaceThresholds, type VolumeSpace } from '../disk-space';
+import { freeSpaceThresholds } from '../disk-space';
 import { quoteSqlIdentifier, quoteSqlLiteral } from '../postgres/declared';
 import { buildRestoreModeSql } from '../postgres/timescaledb';
 import { type ActivityFinding } from '../protocol';
+import { type VolumeSpace } from '../storage/types';
 import { STAGING_DATABASE_PREFIX } from './sql';
 
 /** Followed by the time of the swap, in milliseconds since the epoch. */

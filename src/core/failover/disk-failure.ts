@@ -1,8 +1,9 @@
 /** Decides whether to fail over when the primary's data disk is hung or returning errors. */
-import { DEFAULT_DISK_TIMEOUT_MS, type DiskHealth } from '../servers/disk-health';
+import { DEFAULT_DISK_TIMEOUT_MS } from '../servers/disk-health';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterView, type ServerView } from '../situation';
 import { formatDuration } from '../spec/quantities';
+import { type DiskHealth } from '../storage/types';
 import { evaluateFailoverCandidates } from './candidates';
 
 /** If a failover could lose commits, a failing disk is given this long to recover. */

@@ -1,7 +1,7 @@
 /** Exposes each server's status as metrics. */
-import { type VolumeSpace } from '../disk-space';
 import { type ReplicationStatus } from '../replication/replication-status';
 import { type ServerStatus } from '../status';
+import { type VolumeSpace } from '../storage/types';
 import {
   gauge,
   buildEnumSamples,

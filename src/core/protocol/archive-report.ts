@@ -1,10 +1,10 @@
 /** The parts of a report that describe the archive and the off-site copy. */
 import type { SegmentRange } from '../archive/inventory';
 import type { RecoveryWindowReport } from '../archive/window-report';
-import type { VolumeSpace } from '../disk-space';
 import type { Lsn } from '../postgres/lsn';
 import type { OffSiteStoreReport } from '../remote/report';
 import type { TimelineHistoryEntry } from '../replication/types';
+import type { VolumeSpace } from '../storage/types';
 import type { ServerProblem } from './report';
 
 /** The status of WAL archiving on this server. */

@@ -3,7 +3,6 @@ import { type DownloadDamage } from '../remote/known-damage';
 import type { ServerActivity } from '../activity/sessions';
 import type { DumpLoadProgress } from '../backup/load';
 import type { BackupSummary, BackupTaskProgress } from '../backup/task';
-import type { VolumeSpace } from '../disk-space';
 import type { EndpointStatus } from '../endpoint/status';
 import type { ImportReport } from '../import/task';
 import type { MajorUpgradeReport } from '../major-upgrade/protocol';
@@ -14,7 +13,6 @@ import type { Lsn } from '../postgres/lsn';
 import type { ScratchRestoreProgress } from '../restore/scratch-restore';
 import type { RestoreFeasibility, RestoreProgress } from '../restore/task';
 import type { VolumeLedger } from '../rollback/types';
-import type { DiskHealth } from '../servers/disk-health';
 import type { WorkerReport } from '../workers';
 import type { ArchiveReport, OffSiteReport } from './archive-report';
 import type { AssignedTask, LeaseContract } from './assignment';
@@ -28,6 +26,7 @@ import type {
   WalDivergence,
 } from './postgres-report';
 import { type Reason } from '../reasons';
+import type { DiskHealth, VolumeSpace } from '../storage/types';
 
 export interface Report {
   readonly cluster: string;

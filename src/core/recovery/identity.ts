@@ -10,7 +10,8 @@ import { describeBootstrapRestore } from '../restore/bootstrap';
 import { type Spec, type SpecRecord } from '../spec/spec';
 import { type ClusterState } from '../state';
 import { recordedStorage } from '../storage/active';
-import { volumeSource, type ServerWithStorage } from '../storage/location';
+import { volumeSource } from '../storage/location';
+import { type ServerWithStorage } from '../storage/types';
 
 export const identityRecordName = (cluster: string): string => `pgswarm.${cluster}.identity`;
 

@@ -1,5 +1,5 @@
 /** Rules that warn about low disk space and report how pgswarm has responded. */
-import { describeVolumeSpace, type VolumeSpace } from '../disk-space';
+import { describeVolumeSpace } from '../disk-space';
 import { type LogicalSlot } from '../postgres/contents';
 import { isSlotCreatedOnPrimary } from '../replication/subscribers';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
@@ -9,6 +9,7 @@ import { type ServerView, type ClusterView } from '../situation';
 import { rule, type ConditionType, type Rule } from './rule';
 import { findServersWithAbandonedSlots } from '../replication/abandoned-slots';
 import { type Reason } from '../reasons';
+import { type VolumeSpace } from '../storage/types';
 
 interface LowSpaceVolume {
   readonly server: ServerView;

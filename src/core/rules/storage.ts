@@ -3,12 +3,8 @@ import { describeUnresponsiveServer } from '../servers/unresponsive';
 import { type ClusterView, type ServerView } from '../situation';
 import { serverDataLocation } from '../spec/volumes';
 import { type StorageMove } from '../state';
-import {
-  describeStorageChange,
-  volumeSource,
-  VOLUME_KINDS,
-  type ServerWithStorage,
-} from '../storage/location';
+import { describeStorageChange, volumeSource } from '../storage/location';
+import { type ServerWithStorage, VOLUME_KINDS } from '../storage/types';
 import { hasServiceDrifted, isContainerBeingReplaced } from '../swarm/drift';
 import { clearStorageMove, commitStorageMove, recordStorage } from '../transitions/storage';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';

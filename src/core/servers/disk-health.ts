@@ -1,17 +1,6 @@
 /** Interprets the result of the write probe that each server runs on its data disk. */
 import { type ServerView } from '../situation';
-
-export interface DiskHealth {
-  /** The state of the disk. A slow or full disk is still considered `ok` as long as it responds. */
-  readonly state: 'ok' | 'stalled' | 'failing';
-  /**
-   * How long the disk has been in this state. A stall is measured from the last time that I/O made
-   * progress.
-   */
-  readonly stateAgeMs: number;
-  /** The latest I/O error of a failing disk. */
-  readonly error?: string;
-}
+import { type DiskHealth } from '../storage/types';
 
 /** A disk is reported as stalled after this long without progress. */
 export const DISK_STALLED_AFTER_MS = 5_000;

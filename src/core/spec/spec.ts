@@ -1,7 +1,7 @@
 import { type Commit, type AppliedGitRevision } from '../git/source';
 import { type RemoteArchiveSpec } from '../remote/spec';
 import { type BootstrapRestoreConfig } from '../restore/bootstrap';
-import { type ServerStorage } from '../storage/location';
+import { type ServerStorage } from '../storage/types';
 import { type ImportSpec } from '../import/task';
 
 /**

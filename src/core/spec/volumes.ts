@@ -1,6 +1,7 @@
 /** The volume names and paths that hold a cluster's data. */
 import { sharedVolumeName } from '../names';
-import { isHostDirectory, volumeSource, type VolumeKind } from '../storage/location';
+import { isHostDirectory, volumeSource } from '../storage/location';
+import { type VolumeKind } from '../storage/types';
 import { type Spec } from './spec';
 
 const sourceOf = ({ cluster, servers }: Spec, name: string, kind: VolumeKind): string =>

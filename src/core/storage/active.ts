@@ -5,7 +5,8 @@
 import { type PostgresCluster } from '../spec/generated';
 import { type Spec } from '../spec/spec';
 import { type ClusterState } from '../state';
-import { locationDigest, type ServerStorage } from './location';
+import { locationDigest } from './location';
+import { type ServerStorage } from './types';
 
 /**
  * Returns the destination of the server's pending storage move, or null if there is none. The

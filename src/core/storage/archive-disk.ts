@@ -11,7 +11,8 @@ import { type DesiredService, type DesiredServiceSpec } from '../steps';
 import { ARCHIVE_MOUNT_PATH } from '../swarm/desired';
 import { readServiceImage } from '../swarm/image';
 import { buildCheckService, DISK_CHECK_SUFFIX } from '../swarm/image-checks';
-import { volumeSource, type VolumeKind } from './location';
+import { volumeSource } from './location';
+import { type VolumeKind } from './types';
 
 const CHECK_INTERVAL_NS = 2_000_000_000;
 const CHECK_TARGET = '/disk';

@@ -5,7 +5,8 @@ import { type ExistingCluster } from '../spec/existing-clusters';
 import { createFieldError, quoteForMessage, type ValidationFinding } from '../spec/findings';
 import { type NodeSelector } from '../spec/spec';
 import { resolveNode } from '../swarm/nodes';
-import { VOLUME_KINDS, volumeSource, type VolumeKind } from './location';
+import { volumeSource } from './location';
+import { VOLUME_KINDS, type VolumeKind } from './types';
 
 type LocationDraft = NonNullable<NonNullable<ServerDraft['storage']>['data']>;
 

@@ -1,23 +1,12 @@
 /** Resolves the location of a server's data or archive to a host directory or a Docker volume. */
 import { archiveVolumeName, dataVolumeName } from '../names';
-
-export const VOLUME_KINDS = ['data', 'archive'] as const;
-export type VolumeKind = (typeof VOLUME_KINDS)[number];
-
-export type StorageLocation =
-  /** The mount point of a disk on the server's node. */
-  | { readonly path: string }
-  | { readonly driver: string; readonly options: Readonly<Record<string, string>> };
-
-/**
- * The storage locations of a server's data and archive. Each defaults to an ordinary Docker volume.
- */
-export type ServerStorage = Readonly<Partial<Record<VolumeKind, StorageLocation>>>;
-
-export interface ServerWithStorage {
-  readonly name: string;
-  readonly storage?: ServerStorage | undefined;
-}
+import {
+  type ServerStorage,
+  type ServerWithStorage,
+  type StorageLocation,
+  VOLUME_KINDS,
+  type VolumeKind,
+} from './types';
 
 /**
  * Returns the mount source, which is either a host directory or a Docker volume name.

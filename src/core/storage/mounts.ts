@@ -1,5 +1,6 @@
 /** Builds the mounts and environment variables for a server's storage locations. */
-import { VOLUME_KINDS, volumeSource, type ServerWithStorage, type VolumeKind } from './location';
+import { volumeSource } from './location';
+import { type ServerWithStorage, VOLUME_KINDS, type VolumeKind } from './types';
 
 interface MountOptions {
   readonly kind: VolumeKind;

@@ -1,7 +1,8 @@
 /** State transitions that record and change a server's storage locations. */
 import { type ClusterState, type StorageMove } from '../state';
 import { recordedStorage } from '../storage/active';
-import { changedVolumeKinds, type ServerStorage } from '../storage/location';
+import { changedVolumeKinds } from '../storage/location';
+import { type ServerStorage } from '../storage/types';
 import { clearRecloneRequest } from './maintenance';
 import { unregisterVolume } from './roles';
 

@@ -39,7 +39,7 @@ import {
   type RecoveryWindowReport,
 } from '../../core/archive/window-report';
 import { type WalRetentionDecision } from '../../core/retention/wal';
-import { classifyVolumeSpace, type VolumeSpace } from '../../core/disk-space';
+import { classifyVolumeSpace } from '../../core/disk-space';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { DEFAULTS } from '../../core/spec/generated';
@@ -81,6 +81,7 @@ import {
 import { workerInterval } from '../workers/interval';
 import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
 import { findTimelineHistory, type TimelineHistory } from '../../core/replication/timelines';
+import { type VolumeSpace } from '../../core/storage/types';
 import { ScrubPosition } from './scrub-position';
 
 export interface ArchiveOptions {

@@ -5,7 +5,6 @@ import {
   type LocalConnection,
   type LocalPostgresAddress,
 } from '../../adapters/postgres/local-connection';
-import { type VolumeSpace } from '../../core/disk-space';
 import {
   choosePreviousToDrop,
   describePreviousDatabases,
@@ -19,6 +18,7 @@ import { buildDropMarkedRolesSql, MARKED_ROLES_SQL } from '../../core/dump-file/
 import { STAGING_DATABASE_PREFIX } from '../../core/dump-file/sql';
 import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { type ActivityFinding, type PostgresReport } from '../../core/protocol';
+import { type VolumeSpace } from '../../core/storage/types';
 import { type LocalState } from '../local-state';
 import { workerInterval } from '../workers/interval';
 import { type Worker } from '../workers/worker';

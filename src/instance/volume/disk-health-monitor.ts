@@ -4,7 +4,8 @@ import { type Log } from '../../adapters/log';
 import { type ProbeError, type WriteProbe } from '../../adapters/write-probe';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type PostgresReport, type Report } from '../../core/protocol';
-import { DISK_STALLED_AFTER_MS, type DiskHealth } from '../../core/servers/disk-health';
+import { DISK_STALLED_AFTER_MS } from '../../core/servers/disk-health';
+import { type DiskHealth } from '../../core/storage/types';
 import { type Worker } from '../workers/worker';
 
 export interface DiskHealthMonitorOptions {
