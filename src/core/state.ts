@@ -2,7 +2,7 @@ import { type TruncatedNameList } from './postgres/contents';
 import { type KnownOffSiteDamage } from './remote/known-damage';
 import { type RecoveryFileExport } from './recovery/freshness';
 import { type LoginRotations } from './postgres/logins';
-import type { ArchivePausesByServer } from './archive/pause';
+import { type ArchivePausesByServer } from './archive/types';
 import type { DumpLoadResult, DumpLoadTask, FileLoad } from './backup/load';
 import type { BackupResult, BackupTask, ScheduleFailure } from './backup/task';
 import type { Lsn } from './postgres/lsn';

@@ -9,9 +9,8 @@ import {
   findMissingSegments,
   mergeSegmentInventories,
   subtractSegmentInventory,
-  type SegmentInventory,
-  type SegmentRange,
 } from '../../src/core/archive/inventory';
+import { type SegmentInventory, type SegmentRange } from '../../src/core/archive/types';
 import { DEFAULT_WAL_SEGMENT_BYTES, type WalSegment } from '../../src/core/archive/wal-files';
 import fc from '../support/properties';
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type SegmentInventory } from '../../src/core/archive/inventory';
+import { type SegmentInventory } from '../../src/core/archive/types';
 import {
   isSegmentInTimelineHistory,
   filterSegmentsByTimelineHistory,

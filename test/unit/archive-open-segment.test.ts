@@ -14,10 +14,8 @@ import {
 } from '../../src/core/archive/archive-lag';
 import { chooseBackup } from '../../src/core/archive/choose-backup';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
-import {
-  extendWindowWithPartialWal,
-  type RecoveryWindowReport,
-} from '../../src/core/archive/window-report';
+import { extendWindowWithPartialWal } from '../../src/core/archive/window-report';
+import { type RecoveryWindowReport } from '../../src/core/archive/types';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { type StandbyReport } from '../../src/core/protocol';
 import {

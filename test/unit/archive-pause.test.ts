@@ -1,9 +1,6 @@
 import { expect } from 'chai';
-import {
-  archivePauseRemainingMs,
-  MAX_ARCHIVE_PAUSE_MS,
-  type ArchivePausesByServer,
-} from '../../src/core/archive/pause';
+import { archivePauseRemainingMs, MAX_ARCHIVE_PAUSE_MS } from '../../src/core/archive/pause';
+import { type ArchivePausesByServer } from '../../src/core/archive/types';
 
 const pauses: ArchivePausesByServer = {
   pg1: { until: '2026-01-01T12:30:00.000Z', by: 'ada' },

@@ -4,7 +4,8 @@ import {
   type BackupReplayRange,
   type BaseBackup,
 } from '../../src/core/archive/backups';
-import { subtractSegmentInventory, type SegmentInventory } from '../../src/core/archive/inventory';
+import { subtractSegmentInventory } from '../../src/core/archive/inventory';
+import { type SegmentInventory } from '../../src/core/archive/types';
 import {
   planRetention,
   type RetentionPlan,

@@ -1,11 +1,10 @@
 import { expect } from 'chai';
 import { type BaseBackup } from '../../src/core/archive/backups';
-import { type SegmentInventory } from '../../src/core/archive/inventory';
+import { type RecoveryWindowReport, type SegmentInventory } from '../../src/core/archive/types';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import {
   selectBestRecoveryWindow,
   buildRecoveryWindowReport,
-  type RecoveryWindowReport,
 } from '../../src/core/archive/window-report';
 import { type TimelineHistoryFiles } from '../../src/core/replication/timelines';
 import { archive, backup, timelineEnd, MORNING_MS, position } from './archive-world';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { type BackupReplayRange, type BaseBackup } from '../../src/core/archive/backups';
-import { type SegmentInventory } from '../../src/core/archive/inventory';
+import { type SegmentInventory } from '../../src/core/archive/types';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import { computeRecoveryWindow, type RecoveryWindow } from '../../src/core/archive/window';
 import { lsnToBytes, type Lsn } from '../../src/core/postgres/lsn';

@@ -1,6 +1,7 @@
 /** Builds LSNs, timelines and archives for tests. Positions are measured in segments. */
 import { type BaseBackup } from '../../src/core/archive/backups';
-import { mergeSegmentInventories, type SegmentInventory } from '../../src/core/archive/inventory';
+import { mergeSegmentInventories } from '../../src/core/archive/inventory';
+import { type SegmentInventory } from '../../src/core/archive/types';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { type TimelineHistoryEntry } from '../../src/core/replication/types';

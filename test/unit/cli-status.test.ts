@@ -4,7 +4,7 @@ import { plainTextStyler } from '../../src/cli/text/output';
 import { formatAge } from '../../src/cli/text/quantity-text';
 import { formatClusterList, formatClusterStatus } from '../../src/cli/text/status-text';
 import { type ArchiveStatus } from '../../src/core/archive/status';
-import { type RecoveryWindowReport } from '../../src/core/archive/window-report';
+import { type RecoveryWindowReport } from '../../src/core/archive/types';
 import { type WalDivergence } from '../../src/core/protocol';
 import { type DataLoss } from '../../src/core/state';
 import {

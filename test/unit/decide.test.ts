@@ -4,7 +4,7 @@
  */
 import { expect } from 'chai';
 import { recordBackupRequest, recordBackupResult } from '../../src/core/transitions/backups';
-import { type RecoveryWindowReport } from '../../src/core/archive/window-report';
+import { type RecoveryWindowReport } from '../../src/core/archive/types';
 import {
   DRILL_RECOVERY_TARGET,
   type ScratchRestoreOutcome,

@@ -6,8 +6,8 @@ import {
   containsSegment,
   filterSegmentsFrom,
   mergeSegmentInventories,
-  type SegmentInventory,
 } from '../../src/core/archive/inventory';
+import { type SegmentInventory } from '../../src/core/archive/types';
 import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/archive/wal-files';
 import { type CataloguedBackup } from '../../src/core/backup/backup';
 import { type OffSiteRetentionSpec } from '../../src/core/remote/spec';

@@ -2,10 +2,8 @@
  * Formats a cluster's status for an 80-column terminal. The current state comes first, followed by
  * any problems.
  */
-import {
-  selectBestRecoveryWindow,
-  type RecoveryWindowPoint,
-} from '../../core/archive/window-report';
+import { selectBestRecoveryWindow } from '../../core/archive/window-report';
+import { type RecoveryWindowPoint } from '../../core/archive/types';
 import { describeCommit } from '../../core/git/source';
 import { formatOffSiteSummary } from '../../core/remote/summary';
 import {

@@ -9,9 +9,8 @@ import {
   filterSegmentsFrom,
   intersectSegmentInventories,
   subtractSegmentInventory,
-  type SegmentInventory,
-  type SegmentRange,
 } from './inventory';
+import { type SegmentInventory, type SegmentRange } from './types';
 import {
   segmentNumberAtLsn,
   segmentNumberBeforeLsn,

@@ -19,11 +19,8 @@ import {
   type BaseBackup,
   type UsableBackup,
 } from './backups';
-import {
-  describeSegmentRange,
-  intersectSegmentInventories,
-  type SegmentInventory,
-} from './inventory';
+import { describeSegmentRange, intersectSegmentInventories } from './inventory';
+import { type SegmentInventory } from './types';
 import { segmentEndLsn, segmentStartLsn } from './wal-files';
 import { filterSegmentsByTimelineHistory } from './lineage-segments';
 import { computeRecoveryWindow, type RecoveryWindow } from './window';

@@ -13,8 +13,8 @@ import {
   filterSegmentsFrom,
   intersectSegmentInventories,
   subtractSegmentInventory,
-  type SegmentInventory,
 } from './inventory';
+import { type SegmentInventory } from './types';
 import { formatSegmentName, segmentNumberBeforeLsn } from './wal-files';
 import { filterSegmentsByTimelineHistory } from './lineage-segments';
 

@@ -4,19 +4,7 @@
  * use the segment size chosen by initdb.
  */
 import { formatSegmentName, type WalSegment } from './wal-files';
-
-/** An inclusive range of segment numbers on one timeline. */
-export interface SegmentRange {
-  readonly timeline: number;
-  readonly from: number;
-  readonly to: number;
-}
-
-/**
- * Segment ranges sorted by timeline and segment number. Overlapping and adjacent ranges are always
- * merged, so each set has exactly one representation.
- */
-export type SegmentInventory = readonly SegmentRange[];
+import { type SegmentInventory, type SegmentRange } from './types';
 
 /** Builds an inventory. The segments may be unordered and contain duplicates. */
 export function createSegmentInventory(segments: Iterable<WalSegment>): SegmentInventory {

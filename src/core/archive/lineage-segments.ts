@@ -5,7 +5,8 @@
  * belongs to the new timeline, and the old timeline's file with that number is excluded.
  */
 import { timelineRanges, type TimelineHistory } from '../replication/timelines';
-import { containsSegment, mergeSegmentInventories, type SegmentInventory } from './inventory';
+import { containsSegment, mergeSegmentInventories } from './inventory';
+import { type SegmentInventory } from './types';
 import { maxSegmentNumber, segmentNumberAtLsn, type WalSegment } from './wal-files';
 
 /**

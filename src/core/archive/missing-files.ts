@@ -10,8 +10,8 @@ import {
   iterateSegments,
   mergeSegmentInventories,
   subtractSegmentInventory,
-  type SegmentInventory,
 } from './inventory';
+import { type SegmentInventory } from './types';
 import { formatSegmentName, type WalFile } from './wal-files';
 import { type WalRetentionDecision } from '../retention/wal';
 import { filterSegmentsByTimelineHistory } from './lineage-segments';

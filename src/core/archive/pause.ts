@@ -3,15 +3,7 @@
  * leader sends the remaining duration to the instance manager. The instance manager runs its own
  * timer, so the pause expires even if no operator is reachable.
  */
-
-/** An archiving pause, as stored for each server in the state record. */
-export interface ArchivePause {
-  /** When the pause expires, as an ISO 8601 timestamp based on the requester's clock. */
-  readonly until: string;
-  readonly by: string;
-}
-
-export type ArchivePausesByServer = Readonly<Record<string, ArchivePause>>;
+import { type ArchivePausesByServer } from './types';
 
 /**
  * Maximum duration of a pause. PostgreSQL retains all unarchived WAL, so a forgotten pause would

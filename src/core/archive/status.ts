@@ -1,7 +1,7 @@
 /** Builds the archive section of a server's status. */
 import { type ArchiveReport } from '../protocol';
 import { type VolumeSpace } from '../storage/types';
-import { type RecoveryWindowReport } from './window-report';
+import { type RecoveryWindowReport } from './types';
 
 export interface ArchiveStatus {
   readonly lastArchivedWal: string | null;

@@ -1,11 +1,6 @@
 /** A set of names that stores WAL segment names as ranges, so that it may contain millions. */
-import {
-  containsSegment,
-  countSegments,
-  iterateSegments,
-  withSegment,
-  type SegmentInventory,
-} from './inventory';
+import { containsSegment, countSegments, iterateSegments, withSegment } from './inventory';
+import { type SegmentInventory } from './types';
 import { formatSegmentName, parseWalSegmentName } from './wal-files';
 
 export class WalNameSet implements Iterable<string> {

@@ -1,9 +1,10 @@
 /** A compact form of the recovery window for server reports, with gaps described as text. */
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { compareLsn } from '../postgres/lsn';
 import { type TimelineHistoryFiles } from '../replication/timelines';
 import { type ArchiveContents } from './backups';
 import { type WalEndPosition } from './archive-lag';
-import { describeSegmentRange, type SegmentRange } from './inventory';
+import { describeSegmentRange } from './inventory';
+import { type RecoveryWindowReport, type SegmentRange } from './types';
 import {
   formatSegmentName,
   segmentNumberAtLsn,
@@ -11,31 +12,6 @@ import {
   type WalFile,
 } from './wal-files';
 import { computeRecoveryWindow, type RecoveryWindow, type RecoveryWindowGap } from './window';
-
-export interface RecoveryWindowReport {
-  readonly timeline: number;
-  /**
-   * The earliest and latest recoverable points. The earliest point is the end of the oldest usable
-   * backup. Null if no backup is usable.
-   */
-  readonly points: {
-    readonly earliest: RecoveryWindowPoint;
-    readonly latest: RecoveryWindowPoint;
-  } | null;
-  /** Why the window is empty or has gaps, or null if it is complete. */
-  readonly because: string | null;
-  /**
-   * True if a backup exists but missing WAL prevents recovery to some later points. This requires
-   * user action.
-   */
-  readonly isDisturbed: boolean;
-}
-
-export interface RecoveryWindowPoint {
-  readonly lsn: Lsn;
-  /** The time of this point (ISO 8601), or null if unknown. */
-  readonly at: string | null;
-}
 
 /** Maximum number of gaps to describe individually. Any further gaps are only counted. */
 const MAX_GAPS_DESCRIBED = 3;

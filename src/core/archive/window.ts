@@ -17,7 +17,8 @@ import {
   type BackupReplayRange,
   type UsableBackup,
 } from './backups';
-import { filterSegmentsFrom, type SegmentInventory, type SegmentRange } from './inventory';
+import { filterSegmentsFrom } from './inventory';
+import { type SegmentInventory, type SegmentRange } from './types';
 import { segmentNumberAtLsn, segmentNumberBeforeLsn } from './wal-files';
 import { filterSegmentsByTimelineHistory } from './lineage-segments';
 

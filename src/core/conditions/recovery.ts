@@ -1,5 +1,6 @@
 /** Condition checks for backups and recoverability. */
-import { selectBestRecoveryWindow, type RecoveryWindowReport } from '../archive/window-report';
+import { selectBestRecoveryWindow } from '../archive/window-report';
+import { type RecoveryWindowReport } from '../archive/types';
 import { SCHEDULE_OVERDUE_THRESHOLD_MS } from '../backup/health';
 import { type BackupSummary } from '../backup/task';
 import { type Report } from '../protocol';

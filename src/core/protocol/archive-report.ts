@@ -1,6 +1,5 @@
 /** The parts of a report that describe the archive and the off-site copy. */
-import type { SegmentRange } from '../archive/inventory';
-import type { RecoveryWindowReport } from '../archive/window-report';
+import type { RecoveryWindowReport, SegmentRange } from '../archive/types';
 import type { Lsn } from '../postgres/lsn';
 import type { OffSiteStoreReport } from '../remote/report';
 import type { TimelineHistoryEntry } from '../replication/types';

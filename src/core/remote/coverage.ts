@@ -3,7 +3,8 @@
  * off-site store.
  */
 import { isUsableBackup, computeReplayRanges, type BaseBackup } from '../archive/backups';
-import { describeSegmentRange, type SegmentRange } from '../archive/inventory';
+import { describeSegmentRange } from '../archive/inventory';
+import { type SegmentRange } from '../archive/types';
 import {
   formatSegmentName,
   parseWalSegmentName,

@@ -1,7 +1,8 @@
 /** Chooses what to bring back from the off-site store for a target that is older than the local archive. */
 import { describeTimelineMismatch, sortByStopLsn, type BaseBackup } from '../archive/backups';
 import { type RestoreRequest } from '../archive/choose-backup';
-import { containsSegment, type SegmentInventory } from '../archive/inventory';
+import { containsSegment } from '../archive/inventory';
+import { type SegmentInventory } from '../archive/types';
 import {
   DEFAULT_WAL_SEGMENT_BYTES,
   parseWalSegmentName,

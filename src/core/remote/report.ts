@@ -3,7 +3,7 @@ import { type Lsn } from '../postgres/lsn';
 import { type BackupSummary } from '../backup/task';
 import { type SystemChange } from '../major-upgrade/types';
 import { type EarlierBackup } from '../major-upgrade/protocol';
-import { type SegmentInventory } from '../archive/inventory';
+import { type SegmentInventory } from '../archive/types';
 
 /** A WAL position that includes every commit acknowledged before the timestamp `at` (ISO 8601). */
 export interface WalPositionAtTimestamp {

@@ -2,7 +2,8 @@
  * An in-memory index of the off-site store. The store can hold a million segments, so the index is
  * modified in place and its summaries are updated incrementally.
  */
-import { mergeSegmentInventories, withSegment, type SegmentInventory } from '../archive/inventory';
+import { mergeSegmentInventories, withSegment } from '../archive/inventory';
+import { type SegmentInventory } from '../archive/types';
 import { parseWalSegmentName } from '../archive/wal-files';
 import { WalNameSet } from '../archive/wal-name-set';
 import {

@@ -1,5 +1,6 @@
 /** Describes an archive's lost and damaged segments, to explain why a restore was rejected. */
-import { describeSegmentRange, type SegmentInventory } from '../archive/inventory';
+import { describeSegmentRange } from '../archive/inventory';
+import { type SegmentInventory } from '../archive/types';
 import { segmentEndLsn } from '../archive/wal-files';
 import { type KnownWalPosition } from './later-wal';
 

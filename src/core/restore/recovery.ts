@@ -1,5 +1,6 @@
 /** Classifies the outcome of a recovery and explains it to the user. */
-import { containsSegment, filterSegmentsFrom, type SegmentInventory } from '../archive/inventory';
+import { containsSegment, filterSegmentsFrom } from '../archive/inventory';
+import { type SegmentInventory } from '../archive/types';
 import {
   formatSegmentName,
   parseWalSegmentName,

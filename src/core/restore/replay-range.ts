@@ -5,8 +5,8 @@ import {
   filterSegmentsFrom,
   createSegmentInventory,
   subtractSegmentInventory,
-  type SegmentInventory,
 } from '../archive/inventory';
+import { type SegmentInventory } from '../archive/types';
 import { segmentNumberAtLsn, segmentNumberBeforeLsn, segmentStartLsn } from '../archive/wal-files';
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import { type SelectedBackup } from './later-wal';

@@ -1,10 +1,7 @@
 /** Combines the retention policy of the archive volumes with the longer one of the off-site store. */
 import { selectBaseBackups, sortByStopLsn, describeTimelineMismatch } from '../archive/backups';
-import {
-  intersectSegmentInventories,
-  subtractSegmentInventory,
-  type SegmentInventory,
-} from '../archive/inventory';
+import { intersectSegmentInventories, subtractSegmentInventory } from '../archive/inventory';
+import { type SegmentInventory } from '../archive/types';
 import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import { segmentNumberAtLsn } from '../archive/wal-files';
 import { type BackupSummary } from '../backup/task';

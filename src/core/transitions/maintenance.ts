@@ -1,5 +1,5 @@
 /** State transitions for maintenance commands and automatic rolling restarts. */
-import { type ArchivePause } from '../archive/pause';
+import { type ArchivePause } from '../archive/types';
 import {
   type ClusterState,
   type ClusterPause,

@@ -14,7 +14,7 @@ import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 
 import { dirname, join } from 'node:path';
 import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 import { syncDirectory, syncFile } from '../../adapters/postgres/durable-files';
-import { type SegmentInventory } from '../../core/archive/inventory';
+import { type SegmentInventory } from '../../core/archive/types';
 import {
   walSubdirectory,
   truncateFileHash,

@@ -20,11 +20,8 @@ import {
   trackArchiveGap,
   type TrackedArchiveGap,
 } from '../../core/archive/gap';
-import {
-  mergeSegmentInventories,
-  subtractSegmentInventory,
-  type SegmentInventory,
-} from '../../core/archive/inventory';
+import { mergeSegmentInventories, subtractSegmentInventory } from '../../core/archive/inventory';
+import { type RecoveryWindowReport, type SegmentInventory } from '../../core/archive/types';
 import { type ArchiveWithKnownPositions } from '../../core/restore/later-wal';
 import { walPositionsFromLostSegments } from '../../core/restore/lost-wal';
 import { formatStoredWalFileName } from '../../core/archive/stored-files';
@@ -34,10 +31,7 @@ import {
   formatWalFileName,
   type WalFile,
 } from '../../core/archive/wal-files';
-import {
-  extendWindowWithPartialWal,
-  type RecoveryWindowReport,
-} from '../../core/archive/window-report';
+import { extendWindowWithPartialWal } from '../../core/archive/window-report';
 import { type WalRetentionDecision } from '../../core/retention/wal';
 import { classifyVolumeSpace } from '../../core/disk-space';
 import { errorMessage, OperatingError } from '../../core/errors';

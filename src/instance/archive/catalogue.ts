@@ -9,8 +9,8 @@ import {
   createSegmentInventory,
   mergeSegmentInventories,
   withSegment,
-  type SegmentInventory,
 } from '../../core/archive/inventory';
+import { type SegmentInventory } from '../../core/archive/types';
 import {
   isPackableSegmentName,
   PACKED_VERSION_BYTES,

@@ -1,7 +1,8 @@
 /** Tracks archived files that were found damaged or deleted and have not been replaced yet. */
 import { readdir } from 'node:fs/promises';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
-import { createSegmentInventory, type SegmentInventory } from '../../core/archive/inventory';
+import { createSegmentInventory } from '../../core/archive/inventory';
+import { type SegmentInventory } from '../../core/archive/types';
 import { parseStoredWalFileName } from '../../core/archive/stored-files';
 import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 

@@ -3,7 +3,8 @@
  * requests neither disturb the server's prefetching nor depend on the server's timeline.
  */
 import { rm } from 'node:fs/promises';
-import { containsSegment, type SegmentInventory } from '../../core/archive/inventory';
+import { containsSegment } from '../../core/archive/inventory';
+import { type SegmentInventory } from '../../core/archive/types';
 import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { type TimelineHistoryFiles } from '../../core/replication/timelines';
 import { WalRestorer, type WalRestorerOptions } from './restorer';

@@ -1,9 +1,7 @@
 /** Computes the point-in-time recovery window of this server's archive. */
 import { type ArchiveContents } from '../../core/archive/backups';
-import {
-  buildRecoveryWindowReport,
-  type RecoveryWindowReport,
-} from '../../core/archive/window-report';
+import { buildRecoveryWindowReport } from '../../core/archive/window-report';
+import { type RecoveryWindowReport } from '../../core/archive/types';
 import { newestTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';
 
 /** Computes the recovery window for the latest timeline. */

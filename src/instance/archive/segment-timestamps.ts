@@ -1,6 +1,6 @@
 /** Maps LSNs to times, using the modification times of archived segments. */
 import { type TimestampedWalPosition } from '../../core/archive/choose-backup';
-import { type SegmentInventory } from '../../core/archive/inventory';
+import { type SegmentInventory } from '../../core/archive/types';
 import { formatSegmentName, segmentEndLsn } from '../../core/archive/wal-files';
 import { type ArchiveStore } from './archive-store';
 

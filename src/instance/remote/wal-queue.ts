@@ -7,8 +7,8 @@ import {
   filterSegmentsFrom,
   mergeSegmentInventories,
   withSegment,
-  type SegmentInventory,
 } from '../../core/archive/inventory';
+import { type SegmentInventory } from '../../core/archive/types';
 import { type WalSegment } from '../../core/archive/wal-files';
 import { type WalFileLocation } from '../archive/archive-store';
 

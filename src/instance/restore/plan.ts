@@ -9,7 +9,8 @@ import {
   type RestorableArchive,
   type RestoreRequest,
 } from '../../core/archive/choose-backup';
-import { filterSegmentsFrom, type SegmentInventory } from '../../core/archive/inventory';
+import { filterSegmentsFrom } from '../../core/archive/inventory';
+import { type SegmentInventory } from '../../core/archive/types';
 import { segmentNumberAtLsn } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';

@@ -11,8 +11,8 @@ import {
   containsSegment,
   createSegmentInventory,
   mergeSegmentInventories,
-  type SegmentInventory,
 } from '../../core/archive/inventory';
+import { type SegmentInventory } from '../../core/archive/types';
 import { parseStoredWalFileName, formatStoredWalFileName } from '../../core/archive/stored-files';
 import {
   parseWalSegmentName,

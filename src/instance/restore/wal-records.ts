@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runPgWaldump } from '../../adapters/postgres/waldump';
-import { type SegmentInventory, type SegmentRange } from '../../core/archive/inventory';
+import { type SegmentInventory, type SegmentRange } from '../../core/archive/types';
 import {
   formatSegmentName,
   parseWalFileName,

@@ -6,7 +6,7 @@
  */
 import { type Log } from '../../adapters/log';
 import { selectVerifiedBackups } from '../../core/archive/backups';
-import { type SegmentInventory } from '../../core/archive/inventory';
+import { type SegmentInventory } from '../../core/archive/types';
 import { type BackupRetentionDecision } from '../../core/retention/backups';
 import { type WalRetentionDecision } from '../../core/retention/wal';
 import {

@@ -13,7 +13,7 @@ import { createLog } from '../../../src/adapters/log';
 import { OffSiteRepository } from '../../../src/adapters/remote/off-site-repository';
 import { S3Store } from '../../../src/adapters/remote/s3-store';
 import { selectBaseBackups } from '../../../src/core/archive/backups';
-import { type SegmentInventory } from '../../../src/core/archive/inventory';
+import { type SegmentInventory } from '../../../src/core/archive/types';
 import { formatSegmentName, segmentStartLsn } from '../../../src/core/archive/wal-files';
 import { type CataloguedBackup } from '../../../src/core/backup/backup';
 import { summarizeBackup } from '../../../src/core/backup/task';

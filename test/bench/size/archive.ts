@@ -13,7 +13,8 @@ import { ModuleKind, ScriptTarget, transpileModule } from 'typescript';
 import { createLogger } from 'winston';
 import { createPeerServer, type PeerServerPorts } from '../../../src/adapters/control/peer-server';
 import { computeEncryptionKeyId } from '../../../src/adapters/remote/encryption';
-import { iterateSegments, type SegmentInventory } from '../../../src/core/archive/inventory';
+import { iterateSegments } from '../../../src/core/archive/inventory';
+import { type SegmentInventory } from '../../../src/core/archive/types';
 import { truncateFileHash } from '../../../src/core/archive/stored-files';
 import { formatSegmentName, segmentStartLsn } from '../../../src/core/archive/wal-files';
 import {
