@@ -50,7 +50,7 @@ import { describeSyncSet } from './replication/sync';
 import { findUnsynchronizedSlots, type UnsynchronizedSlot } from './replication/subscribers';
 import { findDiskFault } from './servers/disk-health';
 import { listEndpointStatuses } from './endpoint/health';
-import { type EndpointStatus } from './endpoint/status';
+import { type EndpointStatus } from './endpoint/types';
 import {
   buildImportStatus,
   getReportedLastChange,

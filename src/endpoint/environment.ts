@@ -1,7 +1,7 @@
 /** The endpoint's configuration, read once from the container environment. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type EndpointKind } from '../core/endpoint/route';
+import { type EndpointKind } from '../core/endpoint/types';
 import { OperatingError } from '../core/errors';
 import { PEER_PORT, POSTGRES_PORT } from '../core/names';
 

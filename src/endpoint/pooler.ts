@@ -21,7 +21,8 @@ import {
 } from '../core/endpoint/pgbouncer';
 import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
 import { hasServerConnection, summarizePools } from '../core/endpoint/pools';
-import { type EndpointLoad, type EndpointNeighbors } from '../core/endpoint/status';
+import { type EndpointNeighbors } from '../core/endpoint/status';
+import { type EndpointLoad } from '../core/endpoint/types';
 import { errorMessage, OperatingError } from '../core/errors';
 import { LookupFailures } from './lookup-failures';
 import { PoolLimits } from './pool-limits';

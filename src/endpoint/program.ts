@@ -4,11 +4,8 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type EndpointRoute } from '../core/endpoint/route';
-import {
-  type EndpointLoad,
-  type EndpointNeighbors,
-  type PoolerPeer,
-} from '../core/endpoint/status';
+import { type EndpointNeighbors, type PoolerPeer } from '../core/endpoint/status';
+import { type EndpointLoad } from '../core/endpoint/types';
 
 export interface EndpointProgram {
   readonly name: string;

@@ -22,12 +22,12 @@ import {
   type HaproxyEnvironment,
   type ProxySlots,
 } from '../core/endpoint/haproxy';
-import { intersectRanges, type ProxyAccess } from '../core/endpoint/proxy-access';
+import { intersectRanges } from '../core/endpoint/proxy-access';
+import { type EndpointLoad, type ProxyAccess } from '../core/endpoint/types';
 import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
 import { errorMessage, OperatingError } from '../core/errors';
 import { forwardOutput, retryUntilListening, waitForExit, type EndpointProgram } from './program';
 import { RouteApplier } from './route-applier';
-import { type EndpointLoad } from '../core/endpoint/status';
 
 export interface ProxyOptions {
   readonly directory: string;

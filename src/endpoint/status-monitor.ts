@@ -2,7 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ignoreAbortError } from '../adapters/abort';
 import { type Log } from '../adapters/log';
-import { ENDPOINT_GRACE_MS, type EndpointLoad, type EndpointStatus } from '../core/endpoint/status';
+import { ENDPOINT_GRACE_MS } from '../core/endpoint/status';
+import { type EndpointLoad, type EndpointStatus } from '../core/endpoint/types';
 import { errorMessage } from '../core/errors';
 import { type EndpointProgram } from './program';
 

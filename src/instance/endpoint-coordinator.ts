@@ -14,11 +14,8 @@ import { type SigningKeys } from '../adapters/control/signing';
 import { type Log } from '../adapters/log';
 import { type ServerRoutingReport } from '../core/endpoint/route';
 import { OperatingError } from '../core/errors';
-import {
-  describeNeighbors,
-  type EndpointAnnouncement,
-  type EndpointStatus,
-} from '../core/endpoint/status';
+import { describeNeighbors, type EndpointAnnouncement } from '../core/endpoint/status';
+import { type EndpointStatus } from '../core/endpoint/types';
 
 /**
  * The long-poll timeout. An endpoint receives a response from each running server at least this

@@ -10,7 +10,8 @@ import {
   type EndpointRoute,
   type ServerRoutingReport,
 } from '../../src/core/endpoint/route';
-import { type EndpointAnnouncement, type EndpointStatus } from '../../src/core/endpoint/status';
+import { type EndpointAnnouncement } from '../../src/core/endpoint/status';
+import { type EndpointStatus } from '../../src/core/endpoint/types';
 import { collectClusterSamples } from '../../src/core/metrics/cluster';
 import { buildClusterView } from '../../src/core/build-view';
 import { type Spec } from '../../src/core/spec/spec';

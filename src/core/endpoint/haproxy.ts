@@ -3,8 +3,7 @@
  * "Configuration Manual" and "Management Guide"). HAProxy is never reloaded, because the old process
  * would keep its sessions on a former primary.
  */
-import { type ProxyAccess } from './proxy-access';
-import { type EndpointLoad } from './status';
+import { type EndpointLoad, type ProxyAccess } from './types';
 
 export interface HaproxyEnvironment {
   readonly port: number;

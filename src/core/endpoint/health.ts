@@ -1,7 +1,8 @@
 /** Evaluates the status that the endpoints have sent to the primary. */
 import { type ClusterView } from '../situation';
 import { identifyEndpoint } from '../swarm/endpoints';
-import { describeEndpoint, describeLoad, ENDPOINT_GRACE_MS, type EndpointStatus } from './status';
+import { describeEndpoint, describeLoad, ENDPOINT_GRACE_MS } from './status';
+import { type EndpointStatus } from './types';
 import { isClosedForImport } from '../import/task';
 import { type Reason } from '../reasons';
 

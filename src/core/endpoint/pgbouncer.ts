@@ -1,6 +1,7 @@
 /** Renders the PgBouncer configuration (PgBouncer manual: "pgbouncer.ini"). */
 import { MIN_DATABASE_LIMIT, type DatabaseLimits } from './budget';
-import { type EndpointSettings, type ServerRoutingReport } from './route';
+import { type ServerRoutingReport } from './route';
+import { type EndpointSettings } from './types';
 import { type PoolerPeer } from './status';
 
 export interface PoolerFiles {

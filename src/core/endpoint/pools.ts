@@ -1,6 +1,6 @@
 /** Summarizes the output of PgBouncer's `SHOW POOLS`. */
 import { type DatabaseUsage } from './budget';
-import { type EndpointLoad } from './status';
+import { type EndpointLoad } from './types';
 
 export interface PoolRow {
   readonly database: string;

@@ -7,21 +7,7 @@
 import { quoteForMessage } from '../spec/findings';
 import { containsSubnet, formatSubnet, type Subnet } from '../spec/subnet';
 import { methodOf, parseHbaLine, sourceOf, type HbaLine } from '../postgres/hba-line';
-
-/** A `pg_hba.conf` line without its address. */
-export interface ProxiedHbaRule {
-  readonly type: string;
-  readonly databases: string;
-  readonly users: string;
-  readonly method: string;
-}
-
-export interface ProxyAccess {
-  /** Whether the proxy admits each IPv4 range. The most specific range applies. */
-  readonly ranges: Readonly<Record<string, boolean>>;
-  /** The rules that PostgreSQL applies to proxied clients. It rejects those that match none. */
-  readonly rules: readonly ProxiedHbaRule[];
-}
+import { type ProxiedHbaRule, type ProxyAccess } from './types';
 
 export type ProxyAccessResult =
   { readonly access: ProxyAccess } | { readonly problem: string; readonly index: number };

@@ -3,35 +3,7 @@
  * reports, so routing continues without an operator leader.
  */
 
-import { type ProxyAccess } from './proxy-access';
-
-/** `rw` routes to the primary and `ro` to the standbys. */
-export type EndpointKind = 'rw' | 'ro';
-
-/** The endpoint's settings, derived from the spec. */
-export interface EndpointSettings {
-  /** With `pooling: none`, this applies to endpoints that have not been switched to HAProxy yet. */
-  readonly pooling: 'session' | 'transaction';
-  /** The access rules for transparent endpoints. Absent if the cluster has none. */
-  readonly proxy?: ProxyAccess;
-  /** The maximum number of clients per endpoint. */
-  readonly clientsMax: number;
-  /** The maximum number of server connections that each endpoint may open. */
-  readonly connectionsMax: number;
-  /** The number of databases in the spec. Absent if there is only one. */
-  readonly databaseCount?: number;
-  /** Each endpoint's share of `connectionLimit`, by database. Set only for transaction pooling. */
-  readonly databaseLimits?: Readonly<Record<string, number>>;
-  /** Each endpoint's share of `connectionLimit`, by role. Set only for transaction pooling. */
-  readonly roleLimits?: Readonly<Record<string, number>>;
-  /** Set if clients may log in as `postgres`. */
-  readonly admitsSuperuser?: true;
-  /** Set if clients must use TLS. */
-  readonly isTlsRequired?: true;
-  readonly allowsMd5Passwords?: true;
-  /** The `pg_hba.conf` lines applied to clients. Absent if clients may log in from any address. */
-  readonly hba?: readonly string[];
-}
+import { type EndpointKind, type EndpointSettings, type ProxyAccess } from './types';
 
 /** The status that a server reports to the endpoints, which use it to route clients. */
 export interface ServerRoutingReport {

@@ -3,8 +3,8 @@ import { admitMd5Passwords } from '../postgres/hba-file';
 import { userParameters } from '../postgres/settings';
 import { type DatabaseSpec, type EndpointSpec, type RoleSpec, type Spec } from '../spec/spec';
 import { translateHbaForPgBouncer } from './hba';
-import { deriveProxyAccess, NO_PROXY_ACCESS, type ProxyAccess } from './proxy-access';
-import { type EndpointSettings } from './route';
+import { deriveProxyAccess, NO_PROXY_ACCESS } from './proxy-access';
+import { type EndpointSettings, type ProxyAccess } from './types';
 import { secondLoginName } from '../postgres/logins';
 
 /** PostgreSQL's default `max_connections`. */

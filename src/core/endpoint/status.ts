@@ -1,30 +1,6 @@
 /** The status that endpoints send to the servers, which pass it on to the operator. */
-import { type EndpointKind } from './route';
 import { formatCount } from '../plural';
-
-export interface EndpointLoad {
-  readonly clients: number;
-  /** The clients that are waiting for a server connection. */
-  readonly waiting: number;
-  /** The current wait of the client that has waited longest. Absent for `pooling: none`. */
-  readonly waitedMs?: number;
-  /** The open server connections. */
-  readonly connections: number;
-  /** The limit of `connections`. Absent for `pooling: none`. */
-  readonly connectionsMax?: number;
-}
-
-export interface EndpointStatus {
-  readonly kind: EndpointKind;
-  /** The host name of the endpoint's node. */
-  readonly node: string;
-  /** The servers to which new connections are routed. Empty while clients are paused. */
-  readonly servers: readonly string[];
-  /** Why the endpoint has been unable to serve clients for several seconds, if that is the case. */
-  readonly problem?: string;
-  /** Absent if the last measurement is stale. */
-  readonly load?: EndpointLoad;
-}
+import { type EndpointLoad, type EndpointStatus, type EndpointKind } from './types';
 
 /** Another PgBouncer, to which cancel requests for its clients are forwarded. */
 export interface PoolerPeer {

@@ -1,5 +1,5 @@
 /** Metrics for the endpoints' clients and connection pools. */
-import { type EndpointStatus } from '../endpoint/status';
+import { type EndpointStatus } from '../endpoint/types';
 import {
   buildMetricSamples,
   gauge,

@@ -1,7 +1,7 @@
 /** What the operator leader tells an instance manager. */
 import type { BackupInstruction } from '../backup/backup';
 import type { DumpLoadInstruction } from '../backup/load';
-import type { EndpointSettings } from '../endpoint/route';
+import type { EndpointSettings } from '../endpoint/types';
 import type { ImportOrder, ImportSpec } from '../import/task';
 import type { MajorUpgradeOrder, UpgradeFollowUp } from '../major-upgrade/protocol';
 import type { LoginRotations } from '../postgres/logins';

@@ -3,7 +3,7 @@ import { type DownloadDamage } from '../remote/known-damage';
 import type { ServerActivity } from '../activity/sessions';
 import type { DumpLoadProgress } from '../backup/load';
 import type { BackupSummary, BackupTaskProgress } from '../backup/task';
-import type { EndpointStatus } from '../endpoint/status';
+import type { EndpointStatus } from '../endpoint/types';
 import type { ImportReport } from '../import/task';
 import type { MajorUpgradeReport } from '../major-upgrade/protocol';
 import type { DatabaseWarningsReport } from '../postgres/contents';

@@ -1,7 +1,7 @@
 /** Rules that manage endpoints, which give clients a stable address for the current primary. */
 import { hasStaleServerList, isInContact } from '../endpoint/discovery';
 import { listEndpointStatuses } from '../endpoint/health';
-import { type EndpointKind } from '../endpoint/route';
+import { type EndpointKind } from '../endpoint/types';
 import { type ObservedService, type ObservedTask } from '../observation';
 import { PROTOCOL_0_2_0, PROTOCOL_0_3_0 } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';

@@ -13,7 +13,7 @@ import {
   secretName,
   serviceName,
 } from '../names';
-import { type EndpointKind } from '../endpoint/route';
+import { type EndpointKind } from '../endpoint/types';
 import { type ObservedService } from '../observation';
 import { type EndpointSpec, type Spec } from '../spec/spec';
 import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '../steps';

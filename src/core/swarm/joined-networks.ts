@@ -2,7 +2,7 @@
  * Decides which of the networks in `endpoint.networks` the endpoints can join. An alias is not
  * assigned while another service has the same name, because clients would reach two databases.
  */
-import { type EndpointKind } from '../endpoint/route';
+import { type EndpointKind } from '../endpoint/types';
 import { isEndpointService } from '../names';
 import { type ObservedSwarm } from '../observation';
 import { type EndpointNetworkSpec, type Spec } from '../spec/spec';
