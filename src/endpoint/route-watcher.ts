@@ -138,7 +138,9 @@ export class RouteWatcher {
     }
     this.#reportedDrained = isDrained();
     const request = {
-      ...{ to: server, endpoint, known: this.#digest },
+      to: server,
+      endpoint,
+      known: this.#digest,
       isHeld: this.#reportedDrained,
       isApplied: this.#options.isApplied(),
       status: this.#options.status(),

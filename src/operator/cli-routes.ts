@@ -201,8 +201,11 @@ async function readActivity(
   const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
   if (secrets === null) throw notCreatedYet(cluster);
   return await askInstance({
-    ...{ cluster, server, control: secrets.control },
-    ...{ path: ACTIVITY_API_PATH, timeoutMs: ACTIVITY_TIMEOUT_MS },
+    cluster,
+    server,
+    control: secrets.control,
+    path: ACTIVITY_API_PATH,
+    timeoutMs: ACTIVITY_TIMEOUT_MS,
     failure: { code: 'QueryFailed', attempted: `could not read the sessions of ${server}` },
   });
 }

@@ -141,7 +141,10 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   };
   const swarm = createSwarmAdapter(docker, clock, valueOf, registryLogins(log));
   const overlay = openOverlay({
-    ...{ docker, mtu, clock, log },
+    docker,
+    mtu,
+    clock,
+    log,
     self: { node, address: hostOf(address) },
     keys: () => keyring.operatorKeys,
     onView: (view, isConfirmed) => operator.noticeOverlay(view, isConfirmed),

@@ -46,7 +46,11 @@ export async function requestSuperuserLogin({
 }: SuperuserLoginRequest): Promise<{ readonly role: string; readonly password: string }> {
   const attempted = `could not request temporary superuser access from server ${primary}`;
   const granted = (await askInstance({
-    ...{ cluster, control, server: primary, path: SUPERUSER_API_PATH, timeoutMs: TIMEOUT_MS },
+    cluster,
+    control,
+    server: primary,
+    path: SUPERUSER_API_PATH,
+    timeoutMs: TIMEOUT_MS,
     fields: { id, by, keepsPassword: true },
     failure: { code: 'NoSuperuserLogin', attempted },
   })) as { readonly id?: string };
@@ -61,7 +65,11 @@ export async function admitSuperuserOnStandbys(
 ): Promise<readonly string[]> {
   const requests = standbys.map((server) =>
     askInstance({
-      ...{ cluster, control, server, path: SUPERUSER_API_PATH, timeoutMs: TIMEOUT_MS },
+      cluster,
+      control,
+      server,
+      path: SUPERUSER_API_PATH,
+      timeoutMs: TIMEOUT_MS,
       fields: { id, by, isForStandby: true },
       failure: { code: 'NoSuperuserLogin', attempted: `${server} does not admit the superuser` },
     }).then(

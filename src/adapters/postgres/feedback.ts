@@ -38,6 +38,7 @@ export async function clearSlotXmins(
     connectionTimeoutMillis: TIMEOUT_MS,
     query_timeout: TIMEOUT_MS,
     types: COLUMN_TYPE_PARSERS,
+    // The spread is required, because the type declarations of pg lack this option.
     ...{ replication: 'true' },
   });
   client.on('error', () => undefined);

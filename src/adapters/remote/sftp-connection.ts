@@ -52,7 +52,9 @@ export class SftpConnection {
     );
     try {
       client.connect({
-        ...{ sock: this.#socket, username: user, readyTimeout: SILENCE_MS },
+        sock: this.#socket,
+        username: user,
+        readyTimeout: SILENCE_MS,
         ...(password === undefined ? {} : { password, tryKeyboard: true }),
         ...(agent === undefined ? {} : { agent }),
         algorithms: { serverHostKey: serverHostKey as ServerHostKeyAlgorithm[] },

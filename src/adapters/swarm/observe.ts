@@ -157,7 +157,10 @@ function parseImageCheck(
   };
   return {
     files: template?.ContainerSpec?.Args ?? [],
-    ...{ id: service.id, name: service.name, nodeId, image: readServiceImage(service) ?? '' },
+    id: service.id,
+    name: service.name,
+    nodeId,
+    image: readServiceImage(service) ?? '',
     isRunning: tasks.at(-1)?.state === 'running',
     error: tasks.findLast(({ error }) => error !== null)?.error ?? null,
   };

@@ -53,7 +53,11 @@ export async function loadLocalFile(
             await recordOutdatedColumns(ports, cluster, outdated);
             await registration.renew();
           },
-          ...{ database, replace, keepsOwners, owner: postgres.owner, note },
+          database,
+          replace,
+          keepsOwners,
+          owner: postgres.owner,
+          note,
           onOutdatedColumns: (names) => outdated.push(...names),
           isDatabaseChosen: options.database !== undefined,
           allowsSuperusers: roles.some(({ name }) => name === 'postgres'),

@@ -41,7 +41,10 @@ export async function run(
     await registration.begin(options.wait, `${ports.user} requested to ${action}`);
     if (isUndo) {
       await undoLoad(kept, {
-        ...{ runner, id: registration.id, owner: spec.postgres.owner, note: ports.output.note },
+        runner,
+        id: registration.id,
+        owner: spec.postgres.owner,
+        note: ports.output.note,
         beforeSwap: async () => {
           await reopenRecomputation(ports, cluster);
           await registration.renew();

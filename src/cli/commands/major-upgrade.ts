@@ -112,7 +112,10 @@ async function waitFor(
   isReached: (task: MajorUpgradeTask, view: ClusterView) => boolean,
 ): Promise<ClusterView> {
   const known = await waitForCluster(ports, {
-    ...{ cluster, seconds: options.wait, goalDescription, refused: () => null },
+    cluster,
+    seconds: options.wait,
+    goalDescription,
+    refused: () => null,
     isReached: ({ view }) =>
       view.state.majorUpgrade === undefined || isReached(view.state.majorUpgrade, view),
   });

@@ -199,12 +199,10 @@ async function waitForSynchronousStandbys(
   if (areCommitsUnblocked(reached)) return reached;
   let last = reached;
   const goal = {
-    ...{
-      cluster,
-      seconds: STANDBY_RECONNECT_SECONDS,
-      goalDescription: 'synchronous standbys to reconnect',
-      refused: () => null,
-    },
+    cluster,
+    seconds: STANDBY_RECONNECT_SECONDS,
+    goalDescription: 'synchronous standbys to reconnect',
+    refused: () => null,
     isReached: (loaded: LoadedCluster): boolean => {
       last = loaded;
       return areCommitsUnblocked(loaded);

@@ -27,8 +27,15 @@ export function findAutomaticBackup(view: ClusterView): BackupRequest | null {
     return null;
   }
   return {
-    ...{ method, server, incremental: false, format: 'tar', bytesPerSecondMax: null },
-    ...{ by: 'the operator', isAutomatic: true, retries: RETRIES, at: situation.now },
+    method,
+    server,
+    incremental: false,
+    format: 'tar',
+    bytesPerSecondMax: null,
+    by: 'the operator',
+    isAutomatic: true,
+    retries: RETRIES,
+    at: situation.now,
   };
 }
 

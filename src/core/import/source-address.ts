@@ -106,7 +106,11 @@ export function renderSourceConninfo(
   files: SourceCredentialFiles,
 ): string {
   const parameters = Object.entries({
-    ...{ host, port: String(port), user, dbname: database, passfile: files.password },
+    host,
+    port: String(port),
+    user,
+    dbname: database,
+    passfile: files.password,
     sslmode: sslMode,
     ...(requiresChannelBinding === true ? { channel_binding: 'require' } : {}),
     ...(rootCertificate === null ? {} : { sslrootcert: files.rootCertificate }),

@@ -102,12 +102,16 @@ interface WarningTopic extends Pick<Topic, 'name' | 'summary' | 'recovery'> {
 /** The causes of these warnings may be deliberate, so they are announced but do not stop the heartbeat. */
 const WARNING_TOPICS: readonly WarningTopic[] = [
   {
-    ...{ name: 'logins', reasons: ['LoginBlocked', 'DatabaseClosed'] },
-    ...{ summary: 'logins are refused', recovery: 'logins are allowed again' },
+    name: 'logins',
+    reasons: ['LoginBlocked', 'DatabaseClosed'],
+    summary: 'logins are refused',
+    recovery: 'logins are allowed again',
   },
   {
-    ...{ name: 'processes', reasons: [PROCESS_STOPPED_REASON] },
-    ...{ summary: 'a PostgreSQL process is stopped', recovery: 'no PostgreSQL process is stopped' },
+    name: 'processes',
+    reasons: [PROCESS_STOPPED_REASON],
+    summary: 'a PostgreSQL process is stopped',
+    recovery: 'no PostgreSQL process is stopped',
   },
 ];
 
@@ -176,7 +180,10 @@ function listFailovers({ cluster, lastChange }: ClusterStatus): readonly Notific
   const { from, to, at, reason = 'the cause is unknown' } = lastChange;
   return [
     {
-      ...{ id: `${cluster}/failover/${at}`, kind: 'failover', cluster, at },
+      id: `${cluster}/failover/${at}`,
+      kind: 'failover',
+      cluster,
+      at,
       summary: `failover from ${from ?? 'the primary'} to ${to}`,
       message: `${from ?? 'the primary'} was replaced: ${reason}. For details, run: pgswarm events ${cluster}`,
       runbook: runbookOf('PrimaryAsDeclared'),
@@ -193,7 +200,9 @@ const listLosses = ({ cluster, losses }: ClusterStatus): readonly Notification[]
     )
     .map((loss) => ({
       id: `${cluster}/loss/${loss.at}/${loss.measured === null ? 'estimated' : 'measured'}`,
-      ...{ kind: 'data-loss', cluster, at: loss.at },
+      kind: 'data-loss',
+      cluster,
+      at: loss.at,
       summary: `a failover ${loss.measured === null ? 'may have lost' : 'lost'} data`,
       message: describeLoss(loss),
       runbook: runbookOf('DataLost'),
@@ -214,7 +223,11 @@ function listDisprovedLosses(
     .flatMap((id) => ESTIMATED_LOSS.exec(id)?.[1] ?? [])
     .filter((at) => !listed.includes(at))
     .map((at) => ({
-      ...{ id: `${cluster}/loss/${at}/none`, kind: 'recovery', cluster, at: now, runbook: null },
+      id: `${cluster}/loss/${at}/none`,
+      kind: 'recovery',
+      cluster,
+      at: now,
+      runbook: null,
       summary: 'the failover lost no data',
       message: `${lastChange.to} has every commit of the former primary`,
     }));

@@ -131,8 +131,14 @@ function findFirstBackup(view: ClusterView): Transition | null {
     next,
     message: 'requested a backup of the imported data',
     state: recordBackupRequest(state, {
-      ...{ method: 'base', incremental: false, format: 'tar', bytesPerSecondMax: null },
-      ...{ server: null, by: 'the cutover', retries: BACKUP_RETRIES, at: situation.now },
+      method: 'base',
+      incremental: false,
+      format: 'tar',
+      bytesPerSecondMax: null,
+      server: null,
+      by: 'the cutover',
+      retries: BACKUP_RETRIES,
+      at: situation.now,
       delayMs: RECONNECTION_MS,
     }),
   };

@@ -176,8 +176,12 @@ export const pendingMajorUpgradeRules: readonly Rule[] = [
     steps: ({ to }, view) =>
       buildStateUpdateSteps(
         recordScratchRestoreRequest(view.state, {
-          ...{ kind: 'drill', target: DRILL_RECOVERY_TARGET, backup: null, server: null },
-          ...{ by: 'the major upgrade', at: view.situation.now },
+          kind: 'drill',
+          target: DRILL_RECOVERY_TARGET,
+          backup: null,
+          server: null,
+          by: 'the major upgrade',
+          at: view.situation.now,
           upgrade: { to, method: chooseUpgradeMethod(view) },
         }),
         {

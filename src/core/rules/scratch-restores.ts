@@ -208,7 +208,11 @@ function orderFor(view: ClusterView, { request }: ScratchRestoreTask): ScratchRe
   const id = `${kind}-${nextBackupId(new Date(Date.parse(now)), [])}`;
   const query = kind === 'drill' ? (view.spec.backup.drill?.query ?? null) : null;
   return {
-    ...{ id, kind, target, backup, query },
+    id,
+    kind,
+    target,
+    backup,
+    query,
     ...(isRemote === true ? { isRemote } : {}),
     ...(upgrade === undefined ? {} : { upgrade }),
   };

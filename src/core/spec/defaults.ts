@@ -230,7 +230,10 @@ function replicatedTables(
       : {
           publications: publications.map(
             ({ name, database = first, tables = [], schemas = [], publish = CHANGES }) => ({
-              ...{ name, database, tables: [...tables], schemas: [...schemas] },
+              name,
+              database,
+              tables: [...tables],
+              schemas: [...schemas],
               publish: CHANGES.filter((each) => publish.includes(each)),
             }),
           ),
@@ -240,7 +243,9 @@ function replicatedTables(
       : {
           subscriptions: subscriptions.map(
             ({ name, database = first, publications: of, from }) => ({
-              ...{ name, database, publications: [...of] },
+              name,
+              database,
+              publications: [...of],
               from: { ...DEFAULTS.subscriptions.from, database, ...from, hosts: [...from.hosts] },
             }),
           ),

@@ -67,14 +67,15 @@ export const requestUpgradeBackup = (
 ): ClusterState =>
   state.backup === null
     ? recordBackupRequest(state, {
-        ...{ method: 'base', incremental: false, format: 'tar', bytesPerSecondMax: null },
-        ...{
-          server,
-          by: 'the major upgrade',
-          at,
-          retries: BACKUP_RETRIES,
-          delayMs: RECONNECTION_MS,
-        },
+        method: 'base',
+        incremental: false,
+        format: 'tar',
+        bytesPerSecondMax: null,
+        server,
+        by: 'the major upgrade',
+        at,
+        retries: BACKUP_RETRIES,
+        delayMs: RECONNECTION_MS,
       })
     : state;
 

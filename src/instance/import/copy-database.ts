@@ -287,9 +287,17 @@ const restoreOptions = (
   { target: address, binDirectory, signal, spec: { jobs }, onSkippedGrant, onNotes }: CopyContext,
   { name, excluded }: InspectedDatabase,
 ): RestoreDatabaseOptions => ({
-  ...{ address, binDirectory, signal, jobs, database: name, onSkippedGrant },
+  address,
+  binDirectory,
+  signal,
+  jobs,
+  database: name,
+  onSkippedGrant,
   onFunctionPaths: (paths) => onNotes(describeFunctionPaths(paths)),
-  ...{ shouldCreate: false, withRows: true, omitsTablespaces: true, reassignsEventTriggers: true },
+  shouldCreate: false,
+  withRows: true,
+  omitsTablespaces: true,
+  reassignsEventTriggers: true,
   omitsEntry: (entry) => isExcludedEntry(entry, excluded),
 });
 

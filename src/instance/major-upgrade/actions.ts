@@ -112,7 +112,10 @@ function buildUpgradeOptions(
   const { version } = programs;
   const staging = join(dataVolume, UPGRADE_FILE_NAMES.staging);
   return {
-    ...{ to, method, signal, workDirectory: join(runDirectory, 'upgrade') },
+    to,
+    method,
+    signal,
+    workDirectory: join(runDirectory, 'upgrade'),
     old: {
       version,
       directory: dataDirectory(dataVolume),
@@ -178,7 +181,10 @@ async function convert(
   signal.throwIfAborted();
   await changeDataDirectory(context, async () => {
     await installUpgradedData(environment.dataVolume, {
-      ...{ before: control.systemIdentifier, after, hasRun: false, ...undo },
+      before: control.systemIdentifier,
+      after,
+      hasRun: false,
+      ...undo,
       isIndependent: order.method === 'copy',
       conversion: { id: order.id, endLsn: control.endLsn },
     });
@@ -325,14 +331,12 @@ async function changeDataDirectory(
     state.set({
       volume: await readVolumeStatus(dataVolume, environment),
       markers: await readVolumeMarkers(dataVolume),
-      ...{
-        upstream: null,
-        rejoin: null,
-        walEndLsn: null,
-        contents: null,
-        declared: null,
-        logical: null,
-      },
+      upstream: null,
+      rejoin: null,
+      walEndLsn: null,
+      contents: null,
+      declared: null,
+      logical: null,
     });
     await postgres.inspect();
   }

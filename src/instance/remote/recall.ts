@@ -118,7 +118,9 @@ async function withDownload(
     const request = {
       order: { volume: '', remoteOf: cluster, target, backup },
       repository: { spec, secretsDirectory, volume },
-      ...{ present, directory, preferredSystem: own.systemIdentifier },
+      present,
+      directory,
+      preferredSystem: own.systemIdentifier,
     };
     const damaged = new Map<string, UploadPart>();
     const { systemIdentifier } = await whileSpaceLasts(check, work.signal, (signal) =>
@@ -215,8 +217,12 @@ export class RecalledFiles {
     signal: AbortSignal,
   ): Promise<void> {
     const source = new ArchiveStore({
-      ...{ volume, systemIdentifier, segmentBytes, compression: 'none' },
-      ...{ mayDiffer: () => true, onCorrupt: () => undefined },
+      volume,
+      systemIdentifier,
+      segmentBytes,
+      compression: 'none',
+      mayDiffer: () => true,
+      onCorrupt: () => undefined,
     });
     await source.open();
     const move = async (file: WalFile): Promise<void> => {

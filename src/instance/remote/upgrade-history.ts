@@ -82,8 +82,12 @@ export class UpgradeHistoryUploader {
     if (!isOwned || newest === undefined) return;
     const { segmentBytes } = other;
     const store = new ArchiveStore({
-      ...{ volume: this.#volume, systemIdentifier: other.systemIdentifier, segmentBytes },
-      ...{ compression: 'none', isReadOnly: true, mayDiffer: () => true },
+      volume: this.#volume,
+      systemIdentifier: other.systemIdentifier,
+      segmentBytes,
+      compression: 'none',
+      isReadOnly: true,
+      mayDiffer: () => true,
       onCorrupt: (stored, because) => {
         const file = formatStoredWalFileName(stored);
         this.#log.error('Found a corrupt file in the archive of a different major version', {

@@ -191,8 +191,10 @@ async function downloadBackup(
         reader.backups.find((each) => each.id === id) ?? {};
       await createDirectoryDurably(dirname(extractTo));
       await requireDiskSpace(dirname(extractTo), {
-        ...{ errorPrefix: `could not unpack backup ${id}`, volumeLabel: 'the destination volume' },
-        ...{ bytes: unpackedBytes, hint: 'Free up disk space on that volume' },
+        errorPrefix: `could not unpack backup ${id}`,
+        volumeLabel: 'the destination volume',
+        bytes: unpackedBytes,
+        hint: 'Free up disk space on that volume',
       });
       await writeAtomically(join(reader.folder, ATTEMPTED), Buffer.alloc(0));
       const chunks = readPartsAhead(reader, parts, { signal, onPart });

@@ -59,7 +59,10 @@ export async function withOffSiteSource<T>(
   try {
     const { secretsDirectory, volume } = options;
     const request = {
-      ...{ order, directory, extractTo, repository: { spec, secretsDirectory, volume } },
+      order,
+      directory,
+      extractTo,
+      repository: { spec, secretsDirectory, volume },
       preferredSystem: archive.database?.systemIdentifier,
     };
     await retryUntilCaughtUp(async () => {

@@ -59,7 +59,8 @@ export async function openArchives({
     log,
   });
   const backups: BackupManager = new BackupManager({
-    ...{ cluster, recall },
+    cluster,
+    recall,
     machine,
     volume: archiveVolume,
     dataDirectory: dataDirectory(dataVolume),
@@ -70,7 +71,12 @@ export async function openArchives({
     log,
   });
   const remote = new OffSiteUploader({
-    ...{ cluster, archive, archiveVolume, backups, supervisor, log },
+    cluster,
+    archive,
+    archiveVolume,
+    backups,
+    supervisor,
+    log,
     spoolDirectory: spoolDirectoryPath(dataVolume),
     listIntervalMs: environment.remoteListMs,
     connect: async (spec) =>
@@ -80,7 +86,11 @@ export async function openArchives({
   const paths = { archiveVolume, dataVolume, runDirectory, walCommand, previewPort, binDirectory };
   const scratchRestores = new ScratchRestoreRunner({
     ...paths,
-    ...{ archive, backups, recall, programs, log },
+    archive,
+    backups,
+    recall,
+    programs,
+    log,
     remote: offSite,
   });
   return { archive, backups, remote, recall, scratchRestores };

@@ -95,8 +95,13 @@ export class Notifier {
     }
     const at = this.#ports.clock.now().toISOString();
     const notification: Notification = {
-      ...{ id: `test/${at}`, kind: 'test', cluster: null, at, runbook: null },
-      ...{ summary: 'test notification', message: 'notifications reach this receiver' },
+      id: `test/${at}`,
+      kind: 'test',
+      cluster: null,
+      at,
+      runbook: null,
+      summary: 'test notification',
+      message: 'notifications reach this receiver',
     };
     return await Promise.all(
       this.#webhooks.map(async ({ receiver }) => ({

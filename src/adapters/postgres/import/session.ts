@@ -144,7 +144,11 @@ export class SessionFactory {
   ): Promise<Connection> {
     const { host, port, user, password, sslMode } = address;
     const config = {
-      ...{ host, port, user, database, password: () => password },
+      host,
+      port,
+      user,
+      database,
+      password: () => password,
       enableChannelBinding: address.requiresChannelBinding === true,
       ...(isReplication ? { replication: 'database' } : {}),
     };
