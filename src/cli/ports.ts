@@ -4,7 +4,7 @@ import { type HistoryEntry } from '../core/history';
 import { type ObservedSwarm } from '../core/observation';
 import { type ClusterStatusResponse } from '../operator/operator';
 import { type WebUiAccess } from '../operator/page';
-import { type Report } from '../core/protocol';
+import { type Report, type ServerActivity } from '../core/protocol';
 import { type Store } from '../core/ports';
 import { type SwarmDiagnostics } from '../adapters/swarm/diagnostics';
 import { type ImageClient } from '../adapters/swarm/images';
@@ -15,7 +15,6 @@ import { type CliOutput } from './text/output';
 import { type GitPollStatus } from '../core/git/poll';
 import { type TestResult } from '../operator/notifications/notifier';
 import { type OverlayFault } from '../core/overlay/faults';
-import { type ServerActivity } from '../core/activity/sessions';
 
 export interface CliPorts {
   readonly output: CliOutput;

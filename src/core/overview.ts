@@ -7,11 +7,11 @@ import { formatOffSiteSummary } from './remote/summary';
 import { type ClusterEvent, type ClusterState, type RoleChange } from './state';
 import { type ClusterPhase, type ServerStatus, type ClusterStatus } from './status';
 import { describeStep } from './steps';
-import { type ServerActivity } from './activity/sessions';
 import { applicationNetworkName, endpointAlias } from './names';
 import { type ClusterView } from './situation';
 import { isMeasurementFresh } from './conditions/evidence';
 import { ACTIVITY_MEASUREMENT } from './conditions/activity';
+import { type ServerActivity } from './protocol';
 
 export interface DashboardData {
   /** The current time on the operator leader, in ISO 8601 format. */

@@ -1,6 +1,5 @@
 import { type TruncatedNameList } from './postgres/contents';
 import { type KnownOffSiteDamage } from './remote/known-damage';
-import { type RecoveryFileExport } from './recovery/freshness';
 import { type LoginRotations } from './postgres/logins';
 import { type ArchivePausesByServer } from './archive/types';
 import type { DumpLoadResult, DumpLoadTask, FileLoad } from './backup/load';
@@ -10,7 +9,6 @@ import type { RestoreDrillFinding } from './remote/drill-finding';
 import type { ScratchRestoreResult, ScratchRestoreTask } from './restore/scratch-restore';
 import type { RestoreResult, RestoreTask } from './restore/task';
 import type { LeaseContract, WalDivergence, SyncStandbySet } from './protocol';
-import { type ClusterIdentity } from './recovery/identity';
 import { type DetectedRollback, type TermHistory } from './rollback/types';
 import { type ServerStorage, type ServerWithStorage } from './storage/types';
 import { type ImportTask } from './import/task';
@@ -21,7 +19,7 @@ import {
 } from './major-upgrade/types';
 import { type CancelledRequest } from './operations/kinds';
 import { type ConfirmedLsns } from './replication/types';
-import { type DelayedStandbySpec, type SyncReplicationSpec } from './spec/spec';
+import { type DelayedStandbySpec, type SyncReplicationSpec, type Spec } from './spec/spec';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator restart and cannot
@@ -522,6 +520,48 @@ export interface ClusterEvent {
   readonly appliedBy?: string;
   /** For a role change, the observed state of each server, one line per server. */
   readonly evidence?: readonly string[];
+}
+
+/** What the state record knows about major upgrades. `majorUpgrade` is one that awaits a decision. */
+export type UpgradeMemory = Pick<
+  ClusterState,
+  | 'retiredSystems'
+  | 'systemChanges'
+  | 'recomputedSystem'
+  | 'recomputedAt'
+  | 'loadedColumns'
+  | 'unconfirmedColumns'
+  | 'majorUpgrade'
+>;
+
+export interface ClusterIdentity extends UpgradeMemory {
+  readonly uid: string;
+  readonly systemIdentifier: string | null;
+  readonly logins?: LoginRotations;
+  /** The data volumes at the time of the deletion. A recovery file omits them, because it gets old. */
+  readonly lastVolumes?: readonly (ServerWithStorage & { readonly volumeId: string })[];
+  /**
+   * Present if the identity was imported from a recovery file. In that case, the cluster is never
+   * initialized with an empty database.
+   */
+  readonly recovery?: {
+    /**
+     * The `bootstrap` section with which the lost cluster was originally created, or null if it had
+     * none.
+     */
+    readonly formerBootstrap: NonNullable<Spec['bootstrap']> | null;
+  };
+}
+
+/** A part of a cluster whose change makes a recovery file outdated. */
+export type RecoveryFileSubject =
+  'servers' | 'retention' | 'store' | 'secrets' | 'version' | 'rootKey';
+
+export interface RecoveryFileExport {
+  /** ISO 8601. */
+  readonly at: string;
+  /** A subject is absent if it was unknown. */
+  readonly contents: Readonly<Partial<Record<RecoveryFileSubject, string>>>;
 }
 
 /** Creates the state record for a new cluster. */

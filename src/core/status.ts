@@ -24,7 +24,6 @@ import { findDataVolumeProblem } from './servers/volume';
 import { buildUpstreamStatus, isReceivingWal, type UpstreamStatus } from './replication/cascade';
 import { describeStandbyMode, hasDelayedReplay } from './replication/delayed';
 import { findSwitchoverBlocker } from './failover/switchover-blocker';
-import { type AppliedGitRevision } from './git/source';
 import { replayLagBytes } from './replication/replay-lag';
 import { type ClientConnectionCounts } from './protocol';
 import { type Decision } from './decide';
@@ -35,7 +34,7 @@ import {
   findSharedStorageTakeoverBlocker,
 } from './shared-storage/shared-storage';
 import { endpointNodes, type ServerView, type ClusterView } from './situation';
-import { type SpecSource } from './spec/spec';
+import { type SpecSource, type AppliedGitRevision } from './spec/spec';
 import {
   type LastRoleChange,
   type DataLoss,

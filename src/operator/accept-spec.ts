@@ -6,9 +6,13 @@ import { isDeepStrictEqual } from 'node:util';
 import { isSameSpec } from '../core/spec/compare';
 import { type ExistingCluster } from '../core/spec/existing-clusters';
 import { OperatingError } from '../core/errors';
-import { type AppliedGitRevision } from '../core/git/source';
 import { CLUSTER_LABEL, specRecordName, stateRecordName } from '../core/names';
-import { type Spec, type SpecRecord, type SpecSource } from '../core/spec/spec';
+import {
+  type Spec,
+  type SpecRecord,
+  type SpecSource,
+  type AppliedGitRevision,
+} from '../core/spec/spec';
 import { type ClusterState } from '../core/state';
 import { type Store, type StoredRecord } from '../core/ports';
 import { withActiveStorage } from '../core/storage/active';

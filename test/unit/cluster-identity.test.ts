@@ -3,14 +3,18 @@ import { run as connect } from '../../src/cli/commands/connect';
 import { findAssignment } from '../../src/core/assignment';
 import { evaluateConditions } from '../../src/core/conditions/verdicts';
 import { specRecordName } from '../../src/core/names';
-import { withIdentity, type ClusterIdentity } from '../../src/core/recovery/identity';
+import { withIdentity } from '../../src/core/recovery/identity';
 import { isPasswordUnverified, recordInheritedLogins } from '../../src/core/recovery/passwords';
 import { buildUploadContext, chooseOffSiteUploader } from '../../src/core/remote/uploader';
 import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
 import { type Spec } from '../../src/core/spec/spec';
-import { createInitialClusterState, type ClusterState } from '../../src/core/state';
+import {
+  createInitialClusterState,
+  type ClusterState,
+  type ClusterIdentity,
+} from '../../src/core/state';
 import { ClusterRecords } from '../../src/operator/cluster/records';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { failureOf } from '../support/failure';

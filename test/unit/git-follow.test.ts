@@ -6,7 +6,7 @@ import {
   type ClusterGitState,
   type GitSyncAction,
 } from '../../src/core/git/follow';
-import { type AppliedGitRevision } from '../../src/core/git/source';
+import { type AppliedGitRevision } from '../../src/core/spec/spec';
 
 const at = (minute: number): string => `2026-01-01T00:${String(minute).padStart(2, '0')}:00.000Z`;
 const commit = (id: string, minute: number): BranchHead['commit'] => ({

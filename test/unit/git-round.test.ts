@@ -1,8 +1,7 @@
 import { expect } from 'chai';
 import { type ParsedGitFile } from '../../src/adapters/git/files';
 import { OperatingError } from '../../src/core/errors';
-import { type Commit } from '../../src/core/git/source';
-import { type Spec } from '../../src/core/spec/spec';
+import { type Spec, type Commit } from '../../src/core/spec/spec';
 import {
   summarizeUnmatchedFiles,
   syncRepository,

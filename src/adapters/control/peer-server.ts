@@ -19,6 +19,7 @@ import {
   type ArchivedWalInventory,
   type LeaseExtensionResponse,
   type LeaseExtensionRequest,
+  type ServerActivity,
 } from '../../core/protocol';
 import { type Log } from '../log';
 import {
@@ -32,7 +33,6 @@ import { type SigningKeys } from './signing';
 import { createSignedServer, type AuthenticatedRequest } from './signed-server';
 import { type EndpointAnnouncement, type EndpointNeighbors } from '../../core/endpoint/status';
 import { parseEndpointAnnouncement } from './endpoint-announcement';
-import { type ServerActivity } from '../../core/activity/sessions';
 
 export const LEASE_EXTENSION_API_PATH = '/v1/promise';
 export const ARCHIVE_LIST_API_PATH = '/v1/archive';

@@ -2,7 +2,7 @@
 import { rootCertificates } from 'node:tls';
 import { type GitSettings } from '../../core/git/settings';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { type Commit } from '../../core/git/source';
+import { type Commit } from '../../core/spec/spec';
 import { readGitSecretFile } from './repository';
 import { sendHttpRequest } from '../http-request';
 

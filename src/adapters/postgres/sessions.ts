@@ -1,5 +1,5 @@
 /** Lists the oldest transactions and the sessions that block others. */
-import { type ServerActivity } from '../../core/activity/sessions';
+import { type ServerActivity } from '../../core/protocol';
 import { queryOne } from './activity';
 import { type LocalConnection } from './local-connection';
 

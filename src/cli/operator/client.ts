@@ -19,7 +19,7 @@ import { type Credentials, type OperatorClient } from '../ports';
 import { type GitPollStatus } from '../../core/git/poll';
 import { type TestResult } from '../../operator/notifications/notifier';
 import { type OverlayFault } from '../../core/overlay/faults';
-import { type ServerActivity } from '../../core/activity/sessions';
+import { type ServerActivity } from '../../core/protocol';
 import { type Reason } from '../../core/reasons';
 
 /**

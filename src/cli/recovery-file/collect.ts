@@ -18,14 +18,10 @@ import {
   type RecoveryFileContents,
   type SavedCluster,
 } from '../../core/recovery/contents';
-import {
-  clusterIdentity,
-  identityRecordName,
-  type ClusterIdentity,
-} from '../../core/recovery/identity';
+import { clusterIdentity, identityRecordName } from '../../core/recovery/identity';
 import { type PostgresCluster } from '../../core/spec/generated';
 import { type SpecRecord } from '../../core/spec/spec';
-import { type ClusterState } from '../../core/state';
+import { type ClusterState, type ClusterIdentity } from '../../core/state';
 import { withRecordedStorage } from '../../core/storage/active';
 import { stripImageDigest } from '../../core/swarm/image-name';
 import { createCommandError } from '../exit';

@@ -12,8 +12,8 @@ import {
   type RecoveryFileContents,
   type SavedCluster,
 } from '../../core/recovery/contents';
-import { identityRecordName, type ClusterIdentity } from '../../core/recovery/identity';
-import { type ClusterState } from '../../core/state';
+import { identityRecordName } from '../../core/recovery/identity';
+import { type ClusterState, type ClusterIdentity } from '../../core/state';
 import { imageForVersion, isLocalImage, withoutBuildSuffix } from '../../core/swarm/image-name';
 import { runInstall, type InstallOptions } from '../commands/install';
 import { provideLocalImage } from '../missing-image';

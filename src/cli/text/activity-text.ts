@@ -1,7 +1,7 @@
 /** Formats a server's sessions for `pgswarm top`. */
-import { type ServerActivity, type SessionActivity } from '../../core/activity/sessions';
 import { formatDuration } from '../../core/spec/quantities';
 import { formatCount } from '../../core/plural';
+import { type ServerActivity, type SessionActivity } from '../../core/protocol';
 import { formatTable, wrapText } from './output';
 
 const QUERY_CHARACTERS = 200;

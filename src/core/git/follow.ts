@@ -7,7 +7,8 @@
  * - History was rewritten: report the rewrite.
  * - The file is gone: keep the cluster unless its spec requests deletion.
  */
-import { describeCommit, shortCommitId, type Commit, type AppliedGitRevision } from './source';
+import { describeCommit, shortCommitId } from './source';
+import { type AppliedGitRevision, type Commit } from '../spec/spec';
 
 /** A file under the configured path that declares a pgswarm resource. */
 export interface GitFile {

@@ -1,7 +1,8 @@
 /** The result of the operator leader's last poll of the Git repository. */
 import { type DoctorFinding } from '../doctor/finding';
-import { describeCommit, type Commit } from './source';
+import { describeCommit } from './source';
 import { type Reason } from '../reasons';
+import { type Commit } from '../spec/spec';
 
 export interface GitPollStatus {
   /** Absent until the first poll has finished. */

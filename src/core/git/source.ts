@@ -1,32 +1,5 @@
 /** Metadata of the commit from which a spec was read. */
-
-export interface Commit {
-  /** The full commit hash. */
-  readonly id: string;
-  /** The author's name. */
-  readonly author: string;
-  /** The committer date (not the author date), in ISO 8601. */
-  readonly at: string;
-  /** The first line of the commit message. */
-  readonly subject: string;
-}
-
-/**
- * The Git revision last applied to a cluster. It is stored so that it survives a change of operator
- * leader.
- */
-export interface AppliedGitRevision {
-  /** The repository address, which never contains a password. */
-  readonly repository: string;
-  readonly branch: string;
-  readonly path: string;
-  /** Git's hash of the file's content. */
-  readonly blob: string;
-  /** The branch head when the file was applied. Later heads are expected to descend from it. */
-  readonly head: Pick<Commit, 'id' | 'at'>;
-  /** The most recent commit that changed the file, as of `head`. */
-  readonly commit: Commit;
-}
+import { type Commit } from '../spec/spec';
 
 export const shortCommitId = (id: string): string => id.slice(0, 7);
 

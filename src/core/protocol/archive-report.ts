@@ -4,7 +4,7 @@ import type { Lsn } from '../postgres/lsn';
 import type { OffSiteStoreReport } from '../remote/report';
 import type { TimelineHistoryEntry } from '../replication/types';
 import type { VolumeSpace } from '../storage/types';
-import type { ServerProblem } from './report';
+import type { ServerProblem } from './problem';
 
 /** The status of WAL archiving on this server. */
 export interface ArchiveReport {

@@ -7,6 +7,7 @@ export type * from './archive-report';
 export type * from './assignment';
 export type * from './peers';
 export type * from './postgres-report';
+export type * from './problem';
 export type * from './report';
 export * from './timing';
 export * from './versions';

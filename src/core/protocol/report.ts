@@ -1,6 +1,5 @@
 /** What an instance manager reports to the operator leader. */
 import { type DownloadDamage } from '../remote/known-damage';
-import type { ServerActivity } from '../activity/sessions';
 import type { DumpLoadProgress } from '../backup/load';
 import type { BackupSummary, BackupTaskProgress } from '../backup/task';
 import type { EndpointStatus } from '../endpoint/types';
@@ -24,9 +23,10 @@ import type {
   PostgresReport,
   SettingsReport,
   WalDivergence,
+  ServerActivity,
 } from './postgres-report';
-import { type Reason } from '../reasons';
 import type { DiskHealth, VolumeSpace } from '../storage/types';
+import type { ServerProblem } from './problem';
 
 export interface Report {
   readonly cluster: string;
@@ -268,11 +268,4 @@ export interface VolumeTag {
   readonly server: string;
   readonly systemIdentifier: string;
   readonly volumeId: string;
-}
-
-export interface ServerProblem {
-  /** A stable condition reason, such as `PortInUse`, `DataVolumeFull` or `CloneFailed`. */
-  readonly reason: Reason;
-  /** States the operation, the affected object, the cause of the failure and the remedy. */
-  readonly message: string;
 }

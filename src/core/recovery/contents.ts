@@ -6,7 +6,7 @@ import { type InstallationOptions } from '../installation/options';
 import { type PostgresCluster } from '../spec/generated';
 import { listSecretReferences } from '../spec/secret-references';
 import { type Spec } from '../spec/spec';
-import { type ClusterIdentity } from './identity';
+import { type ClusterIdentity } from '../state';
 
 export interface RecoveryFileContents {
   /** The time of the export, in ISO 8601. */

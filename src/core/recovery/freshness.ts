@@ -1,25 +1,16 @@
 /** Detects changes that the last exported recovery file lacks, and that a recovery would need. */
 import { type ClusterView } from '../situation';
+import { type RecoveryFileExport, type RecoveryFileSubject } from '../state';
 import { listRequiredSecrets } from './contents';
 
-/** The keys are stored in the state record. */
-const SUBJECTS = {
+const SUBJECTS: Readonly<Record<RecoveryFileSubject, string>> = {
   servers: 'the servers or their disks',
   retention: 'the retention policy',
   store: 'the off-site location',
   secrets: 'the secrets',
   version: 'the PostgreSQL version',
   rootKey: 'the root key',
-} as const;
-
-type Subject = keyof typeof SUBJECTS;
-
-export interface RecoveryFileExport {
-  /** ISO 8601. */
-  readonly at: string;
-  /** A subject is absent if it was unknown. */
-  readonly contents: Readonly<Partial<Record<Subject, string>>>;
-}
+};
 
 /** The order of the fields in a cluster file has no meaning. */
 const serialize = (value: unknown): string =>
@@ -59,7 +50,7 @@ export function describeOutdatedRecoveryFile(view: ClusterView): string | null {
       : 'This Swarm has no record of a recovery file that contains this cluster. To create one, run: pgswarm recovery-file export FILE';
   }
   const current = summarizeForRecovery(view);
-  const changed = (Object.keys(SUBJECTS) as Subject[]).filter((subject) => {
+  const changed = (Object.keys(SUBJECTS) as RecoveryFileSubject[]).filter((subject) => {
     const [before, now] = [recoveryFile.contents[subject], current[subject]];
     return before !== undefined && now !== undefined && before !== now;
   });

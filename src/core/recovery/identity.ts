@@ -4,28 +4,15 @@
  * retained, and when a recovery file is installed. The next cluster with that name reuses the UID,
  * and therefore derives the same passwords and CA.
  */
-import { type LoginRotations } from '../postgres/logins';
 import { type VolumeTag } from '../protocol';
 import { describeBootstrapRestore } from '../restore/bootstrap';
 import { type Spec, type SpecRecord } from '../spec/spec';
-import { type ClusterState } from '../state';
+import { type ClusterState, type UpgradeMemory, type ClusterIdentity } from '../state';
 import { recordedStorage } from '../storage/active';
 import { volumeSource } from '../storage/location';
 import { type ServerWithStorage } from '../storage/types';
 
 export const identityRecordName = (cluster: string): string => `pgswarm.${cluster}.identity`;
-
-/** What the state record knows about major upgrades. `majorUpgrade` is one that awaits a decision. */
-export type UpgradeMemory = Pick<
-  ClusterState,
-  | 'retiredSystems'
-  | 'systemChanges'
-  | 'recomputedSystem'
-  | 'recomputedAt'
-  | 'loadedColumns'
-  | 'unconfirmedColumns'
-  | 'majorUpgrade'
->;
 
 export const selectUpgradeMemory = ({
   retiredSystems,
@@ -46,25 +33,6 @@ export const selectUpgradeMemory = ({
     ? { majorUpgrade: { ...majorUpgrade, phase: 'upgraded' } }
     : {}),
 });
-
-export interface ClusterIdentity extends UpgradeMemory {
-  readonly uid: string;
-  readonly systemIdentifier: string | null;
-  readonly logins?: LoginRotations;
-  /** The data volumes at the time of the deletion. A recovery file omits them, because it gets old. */
-  readonly lastVolumes?: readonly (ServerWithStorage & { readonly volumeId: string })[];
-  /**
-   * Present if the identity was imported from a recovery file. In that case, the cluster is never
-   * initialized with an empty database.
-   */
-  readonly recovery?: {
-    /**
-     * The `bootstrap` section with which the lost cluster was originally created, or null if it had
-     * none.
-     */
-    readonly formerBootstrap: NonNullable<Spec['bootstrap']> | null;
-  };
-}
 
 export function clusterIdentity(state: ClusterState): ClusterIdentity {
   const { uid, systemIdentifier, logins, predecessor } = state;

@@ -6,8 +6,8 @@ import { withdrawRecomputation } from '../major-upgrade/recomputation';
 import { type LoginRotation, type LoginRotations } from '../postgres/logins';
 import { type ClusterView } from '../situation';
 import { type Spec } from '../spec/spec';
-import { type ClusterState } from '../state';
-import { isRestoringFromOwnBackup, selectUpgradeMemory, type ClusterIdentity } from './identity';
+import { type ClusterState, type ClusterIdentity } from '../state';
+import { isRestoringFromOwnBackup, selectUpgradeMemory } from './identity';
 import { type InstanceSettings } from '../protocol';
 import { acceptMajorUpgrade } from '../transitions/major-upgrade';
 

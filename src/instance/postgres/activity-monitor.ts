@@ -16,7 +16,11 @@ import {
 } from '../../core/activity/recurring';
 import { type ActivitySample, type DatabaseStatistics } from '../../core/activity/sample';
 import { type PostgresStatistics } from '../../core/metrics/postgres';
-import { type ActivityFinding, type PostgresReport } from '../../core/protocol';
+import {
+  type ActivityFinding,
+  type PostgresReport,
+  type ServerActivity,
+} from '../../core/protocol';
 import { type InstanceComponent } from '../instance-component';
 import { type LocalState } from '../local-state';
 import { workerInterval } from '../workers/interval';
@@ -26,11 +30,7 @@ import { type IncidentLog } from './incident-log';
 import { StoppedProcesses } from './stopped-processes';
 import { RoleSchedule } from './role-schedule';
 import { listSessions } from '../../adapters/postgres/sessions';
-import {
-  computeTransactionRate,
-  hasNotableSessions,
-  type ServerActivity,
-} from '../../core/activity/sessions';
+import { computeTransactionRate, hasNotableSessions } from '../../core/activity/sessions';
 import { errorMessage, OperatingError } from '../../core/errors';
 
 const POLL_MS = 1000;

@@ -8,13 +8,12 @@ import { OperatingError } from '../../core/errors';
 import { CLUSTER_LABEL, specRecordName, stateRecordName } from '../../core/names';
 import { type Store, type StoredRecord } from '../../core/ports';
 import { type SpecRecord } from '../../core/spec/spec';
-import { type ClusterState } from '../../core/state';
+import { type ClusterState, type ClusterIdentity } from '../../core/state';
 import {
   deletedClusterIdentity,
   shouldDiscardIdentity,
   identityRecordName,
   withIdentity,
-  type ClusterIdentity,
 } from '../../core/recovery/identity';
 
 /**

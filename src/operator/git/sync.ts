@@ -18,9 +18,8 @@ import {
   type ClusterGitState,
   type GitSyncAction,
 } from '../../core/git/follow';
-import { type Commit, type AppliedGitRevision } from '../../core/git/source';
 import { type GitSettings } from '../../core/git/settings';
-import { type SpecRecord } from '../../core/spec/spec';
+import { type SpecRecord, type Commit, type AppliedGitRevision } from '../../core/spec/spec';
 import { type GitSourceProblem } from '../../core/status';
 import { type SpecSubmission, type AcceptSpecResult } from '../accept-spec';
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { deriveRolePassword, deriveSecrets } from '../../../src/adapters/keys';
 import { generateCaCertificate } from '../../../src/adapters/tls/certificates';
 import { type Store } from '../../../src/core/ports';
-import { type ClusterIdentity } from '../../../src/core/recovery/identity';
+import { type ClusterIdentity } from '../../../src/core/state';
 import { ClusterRecords } from '../../../src/operator/cluster/records';
 import { recordFolder } from '../recorded';
 import { type Configs } from './records';
