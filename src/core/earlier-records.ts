@@ -4,7 +4,7 @@
  * other module may parse message text.
  */
 /* eslint-disable no-restricted-syntax */
-import { type BackupResult } from './backup/task';
+import { type BackupResult } from './backup/types';
 import { truncateStateRecord } from './record-size';
 import { type Spec, type SpecRecord } from './spec/spec';
 import { createInitialClusterState, type ClusterState, type RoleChange } from './state';

@@ -4,7 +4,7 @@
  * results in the record do not name their requests, so the evidence comes from the events, which
  * the operators of all releases record.
  */
-import { type BackupResult } from './backup/task';
+import { type BackupResult } from './backup/types';
 import { type ScratchRestoreResult } from './restore/scratch-restore';
 import { type ClusterEvent, type ClusterState } from './state';
 import { hasCancelledPendingWork } from './transitions/rollback';

@@ -2,8 +2,14 @@ import { type TruncatedNameList } from './postgres/contents';
 import { type KnownOffSiteDamage } from './remote/known-damage';
 import { type LoginRotations } from './postgres/logins';
 import { type ArchivePausesByServer } from './archive/types';
-import type { DumpLoadResult, DumpLoadTask, FileLoad } from './backup/load';
-import type { BackupResult, BackupTask, ScheduleFailure } from './backup/task';
+import {
+  type BackupResult,
+  type BackupTask,
+  type DumpLoadResult,
+  type DumpLoadTask,
+  type FileLoad,
+  type ScheduleFailure,
+} from './backup/types';
 import type { Lsn } from './postgres/lsn';
 import type { RestoreDrillFinding } from './remote/drill-finding';
 import type { ScratchRestoreResult, ScratchRestoreTask } from './restore/scratch-restore';

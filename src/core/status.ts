@@ -1,7 +1,7 @@
 /** The cluster status shown to users. The format of `status -o json` is a stable interface. */
 import { describeCorruption } from './activity/corruption';
 import { type ArchiveStatus } from './archive/status';
-import { type BackupResult } from './backup/task';
+import { type BackupResult } from './backup/types';
 import { type ScratchRestoreResult } from './restore/scratch-restore';
 import { isSameImage, getRecordedImage } from './swarm/image';
 import {

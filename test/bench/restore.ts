@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Command } from 'commander';
-import { type BackupInstruction } from '../../src/core/backup/backup';
+import { type BackupInstruction } from '../../src/core/backup/types';
 import { type Report } from '../../src/core/protocol';
 import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import { FakeLeader } from '../integration/support/fake-leader';

@@ -25,9 +25,9 @@ import { join, resolve } from 'node:path';
 import { expect } from 'chai';
 import {
   type BackupInstruction,
-  type CataloguedBackup,
   type BackupVerification,
-} from '../../src/core/backup/backup';
+  type CataloguedBackup,
+} from '../../src/core/backup/types';
 import { renderManifestChecksum } from '../../src/core/backup/manifest';
 import { formatLsn, lsnToBytes } from '../../src/core/postgres/lsn';
 import { type BackupListing } from '../../src/instance/backup/catalogue';

@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { subscriptionSlotName } from '../../src/adapters/postgres/subscriptions';
-import { type CataloguedBackup, type BackupVerification } from '../../src/core/backup/backup';
+import { type BackupVerification, type CataloguedBackup } from '../../src/core/backup/types';
 import { BackupProcess } from './support/backup-process';
 import { BackupServer } from './support/backup-server';
 import { findBinDirectory, runAs } from './support/instance-process';

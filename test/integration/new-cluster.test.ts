@@ -17,7 +17,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type BackupInstruction } from '../../src/core/backup/backup';
+import { type BackupInstruction } from '../../src/core/backup/types';
 import { type InstanceSettings, type Report, type AssignedTask } from '../../src/core/protocol';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';

@@ -7,7 +7,7 @@ import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type BackupInstruction } from '../../src/core/backup/backup';
+import { type BackupInstruction } from '../../src/core/backup/types';
 import { type InstanceSettings, type Report, type AssignedTask } from '../../src/core/protocol';
 import { type RemoteArchiveSpec } from '../../src/core/remote/spec';
 import { type RestorePoint } from '../../src/core/restore/target';

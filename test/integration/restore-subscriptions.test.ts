@@ -15,7 +15,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type BackupInstruction } from '../../src/core/backup/backup';
+import { type BackupInstruction } from '../../src/core/backup/types';
 import { subscriptionPasswordFile } from '../../src/core/names';
 import { type AssignedTask, type InstanceSettings, type Report } from '../../src/core/protocol';
 import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { findServerProcesses } from '../../src/adapters/postgres/processes';
-import { type BackupInstruction } from '../../src/core/backup/backup';
+import { type BackupInstruction } from '../../src/core/backup/types';
 import { type Report } from '../../src/core/protocol';
 import {
   DRILL_RECOVERY_TARGET,

@@ -17,9 +17,9 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import {
   type BackupInstruction,
-  type CataloguedBackup,
   type BackupVerification,
-} from '../../src/core/backup/backup';
+  type CataloguedBackup,
+} from '../../src/core/backup/types';
 import { eventually } from '../support/eventually';
 import { unmount } from '../support/unmount';
 import { until } from './support/bare-server';

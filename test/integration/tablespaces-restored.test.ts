@@ -5,7 +5,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type BackupInstruction } from '../../src/core/backup/backup';
+import { type BackupInstruction } from '../../src/core/backup/types';
 import { DATA_MOUNT_PATH } from '../../src/core/swarm/desired';
 import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
 import {

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { DATA_MOUNT_PATH } from '../../src/core/swarm/desired';
 import { stripTablespaceLocations } from '../../src/adapters/postgres/tablespace-records';
-import { type BackupInstruction } from '../../src/core/backup/backup';
+import { type BackupInstruction } from '../../src/core/backup/types';
 import {
   DRILL_RECOVERY_TARGET,
   type ScratchRestoreInstruction,

@@ -1,5 +1,5 @@
 /** A cluster whose servers report recent, positive evidence for every condition. */
-import { type BackupSummary } from '../../src/core/backup/task';
+import { type BackupSummary } from '../../src/core/backup/types';
 import { type ArchiveReport, type Report } from '../../src/core/protocol';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { type WorkerReport } from '../../src/core/workers';

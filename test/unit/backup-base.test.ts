@@ -1,9 +1,12 @@
 import { expect } from 'chai';
+import { summarizeBackup } from '../../src/core/backup/backup';
 import {
   type Backup,
   type BackupInstruction,
+  type BackupRequest,
+  type BackupSummary,
   type CataloguedBackup,
-} from '../../src/core/backup/backup';
+} from '../../src/core/backup/types';
 import { parseBackupMetadata, parseBackupVerification } from '../../src/core/backup/backup-json';
 import {
   buildPgBasebackupArguments,
@@ -18,11 +21,6 @@ import {
 } from '../../src/core/backup/manifest';
 import { isBackupId, isSafeRelativePath, nextBackupId } from '../../src/core/backup/names';
 import { validateBackupFileList } from '../../src/core/backup/file-list';
-import {
-  summarizeBackup,
-  type BackupRequest,
-  type BackupSummary,
-} from '../../src/core/backup/task';
 import { decide } from '../../src/core/decide';
 import { OperatingError } from '../../src/core/errors';
 import { explainBackupFailure } from '../../src/instance/backup/failures';

@@ -16,7 +16,7 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import sinon from 'sinon';
-import { type Backup } from '../../src/core/backup/backup';
+import { type Backup } from '../../src/core/backup/types';
 import { type BackupFileList } from '../../src/core/backup/file-list';
 import { BackupCatalogue, UNVERIFIED_MARKER_FILE } from '../../src/instance/backup/catalogue';
 import { BackupCopier, type BackupPeers } from '../../src/instance/backup/copies';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { findBackupProblem } from '../../src/core/backup/health';
-import { type BackupResult } from '../../src/core/backup/task';
+import { type BackupResult } from '../../src/core/backup/types';
 import { decide } from '../../src/core/decide';
 import { collectClusterSamples } from '../../src/core/metrics/cluster';
 import { buildClusterView } from '../../src/core/build-view';

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { runProgram } from '../../src/adapters/postgres/programs';
 import { runCli } from '../../src/cli/main';
 import { buildPsqlLocalFileHint } from '../../src/cli/text/local-file-hints';
-import { type BackupSummary } from '../../src/core/backup/task';
+import { type BackupSummary } from '../../src/core/backup/types';
 import { type OperatingError } from '../../src/core/errors';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { summarizeProgramErrors, explainBackupFailure } from '../../src/instance/backup/failures';

@@ -6,7 +6,7 @@ import { findMissingWalFiles } from '../../src/core/archive/missing-files';
 import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/archive/wal-files';
 import { decideBackupRetention, computeWalCutoffs } from '../../src/core/retention/pruning';
 import { selectBackupsToVerify, markDependentBackupsCorrupt } from '../../src/core/backup/damage';
-import { type BackupSummary } from '../../src/core/backup/task';
+import { type BackupSummary } from '../../src/core/backup/types';
 import { type RetentionSpec } from '../../src/core/spec/spec';
 import { archive, HOUR_MS, MORNING_MS, position } from './archive-world';
 

@@ -17,7 +17,7 @@ import { type ScheduleSpec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
 import { buildClusterStatus } from '../../src/core/status';
 import { buildClusterView } from '../../src/core/build-view';
-import { type BackupTask } from '../../src/core/backup/task';
+import { type BackupTask } from '../../src/core/backup/types';
 import { BACKUP } from '../support/healthy';
 import {
   afterRecord,

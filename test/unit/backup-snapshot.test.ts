@@ -11,13 +11,16 @@ import {
   writeManifest,
 } from '../../src/instance/backup/manifest-file';
 import { selectBaseBackups } from '../../src/core/archive/backups';
-import { type BackupMethod, type BackupWalRange } from '../../src/core/backup/backup';
+import {
+  type BackupMethod,
+  type BackupRequest,
+  type BackupWalRange,
+} from '../../src/core/backup/types';
 import {
   isExcludedFromSnapshot,
   parseBackupLabel,
   computeSnapshotWalRanges,
 } from '../../src/core/backup/snapshot';
-import { type BackupRequest } from '../../src/core/backup/task';
 import { decide } from '../../src/core/decide';
 import {
   supportsReflinks,

@@ -14,7 +14,7 @@ import { createLogger } from 'winston';
 import { PeerClient } from '../../src/adapters/control/peer-client';
 import { createPeerServer } from '../../src/adapters/control/peer-server';
 import { createSegmentInventory } from '../../src/core/archive/inventory';
-import { type Backup } from '../../src/core/backup/backup';
+import { type Backup } from '../../src/core/backup/types';
 import { BackupManager } from '../../src/instance/backup/backups';
 import { BackupCatalogue } from '../../src/instance/backup/catalogue';
 import { listFilesWithChecksums } from '../../src/instance/backup/list-files';

@@ -4,7 +4,7 @@
  */
 import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
-import { type BackupRequest, type BackupSummary } from '../../src/core/backup/task';
+import { type BackupRequest, type BackupSummary } from '../../src/core/backup/types';
 import { OperatingError } from '../../src/core/errors';
 import { specRecordName, stateRecordName } from '../../src/core/names';
 import { type StoredRecord } from '../../src/core/ports';

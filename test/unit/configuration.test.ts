@@ -10,7 +10,7 @@ import {
   simulateParameterChange,
   describeParameterEffect,
 } from '../../src/core/spec/parameter-changes';
-import { type DumpLoadTask } from '../../src/core/backup/load';
+import { type DumpLoadTask } from '../../src/core/backup/types';
 import { type ServerProblem } from '../../src/core/protocol';
 import { activeRestartId, findReplacementBlocker } from '../../src/core/restarts/gate';
 import { ROLLING_RESTART_BACKOFF_THRESHOLD } from '../../src/core/rules/configuration';

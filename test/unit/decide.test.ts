@@ -10,12 +10,13 @@ import {
   type ScratchRestoreOutcome,
   type ScratchRestoreTask,
 } from '../../src/core/restore/scratch-restore';
-import { type DumpLoadRequest, type DumpLoadTask } from '../../src/core/backup/load';
 import {
   type BackupRequest,
   type BackupSummary,
   type BackupTask,
-} from '../../src/core/backup/task';
+  type DumpLoadRequest,
+  type DumpLoadTask,
+} from '../../src/core/backup/types';
 import { type ObservedTask } from '../../src/core/observation';
 import {
   PROTOCOL_0_2_0,

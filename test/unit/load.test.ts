@@ -1,7 +1,7 @@
 /** A dump load must start at most once, even after a restart or a change of primary. */
 import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
-import { type DumpLoadRequest } from '../../src/core/backup/load';
+import { type DumpLoadRequest } from '../../src/core/backup/types';
 import { decide } from '../../src/core/decide';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';

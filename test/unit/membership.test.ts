@@ -1,6 +1,6 @@
 /** Edits that change the servers. test/sim/edits covers random ones, with faults and real timing. */
 import { expect } from 'chai';
-import { type BackupSummary } from '../../src/core/backup/task';
+import { type BackupSummary } from '../../src/core/backup/types';
 import { decide } from '../../src/core/decide';
 import { planReconciliation } from '../../src/core/forecast';
 import { type ArchiveReport } from '../../src/core/protocol';

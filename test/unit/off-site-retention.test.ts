@@ -9,13 +9,13 @@ import {
 } from '../../src/core/archive/inventory';
 import { type SegmentInventory } from '../../src/core/archive/types';
 import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/archive/wal-files';
-import { type CataloguedBackup } from '../../src/core/backup/backup';
+import { summarizeBackup } from '../../src/core/backup/backup';
+import { type CataloguedBackup } from '../../src/core/backup/types';
 import { type OffSiteRetentionSpec } from '../../src/core/remote/spec';
 import { mergeOffSiteRetention, withTiersAsWindow } from '../../src/core/retention/off-site';
 import { DAY_MS } from '../../src/core/retention/tiers';
 import { RetentionEnforcer, type RetentionContext } from '../../src/instance/retention/retention';
 import { position } from './archive-world';
-import { summarizeBackup } from '../../src/core/backup/task';
 import { decideBackupRetention } from '../../src/core/retention/pruning';
 
 /** A Monday. */

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { computeEncryptionKeyId } from '../../src/adapters/remote/encryption';
 import { verifyOffSiteKeys } from '../../src/cli/recovery-file/running-clusters';
 import { buildBackupStatuses } from '../../src/core/backup/status';
-import { type BackupSummary } from '../../src/core/backup/task';
+import { type BackupSummary } from '../../src/core/backup/types';
 import { collectWarnings } from '../../src/core/conditions/warnings';
 import { decide } from '../../src/core/decide';
 import { RESTORE_TO_LATEST_REQUEST } from '../../src/core/remote/listing';

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { type CataloguedBackup } from '../../src/core/backup/backup';
+import { summarizeBackup } from '../../src/core/backup/backup';
+import { type CataloguedBackup } from '../../src/core/backup/types';
 import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import { type AvailableWal } from '../../src/instance/archive/archive';
@@ -7,7 +8,6 @@ import { planRestore } from '../../src/instance/restore/plan';
 import { failureOf } from '../support/failure';
 import { archive, HOUR_MS, timelineEnd, MORNING_MS, position } from './archive-world';
 import { selectBaseBackups } from '../../src/core/archive/backups';
-import { summarizeBackup } from '../../src/core/backup/task';
 import { chooseBackup } from '../../src/core/archive/choose-backup';
 import { findUnreachableWalPosition } from '../../src/core/restore/later-wal';
 

@@ -16,7 +16,7 @@ import {
   formatWalFileName,
 } from '../../src/core/archive/wal-files';
 import { type WalRetentionDecision } from '../../src/core/retention/wal';
-import { type Backup } from '../../src/core/backup/backup';
+import { type Backup } from '../../src/core/backup/types';
 import { type TimelineHistoryFiles } from '../../src/core/replication/timelines';
 import { BackupManager } from '../../src/instance/backup/backups';
 import { type PeerBackupClient } from '../../src/instance/backup/peer-backups';

@@ -1,9 +1,8 @@
 /** `pgswarm backup` requests a backup, and `pgswarm backups` lists the existing ones. */
-import { type BackupMethod } from '../../core/backup/backup';
+import { type BackupMethod, type BackupRequest, type BackupResult } from '../../core/backup/types';
 import { describeScheduleFailure } from '../../core/backup/health';
 import { parseBackupWarnings } from '../../core/backup/warnings';
 import { buildBackupStatuses } from '../../core/backup/status';
-import { type BackupRequest, type BackupResult } from '../../core/backup/task';
 import { type BackupStatus, type ScheduleStatus, type ClusterStatus } from '../../core/status';
 import { findBackupResult } from '../../core/request-outcome';
 import { type ClusterState } from '../../core/state';

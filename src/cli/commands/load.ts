@@ -4,9 +4,8 @@ import {
   describeDumpLoad,
   describeLogicalReplicationLoadBlocker,
   describeUnloggedDataLoss,
-  type DumpLoadRequest,
-  type DumpLoadResult,
 } from '../../core/backup/load';
+import { type DumpLoadRequest, type DumpLoadResult } from '../../core/backup/types';
 import { isBackupId } from '../../core/backup/names';
 import { describeOutdatedColumns } from '../../core/major-upgrade/recomputation';
 import { type Spec } from '../../core/spec/spec';

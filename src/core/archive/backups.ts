@@ -1,6 +1,6 @@
 /** Determines how far recovery can proceed from each base backup, using the WAL in an archive. */
 import { isPhysicalBackup } from '../backup/backup';
-import { type BackupSummary } from '../backup/task';
+import { type BackupSummary } from '../backup/types';
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import { type TimelineHistory } from '../replication/timelines';
 import {

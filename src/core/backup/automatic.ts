@@ -5,7 +5,7 @@ import { isClosedForImport } from '../import/task';
 import { isUploadSuspended } from '../remote/uploader';
 import { type ClusterView } from '../situation';
 import { isPhysicalBackup } from './backup';
-import { type BackupRequest } from './task';
+import { type BackupRequest } from './types';
 
 /** The reports need a moment to show a new backup. */
 const PAUSE_AFTER_SUCCESS_MS = 30_000;

@@ -5,10 +5,10 @@ import { unsupportedFormatReason, stripFormatVersion } from '../format-version';
 import { lsnToBytes } from '../postgres/lsn';
 import {
   type Backup,
-  type BackupWalRange,
   type BackupVerification,
+  type BackupWalRange,
   type OmittedUnloggedRelations,
-} from './backup';
+} from './types';
 
 type Check = (value: unknown) => boolean;
 type Raw<T> = Readonly<Partial<Record<keyof T, unknown>>>;

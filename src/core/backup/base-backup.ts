@@ -1,5 +1,6 @@
 /** Builds pg_basebackup arguments and parses its progress output (manual: "pg_basebackup"). */
-import { isPhysicalBackup, type Backup, type BackupInstruction } from './backup';
+import { isPhysicalBackup } from './backup';
+import { type Backup, type BackupInstruction } from './types';
 
 export interface BaseBackupPlan {
   readonly order: BackupInstruction;

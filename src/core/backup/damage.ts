@@ -1,6 +1,6 @@
 /** Determines how a corrupt backup copy affects restores, retention and dependent backups. */
-import { isPhysicalBackup, type CataloguedBackup } from './backup';
-import { type BackupSummary } from './task';
+import { isPhysicalBackup } from './backup';
+import { type BackupSummary, type CataloguedBackup } from './types';
 
 export const isBackupCorrupt = ({
   verification,

@@ -1,5 +1,5 @@
 /** Detects failed and overdue backups. */
-import { type BackupRequest, type BackupResult, type ScheduleFailure } from './task';
+import { type BackupRequest, type BackupResult, type ScheduleFailure } from './types';
 
 export interface BackupProblem {
   /** The stable reason code of the condition. */

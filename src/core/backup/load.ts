@@ -1,78 +1,19 @@
 /**
- * Types and helpers for loading one database from a dump into the running primary. A load runs at
- * most once. It must not be retried if its outcome is unknown, because clients may already have
- * written to the loaded database.
+ * Helpers for loading one database from a dump into the running primary. A load runs at most once.
+ * It must not be retried if its outcome is unknown, because clients may already have written to the
+ * loaded database.
  */
-import { formatNameList, type TruncatedNameList } from '../postgres/contents';
+import { formatNameList } from '../postgres/contents';
 import { quoteSqlIdentifier } from '../postgres/declared';
-import { type BackupSummary, type BackupTaskProgress } from './task';
-
-export interface DumpLoadRequest {
-  /** The ID of the dump. */
-  readonly backup: string;
-  readonly database: string;
-  /**
-   * Whether to replace an existing database. It stays in service until the dump has been fully
-   * loaded.
-   */
-  readonly replace: boolean;
-  readonly by: string;
-  /** When the load was requested (ISO 8601). This timestamp also serves as the load's ID. */
-  readonly at: string;
-}
-
-/** A pending or running load, as stored in the state record. */
-export interface DumpLoadTask {
-  readonly request: DumpLoadRequest;
-  /**
-   * The primary that is loading the dump, or null until loading starts. `bootId` changes whenever
-   * the instance manager restarts, and is stored so that a restart can be detected.
-   */
-  readonly begun: { readonly server: string; readonly bootId: string } | null;
-  /** The user who cancelled the running load. The primary still reports how the load ended. */
-  readonly cancelledBy?: string;
-}
-
-/**
- * A load that a command runs from a file. The entry makes other operations wait. The command can
- * be killed, so it renews the entry by removing `checkedAt`, and the operator drops an entry that
- * is not renewed. The clock of the user's machine plays no part.
- */
-export interface FileLoad {
-  readonly id: string;
-  readonly by: string;
-  /** False while the command waits for other operations. */
-  readonly hasBegun: boolean;
-  /** When the operator first saw the entry after its last renewal (ISO 8601). */
-  readonly checkedAt?: string;
-}
+import {
+  type DumpLoadInstruction,
+  type DumpLoadRequest,
+  type DumpLoadTask,
+  type BackupSummary,
+} from './types';
 
 export const FILE_LOAD_RENEWAL_MS = 30_000;
 export const FILE_LOAD_EXPIRY_MS = 2 * 60_000;
-
-/** Instructs the primary to load a dump. */
-export type DumpLoadInstruction = Pick<DumpLoadRequest, 'backup' | 'database' | 'replace'> & {
-  readonly id: string;
-  readonly isCancelled?: true;
-  /** A dump from before this time (ISO 8601) can contain values of an earlier major version. */
-  readonly outdatedBefore?: string;
-};
-
-/** The progress reported by the primary. */
-export interface DumpLoadProgress extends BackupTaskProgress {
-  /** The columns whose values an earlier major version computed. */
-  readonly outdatedColumns?: TruncatedNameList;
-}
-
-/** The outcome of the last attempt to load a dump. */
-export interface DumpLoadResult {
-  /** The ID of the load, which is the timestamp of its request. */
-  readonly id: string;
-  readonly server: string;
-  /** The error message, or null on success. */
-  readonly problem: string | null;
-  readonly outdatedColumns?: TruncatedNameList;
-}
 
 export const buildDumpLoadInstruction = ({
   request: { at, backup, database, replace },

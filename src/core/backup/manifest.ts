@@ -3,7 +3,7 @@
  * Manifest Format").
  */
 import { compareLsn, type Lsn, normalizeLsn } from '../postgres/lsn';
-import { type BackupWalRange } from './backup';
+import { type BackupWalRange } from './types';
 import { type BackupFileEntry } from './file-list';
 
 export interface BackupManifestHead {

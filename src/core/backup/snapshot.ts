@@ -4,7 +4,7 @@
  */
 import { compareLsn, type Lsn, normalizeLsn } from '../postgres/lsn';
 import { timelineRanges, type TimelineHistory } from '../replication/timelines';
-import { type BackupWalRange } from './backup';
+import { type BackupWalRange } from './types';
 
 /**
  * Directories that are created in the snapshot without their contents. WAL is copied later, once

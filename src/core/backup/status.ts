@@ -1,7 +1,7 @@
 /** Backups and their schedules as they appear in the cluster status. */
 import { checkBackupListStaleness } from '../conditions/evidence';
 import { type ClusterView } from '../situation';
-import { type BackupSummary, type ScheduleFailure } from './task';
+import { type BackupSummary, type ScheduleFailure } from './types';
 import { keepsMoreOffSite } from '../remote/uploader';
 import { findOffSiteCatalogue, findOffSiteStore } from '../remote/status';
 

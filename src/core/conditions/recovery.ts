@@ -2,7 +2,7 @@
 import { selectBestRecoveryWindow } from '../archive/window-report';
 import { type RecoveryWindowReport } from '../archive/types';
 import { SCHEDULE_OVERDUE_THRESHOLD_MS } from '../backup/health';
-import { type BackupSummary } from '../backup/task';
+import { type BackupSummary } from '../backup/types';
 import { type Report } from '../protocol';
 import { findOffSiteProblem } from '../remote/status';
 import { type ClusterView } from '../situation';

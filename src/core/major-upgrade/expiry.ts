@@ -1,5 +1,5 @@
 /** Decides when the archive of a retired database system may be deleted. */
-import { type BackupSummary } from '../backup/task';
+import { type BackupSummary } from '../backup/types';
 import { type RetentionSpec } from '../spec/spec';
 import { type RetiredSystem } from './types';
 

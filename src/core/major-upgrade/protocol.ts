@@ -2,7 +2,7 @@
 import { type Lsn } from '../postgres/lsn';
 import { type SystemChange, type UpgradeTarget } from './types';
 import { type Upstream, type WalPosition } from '../replication/types';
-import { type BackupSummary } from '../backup/task';
+import { type BackupSummary } from '../backup/types';
 
 /** A step that the instance manager runs as part of its task. */
 export type MajorUpgradeOrder =

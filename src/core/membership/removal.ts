@@ -1,5 +1,5 @@
 /** Decides whether the cluster still needs a server that has been removed from the spec. */
-import { type BackupSummary } from '../backup/task';
+import { type BackupSummary } from '../backup/types';
 import { isReceivingWal } from '../replication/cascade';
 import { pendingRestartParameters } from '../restarts/pending';
 import { isReplicatingAsConfigured } from '../servers/following';

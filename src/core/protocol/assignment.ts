@@ -1,6 +1,5 @@
 /** What the operator leader tells an instance manager. */
-import type { BackupInstruction } from '../backup/backup';
-import type { DumpLoadInstruction } from '../backup/load';
+import type { BackupInstruction, DumpLoadInstruction } from '../backup/types';
 import type { EndpointSettings } from '../endpoint/types';
 import type { ImportOrder, ImportSpec } from '../import/task';
 import type { MajorUpgradeOrder, UpgradeFollowUp } from '../major-upgrade/protocol';

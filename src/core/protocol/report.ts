@@ -1,7 +1,6 @@
 /** What an instance manager reports to the operator leader. */
 import { type DownloadDamage } from '../remote/known-damage';
-import type { DumpLoadProgress } from '../backup/load';
-import type { BackupSummary, BackupTaskProgress } from '../backup/task';
+import type { BackupSummary, BackupTaskProgress, DumpLoadProgress } from '../backup/types';
 import type { EndpointStatus } from '../endpoint/types';
 import type { ImportReport } from '../import/task';
 import type { MajorUpgradeReport } from '../major-upgrade/protocol';

@@ -4,7 +4,7 @@
  */
 import { type WalEndPosition } from '../archive/archive-lag';
 import { chooseBackup, type RestoreRequest } from '../archive/choose-backup';
-import { type Backup } from '../backup/backup';
+import { type Backup } from '../backup/types';
 import { parseBackupWarnings } from '../backup/warnings';
 import { findUnreachableWalPosition, furthestRecoverablePoint } from '../restore/later-wal';
 import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';

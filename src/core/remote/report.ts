@@ -1,6 +1,6 @@
 /** The data that the operator and the uploading server exchange about the off-site copy. */
 import { type Lsn } from '../postgres/lsn';
-import { type BackupSummary } from '../backup/task';
+import { type BackupSummary } from '../backup/types';
 import { type SystemChange } from '../major-upgrade/types';
 import { type EarlierBackup } from '../major-upgrade/protocol';
 import { type SegmentInventory } from '../archive/types';

@@ -17,7 +17,7 @@ import {
   segmentStartLsn,
   type WalSegment,
 } from '../archive/wal-files';
-import { type Backup } from '../backup/backup';
+import { type Backup } from '../backup/types';
 import { isBackupId } from '../backup/names';
 import { type TimelineHistoryFiles } from '../replication/timelines';
 import {

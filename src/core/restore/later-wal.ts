@@ -23,7 +23,8 @@ import {
   segmentStartLsn,
   type WalFile,
 } from '../archive/wal-files';
-import { isPhysicalBackup, type Backup } from '../backup/backup';
+import { isPhysicalBackup } from '../backup/backup';
+import { type Backup } from '../backup/types';
 import { compareLsn, formatLsn, lsnToBytes, type Lsn } from '../postgres/lsn';
 import {
   timelineHistoryFileName,

@@ -1,7 +1,7 @@
 /** Predicts from the servers' reports which backups a change of retention will delete. */
 import { selectBaseBackups } from '../archive/backups';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../archive/wal-files';
-import { type BackupSummary } from '../backup/task';
+import { type BackupSummary } from '../backup/types';
 import { compareLsn } from '../postgres/lsn';
 import { type OffSiteRetentionSpec, isOffSiteLocationLeft } from '../remote/spec';
 import { findOffSiteCatalogue } from '../remote/status';

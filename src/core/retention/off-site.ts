@@ -4,7 +4,7 @@ import { intersectSegmentInventories, subtractSegmentInventory } from '../archiv
 import { type SegmentInventory } from '../archive/types';
 import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import { segmentNumberAtLsn } from '../archive/wal-files';
-import { type BackupSummary } from '../backup/task';
+import { type BackupSummary } from '../backup/types';
 import { type StoredOffSite } from '../remote/report';
 import { type OffSiteRetentionSpec } from '../remote/spec';
 import { newestTimelineHistory } from '../replication/timelines';

@@ -18,7 +18,7 @@ import { type RetentionSpec } from '../spec/spec';
 import { newestTimelineHistory, type TimelineHistoryFiles } from '../replication/timelines';
 import { isPhysicalBackup } from '../backup/backup';
 import { clearBackupCorruptionFlags, isBackupCorrupt } from '../backup/damage';
-import { type BackupSummary } from '../backup/task';
+import { type BackupSummary } from '../backup/types';
 import { selectTierBackups } from './tiers';
 import { type OffSiteRetentionSpec } from '../remote/spec';
 

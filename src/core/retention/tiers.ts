@@ -2,7 +2,7 @@
  * Daily, weekly and monthly retention. A tier keeps the first backup of a period, so its choice is final
  * as soon as that backup exists. Periods without a backup do not count, so that an outage expires nothing.
  */
-import { type BackupSummary } from '../backup/task';
+import { type BackupSummary } from '../backup/types';
 import { type OffSiteRetentionSpec } from '../remote/spec';
 
 export const DAY_MS = 86_400_000;

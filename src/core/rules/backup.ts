@@ -1,9 +1,13 @@
 /** Rules that assign a requested backup to a server and record its result. */
 import { describeCorruption } from '../activity/corruption';
-import { type BackupInstruction } from '../backup/backup';
+import {
+  type BackupInstruction,
+  type BackupRequest,
+  type BackupResult,
+  type BackupTask,
+} from '../backup/types';
 import { nextBackupId } from '../backup/names';
 import { describeScheduleFailure, findBackupProblem, type BackupProblem } from '../backup/health';
-import { type BackupRequest, type BackupResult, type BackupTask } from '../backup/task';
 import { hasDelayedReplay } from '../replication/delayed';
 import { type ServerView, type ClusterView } from '../situation';
 import { recordBackupStart, recordBackupResult, recordBackupRequest } from '../transitions/backups';

@@ -19,7 +19,7 @@ import { recordBackupRequest } from '../transitions/backups';
 import { dismissEarlierLosses } from '../transitions/losses';
 import { buildStateUpdateSteps, rule, type Rule, type StateUpdate } from './rule';
 import { findOperationBlocker } from '../operations/active';
-import { RECONNECTION_MS } from '../backup/task';
+import { RECONNECTION_MS } from '../backup/types';
 
 /** The source may have been shut down right after the cutover, so the cleanup cannot wait forever. */
 const CLEANUP_TIMEOUT_MS = 60 * 60_000;

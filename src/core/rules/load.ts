@@ -1,13 +1,11 @@
 /** Rules that load a dump into the running primary. */
+import { describeDumpLoad, FILE_LOAD_EXPIRY_MS, KEPT_DATABASE_PREFIX } from '../backup/load';
 import {
-  describeDumpLoad,
-  FILE_LOAD_EXPIRY_MS,
-  type FileLoad,
-  KEPT_DATABASE_PREFIX,
   type DumpLoadRequest,
   type DumpLoadResult,
   type DumpLoadTask,
-} from '../backup/load';
+  type FileLoad,
+} from '../backup/types';
 import { type ClusterView } from '../situation';
 import { recordDumpLoadStart, recordDumpLoadResult } from '../transitions/backups';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';

@@ -4,7 +4,7 @@
  * makes up for all missed runs.
  */
 import { countDueCronRuns, nextCronOccurrence, type DueCronRuns } from '../backup/schedule';
-import { type ScheduleFailure } from '../backup/task';
+import { type ScheduleFailure } from '../backup/types';
 import { type ClusterView } from '../situation';
 import { type ScheduleSpec } from '../spec/spec';
 import { type ClusterState, type ScheduleState } from '../state';

@@ -1,6 +1,6 @@
 /** Rules that run restore drills and previews, and report the result of the last drill. */
 import { nextBackupId } from '../backup/names';
-import { type BackupSummary } from '../backup/task';
+import { type BackupSummary } from '../backup/types';
 import { compareLsn } from '../postgres/lsn';
 import { PROTOCOL_0_2_0 } from '../protocol';
 import {

@@ -3,13 +3,15 @@ import { clearDumpDamage } from '../remote/known-damage';
 import { recordLoadedColumns } from '../major-upgrade/recomputation';
 import { updateDrillFinding } from '../remote/drill-finding';
 import { updateScheduleFailures } from '../backup/health';
-import { type DumpLoadRequest, type DumpLoadResult, type DumpLoadTask } from '../backup/load';
 import {
   type BackupRequest,
   type BackupResult,
   type BackupTask,
+  type DumpLoadRequest,
+  type DumpLoadResult,
+  type DumpLoadTask,
   type ScheduleFailure,
-} from '../backup/task';
+} from '../backup/types';
 import {
   type ScratchRestoreRequest,
   type ScratchRestoreResult,

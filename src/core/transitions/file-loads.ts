@@ -1,5 +1,5 @@
 /** State transitions for the loads that `pgswarm load` runs from a file. */
-import { type FileLoad } from '../backup/load';
+import { type FileLoad } from '../backup/types';
 import { type ClusterState } from '../state';
 
 export const findFileLoad = ({ fileLoads = [] }: ClusterState, id: string): FileLoad | null =>

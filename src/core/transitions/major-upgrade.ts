@@ -14,7 +14,7 @@ import { type OperationKind } from '../operations/kinds';
 import { cancelOperations, cancelSuperseded } from './cancellation';
 import { addSystemChange, listSystemChanges, MAX_SYSTEM_CHANGES } from '../major-upgrade/history';
 import { type EarlierCopies } from '../remote/report';
-import { RECONNECTION_MS } from '../backup/task';
+import { RECONNECTION_MS } from '../backup/types';
 
 const MAX_RETIRED_SYSTEMS = 8;
 

@@ -1,6 +1,6 @@
 /** Input and result types shared by all backup methods. */
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
-import { type Backup, type BackupInstruction } from '../../core/backup/backup';
+import { type Backup, type BackupInstruction } from '../../core/backup/types';
 import { type BackupProgress } from '../../core/backup/base-backup';
 import { type BackupFileEntry } from '../../core/backup/file-list';
 import { type ServerEnvironment } from '../../core/postgres/settings';

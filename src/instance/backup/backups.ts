@@ -5,14 +5,15 @@
 import { createRemainingTimeEstimator } from '../../adapters/remaining-time';
 import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { type Log } from '../../adapters/log';
-import { type BackupInstruction, type BackupVerification } from '../../core/backup/backup';
-import { markDependentBackupsCorrupt } from '../../core/backup/damage';
-import { type DumpLoadInstruction } from '../../core/backup/load';
+import { summarizeBackup } from '../../core/backup/backup';
 import {
-  summarizeBackup,
+  type BackupInstruction,
   type BackupSummary,
   type BackupTaskProgress,
-} from '../../core/backup/task';
+  type BackupVerification,
+  type DumpLoadInstruction,
+} from '../../core/backup/types';
+import { markDependentBackupsCorrupt } from '../../core/backup/damage';
 import { type FileListScope, type BackupFileList } from '../../core/backup/file-list';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Report } from '../../core/protocol';

@@ -30,9 +30,9 @@ import {
 } from '../../adapters/postgres/durable-files';
 import {
   type Backup,
-  type CataloguedBackup,
   type BackupVerification,
-} from '../../core/backup/backup';
+  type CataloguedBackup,
+} from '../../core/backup/types';
 import { parseBackupMetadata, parseBackupVerification } from '../../core/backup/backup-json';
 import { isBackupId } from '../../core/backup/names';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';

@@ -12,7 +12,7 @@ import { type BackupFileRequest } from '../../adapters/control/peer-client';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { RetryWindow } from '../../adapters/retry-window';
-import { type Backup, type CataloguedBackup } from '../../core/backup/backup';
+import { type Backup, type CataloguedBackup } from '../../core/backup/types';
 import { parseBackupMetadata } from '../../core/backup/backup-json';
 import { isSafeRelativePath } from '../../core/backup/names';
 import {

@@ -4,7 +4,7 @@
  */
 import { type Log } from '../../adapters/log';
 import { describeCorruptBackup } from '../../core/backup/damage';
-import { type DumpLoadInstruction, type DumpLoadProgress } from '../../core/backup/load';
+import { type DumpLoadInstruction, type DumpLoadProgress } from '../../core/backup/types';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { truncateNames } from '../../core/major-upgrade/recomputation';
 import { type ServerEnvironment } from '../../core/postgres/settings';

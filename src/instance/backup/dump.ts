@@ -12,7 +12,7 @@ import { removeLargeTree } from '../../adapters/files/remove-tree';
 import { syncDirectory, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import { DATABASES_TO_DUMP_SQL } from '../../adapters/postgres/sql';
-import { type OmittedUnloggedRelations } from '../../core/backup/backup';
+import { type OmittedUnloggedRelations } from '../../core/backup/types';
 import {
   buildPgDumpArguments,
   chooseDumpCompression,

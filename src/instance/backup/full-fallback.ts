@@ -3,7 +3,7 @@
  * missing or a standby has replayed too little WAL since the parent backup.
  */
 import { type Log } from '../../adapters/log';
-import { type CataloguedBackup } from '../../core/backup/backup';
+import { type CataloguedBackup } from '../../core/backup/types';
 import { OperatingError } from '../../core/errors';
 import { takeBackup } from './take-backup';
 import { type TakeBackupOptions } from './backup-context';

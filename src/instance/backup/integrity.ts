@@ -12,7 +12,7 @@ import {
   isBackupCorrupt,
   selectBackupsToVerify,
 } from '../../core/backup/damage';
-import { summarizeBackup } from '../../core/backup/task';
+import { summarizeBackup } from '../../core/backup/backup';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type WorkerRunContext } from '../workers/worker';
 import { BACKUP_METADATA_FILE, type BackupCatalogue } from './catalogue';

@@ -4,7 +4,7 @@ import { open, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { writeLargeFileDurably } from '../../adapters/postgres/durable-files';
-import { type BackupWalRange } from '../../core/backup/backup';
+import { type BackupWalRange } from '../../core/backup/types';
 import { type BackupFileEntry } from '../../core/backup/file-list';
 import {
   parseManifestFileLine,

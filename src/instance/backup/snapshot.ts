@@ -10,7 +10,7 @@ import { runProgram } from '../../adapters/postgres/programs';
 import { importTablespaceMap } from '../../adapters/postgres/tablespaces';
 import { forEachInSlices } from '../../adapters/slices';
 import { listSegmentFiles } from '../../core/archive/wal-files';
-import { type BackupWalRange } from '../../core/backup/backup';
+import { type BackupWalRange } from '../../core/backup/types';
 import { type BackupFileEntry } from '../../core/backup/file-list';
 import { mergeWalRanges } from '../../core/backup/manifest';
 import { computeSnapshotWalRanges } from '../../core/backup/snapshot';

@@ -3,7 +3,7 @@
  * relations.
  */
 import { withLocalConnection } from '../../adapters/postgres/local-connection';
-import { type OmittedUnloggedRelations } from '../../core/backup/backup';
+import { type OmittedUnloggedRelations } from '../../core/backup/types';
 import { MAX_LISTED_NAMES, type TruncatedNameList } from '../../core/postgres/contents';
 import { type BackupSource } from './backup-context';
 

@@ -6,12 +6,8 @@ import { join } from 'node:path';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import { BACKUP_SOURCE_INFO_SQL } from '../../adapters/postgres/sql';
 import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
-import {
-  isPhysicalBackup,
-  type Backup,
-  type BackupMethod,
-  type CataloguedBackup,
-} from '../../core/backup/backup';
+import { isPhysicalBackup } from '../../core/backup/backup';
+import { type Backup, type BackupMethod, type CataloguedBackup } from '../../core/backup/types';
 import { estimateBackupBytes } from '../../core/backup/base-backup';
 import { totalFileBytes } from '../../core/backup/file-list';
 import { OperatingError } from '../../core/errors';

@@ -7,7 +7,7 @@ import {
   TABLESPACE_MAP_FILE,
   TABLESPACE_LOCATIONS_FILE,
 } from '../../adapters/postgres/tablespaces';
-import { type BackupWalRange } from '../../core/backup/backup';
+import { type BackupWalRange } from '../../core/backup/types';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { compareLsn } from '../../core/postgres/lsn';
 import { trimTrailingPageHeader } from '../../core/postgres/wal-page';

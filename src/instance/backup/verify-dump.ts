@@ -14,7 +14,7 @@ import {
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import { runProgram } from '../../adapters/postgres/programs';
 import { TOTAL_DATABASE_SIZE_SQL, DUMP_REQUIRED_SETTINGS_SQL } from '../../adapters/postgres/sql';
-import { type BackupVerification } from '../../core/backup/backup';
+import { type BackupVerification } from '../../core/backup/types';
 import { renderDumpVerificationSettings, withInPlaceTablespaces } from '../../core/backup/dump';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { MAIN_CONFIG_FILE, HBA_FILE, type ServerEnvironment } from '../../core/postgres/settings';

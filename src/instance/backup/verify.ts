@@ -1,6 +1,7 @@
 /** Verifies a stored backup: a physical one against its manifest, and a dump by restoring it. */
 import { join } from 'node:path';
-import { isPhysicalBackup, type BackupVerification } from '../../core/backup/backup';
+import { isPhysicalBackup } from '../../core/backup/backup';
+import { type BackupVerification } from '../../core/backup/types';
 import { OperatingError } from '../../core/errors';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { BACKUP_DATA_DIRECTORY, type BackupCatalogue, type StoredBackup } from './catalogue';

@@ -3,7 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { createDirectoryDurably, writeFileDurably } from '../../adapters/postgres/durable-files';
-import { type Backup } from '../../core/backup/backup';
+import { type Backup } from '../../core/backup/types';
 import {
   formatSystemChange,
   parseSystemChanges,

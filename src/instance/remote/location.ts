@@ -6,7 +6,7 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
-import { type CataloguedBackup } from '../../core/backup/backup';
+import { type CataloguedBackup } from '../../core/backup/types';
 import { parseBackupMetadata } from '../../core/backup/backup-json';
 import { hasErrorCode } from '../../core/errors';
 import { hasWrongPartSize } from '../../core/remote/damage';

@@ -64,7 +64,7 @@ import {
   listUnreadableBackups,
 } from './store-retention';
 import { WalUploader } from './wal-upload';
-import { summarizeBackup } from '../../core/backup/task';
+import { summarizeBackup } from '../../core/backup/backup';
 import { summarizeStoredBackups } from '../../core/retention/off-site';
 import { ScrubPosition } from '../archive/scrub-position';
 

@@ -7,8 +7,8 @@ import {
   segmentNumberAtLsn,
 } from '../../core/archive/wal-files';
 import { mergeSegmentInventories } from '../../core/archive/inventory';
-import { type CataloguedBackup } from '../../core/backup/backup';
-import { summarizeBackup } from '../../core/backup/task';
+import { summarizeBackup } from '../../core/backup/backup';
+import { type CataloguedBackup } from '../../core/backup/types';
 import { OperatingError } from '../../core/errors';
 import {
   BACKUP_METADATA_PREFIX,

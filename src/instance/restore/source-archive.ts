@@ -54,7 +54,7 @@ import {
   type ArchivedSystem,
 } from '../../core/major-upgrade/history';
 import { readSystemChanges } from '../major-upgrade/earlier-archives';
-import { type Backup } from '../../core/backup/backup';
+import { type Backup } from '../../core/backup/types';
 import { type Reason } from '../../core/reasons';
 
 export interface SourceArchiveOptions {

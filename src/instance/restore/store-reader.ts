@@ -14,7 +14,7 @@ import { gunzip } from 'node:zlib';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { type RestoreRequest } from '../../core/archive/choose-backup';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/archive/wal-files';
-import { type Backup } from '../../core/backup/backup';
+import { type Backup } from '../../core/backup/types';
 import { parseBackupMetadata } from '../../core/backup/backup-json';
 import { errorMessage, hasErrorCode, OperatingError } from '../../core/errors';
 import { selectOpenWalSegments } from '../../core/remote/choose';

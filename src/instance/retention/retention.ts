@@ -15,7 +15,8 @@ import {
   computeWalCutoffs,
   type PrunableArchive,
 } from '../../core/retention/pruning';
-import { summarizeBackup, type BackupSummary } from '../../core/backup/task';
+import { summarizeBackup } from '../../core/backup/backup';
+import { type BackupSummary } from '../../core/backup/types';
 import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { newestTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';

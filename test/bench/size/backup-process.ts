@@ -8,7 +8,7 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, chownSync, mkdirSync, writeFileSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { type BackupInstruction } from '../../../src/core/backup/backup';
+import { type BackupInstruction } from '../../../src/core/backup/types';
 import { type InstanceSettings, type Report } from '../../../src/core/protocol';
 import { buildBootstrapRestoreConfig } from '../../../src/core/restore/bootstrap';
 import { primaryWith, settingsWith } from '../../integration/support/assignments';

@@ -3,7 +3,7 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { type BackupInstruction } from '../../../src/core/backup/backup';
+import { type BackupInstruction } from '../../../src/core/backup/types';
 import { type BackupProgress } from '../../../src/core/backup/base-backup';
 import { type ServerEnvironment } from '../../../src/core/postgres/settings';
 import { signal } from './bare-server';

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type BackupInstruction } from '../../../src/core/backup/backup';
+import { type BackupInstruction } from '../../../src/core/backup/types';
 import { type InstanceSettings, type Report } from '../../../src/core/protocol';
 import {
   type RestoreFeasibility,
