@@ -30,7 +30,7 @@ import {
   isSuccessor,
 } from './remote/uploader';
 import { activeRecloneId } from './replication/reclone';
-import { type ScratchRestoreInstruction } from './restore/scratch-restore';
+import { type ScratchRestoreInstruction } from './restore/types';
 import {
   listSlotsPendingSync,
   findOutdatedLogicalSlots,

@@ -5,7 +5,7 @@
  * the operators of all releases record.
  */
 import { type BackupResult } from './backup/types';
-import { type ScratchRestoreResult } from './restore/scratch-restore';
+import { type ScratchRestoreResult } from './restore/types';
 import { type ClusterEvent, type ClusterState } from './state';
 import { hasCancelledPendingWork } from './transitions/rollback';
 

@@ -12,8 +12,12 @@ import {
 } from './backup/types';
 import type { Lsn } from './postgres/lsn';
 import type { RestoreDrillFinding } from './remote/drill-finding';
-import type { ScratchRestoreResult, ScratchRestoreTask } from './restore/scratch-restore';
-import type { RestoreResult, RestoreTask } from './restore/task';
+import {
+  type RestoreResult,
+  type RestoreTask,
+  type ScratchRestoreResult,
+  type ScratchRestoreTask,
+} from './restore/types';
 import type { LeaseContract, WalDivergence, SyncStandbySet } from './protocol';
 import { type DetectedRollback, type TermHistory } from './rollback/types';
 import { type ServerStorage, type ServerWithStorage } from './storage/types';

@@ -2,7 +2,7 @@
 import { describeCorruption } from './activity/corruption';
 import { type ArchiveStatus } from './archive/status';
 import { type BackupResult } from './backup/types';
-import { type ScratchRestoreResult } from './restore/scratch-restore';
+import { type ScratchRestoreResult } from './restore/types';
 import { isSameImage, getRecordedImage } from './swarm/image';
 import {
   buildBackupStatuses,

@@ -18,11 +18,8 @@ import { expect } from 'chai';
 import { findServerProcesses } from '../../src/adapters/postgres/processes';
 import { lagBytes } from '../../src/core/postgres/lsn';
 import { type RecoveryResult } from '../../src/core/restore/recovery';
-import {
-  parseRecoveryTarget,
-  type RestoreTarget,
-  type RecoveryTargetDocument,
-} from '../../src/core/restore/target';
+import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
+import { type RestoreTarget } from '../../src/core/restore/types';
 import { failureOf } from '../support/failure';
 import { until } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';

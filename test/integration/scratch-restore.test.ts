@@ -8,11 +8,11 @@ import { expect } from 'chai';
 import { findServerProcesses } from '../../src/adapters/postgres/processes';
 import { type BackupInstruction } from '../../src/core/backup/types';
 import { type Report } from '../../src/core/protocol';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
 import {
-  DRILL_RECOVERY_TARGET,
   type ScratchRestoreInstruction,
   type ScratchRestoreProgress,
-} from '../../src/core/restore/scratch-restore';
+} from '../../src/core/restore/types';
 import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
 import { until } from './support/bare-server';
 import { FakeLeader } from './support/fake-leader';

@@ -8,12 +8,12 @@ import { expect } from 'chai';
 import { type BackupInstruction } from '../../src/core/backup/types';
 import { DATA_MOUNT_PATH } from '../../src/core/swarm/desired';
 import { buildBootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
 import {
-  DRILL_RECOVERY_TARGET,
+  type InPlaceRestoreRequest,
+  type RestoreTarget,
   type ScratchRestoreInstruction,
-} from '../../src/core/restore/scratch-restore';
-import { type RestoreTarget } from '../../src/core/restore/target';
-import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
+} from '../../src/core/restore/types';
 import { findBinDirectory } from './support/instance-process';
 import { isPrimary } from './support/reports';
 import { LocalCluster } from './support/local-cluster';

@@ -10,13 +10,13 @@ import { expect } from 'chai';
 import { DATA_MOUNT_PATH } from '../../src/core/swarm/desired';
 import { stripTablespaceLocations } from '../../src/adapters/postgres/tablespace-records';
 import { type BackupInstruction } from '../../src/core/backup/types';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
 import {
-  DRILL_RECOVERY_TARGET,
+  type InPlaceRestoreRequest,
+  type RestoreTarget,
   type ScratchRestoreInstruction,
   type ScratchRestoreProgress,
-} from '../../src/core/restore/scratch-restore';
-import { type RestoreTarget } from '../../src/core/restore/target';
-import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
+} from '../../src/core/restore/types';
 import { findBinDirectory } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';
 import { eventually, LocalCluster } from './support/local-cluster';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
+import { type InPlaceRestoreRequest } from '../../src/core/restore/types';
 import { findAssignment } from '../../src/core/assignment';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';

@@ -9,7 +9,7 @@ import { OperatingError } from '../../src/core/errors';
 import { specRecordName, stateRecordName } from '../../src/core/names';
 import { type StoredRecord } from '../../src/core/ports';
 import { type Report } from '../../src/core/protocol';
-import { type RecoveryProblem } from '../../src/core/restore/recovery';
+import { type RecoveryProblem } from '../../src/core/restore/types';
 import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { type ClusterState, type RoleChange } from '../../src/core/state';

@@ -5,11 +5,14 @@
 import { expect } from 'chai';
 import { recordBackupRequest, recordBackupResult } from '../../src/core/transitions/backups';
 import { type RecoveryWindowReport } from '../../src/core/archive/types';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
 import {
-  DRILL_RECOVERY_TARGET,
+  type InPlaceRestoreRequest,
+  type RestoreProgress,
+  type RestoreTask,
   type ScratchRestoreOutcome,
   type ScratchRestoreTask,
-} from '../../src/core/restore/scratch-restore';
+} from '../../src/core/restore/types';
 import {
   type BackupRequest,
   type BackupSummary,
@@ -25,11 +28,6 @@ import {
   type PrimaryReport,
   type Report,
 } from '../../src/core/protocol';
-import {
-  type InPlaceRestoreRequest,
-  type RestoreProgress,
-  type RestoreTask,
-} from '../../src/core/restore/task';
 import { decide, RULES } from '../../src/core/decide';
 import { type RuleSection } from '../../src/core/rules/rule';
 import { type DataLoss } from '../../src/core/state';

@@ -3,7 +3,7 @@ import { type LogicalSlotReport } from '../../src/core/postgres/logical-slots';
 import { expect } from 'chai';
 import { type PostgresReport, type AssignedTask } from '../../src/core/protocol';
 import { type Upstream } from '../../src/core/replication/types';
-import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
+import { type InPlaceRestoreRequest } from '../../src/core/restore/types';
 import { isActionSuperseded, type InstanceAction } from '../../src/instance/next-action/action';
 import { type LocalServerState } from '../../src/instance/next-action/facts';
 import { chooseNextAction } from '../../src/instance/next-action/next-action';

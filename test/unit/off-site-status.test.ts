@@ -23,10 +23,8 @@ import { newestRecoverablePosition, addWalPositionSample } from '../../src/core/
 import { type OffSiteStoreReport, type WalPositionAtTimestamp } from '../../src/core/remote/report';
 import { buildOffSiteStatus, findOffSiteProblem } from '../../src/core/remote/status';
 import { formatOffSiteSummary } from '../../src/core/remote/summary';
-import {
-  ZERO_RESTORE_DURATIONS,
-  type ScratchRestoreResult,
-} from '../../src/core/restore/scratch-restore';
+import { ZERO_RESTORE_DURATIONS } from '../../src/core/restore/scratch-restore';
+import { type ScratchRestoreResult } from '../../src/core/restore/types';
 import { type ClusterView } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
 import { type ClusterState } from '../../src/core/state';

@@ -4,7 +4,7 @@ import { validateDocument } from '../../src/adapters/files/documents';
 import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { buildDesiredSwarmObjects } from '../../src/core/swarm/desired';
-import { type BootstrapRestoreConfig } from '../../src/core/restore/bootstrap';
+import { type BootstrapRestoreConfig } from '../../src/core/restore/types';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
 import { isActionSuperseded } from '../../src/instance/next-action/action';

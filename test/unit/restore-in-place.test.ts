@@ -13,7 +13,7 @@ import {
   RESTORE_FILE_NAMES,
   type RestorePhase,
 } from '../../src/core/restore/in-place';
-import { type RestoreTarget } from '../../src/core/restore/target';
+import { type RestoreTarget } from '../../src/core/restore/types';
 import {
   acceptRestore,
   clearRecoveryTarget,

@@ -5,7 +5,7 @@ import { lastKnownPrimaryLsn } from '../../src/core/failover/candidates';
 import { findDisprovedDataLoss } from '../../src/core/failover/loss-proof';
 import { decide } from '../../src/core/decide';
 import { type WalDivergence } from '../../src/core/protocol';
-import { type RestoreTask, type InPlaceRestoreRequest } from '../../src/core/restore/task';
+import { type InPlaceRestoreRequest, type RestoreTask } from '../../src/core/restore/types';
 import { buildClusterView } from '../../src/core/build-view';
 import { buildClusterStatus } from '../../src/core/status';
 import { beginFailover } from '../../src/core/transitions/roles';

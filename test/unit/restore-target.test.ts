@@ -3,9 +3,9 @@ import {
   describeRecoveryTarget,
   parseRecoveryTarget,
   buildRecoveryTargetParameters,
-  type RestoreTarget,
   type RecoveryTargetDocument,
 } from '../../src/core/restore/target';
+import { type RestoreTarget } from '../../src/core/restore/types';
 import { renderParameterLines } from '../../src/core/postgres/settings';
 
 function targetOf(document: RecoveryTargetDocument): RestoreTarget {

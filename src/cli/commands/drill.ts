@@ -2,12 +2,8 @@
  * `pgswarm drill`: tests recovery by restoring a temporary copy of the cluster, and reports how
  * long the restore took.
  */
-import {
-  DRILL_RECOVERY_TARGET,
-  formatRestoreOutcome,
-  type ScratchRestoreRequest,
-  type ScratchRestoreResult,
-} from '../../core/restore/scratch-restore';
+import { DRILL_RECOVERY_TARGET, formatRestoreOutcome } from '../../core/restore/scratch-restore';
+import { type ScratchRestoreRequest, type ScratchRestoreResult } from '../../core/restore/types';
 import { findScratchRestoreResult } from '../../core/request-outcome';
 import { type ClusterState } from '../../core/state';
 import { recordScratchRestoreRequest } from '../../core/transitions/backups';

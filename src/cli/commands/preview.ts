@@ -2,12 +2,8 @@
  * `pgswarm restore --preview`: performs point-in-time recovery into a separate PostgreSQL instance,
  * so that the user can inspect the data while the cluster keeps running.
  */
-import {
-  describeScratchRestore,
-  PREVIEW_LIFETIME_MS,
-  type ScratchRestoreRequest,
-  type ScratchRestoreProgress,
-} from '../../core/restore/scratch-restore';
+import { describeScratchRestore, PREVIEW_LIFETIME_MS } from '../../core/restore/scratch-restore';
+import { type ScratchRestoreProgress, type ScratchRestoreRequest } from '../../core/restore/types';
 import { formatDuration } from '../../core/spec/quantities';
 import { findScratchRestoreResult } from '../../core/request-outcome';
 import { type ClusterView } from '../../core/situation';

@@ -6,7 +6,7 @@
 import { PassThrough, Writable } from 'node:stream';
 import { POSTGRES_PORT, RESTORE_PREVIEW_PORT, serviceName } from '../../core/names';
 import { methodOf, parseHbaLine, type HbaLine } from '../../core/postgres/hba-line';
-import { type ScratchRestoreTask } from '../../core/restore/scratch-restore';
+import { type ScratchRestoreTask } from '../../core/restore/types';
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { readActiveSpec, readState } from '../cluster';

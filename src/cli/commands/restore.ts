@@ -2,8 +2,12 @@
  * `pgswarm restore`: performs in-place point-in-time recovery. The restore can be undone until the
  * user accepts the result.
  */
-import { describeRecoveryTarget, type RestoreTarget } from '../../core/restore/target';
-import { type RestoreProgress, type RestoreTask } from '../../core/restore/task';
+import { describeRecoveryTarget } from '../../core/restore/target';
+import {
+  type RestoreProgress,
+  type RestoreTarget,
+  type RestoreTask,
+} from '../../core/restore/types';
 import { type ClusterState } from '../../core/state';
 import { recordRestoreDecision, recordRestoreRequest } from '../../core/transitions/restore';
 import { loadCluster, readSpec, type LoadedCluster } from '../cluster';

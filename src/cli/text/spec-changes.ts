@@ -8,10 +8,8 @@ import { clusterSchema, type FieldSchema } from '../../adapters/files/definition
 import { type SpecDifference } from '../../core/spec/compare';
 import { describeParameterEffect } from '../../core/spec/parameter-changes';
 import { formatDuration, formatSize } from '../../core/spec/quantities';
-import {
-  describeBootstrapRestore,
-  type BootstrapRestoreConfig,
-} from '../../core/restore/bootstrap';
+import { describeBootstrapRestore } from '../../core/restore/bootstrap';
+import { type BootstrapRestoreConfig } from '../../core/restore/types';
 import { type NodeSelector, type RoleSpec, type Spec } from '../../core/spec/spec';
 import { DEFAULT_DISK_TIMEOUT_MS } from '../../core/servers/disk-health';
 

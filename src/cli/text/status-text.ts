@@ -6,10 +6,8 @@ import { selectBestRecoveryWindow } from '../../core/archive/window-report';
 import { type RecoveryWindowPoint } from '../../core/archive/types';
 import { describeCommit } from '../../core/git/source';
 import { formatOffSiteSummary } from '../../core/remote/summary';
-import {
-  formatRestoreOutcome,
-  type ScratchRestoreResult,
-} from '../../core/restore/scratch-restore';
+import { formatRestoreOutcome } from '../../core/restore/scratch-restore';
+import { type ScratchRestoreResult } from '../../core/restore/types';
 import { formatDuration } from '../../core/spec/quantities';
 import { type LastRoleChange, type PromotionRequest } from '../../core/state';
 import {

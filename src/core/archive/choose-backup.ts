@@ -10,7 +10,8 @@ import {
   isInTimelineHistory,
   type TimelineHistoryFiles,
 } from '../replication/timelines';
-import { describeRecoveryTarget, type RestoreTarget } from '../restore/target';
+import { describeRecoveryTarget } from '../restore/target';
+import { type RestoreTarget } from '../restore/types';
 import {
   segmentRangeEndLsn,
   sortByStopLsn,

@@ -11,7 +11,7 @@ import { type TruncatedNameList } from '../postgres/contents';
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type ClusterState } from '../state';
 import { type Spec } from '../spec/spec';
-import { type RestoreProgress } from '../restore/task';
+import { type RestoreProgress } from '../restore/types';
 
 /** `spec.bootstrap.import`, with defaults applied. */
 export interface ImportSpec {

@@ -7,9 +7,11 @@ import type { LoginRotations } from '../postgres/logins';
 import type { Lsn } from '../postgres/lsn';
 import type { StoredOffSite, UploadContext } from '../remote/report';
 import type { Upstream } from '../replication/types';
-import type { BootstrapRestoreConfig } from '../restore/bootstrap';
-import type { ScratchRestoreInstruction } from '../restore/scratch-restore';
-import type { InPlaceRestoreRequest } from '../restore/task';
+import type {
+  BootstrapRestoreConfig,
+  InPlaceRestoreRequest,
+  ScratchRestoreInstruction,
+} from '../restore/types';
 import type { RecordTermHistory, ReplicatedProgressMarkers } from '../rollback/types';
 import type {
   ArchiveSpec,

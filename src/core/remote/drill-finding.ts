@@ -1,5 +1,5 @@
 /** Tracks problems found by the last off-site restore drill until they are resolved. */
-import { type ScratchRestoreResult } from '../restore/scratch-restore';
+import { type ScratchRestoreResult } from '../restore/types';
 import { type CorruptionReport } from './damage';
 import { type Reason } from '../reasons';
 

@@ -6,12 +6,8 @@ import { type SpecDraft } from '../spec/draft';
 import { createFieldError, quoteForMessage, type ValidationFinding } from '../spec/findings';
 import { type RestoreSource } from '../spec/generated';
 import { archiveVolumeName } from '../names';
-import {
-  describeRecoveryTarget,
-  parseRecoveryTarget,
-  type RestoreTarget,
-  type RecoveryTargetDocument,
-} from './target';
+import { describeRecoveryTarget, parseRecoveryTarget, type RecoveryTargetDocument } from './target';
+import { type BootstrapRestoreConfig } from './types';
 import { type Reason } from '../reasons';
 
 /** The errors for which retrying a restore cannot help until a user changes something. */
@@ -27,25 +23,6 @@ export const RESTORE_REFUSALS: readonly Reason[] = [
   'VersionDiffers',
   'VersionMismatch',
 ];
-
-/** The restore instructions for the new cluster's initial primary. */
-export interface BootstrapRestoreConfig {
-  /**
-   * The source archive volume, which must be on the initial primary's node. Empty if `remoteOf` is
-   * set.
-   */
-  readonly volume: string;
-  /** A mount point. If set, `volume` names a directory under it rather than a Docker volume. */
-  readonly path?: string;
-  /** The name of the source cluster, if restoring from its off-site copy instead of a volume. */
-  readonly remoteOf?: string;
-  /** See `isUploadSuspended`. */
-  readonly upload?: boolean;
-  readonly lostAt?: string;
-  readonly target: RestoreTarget;
-  /** The backup ID, or null to use the newest backup that ends before the recovery target. */
-  readonly backup: string | null;
-}
 
 /**
  * Converts `spec.bootstrap.restore` into restore instructions. The document must already have

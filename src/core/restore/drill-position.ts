@@ -9,7 +9,7 @@ import {
   findTimelineHistory,
   type TimelineHistoryFiles,
 } from '../replication/timelines';
-import { type RecoveryProblem } from './recovery';
+import { type RecoveryProblem } from './types';
 
 export function verifyDrillEndLsn(
   reached: WalEndPosition,

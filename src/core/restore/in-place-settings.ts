@@ -10,7 +10,8 @@ import {
   type ServerEnvironment,
   userParameters,
 } from '../postgres/settings';
-import { buildRecoveryTargetParameters, type RestoreTarget } from './target';
+import { buildRecoveryTargetParameters } from './target';
+import { type RestoreTarget } from './types';
 
 /**
  * Limits that may have to be raised, so that PostgreSQL can recover the prepared transactions in

@@ -15,7 +15,7 @@
  * journal records that the restore was accepted.
  */
 import { type Lsn } from '../postgres/lsn';
-import { type RestoreTarget } from './target';
+import { type RestoreTarget } from './types';
 
 export const RESTORE_FILE_NAMES = {
   data: 'pgdata',

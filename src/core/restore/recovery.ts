@@ -13,30 +13,16 @@ import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import { findTimelineHistory, type TimelineHistoryFiles } from '../replication/timelines';
 import { advanceLsn, formatAcceptDataLossHint } from './later-wal';
 import { postgresTimestampToIso, type RecoveryLog } from './recovery-log';
-import { describeRecoveryTarget, type RestorePoint, type RestoreTarget } from './target';
-import { type Reason } from '../reasons';
+import { describeRecoveryTarget } from './target';
+import {
+  type RecoveredPosition,
+  type RecoveryProblem,
+  type RestorePoint,
+  type RestoreTarget,
+} from './types';
 
 /** The server's state after recovery. `failed` means that it has exited and cannot be queried. */
 export type RecoveryEndState = 'paused' | 'promoted' | 'shut down' | 'failed';
-
-export interface RecoveryProblem {
-  /** A stable reason code, such as `TargetTooEarly` or `WalMissing`. */
-  readonly reason: Reason;
-  /** Describes the problem and its remedy. */
-  readonly message: string;
-}
-
-/** The point that recovery reached. */
-export interface RecoveredPosition {
-  /**
-   * The end LSN of the last replayed record. If recovery failed, this may be the record's start LSN
-   * instead.
-   */
-  readonly lsn: Lsn | null;
-  /** The completion time of the last replayed transaction (ISO 8601), or null if there was none. */
-  readonly at: string | null;
-  readonly timeline: number | null;
-}
 
 export interface RecoveryResult {
   readonly end: RecoveryEndState;

@@ -10,7 +10,7 @@ import { type SegmentInventory } from '../archive/types';
 import { segmentNumberAtLsn, segmentNumberBeforeLsn, segmentStartLsn } from '../archive/wal-files';
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import { type SelectedBackup } from './later-wal';
-import { type RestoreTarget } from './target';
+import { type RestoreTarget } from './types';
 
 export interface ReplayRange {
   readonly segments: SegmentInventory;

@@ -6,109 +6,16 @@
  *
  * A cluster runs one scratch restore at a time, and the task survives a change of operator leader.
  */
-import { type CorruptionReport } from '../remote/damage';
 import { formatDuration } from '../spec/quantities';
-import { type RecoveryProblem, type RecoveredPosition } from './recovery';
-import { describeRecoveryTarget, type RestoreTarget } from './target';
-import { type UpgradeRehearsal, type UpgradeTarget } from '../major-upgrade/types';
-
-export type ScratchRestoreKind = 'drill' | 'preview';
-
-/** A request for a drill or preview. The operator chooses the server when the task starts. */
-export interface ScratchRestoreRequest {
-  readonly kind: ScratchRestoreKind;
-  readonly target: RestoreTarget;
-  /** The backup ID, or null to choose automatically. */
-  readonly backup: string | null;
-  /**
-   * The server on which to restore. If null, the operator chooses a server, preferably a standby.
-   */
-  readonly server: string | null;
-  /** For drills: restore from the off-site copy, as if all local archives were lost. */
-  readonly isRemote?: true;
-  /** For drills: also rehearse this major upgrade on the restored copy. */
-  readonly upgrade?: UpgradeTarget;
-  readonly by: string;
-  /** When the request was made, in ISO 8601. */
-  readonly at: string;
-}
-
-/** Instructs an instance manager to run one drill or preview. */
-export interface ScratchRestoreInstruction {
-  readonly id: string;
-  readonly kind: ScratchRestoreKind;
-  readonly target: RestoreTarget;
-  readonly backup: string | null;
-  /** For drills: a query on the cluster's database that must return true for the restored data. */
-  readonly query: string | null;
-  /**
-   * Whether to restore from the off-site copy. Do not send this flag to older instance managers,
-   * which would ignore it and read their local archive.
-   */
-  readonly isRemote?: true;
-  /** For drills: also rehearse this major upgrade on the restored copy. */
-  readonly upgrade?: UpgradeTarget;
-}
-
-/** A pending or running drill or preview, as stored in the state record. */
-export interface ScratchRestoreTask {
-  readonly request: ScratchRestoreRequest;
-  /** Details of the running task, or null if it has not started. */
-  readonly begun: {
-    readonly server: string;
-    readonly order: ScratchRestoreInstruction;
-    /** When the task started, in ISO 8601. */
-    readonly at: string;
-  } | null;
-}
-
-/** An instance manager's progress on a drill or preview. */
-export interface ScratchRestoreProgress {
-  readonly id: string;
-  /**
-   * `ready` means that a preview is accepting connections. `given up` means that the server
-   * cancelled the task in favor of higher-priority work.
-   */
-  readonly state: 'running' | 'ready' | 'ended' | 'given up';
-  readonly words: string;
-  /** The outcome of the restore, or null while recovery is in progress. */
-  readonly outcome: ScratchRestoreOutcome | null;
-}
-
-export interface ScratchRestoreOutcome {
-  /** The ID of the restored backup, or null if the restore failed before one was chosen. */
-  readonly backup: string | null;
-  readonly restoredTo: RecoveredPosition | null;
-  readonly durations: RestoreDurations;
-  /** Why the restore failed, or null if it succeeded. */
-  readonly problem: RecoveryProblem | null;
-  /**
-   * Damaged objects found in the off-site store. A drill can still succeed in this case, for
-   * example by using an older backup.
-   */
-  readonly damage?: CorruptionReport;
-  /** The result of the requested upgrade rehearsal; absent if the restore failed. */
-  readonly upgrade?: UpgradeRehearsal;
-}
-
-/** The duration of each phase of a restore. Phases that never started have a duration of 0. */
-export interface RestoreDurations {
-  readonly unpackMs: number;
-  readonly recoverMs: number;
-  readonly checkMs: number;
-}
+import {
+  type RestoreDurations,
+  type ScratchRestoreInstruction,
+  type ScratchRestoreOutcome,
+  type RestoreTarget,
+} from './types';
+import { describeRecoveryTarget } from './target';
 
 export const ZERO_RESTORE_DURATIONS: RestoreDurations = { unpackMs: 0, recoverMs: 0, checkMs: 0 };
-
-/** The outcome of the last drill or preview. */
-export interface ScratchRestoreResult extends ScratchRestoreOutcome {
-  readonly id: string;
-  readonly server: string;
-  /** Set if the source was the off-site copy. */
-  readonly isRemote?: true;
-  /** When the result was recorded, in ISO 8601. */
-  readonly at: string;
-}
 
 /**
  * The recovery target for restore drills. Drills replay all WAL, as a real disaster recovery would.

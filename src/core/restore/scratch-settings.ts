@@ -4,7 +4,8 @@
  * ignored, because it refers to the cluster's port, archive and upstream.
  */
 import { renderParameterLines, LOG_LINE_PREFIX } from '../postgres/settings';
-import { buildRecoveryTargetParameters, type RestoreTarget } from './target';
+import { buildRecoveryTargetParameters } from './target';
+import { type RestoreTarget } from './types';
 
 /**
  * The parameters that must be at least as high on a standby as on the primary, with their

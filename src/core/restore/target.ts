@@ -9,7 +9,14 @@ import {
   quoteForMessage,
   type ValidationFinding,
 } from '../spec/findings';
-import { formatLsn, lsnToBytes, type Lsn } from '../postgres/lsn';
+import { formatLsn, lsnToBytes } from '../postgres/lsn';
+import {
+  RECOVERY_TARGET_ACTIONS,
+  type RecoveryTargetAction,
+  type RestorePoint,
+  type RestoreTarget,
+  type TargetTimeline,
+} from './types';
 
 /** The target as written in a `Restore` document or in command-line options. */
 export interface RecoveryTargetDocument {
@@ -24,47 +31,11 @@ export interface RecoveryTargetDocument {
   readonly action?: string | undefined;
 }
 
-export type RestorePoint =
-  /**
-   * An ISO 8601 timestamp in UTC. All fractional digits are preserved, because PostgreSQL has
-   * microsecond precision.
-   */
-  | { readonly kind: 'time'; readonly time: string }
-  | { readonly kind: 'lsn'; readonly lsn: Lsn }
-  | { readonly kind: 'xid'; readonly xid: string }
-  /** A restore point created by `pg_create_restore_point()`. */
-  | { readonly kind: 'name'; readonly name: string }
-  /** The first point at which the backup is consistent. */
-  | { readonly kind: 'immediate' }
-  /** The end of the available WAL. */
-  | { readonly kind: 'latest' };
-
-/**
- * `latest` is the highest archived timeline that descends from the backup's timeline. `current` is
- * the timeline on which the backup was taken.
- */
-export type TargetTimeline = 'latest' | 'current' | number;
-
-/**
- * The action to take when the recovery target is reached. PostgreSQL can pause only if hot standby
- * is enabled.
- */
-export type RecoveryTargetAction = (typeof ACTIONS)[number];
-
-export interface RestoreTarget {
-  readonly point: RestorePoint;
-  /** Whether to stop just before the recovery target instead of just after it. */
-  readonly isExclusive: boolean;
-  readonly timeline: TargetTimeline;
-  readonly action: RecoveryTargetAction;
-}
-
 export type ParsedRecoveryTarget =
   | { readonly kind: 'target'; readonly target: RestoreTarget }
   | { readonly kind: 'findings'; readonly findings: readonly ValidationFinding[] };
 
 const POINTS = ['time', 'lsn', 'xid', 'name', 'immediate', 'latest'] as const;
-const ACTIONS = ['promote', 'pause', 'shutdown'] as const;
 /** The target kinds to which `recovery_target_inclusive` applies (manual: "Recovery Target"). */
 const WITH_EXCLUSIVE: readonly string[] = ['time', 'lsn', 'xid'];
 const CHOICE = `specify one of ${POINTS.join(', ')}`;
@@ -349,12 +320,12 @@ function parseAction(
   const isLatest = specified.includes('latest');
   // Like PostgreSQL, pause at an explicit target by default, so that the user can inspect the data.
   const wanted = action ?? (isLatest ? 'promote' : 'pause');
-  const known = ACTIONS.find((each) => each === wanted);
+  const known = RECOVERY_TARGET_ACTIONS.find((each) => each === wanted);
   if (known === undefined) {
     return createFieldError(
       at,
       `invalid recovery target action ${quoteForMessage(wanted)}`,
-      `use one of ${ACTIONS.join(', ')}`,
+      `use one of ${RECOVERY_TARGET_ACTIONS.join(', ')}`,
     );
   }
   if (!isLatest || known === 'promote') return known;

@@ -1,12 +1,12 @@
-/** Rules for an in-place restore. Its phases are described in `core/restore/task.ts`. */
+/** Rules for an in-place restore. Its phases are described in `core/restore/types.ts`. */
 import { initialLeaseContract } from '../failover/contract';
 import { describeRecoveryTarget } from '../restore/target';
 import {
   type InPlaceRestoreRequest,
-  type RestoreProgress,
   type RestoreFeasibility,
+  type RestoreProgress,
   type RestoreTask,
-} from '../restore/task';
+} from '../restore/types';
 import { type ServerView, type ClusterView } from '../situation';
 import {
   beginRestore,

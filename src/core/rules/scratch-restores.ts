@@ -8,13 +8,15 @@ import {
   ZERO_RESTORE_DURATIONS,
   formatRestoreOutcome,
   PREVIEW_LIFETIME_MS,
+} from '../restore/scratch-restore';
+import {
+  type RestorePoint,
   type ScratchRestoreInstruction,
   type ScratchRestoreOutcome,
+  type ScratchRestoreProgress,
   type ScratchRestoreResult,
   type ScratchRestoreTask,
-  type ScratchRestoreProgress,
-} from '../restore/scratch-restore';
-import { type RestorePoint } from '../restore/target';
+} from '../restore/types';
 import { type ServerView, type ClusterView } from '../situation';
 import {
   recordScratchRestoreStart,

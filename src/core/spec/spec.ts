@@ -1,5 +1,5 @@
 import { type RemoteArchiveSpec } from '../remote/spec';
-import { type BootstrapRestoreConfig } from '../restore/bootstrap';
+import { type BootstrapRestoreConfig } from '../restore/types';
 import { type ServerStorage } from '../storage/types';
 import { type ImportSpec } from '../import/task';
 

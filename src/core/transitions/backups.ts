@@ -16,7 +16,7 @@ import {
   type ScratchRestoreRequest,
   type ScratchRestoreResult,
   type ScratchRestoreTask,
-} from '../restore/scratch-restore';
+} from '../restore/types';
 import { type ClusterState, type ScheduleState } from '../state';
 
 export function recordBackupRequest(state: ClusterState, request: BackupRequest): ClusterState {

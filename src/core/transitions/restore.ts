@@ -1,6 +1,6 @@
 /** State transitions for an in-place restore. */
 import { withdrawRecomputation } from '../major-upgrade/recomputation';
-import { type InPlaceRestoreRequest, type RestoreResult } from '../restore/task';
+import { type InPlaceRestoreRequest, type RestoreResult } from '../restore/types';
 import { type LeaseContract } from '../protocol';
 import {
   MAX_DATA_LOSS_RECORDS,

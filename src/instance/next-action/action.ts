@@ -1,7 +1,6 @@
 /** The actions that an instance performs, one at a time, and the rules for aborting them. */
 import { type Lsn } from '../../core/postgres/lsn';
-import { type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
-import { type InPlaceRestoreRequest } from '../../core/restore/task';
+import { type BootstrapRestoreConfig, type InPlaceRestoreRequest } from '../../core/restore/types';
 import { type SyncStandbySet, type AssignedTask } from '../../core/protocol';
 import { type ImportSpec } from '../../core/import/task';
 import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';

@@ -9,7 +9,7 @@
  */
 import { type ServerProblem, type AssignedTask, type VolumeTag } from '../../core/protocol';
 import { type Upstream } from '../../core/replication/types';
-import { type InPlaceRestoreRequest } from '../../core/restore/task';
+import { type InPlaceRestoreRequest } from '../../core/restore/types';
 import { type InstanceAction } from './action';
 import { planPrimaryActions } from './primary-actions';
 import { planStandbyActions, planRequestedReclone } from './standby-actions';

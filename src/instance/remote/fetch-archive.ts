@@ -17,7 +17,7 @@ import {
 import { describeCorruptObjects } from '../../core/remote/damage';
 import { UPLOAD_PART_SIZE_BYTES, type UploadPart } from '../../core/remote/parts';
 import { listSkippedRemoteFiles } from '../../core/remote/stored-database';
-import { type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
+import { type BootstrapRestoreConfig } from '../../core/restore/types';
 import {
   downloadPlannedFiles,
   pruneDirectory,

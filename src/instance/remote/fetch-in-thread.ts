@@ -6,7 +6,7 @@ import { Worker } from 'node:worker_threads';
 import { type OffSiteRepositoryOptions } from '../../adapters/remote/off-site-repository';
 import { OperatingError } from '../../core/errors';
 import { type UploadPart } from '../../core/remote/parts';
-import { type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
+import { type BootstrapRestoreConfig } from '../../core/restore/types';
 import { type ArchiveDownloadOptions, type DownloadedArchive } from './fetch-archive';
 import { locateOwnProgram } from '../../adapters/child-process/own-program';
 

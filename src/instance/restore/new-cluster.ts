@@ -12,7 +12,8 @@ import { runProgram } from '../../adapters/postgres/programs';
 import { openOffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { type Log } from '../../adapters/log';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/archive/wal-files';
-import { describeRestoreSource, type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
+import { describeRestoreSource } from '../../core/restore/bootstrap';
+import { type BootstrapRestoreConfig } from '../../core/restore/types';
 import { type RecoveryResult } from '../../core/restore/recovery';
 import {
   RECOVERY_CONFIG_FILE,

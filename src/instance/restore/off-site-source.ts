@@ -10,7 +10,7 @@ import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { OperatingError } from '../../core/errors';
 import { type UploadPart } from '../../core/remote/parts';
 import { type RemoteArchiveSpec } from '../../core/remote/spec';
-import { type ScratchRestoreInstruction } from '../../core/restore/scratch-restore';
+import { type ScratchRestoreInstruction } from '../../core/restore/types';
 import { type Archive } from '../archive/archive';
 import { addCorruptionDetails } from '../remote/fetch-archive';
 import { downloadInThread } from '../remote/fetch-in-thread';

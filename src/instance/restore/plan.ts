@@ -22,7 +22,8 @@ import {
 } from '../../core/restore/later-wal';
 import { describeCorruptWal } from '../../core/restore/lost-wal';
 import { computeWalReplayRange } from '../../core/restore/replay-range';
-import { describeRecoveryTarget, type RestoreTarget } from '../../core/restore/target';
+import { describeRecoveryTarget } from '../../core/restore/target';
+import { type RestoreTarget } from '../../core/restore/types';
 import { type Reason } from '../../core/reasons';
 import { type RecoveryWalBounds } from '../archive/recovery-source';
 import { type BackupCatalogue } from '../backup/catalogue';

@@ -2,7 +2,7 @@
  * Runs a preview: a temporary server that is restored from a backup to a recovery target and kept
  * running for users to query.
  */
-import { type ScratchRestoreOutcome } from '../../core/restore/scratch-restore';
+import { type ScratchRestoreOutcome } from '../../core/restore/types';
 import { type ScratchCopyInputs } from './scratch-copy';
 import { ScratchServer, type RecoveryRequest, type ScratchServerAccess } from './scratch-server';
 

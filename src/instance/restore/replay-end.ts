@@ -7,7 +7,7 @@ import { segmentNumberBeforeLsn } from '../../core/archive/wal-files';
 import { timelineHistoryFileName, parseTimelineHistory } from '../../core/replication/timelines';
 import { formatAcceptDataLossHint } from '../../core/restore/later-wal';
 import { describeCorruptWal } from '../../core/restore/lost-wal';
-import { type RestoreProgress } from '../../core/restore/task';
+import { type RestoreProgress } from '../../core/restore/types';
 import { type Archive } from '../archive/archive';
 import { dataDirectory } from '../volume/volume';
 import { readRestoreState } from './in-place';

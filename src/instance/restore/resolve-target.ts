@@ -3,7 +3,8 @@ import { type BackupSelection, type RestoreRequest } from '../../core/archive/ch
 import { type BaseBackup } from '../../core/archive/backups';
 import { describeSegmentRange } from '../../core/archive/inventory';
 import { segmentNumberBeforeLsn } from '../../core/archive/wal-files';
-import { describeRecoveryTarget, type RestoreTarget } from '../../core/restore/target';
+import { describeRecoveryTarget } from '../../core/restore/target';
+import { type RestoreTarget } from '../../core/restore/types';
 import { type RecoveryStopPoint } from '../../core/restore/stop-point';
 import {
   findUncommittedDestructiveOperation,

@@ -16,7 +16,7 @@ import {
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { renderRestoreConfig } from '../../core/restore/in-place-settings';
-import { type RestoreTarget } from '../../core/restore/target';
+import { type RestoreTarget } from '../../core/restore/types';
 import { RESTORE_CONFIG_FILE, UPSTREAM_CONFIG_FILE } from '../../core/postgres/settings';
 import { getAssignedSettings } from '../postgres/configuration';
 import { writeSyncStandbyConfig } from '../postgres/data-directory';

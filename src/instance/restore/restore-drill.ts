@@ -4,12 +4,13 @@
  */
 import { explainPostgresFailure } from '../../adapters/postgres/failures';
 import { errorMessage, OperatingError } from '../../core/errors';
+import { type RecoveryResult } from '../../core/restore/recovery';
 import {
-  type RecoveryResult,
-  type RecoveryProblem,
   type RecoveredPosition,
-} from '../../core/restore/recovery';
-import { ZERO_RESTORE_DURATIONS, type RestoreDurations } from '../../core/restore/scratch-restore';
+  type RecoveryProblem,
+  type RestoreDurations,
+} from '../../core/restore/types';
+import { ZERO_RESTORE_DURATIONS } from '../../core/restore/scratch-restore';
 import { describeRecoveryTarget } from '../../core/restore/target';
 import { measureDirectorySize } from '../rejoin/disk-space';
 import {

@@ -13,9 +13,9 @@ import { RESTORE_FILE_NAMES } from '../../core/restore/in-place';
 import { describeRecoveryTarget } from '../../core/restore/target';
 import {
   type InPlaceRestoreRequest,
-  type RestoreProgress,
   type RestoreFeasibility,
-} from '../../core/restore/task';
+  type RestoreProgress,
+} from '../../core/restore/types';
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { requireDiskSpace } from '../backup/disk-space';

@@ -9,14 +9,16 @@ import { type InstanceSettings, type Report } from '../../core/protocol';
 import { buildCorruptionReport } from '../../core/remote/damage';
 import { type UploadPart } from '../../core/remote/parts';
 import { verifyDrillEndLsn } from '../../core/restore/drill-position';
-import { type RecoveryProblem } from '../../core/restore/recovery';
+import {
+  type RecoveryProblem,
+  type ScratchRestoreInstruction,
+  type ScratchRestoreOutcome,
+  type ScratchRestoreProgress,
+} from '../../core/restore/types';
 import {
   DRILL_RECOVERY_TARGET,
   ZERO_RESTORE_DURATIONS,
   formatRestoreOutcome,
-  type ScratchRestoreInstruction,
-  type ScratchRestoreOutcome,
-  type ScratchRestoreProgress,
 } from '../../core/restore/scratch-restore';
 import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';

@@ -26,14 +26,14 @@ import {
   rejectTargetBeforeBackup,
   type RecoveryResult,
   type RecoveryObservation,
-  type RecoveredPosition,
 } from '../../core/restore/recovery';
+import { type RecoveredPosition, type RestoreTarget } from '../../core/restore/types';
 import {
   EMPTY_RECOVERY_LOG,
   applyRecoveryLogEntry,
   type RecoveryLog,
 } from '../../core/restore/recovery-log';
-import { withLatestRecoveryTarget, type RestoreTarget } from '../../core/restore/target';
+import { withLatestRecoveryTarget } from '../../core/restore/target';
 import {
   parseRecoveryParameterLimits,
   mergeRecoveryParameterLimits,

@@ -24,7 +24,8 @@ import {
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
-import { describeRestoreSource, type BootstrapRestoreConfig } from '../../core/restore/bootstrap';
+import { describeRestoreSource } from '../../core/restore/bootstrap';
+import { type BootstrapRestoreConfig } from '../../core/restore/types';
 import {
   walPositionFromFile,
   withBackupTimelines,

@@ -5,7 +5,7 @@
  */
 import { segmentNumberAtLsn, segmentStartLsn } from '../../core/archive/wal-files';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
-import { type RestoreTarget } from '../../core/restore/target';
+import { type RestoreTarget } from '../../core/restore/types';
 import {
   RELEVANT_RESOURCE_MANAGERS,
   type WalResourceManager,

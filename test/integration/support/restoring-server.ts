@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { type BackupInstruction } from '../../../src/core/backup/types';
 import { type InstanceSettings, type Report } from '../../../src/core/protocol';
 import {
-  type RestoreFeasibility,
   type InPlaceRestoreRequest,
-} from '../../../src/core/restore/task';
+  type RestoreFeasibility,
+} from '../../../src/core/restore/types';
 import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../../src/core/restore/target';
 import { FakeLeader } from './fake-leader';
 import { InstanceProcess } from './instance-process';
