@@ -1,6 +1,5 @@
-import { type TruncatedNameList } from './postgres/contents';
+import { type LoginRotations, type TruncatedNameList } from './postgres/types';
 import { type KnownOffSiteDamage } from './remote/known-damage';
-import { type LoginRotations } from './postgres/logins';
 import { type ArchivePausesByServer } from './archive/types';
 import {
   type BackupResult,

@@ -16,7 +16,7 @@ import {
   type VolumeReport,
 } from '../core/protocol';
 import { MAX_RETAINED_INTERRUPTIONS } from '../core/interruptions';
-import { type DatabaseWarningsReport } from '../core/postgres/contents';
+import { type DatabaseWarningsReport } from '../core/postgres/types';
 import { type Lsn } from '../core/postgres/lsn';
 import { type InitialDatabaseInfo, type ServerDetails } from '../adapters/postgres/observe';
 import { type LocalServerState, type LeasePermissions } from './next-action/facts';

@@ -6,8 +6,8 @@ import { expect } from 'chai';
 import {
   describeUnreplicatedObjects,
   buildCollationRepairSql,
-  type DatabaseWarningsReport,
 } from '../../src/core/postgres/contents';
+import { type DatabaseWarningsReport } from '../../src/core/postgres/types';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { Pair } from './support/pair';
 import { settingsWith } from './support/assignments';

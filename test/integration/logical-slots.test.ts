@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect } from 'chai';
 import { slotName } from '../../src/core/names';
-import { type LogicalSlotReport } from '../../src/core/postgres/logical-slots';
+import { type LogicalSlotReport } from '../../src/core/postgres/types';
 import { eventually } from '../support/eventually';
 import { BackupServer } from './support/backup-server';
 import { findBinDirectory, runAs, type InstanceProcess } from './support/instance-process';

@@ -2,9 +2,8 @@ import { expect } from 'chai';
 import {
   describeUnreplicatedObjects,
   buildCollationRepairSql,
-  type CollationMismatch,
-  type DatabaseWarningsReport,
 } from '../../src/core/postgres/contents';
+import { type CollationMismatch, type DatabaseWarningsReport } from '../../src/core/postgres/types';
 import { decide } from '../../src/core/decide';
 import { planReconciliation } from '../../src/core/forecast';
 import { buildClusterView } from '../../src/core/build-view';

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { type KeyFingerprints } from '../../src/core/names';
-import { type LoginRotation } from '../../src/core/postgres/logins';
+import { type LoginRotation } from '../../src/core/postgres/types';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
 import { type RoleSpec } from '../../src/core/spec/spec';

@@ -1,7 +1,8 @@
 /** Tests that the second login of a password rotation mirrors the settings of its base role. */
 import { expect } from 'chai';
 import { type ObservedRole } from '../../src/core/postgres/declared';
-import { planLoginChange, type LoginRotation } from '../../src/core/postgres/logins';
+import { planLoginChange } from '../../src/core/postgres/logins';
+import { type LoginRotation } from '../../src/core/postgres/types';
 
 const IDENTITY = ['role=web', 'pgswarm.login_of=web', 'pgswarm.login_number=1'];
 const OWN = [...IDENTITY, 'pgswarm.login_blocked=off'];

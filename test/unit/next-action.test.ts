@@ -1,5 +1,5 @@
 import { type PhysicalSlotInfo } from '../../src/adapters/postgres/observe';
-import { type LogicalSlotReport } from '../../src/core/postgres/logical-slots';
+import { type LogicalSlotReport } from '../../src/core/postgres/types';
 import { expect } from 'chai';
 import { type PostgresReport, type AssignedTask } from '../../src/core/protocol';
 import { type Upstream } from '../../src/core/replication/types';

@@ -7,7 +7,8 @@ import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { planReconciliation } from '../../src/core/forecast';
-import { isSlotSyncEnabled, type LogicalSlotReport } from '../../src/core/postgres/logical-slots';
+import { isSlotSyncEnabled } from '../../src/core/postgres/logical-slots';
+import { type LogicalSlotReport } from '../../src/core/postgres/types';
 import { type PrimaryReport, type AssignedTask } from '../../src/core/protocol';
 import {
   buildSwitchoverWarnings,

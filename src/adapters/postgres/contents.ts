@@ -1,11 +1,11 @@
 /** Inspects every database. This runs infrequently because it needs one connection per database. */
+import { MAX_LISTED_NAMES } from '../../core/postgres/contents';
 import {
-  MAX_LISTED_NAMES,
   type CollationMismatch,
   type DatabaseWarningsReport,
   type LogicalSlot,
   type TruncatedNameList,
-} from '../../core/postgres/contents';
+} from '../../core/postgres/types';
 import { withLocalConnection, type LocalPostgresAddress } from './local-connection';
 
 /** The queries visit every relation, and a database can have hundreds of thousands. */

@@ -6,8 +6,8 @@ import {
   planLoginChange,
   loginName,
   selectLaterRotations,
-  type LoginRotations,
 } from '../../core/postgres/logins';
+import { type LoginRotations } from '../../core/postgres/types';
 import { type InstanceSettings } from '../../core/protocol';
 import { errorMessage } from '../../core/errors';
 import {

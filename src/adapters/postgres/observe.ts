@@ -7,7 +7,7 @@ import {
   type StreamingStandby,
 } from '../../core/protocol';
 import { serverOfHostName } from '../../core/names';
-import { type LogicalSlotReport } from '../../core/postgres/logical-slots';
+import { type LogicalSlotReport } from '../../core/postgres/types';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type LocalConnection } from './local-connection';
 import { SERVER_STATUS_SQL, SERVER_DETAILS_SQL } from './sql';

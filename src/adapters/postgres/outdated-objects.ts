@@ -1,11 +1,8 @@
 /** Finds and rebuilds what a major upgrade has outdated. See `core/major-upgrade/release-steps.ts`. */
 import { errorMessage, OperatingError } from '../../core/errors';
 import { listChangedFeatures, type CarriedRelations } from '../../core/major-upgrade/release-steps';
-import {
-  MAX_LISTED_NAMES,
-  type TruncatedNameList,
-  type OutdatedObjects,
-} from '../../core/postgres/contents';
+import { MAX_LISTED_NAMES } from '../../core/postgres/contents';
+import { type OutdatedObjects, type TruncatedNameList } from '../../core/postgres/types';
 import { OUTDATED_OBJECTS_SQL } from './outdated-objects-sql';
 import { queryEachDatabase } from './contents';
 import { withLocalConnection, type LocalPostgresAddress } from './local-connection';

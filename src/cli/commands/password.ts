@@ -2,7 +2,7 @@
  * `pgswarm password`: rotates the password of a database role. The previous password stays valid
  * until the user has updated all clients and runs `--finish`.
  */
-import { type LoginRotation } from '../../core/postgres/logins';
+import { type LoginRotation } from '../../core/postgres/types';
 import { PROTOCOL_0_2_0 } from '../../core/protocol';
 import { type ClusterState } from '../../core/state';
 import { loadCluster, type LoadedCluster } from '../cluster';

@@ -5,7 +5,7 @@
  * file is written last, so a directory without it is not a backup. A cluster runs one backup at a
  * time, and the task survives a change of operator leader.
  */
-import { type TruncatedNameList } from '../postgres/contents';
+import { type TruncatedNameList } from '../postgres/types';
 import { type Lsn } from '../postgres/lsn';
 import { type Compression } from '../spec/spec';
 

@@ -7,7 +7,7 @@
  * any failure reopens the source. After it, pgswarm never reopens the source, and the primary admits
  * clients only after it has checked that the source is still closed.
  */
-import { type TruncatedNameList } from '../postgres/contents';
+import { type TruncatedNameList } from '../postgres/types';
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type ClusterState } from '../state';
 import { type Spec } from '../spec/spec';

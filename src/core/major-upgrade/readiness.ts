@@ -5,13 +5,12 @@ import { listUsableBackups } from '../conditions/recovery';
 import { failoverPriority } from '../failover/priority';
 import { listOperations } from '../operations/active';
 import { describeOperation, findWait } from '../operations/conflicts';
+import { buildCollationRepairSql, formatNameList } from '../postgres/contents';
 import {
-  buildCollationRepairSql,
   type CollationMismatch,
-  formatNameList,
   type OutdatedObjects,
   type TruncatedNameList,
-} from '../postgres/contents';
+} from '../postgres/types';
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { pendingRestartParameters } from '../restarts/pending';
 import { isReplicatingAsConfigured } from '../servers/following';

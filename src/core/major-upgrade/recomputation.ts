@@ -2,7 +2,8 @@
  * pgswarm cannot tell whether stored values have been recomputed after a major upgrade, so a user
  * confirms it. The confirmation is withdrawn whenever earlier values may have returned.
  */
-import { formatNameList, MAX_LISTED_NAMES, type TruncatedNameList } from '../postgres/contents';
+import { formatNameList, MAX_LISTED_NAMES } from '../postgres/contents';
+import { type TruncatedNameList } from '../postgres/types';
 import { type ClusterState } from '../state';
 
 export function withdrawRecomputation({

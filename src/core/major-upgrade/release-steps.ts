@@ -3,7 +3,8 @@
  * pg_upgrade carries them over unchanged, so queries can miss rows. The sources are the migration
  * sections of the release notes, and the updates of the Snowball stemmers.
  */
-import { formatNameList, type OutdatedObjects } from '../postgres/contents';
+import { formatNameList } from '../postgres/contents';
+import { type OutdatedObjects } from '../postgres/types';
 import { type PostgresVersion } from '../spec/spec';
 
 /** `text-search` and `unicode` are built in. The other features are extensions. */

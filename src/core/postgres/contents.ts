@@ -1,60 +1,9 @@
 import { pluralize } from '../plural';
-
-/**
- * Database contents that warrant a warning: indexes built with a different collation version than
- * the image provides, and objects that do not survive a change of primary. Each server reports
- * separately, because each has its own collation library.
- */
-export interface DatabaseWarningsReport {
-  /** The databases that have a collation version mismatch. */
-  readonly collations: readonly CollationMismatch[];
-  /**
-   * The unlogged tables, which are empty after a crash or promotion (PostgreSQL manual: "CREATE
-   * TABLE").
-   */
-  readonly unlogged: TruncatedNameList;
-  /** User-created logical replication slots that exist on only one server. */
-  readonly slots: readonly LogicalSlot[];
-  /** The libraries in the server's image that extensions and other functions use, without `.so`. */
-  readonly libraries?: readonly string[];
-  /** Present if the data has been through a major upgrade. */
-  readonly outdated?: OutdatedObjects;
-}
-
-/** What a major upgrade has outdated. Names have the form `database: schema.object`. */
-export interface OutdatedObjects {
-  readonly indexes: TruncatedNameList;
-  readonly columns: TruncatedNameList;
-}
-
-export interface LogicalSlot {
-  readonly name: string;
-  readonly active: boolean;
-  /** The amount of WAL retained by the slot, in bytes, rounded to a multiple of 64 MB. */
-  readonly keptBytes: number;
-}
-
-/** A truncated list of names and the total count. */
-export interface TruncatedNameList {
-  readonly count: number;
-  readonly names: readonly string[];
-}
-
-export interface CollationMismatch {
-  readonly database: string;
-  readonly changed: readonly CollationChange[];
-  /** The indexes that depend on the changed collations. */
-  readonly indexes: TruncatedNameList;
-}
-
-export interface CollationChange {
-  /** The SQL identifier, or null for the database's default collation. */
-  readonly collation: string | null;
-  /** The collation version with which the indexes were built. */
-  readonly recorded: string;
-  /** The collation version of the library in the image. */
-  readonly actual: string;
-}
+import {
+  type CollationMismatch,
+  type DatabaseWarningsReport,
+  type TruncatedNameList,
+} from './types';
 
 export const MAX_LISTED_NAMES = 5;
 

@@ -9,15 +9,7 @@ import {
   buildRoleSettingStatement,
   type ObservedRole,
 } from './declared';
-
-export interface LoginRotation {
-  /** The number of password rotations so far. */
-  readonly number: number;
-  /** Whether the previous login is still valid. */
-  readonly isOverlapping: boolean;
-}
-
-export type LoginRotations = Readonly<Record<string, LoginRotation>>;
+import { type LoginRotation, type LoginRotations } from './types';
 
 const SECOND = '_2';
 /**

@@ -3,7 +3,7 @@ import type { BackupInstruction, DumpLoadInstruction } from '../backup/types';
 import type { EndpointSettings } from '../endpoint/types';
 import type { ImportOrder, ImportSpec } from '../import/task';
 import type { MajorUpgradeOrder, UpgradeFollowUp } from '../major-upgrade/protocol';
-import type { LoginRotations } from '../postgres/logins';
+import type { LoginRotations } from '../postgres/types';
 import type { Lsn } from '../postgres/lsn';
 import type { StoredOffSite, UploadContext } from '../remote/report';
 import type { Upstream } from '../replication/types';

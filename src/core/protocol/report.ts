@@ -4,9 +4,7 @@ import type { BackupSummary, BackupTaskProgress, DumpLoadProgress } from '../bac
 import type { EndpointStatus } from '../endpoint/types';
 import type { ImportReport } from '../import/task';
 import type { MajorUpgradeReport } from '../major-upgrade/protocol';
-import type { DatabaseWarningsReport } from '../postgres/contents';
-import type { LogicalSlotReport } from '../postgres/logical-slots';
-import type { LoginRotations } from '../postgres/logins';
+import type { DatabaseWarningsReport, LogicalSlotReport, LoginRotations } from '../postgres/types';
 import type { Lsn } from '../postgres/lsn';
 import type { RestoreFeasibility, RestoreProgress, ScratchRestoreProgress } from '../restore/types';
 import type { VolumeLedger } from '../rollback/types';

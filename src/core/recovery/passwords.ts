@@ -3,7 +3,7 @@
  * from which they were derived has been lost. A copy of a different cluster gets new passwords.
  */
 import { withdrawRecomputation } from '../major-upgrade/recomputation';
-import { type LoginRotation, type LoginRotations } from '../postgres/logins';
+import { type LoginRotation, type LoginRotations } from '../postgres/types';
 import { type ClusterView } from '../situation';
 import { type Spec } from '../spec/spec';
 import { type ClusterState, type ClusterIdentity } from '../state';

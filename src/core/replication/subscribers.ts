@@ -24,11 +24,8 @@ import {
   formatNameList,
   MAX_LISTED_NAMES,
 } from '../postgres/contents';
-import {
-  isSlotSyncEnabled,
-  FAILOVER_SLOTS_MIN_VERSION,
-  type LogicalSlotReport,
-} from '../postgres/logical-slots';
+import { isSlotSyncEnabled, FAILOVER_SLOTS_MIN_VERSION } from '../postgres/logical-slots';
+import { type LogicalSlotReport } from '../postgres/types';
 import { compareLsn } from '../postgres/lsn';
 import { userParameters } from '../postgres/settings';
 import { PROTOCOL_0_2_0, type AssignedTask } from '../protocol';

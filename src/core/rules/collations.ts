@@ -4,12 +4,8 @@
  * admit duplicates. PostgreSQL only logs a warning.
  */
 import { describeOutdatedColumns } from '../major-upgrade/recomputation';
-import {
-  formatNameList,
-  buildCollationRepairSql,
-  type CollationMismatch,
-  type TruncatedNameList,
-} from '../postgres/contents';
+import { formatNameList, buildCollationRepairSql } from '../postgres/contents';
+import { type CollationMismatch, type TruncatedNameList } from '../postgres/types';
 import { type ServerView, type ClusterView } from '../situation';
 import { rule, type Rule } from './rule';
 import { findOutdated, findUnconfirmedColumns } from '../major-upgrade/readiness';

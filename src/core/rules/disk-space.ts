@@ -1,6 +1,6 @@
 /** Rules that warn about low disk space and report how pgswarm has responded. */
 import { describeVolumeSpace } from '../disk-space';
-import { type LogicalSlot } from '../postgres/contents';
+import { type LogicalSlot } from '../postgres/types';
 import { isSlotCreatedOnPrimary } from '../replication/subscribers';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { formatSize } from '../spec/quantities';

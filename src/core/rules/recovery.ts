@@ -1,5 +1,6 @@
 /** Rules for recreating a cluster that was deleted or lost. */
-import { selectLaterRotations, type LoginRotations } from '../postgres/logins';
+import { selectLaterRotations } from '../postgres/logins';
+import { type LoginRotations } from '../postgres/types';
 import { isRecoverySourceMissing } from '../recovery/identity';
 import { recordInheritedLogins } from '../recovery/passwords';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';

@@ -4,7 +4,8 @@
  */
 import { withLocalConnection } from '../../adapters/postgres/local-connection';
 import { type OmittedUnloggedRelations } from '../../core/backup/types';
-import { MAX_LISTED_NAMES, type TruncatedNameList } from '../../core/postgres/contents';
+import { MAX_LISTED_NAMES } from '../../core/postgres/contents';
+import { type TruncatedNameList } from '../../core/postgres/types';
 import { type BackupSource } from './backup-context';
 
 const TIMEOUT_MS = 30_000;

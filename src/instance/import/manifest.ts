@@ -7,7 +7,7 @@ import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/
 import { type Fingerprint } from '../../adapters/postgres/import/checksums';
 import { type FollowedDatabase } from '../../adapters/postgres/import/fence';
 import { type Exclusions } from '../../core/import/source';
-import { type TruncatedNameList } from '../../core/postgres/contents';
+import { type TruncatedNameList } from '../../core/postgres/types';
 
 export const IMPORT_MANIFEST_FILE = 'pgswarm-import.json';
 

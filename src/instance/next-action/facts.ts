@@ -1,6 +1,6 @@
 /** The assignment and local observations that fully determine an instance's next action. */
 import { type PhysicalSlotInfo } from '../../adapters/postgres/observe';
-import { type LogicalSlotReport } from '../../core/postgres/logical-slots';
+import { type LogicalSlotReport } from '../../core/postgres/types';
 import { type Lsn } from '../../core/postgres/lsn';
 import {
   type PostgresReport,

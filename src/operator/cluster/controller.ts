@@ -2,7 +2,7 @@
  * Runs the control loop for one cluster on the operator leader. All state that the next leader
  * needs is kept in the store.
  */
-import { type LoginRotation } from '../../core/postgres/logins';
+import { type LoginRotation } from '../../core/postgres/types';
 import { isPasswordUnverified } from '../../core/recovery/passwords';
 import { createActor, type Actor } from 'xstate';
 import { decide, type Decision } from '../../core/decide';

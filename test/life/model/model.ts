@@ -1,5 +1,5 @@
 /** Models the expected state of the cluster. */
-import { type LoginRotation } from '../../../src/core/postgres/logins';
+import { type LoginRotation } from '../../../src/core/postgres/types';
 import { type Contents, type TableContents } from './contents';
 
 /** The data and prepared transactions at one point in time. */

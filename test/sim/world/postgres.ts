@@ -2,7 +2,7 @@
  * Models one server's PostgreSQL data and processes. Clients write continuously to any writable
  * server, and every acknowledgement is reported to the checkers.
  */
-import { type LogicalSlotReport } from '../../../src/core/postgres/logical-slots';
+import { type LogicalSlotReport } from '../../../src/core/postgres/types';
 import { type SyncStandbySet } from '../../../src/core/protocol';
 import { type Upstream } from '../../../src/core/replication/types';
 import { type Network } from '../kernel/network';
