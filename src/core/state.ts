@@ -20,7 +20,7 @@ import {
 import type { LeaseContract, WalDivergence, SyncStandbySet } from './protocol';
 import { type DetectedRollback, type TermHistory } from './rollback/types';
 import { type ServerStorage, type ServerWithStorage } from './storage/types';
-import { type ImportTask } from './import/task';
+import { type ImportTask } from './import/types';
 import {
   type MajorUpgradeTask,
   type RetiredSystem,

@@ -11,7 +11,7 @@ import {
 import { replicationObjectName } from '../../src/adapters/postgres/import/replication';
 import { SessionFactory } from '../../src/adapters/postgres/import/session';
 import { parseSourceAddress } from '../../src/core/import/source-address';
-import { type ImportReport } from '../../src/core/import/task';
+import { type ImportReport } from '../../src/core/import/types';
 import { quoteSqlLiteral } from '../../src/core/postgres/declared';
 import { eventually } from '../support/eventually';
 import { ImportSource, SOURCE_PASSWORD } from './support/import-source';

@@ -2,7 +2,7 @@
  * A cluster in each phase of each operation. The servers keep reporting that they are healthy, so
  * that only the table of conflicts can hold up a request.
  */
-import { type ImportTask } from '../../src/core/import/task';
+import { type ImportTask } from '../../src/core/import/types';
 import { type MajorUpgradePhase } from '../../src/core/major-upgrade/types';
 import { type OperationKind } from '../../src/core/operations/kinds';
 import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';

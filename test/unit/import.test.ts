@@ -13,7 +13,8 @@ import {
 } from '../../src/core/import/source';
 import { parseSourceAddress } from '../../src/core/import/source-address';
 import { buildImportStatus, describeClosedImport } from '../../src/core/import/status';
-import { setImportPhase, type ImportReport, type ImportTask } from '../../src/core/import/task';
+import { setImportPhase } from '../../src/core/import/task';
+import { type ImportReport, type ImportTask } from '../../src/core/import/types';
 import { admitMd5Passwords } from '../../src/core/postgres/hba-file';
 import { type Assignment } from '../../src/core/protocol';
 import { isRecoverySourceMissing } from '../../src/core/recovery/identity';

@@ -1,11 +1,7 @@
 /** `pgswarm cutover`: switches from the source of a followed import to the cluster, or cancels. */
 import { findCurrentImportReport, isOpeningAfterImport } from '../../core/import/status';
-import {
-  isClosedForImport,
-  setImportPhase,
-  type CutoverResult,
-  type ImportTask,
-} from '../../core/import/task';
+import { isClosedForImport, setImportPhase } from '../../core/import/task';
+import { type CutoverResult, type ImportTask } from '../../core/import/types';
 import { isReplicatingAsConfigured } from '../../core/servers/following';
 import { type ClusterState } from '../../core/state';
 import { loadCluster, type LoadedCluster } from '../cluster';

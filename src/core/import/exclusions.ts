@@ -1,7 +1,7 @@
 /** Leaves schemas and extensions out of an import's dump and restore. */
 import { quoteSqlIdentifier } from '../postgres/declared';
 import { type ExcludedObjects, type Exclusions } from './source';
-import { type ImportSpec } from './task';
+import { type ImportSpec } from './types';
 
 export const NO_EXCLUSIONS: Exclusions = { schemas: [], extensions: [] };
 

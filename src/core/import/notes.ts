@@ -6,7 +6,7 @@ import { listExclusions } from './exclusions';
 import { canFollow, listIdentityChanges, listSome } from './obstacles';
 import { isImportedRole, isScramVerifier } from './role-statements';
 import { type ImportTarget, type InspectedSource, type SourceRole } from './source';
-import { type ImportSpec } from './task';
+import { type ImportSpec } from './types';
 
 const MAX_WAL_BYTES = 1024 ** 3;
 

@@ -1,7 +1,7 @@
 /** Validates and describes `spec.bootstrap.import`. */
 import { type SpecDraft } from '../spec/draft';
 import { createFieldError, type ValidationFinding } from '../spec/findings';
-import { type ImportSpec } from './task';
+import { type ImportSpec } from './types';
 import { PROTOCOL_0_3_0, type Report } from '../protocol';
 import { type Spec } from '../spec/spec';
 

@@ -1,13 +1,8 @@
 /** Describes an import to users. */
 import { type ClusterView, type ServerView } from '../situation';
 import { type ClusterState, type LastRoleChange } from '../state';
-import {
-  buildImportOrder,
-  isClosedForImport,
-  type ImportPhase,
-  type ImportReport,
-  type ImportTask,
-} from './task';
+import { buildImportOrder, isClosedForImport } from './task';
+import { type ImportPhase, type ImportReport, type ImportTask } from './types';
 import { type Reason } from '../reasons';
 
 export interface ImportStatus {

@@ -1,7 +1,7 @@
 /** What the operator leader tells an instance manager. */
 import type { BackupInstruction, DumpLoadInstruction } from '../backup/types';
 import type { EndpointSettings } from '../endpoint/types';
-import type { ImportOrder, ImportSpec } from '../import/task';
+import type { ImportOrder, ImportSpec } from '../import/types';
 import type { MajorUpgradeOrder, UpgradeFollowUp } from '../major-upgrade/protocol';
 import type { LoginRotations } from '../postgres/types';
 import type { Lsn } from '../postgres/lsn';

@@ -2,7 +2,7 @@
 import { type DownloadDamage } from '../remote/known-damage';
 import type { BackupSummary, BackupTaskProgress, DumpLoadProgress } from '../backup/types';
 import type { EndpointStatus } from '../endpoint/types';
-import type { ImportReport } from '../import/task';
+import type { ImportReport } from '../import/types';
 import type { MajorUpgradeReport } from '../major-upgrade/protocol';
 import type { DatabaseWarningsReport, LogicalSlotReport, LoginRotations } from '../postgres/types';
 import type { Lsn } from '../postgres/lsn';

@@ -1,18 +1,17 @@
-/** Rules that open a cluster after an import. The phases are described in `core/import/task.ts`. */
+/** Rules that open a cluster after an import. The phases are described in `core/import/types.ts`. */
 import { recordLoadedColumns } from '../major-upgrade/recomputation';
 import {
   describeClosedImport,
   findCurrentImportReport,
   isOpeningAfterImport,
 } from '../import/status';
+import { isClosedForImport, setImportPhase } from '../import/task';
 import {
-  isClosedForImport,
-  setImportPhase,
   type CutoverTask,
   type ImportPhase,
   type ImportReport,
   type ImportTask,
-} from '../import/task';
+} from '../import/types';
 import { type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
 import { recordBackupRequest } from '../transitions/backups';

@@ -1,7 +1,7 @@
 import { type RemoteArchiveSpec } from '../remote/spec';
 import { type BootstrapRestoreConfig } from '../restore/types';
 import { type ServerStorage } from '../storage/types';
-import { type ImportSpec } from '../import/task';
+import { type ImportSpec } from '../import/types';
 
 /**
  * The desired cluster configuration, with defaults applied, durations in milliseconds and sizes in

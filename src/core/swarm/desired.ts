@@ -30,7 +30,7 @@ import { MANAGED_SETTINGS_LABEL } from './user-settings';
 import { type ObservedNode } from '../observation';
 import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '../steps';
 import { buildMountPointEnv, buildVolumeMount } from '../storage/mounts';
-import { type ImportSpec } from '../import/task';
+import { type ImportSpec } from '../import/types';
 
 export { resolveNode } from './nodes';
 

@@ -40,7 +40,7 @@ import {
   buildImportedRoleStatements,
 } from '../../core/import/role-statements';
 import { type ImportTarget, type InspectedSource } from '../../core/import/source';
-import { type ImportSpec } from '../../core/import/task';
+import { type ImportSpec } from '../../core/import/types';
 import { quoteSqlIdentifier } from '../../core/postgres/declared';
 import { requireDiskSpace } from '../backup/disk-space';
 import { copyDatabase, rehearseSchema, type CopyContext } from './copy-database';

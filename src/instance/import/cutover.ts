@@ -1,6 +1,6 @@
 /**
  * Runs a cutover on the primary. The slow steps come first, while the source still serves clients.
- * See `core/import/task.ts` for the commit point.
+ * See `core/import/types.ts` for the commit point.
  */
 import { awaitWithTimeout } from '../../adapters/timeout';
 import {
@@ -32,7 +32,7 @@ import { listSome } from '../../core/import/obstacles';
 import { buildImportedPasswordStatements } from '../../core/import/role-statements';
 import { type SourceDatabase } from '../../core/import/source';
 import { type SourceAddress } from '../../core/import/source-address';
-import { type CutoverTask } from '../../core/import/task';
+import { type CutoverTask } from '../../core/import/types';
 import { quoteSqlLiteral } from '../../core/postgres/declared';
 import { type Lsn } from '../../core/postgres/lsn';
 import { finishLateCopy, rehearseLateCopy, type LateCopy } from './late-copy';

@@ -19,7 +19,7 @@ import {
 } from '../../adapters/postgres/import/replication';
 import { restoreTableOptions } from '../../adapters/postgres/import/suspended-options';
 import { type SqlSession } from '../../adapters/postgres/import/session';
-import { type ImportReport } from '../../core/import/task';
+import { type ImportReport } from '../../core/import/types';
 import { RESTART_HINT, type SourceContext } from './cutover';
 
 export type ImportProgress = Omit<ImportReport, 'notes' | 'order'>;

@@ -6,7 +6,7 @@ import { SessionFactory, type SqlSession } from '../../adapters/postgres/import/
 import { waitForStandbys } from '../../adapters/postgres/import/standbys';
 import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { type ImportOrder, type ImportReport, type ImportSpec } from '../../core/import/task';
+import { type ImportOrder, type ImportReport, type ImportSpec } from '../../core/import/types';
 import { userParameters, type ServerEnvironment } from '../../core/postgres/settings';
 import { closeForImport } from '../../core/import/settings';
 import { type Assignment, type InstanceSettings } from '../../core/protocol';

@@ -13,7 +13,7 @@ import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-d
 import { describeUnreadableTables } from '../../core/import/notes';
 import { type InspectedDatabase, type SourceServer } from '../../core/import/source';
 import { renderConninfo } from '../../core/import/source-address';
-import { type ImportSpec } from '../../core/import/task';
+import { type ImportSpec } from '../../core/import/types';
 import { type StagingAddress } from './staging-server';
 
 export interface VerificationContext extends NewDataDirectoryOptions {

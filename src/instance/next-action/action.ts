@@ -2,7 +2,7 @@
 import { type Lsn } from '../../core/postgres/lsn';
 import { type BootstrapRestoreConfig, type InPlaceRestoreRequest } from '../../core/restore/types';
 import { type SyncStandbySet, type AssignedTask } from '../../core/protocol';
-import { type ImportSpec } from '../../core/import/task';
+import { type ImportSpec } from '../../core/import/types';
 import { type MajorUpgradeOrder } from '../../core/major-upgrade/protocol';
 import { type Upstream } from '../../core/replication/types';
 

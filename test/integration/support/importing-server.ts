@@ -8,7 +8,7 @@ import {
   type ImportOrder,
   type ImportReport,
   type ImportSpec,
-} from '../../../src/core/import/task';
+} from '../../../src/core/import/types';
 import { type AssignedTask, type InstanceSettings } from '../../../src/core/protocol';
 import { FakeLeader } from './fake-leader';
 import { InstanceProcess } from './instance-process';
