@@ -156,7 +156,7 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
   ],
 };
 /** The expected row count of `marks` after each restore. `Terminal` inserts two rows beforehand. */
-const ROWS_AFTER: Readonly<Record<string, string>> = {
+export const ROWS_AFTER: Readonly<Record<string, string>> = {
   'pgswarm restore orders --time 2026-11-21T17:14:59Z': '1',
   'pgswarm restore orders --undo': '2',
   'pgswarm restore orders --xid 731 --exclusive': '0',

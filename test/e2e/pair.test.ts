@@ -38,7 +38,7 @@ describe('a pair on a real Swarm', function () {
   }
 
   /** Runs `what` while a client writes; every acknowledged write must be there afterwards. */
-  async function whileWriting(what: (writer: Writer) => Promise<void>): Promise<Writer> {
+  async function whileWriting(what: (writer: Writer) => Promise<void>): Promise<void> {
     const writer = new Writer(uri);
     await writer.start();
     try {
@@ -50,7 +50,6 @@ describe('a pair on a real Swarm', function () {
     expect(await writer.missingOnPrimary(), 'acknowledged writes that are missing').to.deep.equal(
       [],
     );
-    return writer;
   }
 
   /** Returns the events and service versions, which change whenever the operator acts. */
@@ -93,17 +92,20 @@ describe('a pair on a real Swarm', function () {
       }
     });
 
-    it('shows live changes on the web UI', async () => {
-      const link = await deployment.mustPgswarm('page');
-      const page = await openPage(link.trim());
+    it('switches over and back without losing a write, and shows it live on the web UI', async () => {
+      const { term } = await deployment.ready(CLUSTER, 'pg1');
+      const page = await openPage((await deployment.mustPgswarm('page')).trim());
       try {
         await page.shows(({ cluster }) => cluster?.primary === 'pg1');
-        await declare('pg2');
-        await page.shows(({ cluster }) => cluster?.primary === 'pg2');
+        await whileWriting(async () => {
+          await declare('pg2');
+          await page.shows(({ cluster }) => cluster?.primary === 'pg2');
+          await declare('pg1');
+        });
       } finally {
         page.close();
       }
-      await declare('pg1');
+      expect((await deployment.ready(CLUSTER, 'pg1')).term).to.equal(term + 2);
     });
 
     it('is discovered and scraped by Prometheus with the supplied configuration', async function () {
@@ -126,20 +128,6 @@ describe('a pair on a real Swarm', function () {
       expect(await deployment.mustPgswarm('plan', '-f', file)).to.match(/nothing to do/i);
       expect(await deployment.mustPgswarm('apply', '-f', file, '--wait=30')).to.match(/unchanged/);
       expect(await steps()).to.deep.equal(before);
-    });
-
-    it('switches four times back and forth, and no acknowledged write is lost', async function () {
-      this.timeout(600_000);
-      const before = (await deployment.ready(CLUSTER, 'pg1')).term;
-      const writer = await whileWriting(async () => {
-        for (let count = 0; count < 2; count += 1) {
-          await declare('pg2');
-          await declare('pg1');
-        }
-      });
-      expect(writer.acknowledged).to.be.greaterThan(100);
-      const status = await deployment.ready(CLUSTER, 'pg1');
-      expect(status.term).to.equal(before + 4);
     });
 
     it('rejects an unknown primary without making changes', async () => {

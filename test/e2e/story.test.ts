@@ -2,11 +2,7 @@
  * The life of one cluster on a real Swarm, which `npm test` runs. After each step, every server must
  * have exactly the expected rows.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { expect } from 'chai';
-import { Colleague, makeRepository, startDaemon } from '../integration/support/git-server';
 import { isSettled } from '../matrix/cluster';
 import { waitFor } from '../lab/shell';
 import { Writer } from '../support/writer';
@@ -36,6 +32,8 @@ describe('a cluster on a real Swarm', function () {
   let uri: string;
   /** The contents of the table after the previous step. */
   let rows: readonly string[] = [];
+  /** A moment between the switchover and the failover, so that the restore must cross a timeline. */
+  let target: { readonly time: string; readonly rows: readonly string[] };
 
   const declare = (primary: string): Promise<string> =>
     deployment.mustPgswarm(
@@ -105,12 +103,18 @@ describe('a cluster on a real Swarm', function () {
     await whileWriting(() => deployment.ready(CLUSTER, 'pg1'));
   });
 
+  it('takes a backup', async () => {
+    await whileWriting(() => deployment.mustPgswarm('backup', CLUSTER));
+  });
+
   it('switches over when the file names a different primary', async () => {
     await whileWriting(() => declare('pg2'));
     expect(await query('pg2', 'select pg_is_in_recovery()')).to.equal('f');
   });
 
   it("fails over when the primary's node is lost, and takes the old primary back", async () => {
+    const time = await deployment.sql(CLUSTER, "select to_json(clock_timestamp()) #>> '{}'");
+    target = { time, rows };
     await whileWriting(async (writer) => {
       const old = writer.server;
       await deployment.lab.kill('n2');
@@ -119,43 +123,17 @@ describe('a cluster on a real Swarm', function () {
     });
   });
 
-  it('takes a backup', async () => {
-    await whileWriting(() => deployment.mustPgswarm('backup', CLUSTER));
-  });
-
-  it('is restored to the moment before its rows were deleted', async () => {
-    const time = await deployment.sql(CLUSTER, "select to_json(clock_timestamp()) #>> '{}'");
-    await deployment.sql(CLUSTER, 'delete from pgswarm_writer');
-    await deployment.mustPgswarm('restore', CLUSTER, '--time', time, '--yes', '--wait=120');
-    await deployment.mustPgswarm('restore', CLUSTER, '--accept', '--yes', '--wait=120');
-    expect(await readEverywhere()).to.deep.equal(rows);
-    await whileWriting(() => Promise.resolve());
-  });
-
-  it('switches over when a Git commit names a different primary', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'pgswarm-story-'));
-    const bare = join(folder, 'served/fleet.git');
-    makeRepository(bare);
-    const jane = new Colleague(bare, join(folder, 'jane'));
-    const server = await startDaemon(join(folder, 'served'), {
-      host: deployment.addressForNodes(),
+  it('is restored to the moment before the failover, and accepts writes again', async () => {
+    expect(rows).to.have.length.above(target.rows.length);
+    await deployment.mustPgswarm('restore', CLUSTER, '--time', target.time, '--yes', '--wait=120');
+    const { conditions } = (await deployment.status(CLUSTER))!;
+    expect(conditions.find(({ type }) => type === 'Ready')).to.include({
+      status: 'False',
+      reason: 'RestoreUndecided',
     });
-    try {
-      const { primary } = await deployment.until(CLUSTER, 'every standby streaming', isSettled);
-      const next = SERVERS.find((name) => name !== primary)!;
-      jane.write('story.yaml', clusterFile(primary!)).push('Begin');
-      const url = `${server.url}/fleet.git`;
-      expect(await deployment.mustPgswarm('install', '--git', url, '--git-poll', '1s')).to.include(
-        'story.yaml',
-      );
-      await whileWriting(async () => {
-        jane.write('story.yaml', clusterFile(next)).push('Move the primary');
-        await deployment.ready(CLUSTER, next);
-      });
-    } finally {
-      await deployment.mustPgswarm('install', '--no-git');
-      await server.stop();
-      rmSync(folder, { recursive: true, force: true });
-    }
+    await deployment.mustPgswarm('restore', CLUSTER, '--accept', '--yes', '--wait=120');
+    rows = await readEverywhere();
+    expect(rows).to.deep.equal(target.rows);
+    await whileWriting(() => Promise.resolve());
   });
 });

@@ -16,6 +16,7 @@ describe('the tutorial', function () {
   this.timeout(900_000);
   let deployment: Deployment;
   let terminal: Terminal;
+  let hasCountedRows = false;
 
   before(async () => {
     deployment = await Deployment.open();
@@ -52,9 +53,17 @@ describe('the tutorial', function () {
           const isFirst = line === 'npm run quickstart';
           const said = await terminal.type(isFirst ? `pgswarm apply -f ${PAIR} --wait` : line);
           if (line.startsWith('date ')) terminal.known.moment = said.trim();
-          if (line.includes('count(*)')) expect(said).to.match(/\b1001\b/);
+          if (line.includes('count(*)')) {
+ expect(said).to.match(/\b1001\b/);
+ hasCountedRows = true;
+}
         }
       }
     });
   }
+
+  it('has led through the failover and counted the restored rows', () => {
+    expect(expectedStates).to.deep.equal([]);
+    expect(hasCountedRows).to.equal(true);
+  });
 });

@@ -20,7 +20,6 @@ import { connect, createServer, type AddressInfo } from 'node:net';
 import { AzureStore } from '../../src/adapters/remote/azure-store';
 import { SftpStore } from '../../src/adapters/remote/sftp-store';
 import { checkObjectStore } from '../../src/adapters/remote/store-contract';
-import { type OperatingError } from '../../src/core/errors';
 import { freePort } from '../support/free-port';
 import { startAzurite, startSftpServer } from '../support/store-servers';
 
@@ -66,11 +65,7 @@ async function expectSurvivesDrops(
   expect((await failureOf(store.put('cut/second', LARGE, signal))).code).to.equal(
     'RemoteUnreachable',
   );
-  const read = await store.get('cut/first', signal).then(
-    (bytes) => bytes.equals(LARGE),
-    (error: unknown) => (error as OperatingError).code,
-  );
-  expect(read).to.be.oneOf([true, 'RemoteUnreachable']);
+  expect((await failureOf(store.get('cut/first', signal))).code).to.equal('RemoteUnreachable');
   limit = Infinity;
   expect(await store.list('cut/', signal)).to.deep.equal(['cut/first']);
   await store.put('cut/second', LARGE, signal);

@@ -172,8 +172,8 @@ describe('Swarm', () => {
     const seen = await swarm.observe(cluster);
     expect(differencesNow(seen)).to.deep.equal([]);
     const newest = seen.tasks.map(({ createdAt }) => createdAt).toSorted();
-    const failed = seen.tasks.some(({ error }) => error !== null);
-    if (!failed) expect(newest.at(-1)).to.equal(before);
+    expect(seen.tasks.flatMap(({ error }) => error ?? [])).to.deep.equal([]);
+    expect(newest.at(-1)).to.equal(before);
   });
 
   it('returns a stale error for an update based on an old version', async () => {

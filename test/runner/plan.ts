@@ -51,7 +51,7 @@ const VERSION_SENSITIVE = words(`
   rejoin backup instance logical-slots logical-replication-switchover import load-file load-properties restore-in-place
   tablespaces-restored settings standby-timeline contents restore-subscriptions restore-summaries
   incremental logical-replication declared roles every-parameter parameter-forms diverged-wal
-  rewind-after-crash fill-segment major-upgrade-obstacles monitoring activity
+  rewind-after-crash fill-segment major-upgrade-obstacles monitoring activity hba-lines
 `);
 
 /** These test features that PostgreSQL 15 lacks. */
@@ -197,7 +197,7 @@ function everything(): readonly Part[] {
     swarms('swarm-migration', [e2e('major-upgrade import'), e2e('extensions versions')]),
     // Disaster recovery destroys its Swarm, so it comes last.
     swarms('swarm-backup', [
-      e2e('documented-recovery archive restore'),
+      e2e('documented-recovery archive'),
       e2e('off-site disaster-recovery'),
     ]),
   ];

@@ -1,6 +1,6 @@
 /** Checks that the Swarm tests run every documented command. */
 import { expect } from 'chai';
-import { DOCUMENTED_COMMANDS } from '../e2e/chapters';
+import { DOCUMENTED_COMMANDS, ROWS_AFTER } from '../e2e/chapters';
 import { readPage, shellLines } from '../support/doc-pages';
 import { PAGES } from './pages';
 
@@ -24,5 +24,9 @@ describe('the documentation', () => {
     const documented = listDocumentedCommandsExcept('docs/manual/tutorial.md');
     expect(documented).to.have.length.above(0);
     expect(documented.filter((line) => !tested.has(line))).to.deep.equal([]);
+  });
+
+  it('has every restore after which the rows are counted', () => {
+    expect(DOCUMENTED_COMMANDS['restores']).to.include.members(Object.keys(ROWS_AFTER));
   });
 });

@@ -17,6 +17,7 @@ import {
 import { OperatingError } from '../../src/core/errors';
 import { MAX_ARCHIVE_PAUSE_MS } from '../../src/core/archive/pause';
 import { type Reason } from '../../src/core/reasons';
+import { hasProgram } from '../lab/shell';
 import { Archiver } from '../../src/instance/archive/archiver';
 import { WalRestorer, type PeerFetchResult } from '../../src/instance/archive/restorer';
 import {
@@ -491,11 +492,7 @@ describe('archive_command and restore_command', () => {
     let heard: WalRequest[];
 
     before(async function () {
-      const socat = spawn('socat', ['-V'], { stdio: 'ignore' });
-      const [code] = (await Promise.race(
-        ['close', 'error'].map(async (event): Promise<unknown> => await once(socat, event)),
-      )) as [unknown];
-      if (code === 0) return;
+      if (await hasProgram('socat')) return;
       console.log('    skipped: needs socat');
       this.skip();
     });
