@@ -8,15 +8,7 @@
 
 /** Reasons and error codes share one type, because conditions pass on the codes of errors. */
 export type Reason =
-  | ConditionReason
-  | WarningReason
-  | InternalErrorCode
-  | CommandErrorCode
-  | DoctorCode
-  | ContractTestCode;
-
-/** The code of the errors that test/contract/http.ts injects. */
-type ContractTestCode = 'Test';
+  ConditionReason | WarningReason | InternalErrorCode | CommandErrorCode | DoctorCode;
 
 /** Can become the reason of a condition, and must therefore be explained in a runbook. */
 type ConditionReason =

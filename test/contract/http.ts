@@ -13,6 +13,7 @@ import { MetricsRegistry } from '../../src/adapters/metrics/exposition';
 import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
 import { createWebUiServer } from '../../src/adapters/page/server';
 import { OperatingError, type ErrorKind } from '../../src/core/errors';
+import { type Reason } from '../../src/core/reasons';
 import { startHealthServer, type InstanceHealth } from '../../src/instance/health-server';
 import {
   createCliRoutes,
@@ -131,7 +132,8 @@ const OPERATOR = {
   overview: () => ({ at: '', clusters: [], cluster: null }),
   untilInformed: () => Promise.resolve(),
   getStatus: (name: string) => {
-    if (!name.startsWith(':')) throw new OperatingError(name as ErrorKind, 'Test', 'a test');
+    if (!name.startsWith(':'))
+      throw new OperatingError(name as ErrorKind, 'Test' as Reason, 'a test');
     return { status: null, observation: running().observation, nowMs: 0 };
   },
   controller: () => ({

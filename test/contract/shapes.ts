@@ -20,6 +20,8 @@ const COMMANDS = {
   validate: 'validate',
   why: 'why',
 };
+/** A field with more values, such as a reason, is recorded as any string. */
+const MAX_LISTED_VALUES = 100;
 const ROUTES = join(SOURCE, 'operator/cli-routes.ts');
 const HEALTH = join(SOURCE, 'instance/health-server.ts');
 
@@ -149,7 +151,11 @@ class Reader {
 
   #kindsOf(types: readonly ts.Type[]): string {
     const kinds = types.filter(({ flags }) => !(flags & ts.TypeFlags.Undefined));
-    return [...new Set(kinds.map((type) => this.#kindOf(type)))].toSorted().join(' | ');
+    const isOpenList = kinds.filter((type) => type.isStringLiteral()).length > MAX_LISTED_VALUES;
+    const names = kinds.map((type) =>
+      isOpenList && type.isStringLiteral() ? 'string' : this.#kindOf(type),
+    );
+    return [...new Set(names)].toSorted().join(' | ');
   }
 
   #kindOf(type: ts.Type): string {

@@ -54,9 +54,9 @@ describe('the tutorial', function () {
           const said = await terminal.type(isFirst ? `pgswarm apply -f ${PAIR} --wait` : line);
           if (line.startsWith('date ')) terminal.known.moment = said.trim();
           if (line.includes('count(*)')) {
- expect(said).to.match(/\b1001\b/);
- hasCountedRows = true;
-}
+            expect(said).to.match(/\b1001\b/);
+            hasCountedRows = true;
+          }
         }
       }
     });

@@ -33,8 +33,7 @@ const LIFE_WIDTH = 3;
 
 /** The integration files of `npm test`, slowest first. They need only Debian's packages. */
 const CORE = words(`
-  backup instance restore-in-place watchdog archive load-file load-properties standby-timeline diverged-wal
-  time-zones
+  instance restore-in-place watchdog archive diverged-wal hba-lines
 `);
 
 /** These start first, so that no long file is left running alone at the end. */
@@ -139,10 +138,28 @@ const LINTERS: Queue = {
 
 const checks = (): Part => ({ name: 'check', queues: [LINTERS, { jobs: [fastTestsJob()] }] });
 
-/** The random simulation takes longest, so it starts first. */
+function randomSeeds(first: number, last: number): Job {
+  const job = simulationJob('random');
+  const seeds = { PGSWARM_SIM_FROM: String(first), PGSWARM_SIM_SEEDS: String(last - first + 1) };
+  return { ...job, name: `sim/seeds-${first}-${last}`, env: { ...job.env, ...seeds } };
+}
+
+const coreSeeds = (): Job => randomSeeds(1, 20);
+
+/** The random seeds take longest, so they start first. */
 const simulation = (): Queue => ({
-  jobs: ['sim', ...filesIn('sim').filter((name) => name !== 'sim')].map(simulationJob),
+  jobs: [
+    randomSeeds(21, 100),
+    coreSeeds(),
+    ...filesIn('sim')
+      .filter((name) => name !== 'random')
+      .map(simulationJob),
+  ],
   width: 2,
+});
+
+const coreSimulation = (): Queue => ({
+  jobs: [coreSeeds(), ...words('eligibility small-swarms').map(simulationJob)],
 });
 
 /** Each lab runs its files in a fixed order, so a file always has the same predecessor. */
@@ -196,10 +213,7 @@ function everything(): readonly Part[] {
     swarms('swarm-logical', [e2e('subscriber'), e2e('tables')]),
     swarms('swarm-migration', [e2e('major-upgrade import'), e2e('extensions versions')]),
     // Disaster recovery destroys its Swarm, so it comes last.
-    swarms('swarm-backup', [
-      e2e('documented-recovery archive'),
-      e2e('off-site disaster-recovery'),
-    ]),
+    swarms('swarm-backup', [e2e('documented-recovery archive'), e2e('off-site disaster-recovery')]),
   ];
 }
 
@@ -208,7 +222,7 @@ export const SUITES = {
   core: (): readonly Part[] => [
     checks(),
     { name: 'integration', queues: [{ jobs: integration(CORE), width: INTEGRATION_WIDTH }] },
-    { name: 'swarm', queues: [{ lab: 'test', jobs: e2e('story') }, simulation()] },
+    { name: 'swarm', queues: [{ lab: 'test', jobs: e2e('story') }, coreSimulation()] },
   ],
   all: everything,
 } as const;

@@ -1,18 +1,11 @@
-/**
- * Uses deterministic simulation to check that the invariants hold under faults and that the cluster
- * converges afterward. PGSWARM_SIM_SEEDS sets the number of seeds and PGSWARM_SIM_FROM the first
- * seed. The default is seeds 1 to 100.
- */
+/** Checks that the simulation is deterministic, and that brief faults cost no cluster its primary. */
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { matchesRecordedDecision, replayDecisions } from '../../src/core/memory/recording';
-import { runSeedsInParallel } from './farm';
 import { Network } from './kernel/network';
 import { recordAll } from './replays';
 import { runSeed, type RunOptions } from './run';
 
-const SEEDS = Number(process.env['PGSWARM_SIM_SEEDS'] ?? 100);
-const FROM = Number(process.env['PGSWARM_SIM_FROM'] ?? 1);
 /** Without the 400 ms stop budget and full-length leases, 6 of 7 seeds lose their primary. */
 const BUSY_SEEDS = 15;
 /** Each of these seeds stops a primary that requires a promise from every peer. */
@@ -62,18 +55,6 @@ describe('simulated clusters', () => {
       [],
     );
   }).timeout(10 * MINUTE);
-
-  it(`satisfy S1 to S8 and L1 with ${String(SEEDS)} seeds`, async () => {
-    const onViolation = (): void => undefined;
-    const { violations, seeds } = await runSeedsInParallel({
-      from: FROM,
-      seeds: SEEDS,
-      servers: null,
-      onViolation,
-    });
-    expect(violations, 'npm run sim -- --replay SEED --trace').to.deep.equal([]);
-    expect(seeds).to.equal(SEEDS);
-  }).timeout(60 * MINUTE);
 
   it('keep their primary (L2) when every process waits up to 1.2 s for the CPU', async () => {
     const first = Array.from({ length: BUSY_SEEDS }, (_, index) => index + 1);
