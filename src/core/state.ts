@@ -1,5 +1,5 @@
 import { type LoginRotations, type TruncatedNameList } from './postgres/types';
-import { type KnownOffSiteDamage } from './remote/known-damage';
+import { type KnownOffSiteDamage, type RestoreDrillFinding } from './remote/types';
 import { type ArchivePausesByServer } from './archive/types';
 import {
   type BackupResult,
@@ -10,7 +10,6 @@ import {
   type ScheduleFailure,
 } from './backup/types';
 import type { Lsn } from './postgres/lsn';
-import type { RestoreDrillFinding } from './remote/drill-finding';
 import {
   type RestoreResult,
   type RestoreTask,

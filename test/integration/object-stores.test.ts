@@ -10,7 +10,7 @@ import { loadS3Client } from '../../src/adapters/remote/client-loader';
 import { DEFAULT_S3_TIMING_OPTIONS, S3Store } from '../../src/adapters/remote/s3-store';
 import { UPLOAD_PART_SIZE_BYTES } from '../../src/core/remote/parts';
 import { parseOffSiteSecret } from '../../src/core/remote/secret';
-import { type S3Location } from '../../src/core/remote/spec';
+import { type S3Location } from '../../src/core/remote/types';
 import { BUCKET, BUCKET_KEYS, needsBucket, openBucket, type Bucket } from '../support/bucket';
 import { failureOf } from '../support/failure';
 import { execFileSync } from 'node:child_process';

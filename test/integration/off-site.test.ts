@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { type BackupInstruction } from '../../src/core/backup/types';
 import { type InstanceSettings, type Report, type AssignedTask } from '../../src/core/protocol';
-import { type RemoteArchiveSpec } from '../../src/core/remote/spec';
+import { type RemoteArchiveSpec } from '../../src/core/remote/types';
 import { type RestorePoint, type ScratchRestoreOutcome } from '../../src/core/restore/types';
 import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
 import { BUCKET, BUCKET_KEYS, needsBucket, openBucket, type Bucket } from '../support/bucket';

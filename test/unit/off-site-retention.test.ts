@@ -11,7 +11,7 @@ import { type SegmentInventory } from '../../src/core/archive/types';
 import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/archive/wal-files';
 import { summarizeBackup } from '../../src/core/backup/backup';
 import { type CataloguedBackup } from '../../src/core/backup/types';
-import { type OffSiteRetentionSpec } from '../../src/core/remote/spec';
+import { type OffSiteRetentionSpec } from '../../src/core/remote/types';
 import { mergeOffSiteRetention, withTiersAsWindow } from '../../src/core/retention/off-site';
 import { DAY_MS } from '../../src/core/retention/tiers';
 import { RetentionEnforcer, type RetentionContext } from '../../src/instance/retention/retention';

@@ -18,7 +18,7 @@ import { generateKeyAndCertificate } from '../../src/adapters/tls/certificates';
 import { errorMessage } from '../../src/core/errors';
 import { OFF_SITE_CREDENTIALS_FILE } from '../../src/core/names';
 import { parseOffSiteSecret } from '../../src/core/remote/secret';
-import { type S3Location } from '../../src/core/remote/spec';
+import { type S3Location } from '../../src/core/remote/types';
 import { failureOf } from '../support/failure';
 
 type Reply = (response: ServerResponse) => unknown;

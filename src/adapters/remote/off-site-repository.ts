@@ -16,7 +16,7 @@ import {
   type UploadPart,
 } from '../../core/remote/parts';
 import { parseOffSiteSecret, type OffSiteCredentials } from '../../core/remote/secret';
-import { type RemoteArchiveSpec } from '../../core/remote/spec';
+import { type RemoteArchiveSpec } from '../../core/remote/types';
 import { type EncryptionKeyState } from '../../core/remote/store-index';
 import { FileSystemStore } from './file-system-store';
 import { type ObjectStore } from './object-store';

@@ -2,7 +2,8 @@
 import { S3, S3ServiceException } from '@aws-sdk/client-s3';
 import { errorMessage } from '../../core/errors';
 import { type OffSiteCredentials } from '../../core/remote/secret';
-import { s3Endpoint, type S3Location } from '../../core/remote/spec';
+import { s3Endpoint } from '../../core/remote/spec';
+import { type S3Location } from '../../core/remote/types';
 import { InvalidResponseError, HttpStatusError } from './s3-errors';
 import { S3Transport, type S3Timeouts } from './s3-transport';
 

@@ -2,7 +2,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ListObjectsV2Output, S3 } from '@aws-sdk/client-s3';
 import { type OffSiteCredentials } from '../../core/remote/secret';
-import { s3Endpoint, type S3Location } from '../../core/remote/spec';
+import { s3Endpoint } from '../../core/remote/spec';
+import { type S3Location } from '../../core/remote/types';
 import {
   fetchAllPages,
   type ObjectListingEntry,

@@ -3,7 +3,8 @@ import { createHash } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { Client as SshClient, type ServerHostKeyAlgorithm, type SFTPWrapper } from 'ssh2';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { parseHostKey, type SftpLocation } from '../../core/remote/spec';
+import { parseHostKey } from '../../core/remote/spec';
+import { type SftpLocation } from '../../core/remote/types';
 import { type PrivateKeyAgent } from './sftp-key';
 
 type Callback<T> = (error?: Error | null, value?: T) => void;

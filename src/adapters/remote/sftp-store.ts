@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path/posix';
 import { type FileEntryWithStats, type Stats } from 'ssh2';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type OffSiteCredentials } from '../../core/remote/secret';
-import { type SftpLocation } from '../../core/remote/spec';
+import { type SftpLocation } from '../../core/remote/types';
 import { type Reason } from '../../core/reasons';
 import { ABANDONED_AFTER_MS, parentDirectories, TEMPORARY } from './file-system-store';
 import {

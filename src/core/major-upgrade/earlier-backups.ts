@@ -1,5 +1,5 @@
 /** The backups of the systems that upgrades and undos have replaced, as they appear in the status. */
-import { type OffSiteRetentionSpec } from '../remote/spec';
+import { type OffSiteRetentionSpec } from '../remote/types';
 import { findOffSiteStore } from '../remote/status';
 import { effectiveOffSiteRetention, withTiersAsWindow } from '../retention/off-site';
 import { type ClusterView } from '../situation';

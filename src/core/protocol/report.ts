@@ -1,5 +1,5 @@
 /** What an instance manager reports to the operator leader. */
-import { type DownloadDamage } from '../remote/known-damage';
+import type { DownloadDamage } from '../remote/types';
 import type { BackupSummary, BackupTaskProgress, DumpLoadProgress } from '../backup/types';
 import type { EndpointStatus } from '../endpoint/types';
 import type { ImportReport } from '../import/types';

@@ -1,17 +1,7 @@
 /** Recognizes and describes objects that are listed in the store but cannot be read. */
 import { isMarkerObject, OPEN_SEGMENT_PREFIX } from './items';
 import { UPLOAD_PART_SIZE_BYTES, type UploadPartListEntry, type UploadPart } from './parts';
-
-/** Damaged objects that were found during a download and have no intact copy in the store. */
-export interface CorruptionReport {
-  /**
-   * The IDs of the damaged parts (see `uploadPartId`). The list is truncated because it is stored in the
-   * state record.
-   */
-  readonly parts: readonly string[];
-  readonly count: number;
-  readonly message: string;
-}
+import { type CorruptionReport } from './types';
 
 const MAX_REPORTED_PARTS = 50;
 const MAX_NAMES_IN_MESSAGE = 3;

@@ -1,19 +1,7 @@
 /** Tracks problems found by the last off-site restore drill until they are resolved. */
 import { type ScratchRestoreResult } from '../restore/types';
-import { type CorruptionReport } from './damage';
+import { type RestoreDrillFinding } from './types';
 import { type Reason } from '../reasons';
-
-export interface RestoreDrillFinding {
-  readonly id: string;
-  /** When the drill ended, in ISO 8601. */
-  readonly at: string;
-  readonly damage: CorruptionReport | null;
-  /**
-   * A drill failure that may be unrelated to the damaged objects. Repairing those objects does not
-   * clear the failure; only another drill does.
-   */
-  readonly failure: string | null;
-}
 
 /**
  * Drill failure reasons to ignore, because they are unrelated to the store's contents or are

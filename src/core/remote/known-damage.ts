@@ -5,26 +5,8 @@
  */
 import { type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
-import { type CorruptionReport } from './damage';
+import { type KnownOffSiteDamage } from './types';
 import { type DrillCorruptionReport, type OffSiteStoreReport } from './report';
-
-/** What a server's last download with damage has found. */
-export interface DownloadDamage extends CorruptionReport {
-  readonly id: string;
-  /** The ID of the backup, if the download was that of a dump. */
-  readonly dump?: string;
-}
-
-export interface KnownOffSiteDamage {
-  /** See `uploadPartId`. */
-  readonly parts: readonly string[];
-  /** The IDs of the reports that have been recorded, oldest first. */
-  readonly reports: readonly string[];
-  /** The damaged dumps of earlier systems, whose objects no uploader checks. A load clears an entry. */
-  readonly earlierDumps?: readonly string[];
-  /** Describes the newest report until the uploader has checked it. */
-  readonly unchecked?: string;
-}
 
 const NO_DAMAGE: KnownOffSiteDamage = { parts: [], reports: [] };
 

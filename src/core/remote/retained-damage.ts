@@ -3,7 +3,7 @@ import { computeReplayRanges, isUsableBackup, selectBaseBackups } from '../archi
 import { describeSegmentRange } from '../archive/inventory';
 import { newestTimelineHistory } from '../replication/timelines';
 import { decideBackupRetention, type PrunableArchive } from '../retention/pruning';
-import { type OffSiteRetentionSpec } from './spec';
+import { type OffSiteRetentionSpec } from './types';
 
 export interface RetainedDamage {
   /** Backups that lack a part, and that this server cannot upload again. They must not be deleted. */

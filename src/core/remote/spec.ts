@@ -1,56 +1,5 @@
-/** The location of the off-site copy and the credentials for accessing it. */
-
-/** The off-site destination. Exactly one of `s3`, `sftp`, `azure` and `volume` is set. */
-export interface RemoteArchiveSpec {
-  readonly s3?: S3Location;
-  readonly sftp?: SftpLocation;
-  readonly azure?: AzureLocation;
-  /** A Docker volume that is backed by off-site storage and exists on every server's node. */
-  readonly volume?: string;
-  /** The Docker secret that contains the encryption keys and credentials. */
-  readonly secret: string;
-  /** The upload rate limit. If absent, there is no limit. */
-  readonly bytesPerSecondMax?: number;
-  /** If absent, the store keeps what the archive volumes keep. */
-  readonly retention?: OffSiteRetentionSpec;
-}
-
-/** `keep` and `maxAgeMs` retain backups with their WAL. The tiers retain only backups. */
-export interface OffSiteRetentionSpec {
-  readonly keep: number | null;
-  readonly maxAgeMs: number | null;
-  readonly daily?: number;
-  readonly weekly?: number;
-  readonly monthly?: number;
-  /** Set by `mergeOffSiteRetention`. See `RetentionRules`. */
-  readonly keepsAbandoned?: true;
-}
-
-export interface SftpLocation {
-  readonly host: string;
-  readonly port: number;
-  readonly user: string;
-  readonly path: string;
-  readonly hostKey: string;
-}
-
-export interface AzureLocation {
-  readonly account: string;
-  readonly container: string;
-  readonly endpoint?: string;
-  readonly prefix?: string;
-}
-
-export interface S3Location {
-  readonly bucket: string;
-  /** The S3 endpoint URL. Defaults to the Amazon S3 endpoint for the region. */
-  readonly endpoint?: string;
-  readonly region: string;
-  /** An optional prefix for object names. Without it, names start with the cluster name. */
-  readonly prefix?: string;
-  /** The S3 addressing style. Defaults to `path`. */
-  readonly addressing?: 'path' | 'virtual-host';
-}
+/** Interprets the location of the off-site copy. */
+import { type AzureLocation, type RemoteArchiveSpec, type S3Location } from './types';
 
 export const s3Endpoint = ({ endpoint, region }: S3Location): string =>
   endpoint?.replace(/\/+$/, '') ?? `https://s3.${region}.amazonaws.com`;

@@ -2,7 +2,7 @@
 import { type Lsn } from '../postgres/lsn';
 import { type Reason } from '../reasons';
 import { type UpgradeRehearsal, type UpgradeTarget } from '../major-upgrade/types';
-import { type CorruptionReport } from '../remote/damage';
+import { type CorruptionReport } from '../remote/types';
 
 export type RestorePoint =
   /**

@@ -6,7 +6,7 @@ import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import { segmentNumberAtLsn } from '../archive/wal-files';
 import { type BackupSummary } from '../backup/types';
 import { type StoredOffSite } from '../remote/report';
-import { type OffSiteRetentionSpec } from '../remote/spec';
+import { type OffSiteRetentionSpec } from '../remote/types';
 import { newestTimelineHistory } from '../replication/timelines';
 import { type RetentionSpec, type Spec } from '../spec/spec';
 import {

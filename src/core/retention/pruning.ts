@@ -20,7 +20,7 @@ import { isPhysicalBackup } from '../backup/backup';
 import { clearBackupCorruptionFlags, isBackupCorrupt } from '../backup/damage';
 import { type BackupSummary } from '../backup/types';
 import { selectTierBackups } from './tiers';
-import { type OffSiteRetentionSpec } from '../remote/spec';
+import { type OffSiteRetentionSpec } from '../remote/types';
 
 export interface PrunableArchive extends Omit<ArchiveContents, 'backups'> {
   readonly histories: TimelineHistoryFiles;

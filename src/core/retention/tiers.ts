@@ -3,7 +3,7 @@
  * as soon as that backup exists. Periods without a backup do not count, so that an outage expires nothing.
  */
 import { type BackupSummary } from '../backup/types';
-import { type OffSiteRetentionSpec } from '../remote/spec';
+import { type OffSiteRetentionSpec } from '../remote/types';
 
 export const DAY_MS = 86_400_000;
 

@@ -2,7 +2,8 @@
 import { archivePauseRemainingMs } from '../archive/pause';
 import { selectBestRecoveryWindow } from '../archive/window-report';
 import { type ArchiveFailure, type ArchiveReport } from '../protocol';
-import { updateKnownDamage, type KnownOffSiteDamage } from '../remote/known-damage';
+import { updateKnownDamage } from '../remote/known-damage';
+import { type KnownOffSiteDamage } from '../remote/types';
 import { findOffSiteProblem, findOffSiteStore, type OffSiteProblem } from '../remote/status';
 import { formatDuration } from '../spec/quantities';
 import { type ClusterView } from '../situation';

@@ -4,7 +4,8 @@ import { formatDuration } from './quantities';
 import { serverVolumeSources } from './volumes';
 import { type ServerSpec, type Spec } from './spec';
 import { changedVolumeKinds } from '../storage/location';
-import { type OffSiteRetentionSpec, isOffSiteLocationLeft } from '../remote/spec';
+import { isOffSiteLocationLeft } from '../remote/spec';
+import { type OffSiteRetentionSpec } from '../remote/types';
 import { effectiveOffSiteRetention } from '../retention/off-site';
 import { TIERS } from '../retention/tiers';
 

@@ -1,4 +1,4 @@
-import { type RemoteArchiveSpec } from '../remote/spec';
+import { type RemoteArchiveSpec } from '../remote/types';
 import { type BootstrapRestoreConfig } from '../restore/types';
 import { type ServerStorage } from '../storage/types';
 import { type ImportSpec } from '../import/types';

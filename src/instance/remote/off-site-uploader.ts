@@ -7,7 +7,7 @@ import { type OffSiteRepository } from '../../adapters/remote/off-site-repositor
 import { getReportedWalEndPosition } from '../../core/archive/archive-lag';
 import { type PostgresReport, type OffSiteReport } from '../../core/protocol';
 import { type UploadContext } from '../../core/remote/report';
-import { type RemoteArchiveSpec } from '../../core/remote/spec';
+import { type RemoteArchiveSpec } from '../../core/remote/types';
 import { type RetentionContext } from '../retention/retention';
 import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../workers/worker';

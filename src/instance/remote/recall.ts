@@ -18,10 +18,9 @@ import {
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Report } from '../../core/protocol';
 import { buildCorruptionReport } from '../../core/remote/damage';
-import { type DownloadDamage } from '../../core/remote/known-damage';
+import { type DownloadDamage, type RemoteArchiveSpec } from '../../core/remote/types';
 import { type UploadPart } from '../../core/remote/parts';
 import { type PresentFiles } from '../../core/remote/recall';
-import { type RemoteArchiveSpec } from '../../core/remote/spec';
 import { DRILL_RECOVERY_TARGET } from '../../core/restore/scratch-restore';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
 import { ArchiveStore } from '../archive/archive-store';

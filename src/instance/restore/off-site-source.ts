@@ -9,7 +9,7 @@ import { type Log } from '../../adapters/log';
 import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { OperatingError } from '../../core/errors';
 import { type UploadPart } from '../../core/remote/parts';
-import { type RemoteArchiveSpec } from '../../core/remote/spec';
+import { type RemoteArchiveSpec } from '../../core/remote/types';
 import { type ScratchRestoreInstruction } from '../../core/restore/types';
 import { type Archive } from '../archive/archive';
 import { addCorruptionDetails } from '../remote/fetch-archive';

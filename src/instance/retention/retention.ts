@@ -22,7 +22,7 @@ import { type Lsn } from '../../core/postgres/lsn';
 import { newestTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';
 import { type BackupCatalogue, type BackupListing } from '../backup/catalogue';
 import { type WorkerRunContext } from '../workers/worker';
-import { type OffSiteRetentionSpec } from '../../core/remote/spec';
+import { type OffSiteRetentionSpec } from '../../core/remote/types';
 import { type StoredOffSite } from '../../core/remote/report';
 import { listBackupsOwedToStore, withWalOwedToStore } from '../../core/retention/off-site';
 
