@@ -35,7 +35,7 @@ export function renderActivity({ cluster, activity, servers, primary }) {
   );
 }
 
-/** @param {readonly import('../core/activity/sessions').SessionActivity[]} sessions */
+/** @param {readonly import('../core/protocol/postgres-report').SessionActivity[]} sessions */
 function renderSessions(sessions) {
   const rows = sessions.map((session) => {
     const { pid, role, database, application, state, transactionSeconds: seconds } = session;

@@ -45,7 +45,7 @@ export function renderConnectPanel(detail) {
   );
 }
 
-/** @param {import('../core/endpoint/status').EndpointStatus} status */
+/** @param {import('../core/endpoint/types').EndpointStatus} status */
 function describeLoad({ node, kind, load }) {
   const subject = kind === 'ro' ? `${node} (read-only)` : node;
   if (load === undefined) return `${subject}: the number of clients is unknown`;

@@ -3,7 +3,7 @@
  * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
  * @typedef {import('../core/status').ServerStatus} ServerStatus
  * @typedef {import('../core/status').PrimaryLeaseStatus} Lease
- * @typedef {import('../core/disk-space').VolumeSpace} VolumeSpace
+ * @typedef {import('../core/storage/types').VolumeSpace} VolumeSpace
  * @typedef {import('./dom.mjs').Child} Child
  */
 import { renderConnectPanel } from './connect.mjs';

@@ -132,8 +132,9 @@ const OPERATOR = {
   overview: () => ({ at: '', clusters: [], cluster: null }),
   untilInformed: () => Promise.resolve(),
   getStatus: (name: string) => {
-    if (!name.startsWith(':'))
+    if (!name.startsWith(':')) {
       throw new OperatingError(name as ErrorKind, 'Test' as Reason, 'a test');
+    }
     return { status: null, observation: running().observation, nowMs: 0 };
   },
   controller: () => ({

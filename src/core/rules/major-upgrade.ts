@@ -1,4 +1,4 @@
-/** Rules that perform or undo a major upgrade. The phases are described in `major-upgrade/task.ts`. */
+/** Rules that perform or undo a major upgrade. The phases are described in `major-upgrade/types.ts`. */
 import {
   chooseUndoTarget,
   describeMissingUndoTarget,

@@ -1,4 +1,4 @@
-/** State transitions for a major upgrade. The phases are described in `major-upgrade/task.ts`. */
+/** State transitions for a major upgrade. The phases are described in `major-upgrade/types.ts`. */
 import { isRetiredSystem } from '../major-upgrade/task';
 import {
   type MajorUpgradeTask,
