@@ -127,8 +127,8 @@ describe('a root key rotation', () => {
         /password rotation for web is in progress; run: pgswarm password orders web --finish$/,
     },
     {
-      name: 'a server that runs an earlier version',
-      situation: withReport(waiting, 'pg2', { protocol: 1 }),
+      name: 'a server of version 0.1.0, whose reports name no protocol',
+      situation: withReport(waiting, 'pg2', { protocol: undefined as never }),
       because: /pg2 runs an earlier version of pgswarm; run: pgswarm upgrade orders$/,
     },
   ]) {

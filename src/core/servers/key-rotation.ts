@@ -38,7 +38,9 @@ export function findKeyRotationBlocker(view: ClusterView): string | null {
   if (operation !== null) return operation;
   const missing = describePendingServiceUpdate(view);
   if (missing !== null) return missing;
-  const old = servers.find(({ report }) => (report?.protocol ?? PROTOCOL_0_2_0) < PROTOCOL_0_2_0);
+  const old = servers.find(
+    ({ report }) => report !== null && (report.protocol ?? 1) < PROTOCOL_0_2_0,
+  );
   if (old !== undefined) {
     return `${old.name} runs an earlier version of pgswarm; run: pgswarm upgrade ${spec.cluster}`;
   }
