@@ -33,7 +33,7 @@ const LIFE_WIDTH = 3;
 
 /** The integration files of `npm test`, slowest first. They need only Debian's packages. */
 const CORE = words(`
-  instance restore-in-place watchdog archive diverged-wal hba-lines
+  restore-in-place backup watchdog instance archive diverged-wal hba-lines time-zones
 `);
 
 /** These start first, so that no long file is left running alone at the end. */
