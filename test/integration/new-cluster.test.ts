@@ -176,8 +176,10 @@ describe("a new cluster restored from another cluster's archive", function () {
   });
 
   it('has the data from just before a table was dropped, on a new timeline', async () => {
-    const seen = filesIn(archive());
-    const pg1 = await copy('pg1');
+    // The running source server writes to its own archive, so only a copy can stay unchanged.
+    const directory = spoilt('intact', () => undefined);
+    const seen = filesIn(directory);
+    const pg1 = await copy('pg1', directory);
     const { volume, postgres } = await restored('pg1', { time: last.at });
     expect(volume).to.deep.include({
       tag: { cluster: 'copies', server: 'pg1', systemIdentifier, volumeId: 'v1' },
@@ -185,7 +187,7 @@ describe("a new cluster restored from another cluster's archive", function () {
     expect(postgres).to.deep.include({ state: 'stopped', standbySignal: false });
     if (postgres.state !== 'stopped') throw new Error('PostgreSQL is still running');
     expect(postgres.control).to.deep.include({ timeline: 2, clusterState: 'shut down' });
-    expect(filesIn(archive())).to.deep.equal(seen);
+    expect(filesIn(directory)).to.deep.equal(seen);
 
     copies.assign('pg1', PRIMARY);
     await copies.until('pg1', isPrimary);
@@ -348,12 +350,9 @@ interface SeenFile {
 /** Lists the archive's files except the open segment, which the source server keeps updating. */
 function filesIn(directory: string): readonly SeenFile[] {
   return readdirSync(directory, { recursive: true, encoding: 'utf8' })
-    .filter((path) => !path.includes('/open'))
     .toSorted()
     .map((path) => {
-      const stats = statSync(join(directory, path));
-      // The running source server changes directory attributes when it creates temporary files.
-      const { size, mtimeMs } = stats.isDirectory() ? { size: 0, mtimeMs: 0 } : stats;
+      const { size, mtimeMs } = statSync(join(directory, path));
       return { path, size, mtimeMs };
     });
 }
