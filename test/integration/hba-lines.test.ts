@@ -49,7 +49,10 @@ const address = mostly(
     ...['all,all', '10.0.0.0/8 255.0.0.0', 'example.com 255.0.0.0', '10.0.0.0 255.0.0.0,255.0.0.0'],
   ],
 );
-/** Only PostgreSQL checks the names and values of options, so these are all valid. */
+/**
+ * Only PostgreSQL checks the names and values of options, so these are all valid. `pam` is left out,
+ * because some of the tested builds lack it.
+ */
 const method = mostly(
   [
     ...[
@@ -60,7 +63,7 @@ const method = mostly(
       'reject',
       '"reject"',
     ],
-    ...['peer', 'ident map=a', 'gss map="a b"', 'gss "map=a,#b"', 'cert', 'pam'],
+    ...['peer', 'ident map=a', 'gss map="a b"', 'gss "map=a,#b"', 'cert', 'gss'],
     ...['ldap ldapserver=a ldapprefix="" ldapsuffix=",dc=a"', 'ldap ldapserver=a, ldapprefix=b'],
   ],
   [
