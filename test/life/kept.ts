@@ -3,7 +3,7 @@
  * tested against data from an earlier one.
  */
 import { execFile } from 'node:child_process';
-import { createHash } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -39,10 +39,16 @@ export async function keptPlace(file: string): Promise<Beginning> {
   const digest = createHash('sha256').update(readFileSync(file)).digest('hex').slice(0, 16);
   const folder = join(UNPACKED, digest);
   if (!existsSync(folder)) {
-    const fresh = `${folder}.${process.pid}`;
+    // Concurrent scenarios run in separate containers, and can have the same process ID.
+    const fresh = `${folder}.${randomUUID()}`;
     mkdirSync(fresh, { recursive: true });
     await shell(`zstd -dc ${WINDOW} ${quoted(file)} | tar -xpS --same-owner -C ${quoted(fresh)}`);
-    renameSync(fresh, folder);
+    try {
+      renameSync(fresh, folder);
+    } catch (error) {
+      if (!existsSync(folder)) throw error;
+      rmSync(fresh, { recursive: true });
+    }
   }
   const { template, ...rest } = JSON.parse(readFileSync(join(folder, NOTE), 'utf8')) as Beginning;
   return { ...rest, template: { ...template, volumes: join(folder, 'volumes') } };
