@@ -28,11 +28,14 @@ const isOptional = (path: string): boolean =>
 
 const isProgram = (path: string): boolean => /\.(ts|cjs|mjs|sh)$/.test(path);
 
+/** A comment that starts a line, in TypeScript or in a shell script. */
+const COMMENT = /^ *(?:\/\*\*[^]*?\*\/|(?:\/\/|#) .*)/gm;
+
 /** Returns the start of each string and of each part of a template, and every program's name. */
 export function findPathWords(path: string, text: () => string): readonly string[] {
   if (!path.startsWith('test/') || !isProgram(path)) return [];
   const pattern = /(?<=['"`}])[\w./-]+|(?<![\w./-])[\w./-]+\.(?:ts|cjs|mjs|sh)\b/g;
-  return [...new Set(text().match(pattern))];
+  return [...new Set(text().replaceAll(COMMENT, '').match(pattern))];
 }
 
 function append(index: Map<string, string[]>, key: string, path: string): void {

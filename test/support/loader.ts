@@ -8,7 +8,7 @@ import { join } from 'node:path';
 export const LOADER: readonly string[] = ['--require', join(__dirname, 'typescript.cjs')];
 
 /** Benchmarks share the tests' fixtures, but must measure the product at its normal settings. */
-const IS_BENCHMARK = process.argv[1]?.startsWith(join(__dirname, '../bench')) === true;
+const IS_BENCHMARK = /\/test\/bench\//.test(process.argv[1] ?? '');
 
 /**
  * Like `LOADER`, for a short-lived server. It saves CPU time at the expense of memory and peak

@@ -15,7 +15,8 @@ describe('the key of a job', () => {
   const INPUTS: Readonly<Record<string, string>> = {
     'test/e2e/a.test.ts': `
       import { b } from '../support/imported';
-      fork(join(__dirname, 'programs', 'forked.ts'));
+      /** Unlike ./b.test.ts, this
+       * reads no 'docs/manual/other.md'. */ fork(join(__dirname, 'programs', 'forked.ts'));
       readPage('docs/manual/read.md');
       readPage(\`docs/reference/\${name}.md\`);
       run(\`\${ROOT}/test/life/run.sh\`);`,
@@ -117,6 +118,12 @@ describe('the jobs of test:all', () => {
       'unit',
       'integration/dump',
     ]);
+  });
+
+  it('depend on the support files of a different suite only if they use them', () => {
+    for (const path of ['test/life/kept.ts', 'test/bench/failover.ts', 'test/sim/run.ts']) {
+      expect(readersOf(path), path).not.to.include('integration/dump').and.not.include('e2e/pair');
+    }
   });
 
   it('depend on the programs that their scripts start, and on stored fixtures', () => {
