@@ -3,6 +3,8 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { type ClusterStatus } from '../../src/core/status';
+import { type Layout } from './layout';
+import { type Situation } from './situations';
 import { BUCKET } from './place/bucket';
 import { EXTERNAL } from './place/network';
 import { offSiteSecret, PUBLISHER_SECRET } from './place/secrets';
@@ -39,6 +41,9 @@ export interface Wanted {
 export class Life {
   readonly place: Place;
   readonly #say: (text: string) => void;
+  /** The drawn configuration of a life in a hunt, or null. */
+  readonly layout: Layout | null;
+  readonly reached = new Set<Situation>();
   model: Model;
   wanted: Wanted;
   /** The pairs of a request or fault and a running operation that have occurred. */
@@ -46,8 +51,13 @@ export class Life {
   /** Those of the pairs in which the request failed for a reason of its own. */
   readonly refused = new Set<string>();
 
-  constructor(place: Place, start: { model: Model; wanted: Wanted }, say: (text: string) => void) {
+  constructor(
+    place: Place,
+    start: { model: Model; wanted: Wanted; layout?: Layout },
+    say: (text: string) => void,
+  ) {
     this.place = place;
+    this.layout = start.layout ?? null;
     this.model = start.model;
     this.wanted = start.wanted;
     this.#say = say;
@@ -91,10 +101,15 @@ export class Life {
     return false;
   }
 
+  /** Runs a CLI command that may fail. */
+  async attempt(...words: readonly string[]): Promise<Typed> {
+    this.say(`pgswarm ${words.join(' ')}`);
+    return await this.place.type(...words);
+  }
+
   /** Runs a CLI command and throws if it fails. */
   async type(...words: readonly string[]): Promise<string> {
-    this.say(`pgswarm ${words.join(' ')}`);
-    return await this.#demand(words.join(' '), () => this.place.type(...words));
+    return await this.#demand(words.join(' '), () => this.attempt(...words));
   }
 
   /**

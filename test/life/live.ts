@@ -5,12 +5,14 @@ import { errorMessage } from '../../src/core/errors';
 import { Random } from '../sim/kernel/random';
 import { checkStructure } from './amcheck';
 import { checkCopies, finalCopies } from './checks/copies';
+import { RetentionWatch } from './checks/retention';
 import { WritableWatch } from './checks/writable';
 import { Difference, Life } from './life';
 import { Place } from './place/place';
 import { keepPlace } from './kept';
+import { situationsOf, type Situation } from './situations';
 import { settle } from './settle';
-import { nextStep, VERBS, type Step } from './steps/verbs';
+import { listVerbs, nextStep, VERBS, type Step } from './steps/verbs';
 import { type Beginning } from './template';
 
 /** Defines a run by its seed or by an explicit list of steps. */
@@ -19,6 +21,8 @@ export interface Course {
   readonly length: number;
   /** If null, the steps are generated from the seed. */
   readonly steps: readonly Step[] | null;
+  /** Seeds the configuration. If null, the life has three servers and an off-site copy. */
+  readonly layout: number | null;
 }
 
 export interface Outcome {
@@ -29,6 +33,7 @@ export interface Outcome {
   /** The trace, with one line per action. */
   readonly story: readonly string[];
   readonly covered: readonly string[];
+  readonly reached: readonly Situation[];
 }
 
 export interface LifeOptions {
@@ -55,12 +60,15 @@ export async function live(course: Course, options: LifeOptions): Promise<Outcom
   const steps: Step[] = [];
   let difference: string | null = null;
   const writable = new WritableWatch(place);
+  const retention = new RetentionWatch(life);
   try {
     await settle(life);
+    retention.check();
     for (const step of following(course, life)) {
       steps.push(step);
       await perform(life, step);
       writable.check();
+      retention.check();
     }
     await finish(life, new Random(course.seed), { writable, keep });
   } catch (error) {
@@ -75,7 +83,8 @@ export async function live(course: Course, options: LifeOptions): Promise<Outcom
   }
   await place.close(difference === null ? null : logs);
   const seconds = (performance.now() - beganMs) / 1000;
-  return { steps, difference, seconds, story, covered: [...life.covered] };
+  const reached = [...(life.layout === null ? [] : situationsOf(life.layout)), ...life.reached];
+  return { steps, difference, seconds, story, covered: [...life.covered], reached };
 }
 
 async function perform(life: Life, { verb, seed }: Step): Promise<void> {
@@ -100,6 +109,8 @@ async function finish(
     }
     await perform(life, { verb: 'undo', seed: 1 });
   }
+  if (life.model.unstartable !== undefined) await perform(life, { verb: 'mend', seed: 1 });
+  if (life.layout !== null) await perform(life, { verb: 'clone', seed: random.integer(1, 9999) });
   await checkStructure(life, random);
   const { copies, problem } = await finalCopies(life);
   // Killing the servers ensures that an orderly shutdown does not complete the copies.
@@ -113,9 +124,14 @@ async function finish(
 }
 
 function* following({ seed, length, steps }: Course, life: Life): Generator<Step> {
-  if (steps !== null) return yield* steps;
+  for (const step of steps ?? []) {
+    // A shortened life can lack the step that made this one possible.
+    if (life.layout === null || VERBS[step.verb]!.weight(life.model) > 0) yield step;
+  }
+  if (steps !== null) return;
   const random = new Random(seed);
-  for (let count = 0; count < length; count += 1) yield nextStep(life.model, random);
+  const verbs = listVerbs(life.layout, seed);
+  for (let count = 0; count < length; count += 1) yield nextStep(verbs, life.model, random);
 }
 
 /**

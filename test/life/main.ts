@@ -1,12 +1,15 @@
-/** Runs seeded lifecycle tests against real PostgreSQL clusters (`npm run life`). */
+/** Runs seeded lifecycle tests against real PostgreSQL clusters (`npm run life` and `npm run hunt`). */
+import { randomInt } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { keptPlace } from './kept';
+import { drawLayout } from './layout';
 import { live, type Course, type Outcome } from './live';
 import { shorten } from './shorten';
+import { describeSituations } from './situations';
 import { parseSteps, stepText, type Step } from './steps/verbs';
 import { begin, type Beginning } from './template';
 
@@ -14,15 +17,19 @@ const repository = resolve(__dirname, '../..');
 const FOLDER = join(repository, '.build/life');
 /** Limits the attempts to minimize a failure, because each attempt is a complete run. */
 const ATTEMPTS = 15;
+const LENGTH = 10;
+const HUNT_LENGTH = 16;
 const LOAD_POLL_MS = 30_000;
 
 const OPTIONS = {
-  seed: { type: 'string', default: '1' },
-  lives: { type: 'string', default: '1' },
+  hunt: { type: 'boolean', default: false },
+  layout: { type: 'string' },
+  seed: { type: 'string' },
+  lives: { type: 'string' },
   jobs: { type: 'string', default: '1' },
   'max-load': { type: 'string', default: 'Infinity' },
   minutes: { type: 'string', default: 'Infinity' },
-  length: { type: 'string', default: '10' },
+  length: { type: 'string' },
   steps: { type: 'string' },
   from: { type: 'string' },
   keep: { type: 'string' },
@@ -31,37 +38,60 @@ const OPTIONS = {
   whole: { type: 'boolean', default: false },
 } as const;
 
+type Values = ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values'];
+
+/** A hunt begins at a new seed, draws a layout for each life, and runs until its time is up. */
+function* listCourses({
+  hunt,
+  layout,
+  seed,
+  lives,
+  length,
+  minutes,
+  steps,
+}: Values): Generator<Course> {
+  const first = Number(seed ?? layout ?? (hunt ? randomInt(1_000_000_000) : 1));
+  const count = Number(lives ?? (hunt && minutes !== 'Infinity' ? Infinity : 1));
+  for (let next = first; next < first + count; next += 1) {
+    yield {
+      seed: next,
+      length: Number(length ?? (hunt ? HUNT_LENGTH : LENGTH)),
+      steps: steps === undefined ? null : parseSteps(steps),
+      layout: hunt ? Number(layout ?? next) : null,
+    };
+  }
+}
+
 async function main(): Promise<number> {
   const { values } = parseArgs({ options: OPTIONS });
-  const first = Number(values.seed);
-  const steps = values.steps === undefined ? null : parseSteps(values.steps);
-  const courses = Array.from({ length: Number(values.lives) }, (_, index) => ({
-    ...{ seed: first + index, length: Number(values.length), steps },
-  }));
   const program = resolve(repository, process.env['PGSWARM_DIST'] ?? 'dist', 'main.js');
   const say = values.trace ? console.log : (): void => undefined;
   const beganMs = performance.now();
   const { from, keep = null, whole } = values;
-  const beginning = from === undefined ? await begin(program, say) : await keptPlace(from);
+  const shared = values.hunt
+    ? null
+    : await (from === undefined ? begin(program, say) : keptPlace(from));
+  const beginningOf = async ({ layout }: Course): Promise<Beginning> =>
+    shared ?? (await begin(program, say, drawLayout(layout ?? 0)));
   const farm = {
     program,
-    beginning,
     say,
     keep,
     isShortened: !whole,
     logs: join(FOLDER, values.logs),
   };
   const outcomes: Outcome[] = [];
-  const left = courses.values();
+  const left = listCourses(values);
   const isLate = (): boolean => performance.now() - beganMs > Number(values.minutes) * 60_000;
   const work = async (): Promise<void> => {
-    for (const course of left) {
+    for (let next = left.next(); next.done !== true; next = left.next()) {
+      const course = next.value;
       while (loadavg()[0]! > Number(values['max-load']) && !isLate()) {
         // The random delay keeps waiting jobs from starting together.
         await pause(Math.random() * LOAD_POLL_MS);
       }
       if (isLate()) return;
-      outcomes.push(await liveAndTell(course, farm));
+      outcomes.push(await liveAndTell(course, { ...farm, beginning: await beginningOf(course) }));
     }
   };
   await Promise.all(Array.from({ length: Number(values.jobs) }, work));
@@ -70,6 +100,7 @@ async function main(): Promise<number> {
   const minutes = ((performance.now() - beganMs) / 60_000).toFixed(1);
   const covered = [...new Set(outcomes.flatMap((outcome) => outcome.covered))].toSorted();
   if (covered.length > 0) console.log(`Overlaps covered: ${covered.join(', ')}`);
+  if (values.hunt) console.log(describeSituations(outcomes.map(({ reached }) => reached)));
   console.log(
     `${outcomes.length} lives, ${count} steps, ${minutes} minutes: ${failed} with a difference`,
   );
@@ -93,11 +124,13 @@ async function liveAndTell(course: Course, farm: Farm): Promise<Outcome> {
   const verdict = difference === null ? 'well ' : 'WRONG';
   console.log(`${verdict} seed ${course.seed}, ${seconds.toFixed(0)} s: ${textOf(steps)}`);
   if (difference === null) return outcome;
+  if (farm.beginning.layout) console.log(JSON.stringify(farm.beginning.layout));
   mkdirSync(logs, { recursive: true });
   writeFileSync(join(logs, 'story'), story.join('\n'));
   console.log(`${difference}\nTrace and logs: ${logs}`);
   const few = farm.isShortened ? await shortened(course, steps, difference, farm) : steps;
-  console.log(`To reproduce: npm run life -- --steps '${textOf(few)}'`);
+  const command = course.layout === null ? 'life --' : `hunt -- --layout ${course.layout}`;
+  console.log(`To reproduce: npm run ${command} --steps '${textOf(few)}'`);
   return outcome;
 }
 

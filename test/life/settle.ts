@@ -22,6 +22,7 @@ export async function settle(life: Life): Promise<void> {
     await lookAtRestored(life);
     return;
   }
+  if (life.model.unstartable !== undefined) return;
   await untilWell(life);
   await untilFed(life);
   life.model = fed(life.model);
@@ -101,7 +102,7 @@ async function comparePrepared({ place, primary, model }: Life): Promise<Model> 
   );
 }
 
-async function untilReplayed({ place }: Life, standby: string, lsn: string): Promise<void> {
+export async function untilReplayed({ place }: Life, standby: string, lsn: string): Promise<void> {
   const sinceMs = performance.now();
   const question = `select pg_last_wal_replay_lsn() >= '${lsn}' as done, pg_last_wal_replay_lsn()::text as lsn`;
   for (;;) {

@@ -11,7 +11,9 @@ import {
   type Prepared,
 } from '../life/model/model';
 import { WRITES, type WriteName } from '../life/model/writes';
-import { nextStep, parseSteps, stepText } from '../life/steps/verbs';
+import { listPromisedBackups } from '../life/checks/retention';
+import { drawLayout, type Layout } from '../life/layout';
+import { listVerbs, nextStep, parseSteps, stepText, VERBS } from '../life/steps/verbs';
 import { Random } from '../sim/kernel/random';
 
 const table = (rows: Readonly<Record<string, string>>, isUnlogged = false): Contents => ({
@@ -112,10 +114,38 @@ describe('the lifecycle model', () => {
 
   it('chooses only valid steps and serializes them reversibly', () => {
     const random = new Random(1);
-    const steps = Array.from({ length: 200 }, () => nextStep(model, random));
+    const steps = Array.from({ length: 200 }, () => nextStep(listVerbs(null, 1), model, random));
     const verbs = new Set(steps.map(({ verb }) => verb));
     expect(verbs).to.include('restore').and.not.include('undo');
     expect(parseSteps(steps.map(stepText).join(' '))).to.deep.equal(steps);
     expect(() => parseSteps('dance.1')).to.throw('invalid step "dance.1"');
+  });
+
+  it('offers a hunt only the steps that its layout allows, and each of them in some life', () => {
+    const lives = Array.from({ length: 200 }, (_, seed) => {
+      const layout = drawLayout(seed);
+      return { layout, verbs: listVerbs(layout, seed) };
+    });
+    const layoutsWith = (verb: string): readonly Layout[] =>
+      lives.flatMap(({ layout, verbs }) => (verbs.includes(verb) ? [layout] : []));
+    expect(new Set(layoutsWith('switchover').map(({ servers }) => servers))).to.have.keys([2, 3]);
+    expect(new Set(layoutsWith('upgrade').map(({ version }) => version))).to.have.keys([17]);
+    const ordinary = listVerbs(null, 1);
+    const hunted = Object.keys(VERBS).filter((verb) => !ordinary.includes(verb));
+    expect(lives.flatMap(({ verbs }) => verbs)).to.include.members(hunted);
+  });
+
+  it('promises only the backups that the policy certainly keeps', () => {
+    const seen = [
+      { id: 'a', method: 'base', offSite: true },
+      { id: 'b', method: 'dump' },
+      { id: 'c', method: 'base', offSite: true },
+      { id: 'd', method: 'base' },
+    ] as const;
+    const promised = (changes: Partial<Layout>): readonly string[] =>
+      listPromisedBackups({ ...drawLayout(1), ...changes }, seen).map(([id]) => id);
+    expect(promised({ retention: 'max-age' })).to.have.members(['a', 'b', 'c', 'd']);
+    expect(promised({ retention: 'keep-1', store: 'plain' })).to.have.members(['b', 'd']);
+    expect(promised({ retention: 'keep-1', store: 'tiers' })).to.have.members(['a', 'b', 'd']);
   });
 });

@@ -2,13 +2,12 @@
 import { join } from 'node:path';
 import { archiveVolumeName } from '../../../src/core/names';
 import { compareLsn } from '../../../src/core/postgres/lsn';
-import { type ServerStatus } from '../../../src/core/status';
 import { archiveSpec, Difference, WAIT, type Life } from '../life';
 import { differences, type Contents } from '../model/contents';
 import { type Objects } from '../place/bucket';
-import { CLUSTER, Place, type PlaceOptions } from '../place/place';
+import { CLUSTER, Place, type PlaceOptions, type Typed } from '../place/place';
 import { readContents } from '../place/read';
-import { mark } from '../steps/marks';
+import { mark, type Mark } from '../steps/marks';
 import { keysInUse, restorableUntilMs } from './off-site-claims';
 
 export interface Copy {
@@ -22,12 +21,19 @@ export interface Copy {
 /** Twice the longest pause between upload attempts. */
 const COMPLETE_WITHIN_MS = 120_000;
 const RESTORED = 'restored';
-const LATEST = { from: CLUSTER, target: { latest: true } };
+/** Damaged WAL may keep a copy incomplete for good. */
+const COMPLETE_AFTER_DAMAGE_MS = 20_000;
+
+const latestFrom = (backup: string | undefined): object => ({
+  from: CLUSTER,
+  target: { latest: true },
+  ...(backup === undefined ? {} : { backup }),
+});
 
 /** The bucket as it is now, with only the keys that the status says are needed. */
-export function bucketCopy(life: Life): Copy {
+export function bucketCopy(life: Life, backup?: string): Copy {
   const objects: Objects = new Map(life.place.bucket.objects);
-  const bootstrap = { restore: { ...LATEST, remote: true } };
+  const bootstrap = { restore: { ...latestFrom(backup), remote: true } };
   return {
     name: 'bucket',
     data: { objects },
@@ -35,40 +41,58 @@ export function bucketCopy(life: Life): Copy {
   };
 }
 
-function archiveCopy({ place }: Life, server: string): Copy {
+export function archiveCopy({ place }: Life, server: string, backup?: string): Copy {
   const volume = archiveVolumeName(CLUSTER, server);
   return {
     name: `${server}-archive`,
     data: { volumes: { [volume]: place.swarm.volume(volume) } },
-    spec: { bootstrap: { restore: { ...LATEST, server } } },
+    spec: { bootstrap: { restore: { ...latestFrom(backup), server } } },
   };
+}
+
+/** Whether the status claims that a server's archive, or the bucket for null, has the commit. */
+function isClaimed(life: Life, { lsn, atMs }: Mark, server: string | null): boolean {
+  if (server === null) return restorableUntilMs(life) > atMs;
+  const { archive } = life.place.status()?.servers.find(({ name }) => name === server) ?? {};
+  return compareLsn(archive?.recoveryWindow?.points?.latest.lsn ?? '0/0', lsn) >= 0;
+}
+
+/** Returns whether the status claims in time that these copies have the commit. */
+export async function untilClaimed(
+  life: Life,
+  last: Mark,
+  sources: readonly (string | null)[],
+): Promise<boolean> {
+  return await life.reaches(
+    `the copies to be restorable up to ${last.lsn}`,
+    () => sources.every((source) => isClaimed(life, last, source)),
+    life.model.isDamaged === true ? COMPLETE_AFTER_DAMAGE_MS : COMPLETE_WITHIN_MS,
+  );
 }
 
 /**
  * Commits a last row, and returns all copies as soon as the status claims that they contain it. If it never
- * does, the life fails, but the copies are still restored to show which rows are at risk.
+ * does, the life fails, but the copies are still restored to show which rows are at risk. After damage,
+ * only the copies for which the status makes that claim count.
  */
 export async function finalCopies(
   life: Life,
 ): Promise<{ readonly copies: readonly Copy[]; readonly problem: string | null }> {
-  const { lsn, atMs } = await mark(life);
-  const hasBucket = life.wanted.keys !== undefined;
-  const hasRow = ({ archive }: ServerStatus): boolean =>
-    compareLsn(archive?.recoveryWindow?.points?.latest.lsn ?? '0/0', lsn) >= 0;
-  const goal = `every copy to be restorable up to ${lsn}`;
-  const isClaimed = await life.reaches(
-    goal,
-    ({ servers }) => servers.every(hasRow) && (!hasBucket || restorableUntilMs(life) > atMs),
-    COMPLETE_WITHIN_MS,
-  );
-  const archives = life.wanted.servers.map((server) => archiveCopy(life, server));
-  const copies = hasBucket ? [...archives, bucketCopy(life)] : archives;
+  const last = await mark(life);
+  const { servers, keys } = life.wanted;
+  const sources = [...servers, ...(keys === undefined ? [] : [null])];
+  const isComplete = await untilClaimed(life, last, sources);
+  const isDamaged = life.model.isDamaged === true;
+  const copies = sources
+    .filter((source) => !isDamaged || isClaimed(life, last, source))
+    .map((source) => (source === null ? bucketCopy(life) : archiveCopy(life, source)));
   const windows = life.place
     .status()
     ?.servers.map(({ name, archive }) => `${name}: ${JSON.stringify(archive?.recoveryWindow)}`);
   const status = [await life.statusText(), ...(windows ?? [])].join('\n');
   life.say(status);
-  return { copies, problem: isClaimed ? null : `timed out waiting for ${goal}:\n${status}` };
+  const problem = `timed out waiting for every copy to be restorable up to ${last.lsn}:\n${status}`;
+  return { copies, problem: isComplete || isDamaged ? null : problem };
 }
 
 /** Reports every copy that differs, not only the first. */
@@ -88,7 +112,23 @@ function compareCopy({ model }: Life, { name }: Copy, found: Contents): void {
   throw new Difference(`the restore from ${name} differs from the model:\n${wrong.join('\n')}`);
 }
 
-export async function restoreCopy(life: Life, { name, data, spec }: Copy): Promise<Contents> {
+/** Compares the copy with the model, unless its restore is refused. */
+export async function tryRestoreCopy(life: Life, copy: Copy): Promise<Typed> {
+  const { contents, ...typed } = await restoreIntoNewCluster(life, copy);
+  if (contents !== null) compareCopy(life, copy, contents);
+  return typed;
+}
+
+export async function restoreCopy(life: Life, copy: Copy): Promise<Contents> {
+  const { contents, text } = await restoreIntoNewCluster(life, copy);
+  if (contents === null) throw new Difference(`could not restore from ${copy.name}:\n${text}`);
+  return contents;
+}
+
+async function restoreIntoNewCluster(
+  life: Life,
+  { name, data, spec }: Copy,
+): Promise<Typed & { readonly contents: Contents | null }> {
   life.say(`restoring from ${name}`);
   const place = await Place.open(life.place.build, { cluster: RESTORED, ...data });
   // Missing rows must not be supplied by a publisher.
@@ -98,7 +138,7 @@ export async function restoreCopy(life: Life, { name, data, spec }: Copy): Promi
     kind: 'PostgresCluster',
     metadata: { name: RESTORED },
     spec: {
-      postgres: { version: 17, parameters },
+      postgres: { version: life.wanted.version ?? 17, parameters },
       failover: { mode: 'manual' },
       network: { subnet: '10.0.201.0/24' },
       primary: 'pg1',
@@ -107,10 +147,10 @@ export async function restoreCopy(life: Life, { name, data, spec }: Copy): Promi
     },
   };
   try {
-    const { code, text } = await place.apply(file, ...WAIT);
-    if (code !== 0) throw new Difference(`could not restore from ${name}:\n${text}`);
+    const typed = await place.apply(file, ...WAIT);
+    if (typed.code !== 0) return { ...typed, contents: null };
     life.say(`restored from ${name}`);
-    return await readContents(place.sessions, 'pg1');
+    return { ...typed, contents: await readContents(place.sessions, 'pg1') };
   } finally {
     await place.close(join(life.place.root, 'logs', `from-${name}`));
   }

@@ -28,6 +28,13 @@ export interface Model extends Held {
   readonly fresh: number;
   /** The recovery targets in the current timeline's history, oldest first. */
   readonly points: readonly Point[];
+  /** The recovery targets that accepted restores have left on abandoned timelines. */
+  readonly abandoned?: readonly Point[];
+  /** The only server, if its PostgreSQL cannot start, and the end of its last commit. */
+  readonly unstartable?: { readonly server: string; readonly lsn: string };
+  /** Set once WAL or a backup has been damaged, after which some targets may be lost. */
+  readonly isDamaged?: true;
+  readonly damagedBackups?: readonly string[];
   /** The restore that is waiting to be accepted or undone, if any. */
   readonly restored: Restored | null;
   /**
@@ -80,13 +87,20 @@ export function undone(model: Model): Model {
   return { ...model, ...model.restored.before, restored: null };
 }
 
-/** Accepts the restore and discards later recovery targets, which are on the abandoned timeline. */
+/** Accepts the restore and moves later recovery targets to the abandoned ones. */
 export function accepted(model: Model): Model {
-  const { restored, points } = model;
+  const { unstartable: _, restored, points, ...rest } = model;
   if (restored === null) throw new Error('there is no restore to accept');
   const left = points.findIndex(({ name }) => name === restored.point.name);
   const kept = left < 0 ? points : [...points.slice(0, left), restored.point];
-  return { ...model, points: kept, restored: null, mayBePrepared: restored.preparedLater };
+  const abandoned = [...(model.abandoned ?? []), ...points.slice(kept.length)];
+  return {
+    ...rest,
+    points: kept,
+    abandoned,
+    restored: null,
+    mayBePrepared: restored.preparedLater,
+  };
 }
 
 /**

@@ -16,8 +16,6 @@ import { type RootKeys } from './root-keys';
 /** A long leadership lease keeps an overloaded machine from causing unintended failovers. */
 const PATIENT = { ...LEADERSHIP_TIMING, leaseMs: 12_000 };
 
-const clock: Clock = { monotonicMs: () => performance.now(), now: () => new Date() };
-
 export const IMAGE = 'pgswarm:life';
 
 export interface OperatorOptions {
@@ -39,11 +37,18 @@ export interface LocalOperator {
   readonly keys: RootKeys;
   /** Triggers an immediate report from every instance manager. */
   readonly ask: () => void;
+  /** Sets the difference between the operator's wall clock and that of the servers. */
+  readonly shiftClock: (byMs: number) => void;
   readonly stop: () => Promise<void>;
 }
 
 export async function startOperator(options: OperatorOptions): Promise<LocalOperator> {
   const { cluster, swarm, keys, port, portOf } = options;
+  let shiftMs = 0;
+  const clock: Clock = {
+    monotonicMs: () => performance.now(),
+    now: () => new Date(Date.now() + shiftMs),
+  };
   const log = createLogger({
     level: 'debug',
     format: format.combine(format.timestamp(), format.json()),
@@ -82,6 +87,9 @@ export async function startOperator(options: OperatorOptions): Promise<LocalOper
   return {
     ...{ store, operator, keys },
     ask: () => detour.ask(),
+    shiftClock: (byMs) => {
+      shiftMs = byMs;
+    },
     stop: async () => {
       unwatch();
       operator.stopLeading();

@@ -45,7 +45,7 @@ export const SERVERS = ['pg1', 'pg2', 'pg3', 'pg4'];
 const HASTE = 2;
 
 /** Short enough for a step to wait until expired objects are noticed. */
-const LIST_BUCKET_EVERY_MS = 10_000;
+export const LIST_BUCKET_EVERY_MS = 10_000;
 const STATUS_POLL_MS = 10;
 const STATUS_TIMEOUT_MS = 240_000;
 const BUCKET_FILE = 'volumes/bucket';
@@ -237,6 +237,10 @@ export class Place {
       const record = await this.#local.store.read(specRecordName(CLUSTER));
       if (record !== null) throw new Error('the cluster has not been deleted');
     });
+  }
+
+  shiftOperatorClock(byMs: number): void {
+    this.#local.shiftClock(byMs);
   }
 
   /** Triggers an immediate report from every connected server. */

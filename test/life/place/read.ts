@@ -1,6 +1,7 @@
 /** Reads the complete contents of a server. */
 import { PREVIOUS_DATABASE_PREFIX } from '../../../src/core/dump-file/previous';
 import { type Contents, type DatabaseContents, type TableContents } from '../model/contents';
+import { FEED } from '../model/model';
 import { pad } from '../model/writes';
 import { type Sessions } from './sessions';
 
@@ -50,12 +51,43 @@ async function readDatabase(
   for (const { name, tablespace, unlogged, standby, indexes } of await ask<TableRow>(TABLES)) {
     const isHidden = unlogged && standby;
     const rows = isHidden ? [] : await ask<Named<string>>(rowsOf(name));
-    tables.push([name, { rows: byName(rows), tablespace, indexes, isUnlogged: unlogged }]);
+    // A subscription can add rows between the two scans.
+    const indexed =
+      isHidden || name === FEED ? rows.map((row) => row.name) : await readIndexedKeys(ask, name);
+    tables.push([
+      name,
+      { rows: withIndexErrors(byName(rows), indexed), tablespace, indexes, isUnlogged: unlogged },
+    ]);
   }
   return {
     tables: Object.fromEntries(tables),
     sequences: byName(await ask<Named<number>>(SEQUENCES)),
     largeObjects: byName(await ask<Named<string>>(OBJECTS)),
+  };
+}
+
+/** An index-only scan trusts the visibility map, so it shows damage that a sequential scan hides. */
+async function readIndexedKeys(
+  ask: <T>(text: string) => Promise<readonly T[]>,
+  table: string,
+): Promise<readonly string[]> {
+  await ask('set enable_seqscan = off; set enable_bitmapscan = off');
+  const rows = await ask<{ readonly n: number }>(`select n from ${table} order by n`);
+  await ask('reset enable_seqscan; reset enable_bitmapscan');
+  return rows.map(({ n }) => String(n));
+}
+
+/** Marks each row that the index does not return exactly once. */
+function withIndexErrors(
+  rows: TableContents['rows'],
+  indexed: readonly string[],
+): TableContents['rows'] {
+  const counts = new Map(Object.keys(rows).map((key) => [key, 0]));
+  for (const key of indexed) counts.set(key, (counts.get(key) ?? 0) + 1);
+  const wrong = [...counts].filter(([key, count]) => count !== 1 || !(key in rows));
+  return {
+    ...rows,
+    ...Object.fromEntries(wrong.map(([key, count]) => [key, `${count} times in the index`])),
   };
 }
 

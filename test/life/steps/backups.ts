@@ -1,9 +1,12 @@
 /** Steps for backups, restore drills and previews. None of them changes the cluster's data. */
 import { type Random } from '../../sim/kernel/random';
+import { restoreIfOffered, type Offer } from '../checks/offers';
 import { Difference, WAIT, type Life } from '../life';
 import { differences } from '../model/contents';
-import { CLUSTER } from '../place/place';
+import { type Point } from '../model/model';
+import { CLUSTER, type Typed } from '../place/place';
 import { readContents } from '../place/read';
+import { mark, untilEverywhere } from './marks';
 import { untilCopied, wayTo } from './restores';
 import { ordinarily, type Verb } from './verb';
 
@@ -18,20 +21,40 @@ const METHODS: readonly (readonly string[])[] = [
 async function backup(life: Life, random: Random): Promise<void> {
   const method = random.pick(METHODS);
   const on = random.chance(0.5) ? ['--server', random.pick(life.wanted.servers)] : [];
-  await life.type('backup', CLUSTER, ...method, ...on, ...WAIT);
+  await backUp(life, ...method, ...on);
+}
+
+async function backUp(life: Life, ...options: readonly string[]): Promise<void> {
+  await life.until('any automatic backup', ({ backupUnderWay }) => backupUnderWay === null);
+  const text = await life.type('backup', CLUSTER, ...options, ...WAIT);
+  const taken = life.place.status()?.backups.find(({ id }) => text.includes(`Backup ${id}`));
+  if (taken?.parent != null && (life.model.abandoned ?? []).length > 0) {
+    life.reached.add('an incremental backup after an accepted restore');
+  }
 }
 
 async function drill(life: Life): Promise<void> {
   await life.type('drill', CLUSTER, ...WAIT);
 }
 
-/** Starts a preview, compares it with the model at the recovery target, and removes it. */
 async function preview(life: Life, random: Random): Promise<void> {
   const point = random.pick(life.model.points);
   const server = random.pick(life.wanted.servers);
+  await previewPoint(life, point, wayTo(point, random), { server, lsn: point.lsn });
+}
+
+/** Starts a preview, compares it with the model at the recovery target, and removes it. */
+export async function previewPoint(
+  life: Life,
+  point: Point,
+  target: readonly string[],
+  offer: Offer,
+): Promise<void> {
+  const { server } = offer;
   await untilCopied(life, server);
-  const options = ['--preview', ...wayTo(point, random), '--server', server];
-  await life.type('restore', CLUSTER, ...options, ...WAIT);
+  const start = (): Promise<Typed> =>
+    life.attempt('restore', CLUSTER, '--preview', ...target, '--server', server, ...WAIT);
+  if (!(await restoreIfOffered(life, offer, start))) return;
   const socket = life.place.previewOn(server);
   if (socket === null) throw new Difference(`there is no preview on ${server}`);
   const found = await readContents(life.place.sessions, socket);
@@ -52,4 +75,21 @@ export const BACKING: Readonly<Record<string, Verb>> = {
     weight: (model) => (model.points.length > 0 ? ordinarily(2)(model) : 0),
     act: preview,
   },
+};
+
+/** Hours usually pass between backups, with new segments and checkpoints. */
+async function increment(life: Life, random: Random): Promise<void> {
+  if (random.chance(0.7)) {
+    for (let count = 0; count < 2; count += 1) {
+      await life.sql('app', 'select pg_switch_wal()');
+      await life.sql('app', 'checkpoint');
+    }
+    await untilEverywhere(life, await mark(life));
+  }
+  await backUp(life, '--incremental');
+}
+
+/** In a hunt, backups form chains more often than `backup` alone would make them. */
+export const INCREMENTS: Readonly<Record<string, Verb>> = {
+  increment: { weight: ordinarily(6), act: increment },
 };

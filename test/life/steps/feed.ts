@@ -36,8 +36,11 @@ async function publish(life: Life, random: Random): Promise<void> {
   life.model = { ...model, fresh, published: rows };
 }
 
+const hasFeed = ({ model }: Life): boolean => model.contents['app']?.tables[FEED] !== undefined;
+
 /** Waits until all published rows have reached the subscribers. */
 export async function untilFed(life: Life): Promise<void> {
+  if (!hasFeed(life)) return;
   await untilArrived(life, 'app');
   const { contents, published } = life.model;
   const copy = contents[DECLARED.database]?.tables[FEED];
@@ -71,6 +74,7 @@ async function untilArrived(life: Life, database: string): Promise<void> {
 
 /** Recreates the subscription, because a restore discards changes that it has already confirmed. */
 export async function subscribeAnew(life: Life): Promise<void> {
+  if (!hasFeed(life)) return;
   for (const text of [
     `alter subscription ${FEED} disable`,
     `alter subscription ${FEED} set (slot_name = none)`,

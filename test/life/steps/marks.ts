@@ -2,6 +2,7 @@ import { type Life } from '../life';
 import { type Contents } from '../model/contents';
 import { withMark } from '../model/marks';
 import { MARKS, pad } from '../model/writes';
+import { untilReplayed } from '../settle';
 
 export interface Mark {
   readonly key: number;
@@ -25,4 +26,10 @@ export async function mark(life: Life): Promise<Mark> {
   const [row] = await life.sql('app', 'select pg_current_wal_flush_lsn()::text as lsn');
   life.model = { ...model, fresh: key, contents: withMark(model.contents, key, 'm') };
   return { key, atMs, lsn: String(row!['lsn']), before: model.contents };
+}
+
+/** Waits until every standby has replayed the position, and returns its argument. */
+export async function untilEverywhere<T extends Pick<Mark, 'lsn'>>(life: Life, at: T): Promise<T> {
+  for (const standby of life.standbys) await untilReplayed(life, standby, at.lsn);
+  return at;
 }

@@ -1,9 +1,13 @@
 /** Steps that restore the cluster in place to a recorded recovery target. */
+import { stateRecordName } from '../../../src/core/names';
+import { type ClusterState } from '../../../src/core/state';
 import { type Random } from '../../sim/kernel/random';
 import { eventually } from '../../support/eventually';
+import { restoreIfOffered } from '../checks/offers';
 import { WAIT, type Life } from '../life';
 import { accepted, restoredTo, undone, type Point } from '../model/model';
 import { CLUSTER } from '../place/place';
+import { mend } from './damage';
 import { subscribeAnew } from './feed';
 import { whileRestored, type Verb } from './verb';
 
@@ -27,11 +31,45 @@ export async function untilCopied({ place, wanted }: Life, server: string): Prom
   await eventually(() => {
     const missing = place
       .status()
-      ?.backups.find(({ on }) => !on.includes(server) && on.length >= wanted.servers.length - 1);
+      ?.backups.find(
+        ({ on, problem }) =>
+          problem === null &&
+          !on.includes(server) &&
+          on.length >= Math.max(wanted.servers.length - 1, 1),
+      );
     return missing === undefined
       ? Promise.resolve()
       : Promise.reject(new Error(`backup ${missing.id} has not been copied to ${server}`));
   });
+}
+
+/** Returns false if a target that was not offered is refused. `lsn` is as in `Offer`. */
+export async function restoreInPlace(
+  life: Life,
+  target: readonly string[],
+  lsn: string | null,
+): Promise<boolean> {
+  const { restored, unstartable } = life.model;
+  if (unstartable !== undefined) life.reached.add('a restore of a primary that cannot start');
+  if (restored === null) await untilCopied(life, life.primary);
+  await life.place.sessions.close();
+  const isRestored = await restoreIfOffered(life, { server: life.primary, lsn }, () =>
+    life.attempt('restore', CLUSTER, ...target, '--yes', ...WAIT),
+  );
+  if (!isRestored && (await hasRestoreTask(life))) await undo(life);
+  return isRestored;
+}
+
+async function hasRestoreTask({ place }: Life): Promise<boolean> {
+  return (await place.store.read<ClusterState>(stateRecordName(CLUSTER)))?.value.restore != null;
+}
+
+export async function undo(life: Life): Promise<void> {
+  await life.place.sessions.close();
+  // The original data directory of an unstartable server returns as it was, and would not start.
+  if (life.model.unstartable !== undefined) await mend(life);
+  await life.type('restore', CLUSTER, '--undo', '--yes', ...WAIT);
+  if (life.model.restored !== null) life.model = undone(life.model);
 }
 
 async function restore(life: Life, random: Random): Promise<void> {
@@ -40,9 +78,7 @@ async function restore(life: Life, random: Random): Promise<void> {
   // Favor the latest target, to cover the case where little or no WAL follows it.
   const point = random.chance(0.4) ? points.at(-1)! : random.pick(points);
   const way = wayTo(point, random);
-  if (life.model.restored === null) await untilCopied(life, life.primary);
-  await life.place.sessions.close();
-  await life.type('restore', CLUSTER, ...way, '--yes', ...WAIT);
+  if (!(await restoreInPlace(life, way, point.lsn))) return;
   // The transaction precedes the named restore point, so --xid leaves that point on the abandoned
   // timeline.
   const isNamed = point.isNamed && way[0] !== '--xid';
@@ -57,10 +93,7 @@ export const RESTORING: Readonly<Record<string, Verb>> = {
   undo: {
     weight: whileRestored(8),
     act: async (life) => {
-      if (life.model.restored === null) return;
-      await life.place.sessions.close();
-      await life.type('restore', CLUSTER, '--undo', '--yes', ...WAIT);
-      life.model = undone(life.model);
+      if (life.model.restored !== null) await undo(life);
     },
   },
   accept: {

@@ -46,7 +46,9 @@ async function restart(life: Life, random: Random): Promise<void> {
 }
 
 async function switchover(life: Life, random: Random): Promise<void> {
-  const target = random.pick(life.standbys);
+  const target = random.pick(
+    life.standbys.filter((name) => life.wanted.serverFields?.[name]?.['applyDelay'] === undefined),
+  );
   await life.place.sessions.close();
   if (target === life.wanted.primary) {
     await life.type('promote', CLUSTER, target, '--yes', ...WAIT);

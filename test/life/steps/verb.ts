@@ -10,11 +10,11 @@ export interface Verb {
   readonly act: (life: Life, random: Random) => Promise<void>;
 }
 
-/** Enables a step only while no restore is waiting to be accepted or undone. */
+/** Enables a step only while the primary runs, and no restore is waiting to be accepted or undone. */
 export const ordinarily =
   (weight: number) =>
-  ({ restored }: Model): number =>
-    restored === null ? weight : 0;
+  ({ restored, unstartable }: Model): number =>
+    restored === null && unstartable === undefined ? weight : 0;
 
 export const whileRestored =
   (weight: number) =>

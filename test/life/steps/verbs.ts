@@ -1,7 +1,11 @@
 /** Lists all step types and selects the next step. */
-import { type Random } from '../../sim/kernel/random';
+import { Random } from '../../sim/kernel/random';
 import { type Model } from '../model/model';
-import { BACKING } from './backups';
+import { type Layout } from '../layout';
+import { BACKING, INCREMENTS } from './backups';
+import { DAMAGING } from './damage';
+import { UPGRADING } from './major-upgrade';
+import { OFFERED_RESTORES } from './offered-restores';
 import { EDITS } from './edits';
 import { FAILOVERS } from './failovers';
 import { FEEDING } from './feed';
@@ -11,10 +15,10 @@ import { PASSWORDS } from './passwords';
 import { RESTORING } from './restores';
 import { SERVING } from './servers';
 import { type Verb } from './verb';
-import { WRITING } from './writes';
+import { COMMITTING, WRITING } from './writes';
 import { ROLLBACKS } from './rollbacks';
 
-export const VERBS: Readonly<Record<string, Verb>> = {
+const ORDINARY: Readonly<Record<string, Verb>> = {
   ...WRITING,
   ...SERVING,
   ...BACKING,
@@ -28,6 +32,48 @@ export const VERBS: Readonly<Record<string, Verb>> = {
   ...EDITS,
 };
 
+export const VERBS: Readonly<Record<string, Verb>> = {
+  ...ORDINARY,
+  ...COMMITTING,
+  ...INCREMENTS,
+  ...DAMAGING,
+  ...OFFERED_RESTORES,
+  ...UPGRADING,
+};
+
+/** Every life of a hunt can write, restore, and end a restore or an outage. */
+const HUNTED_ALWAYS = [
+  'commit',
+  'switch',
+  'restore',
+  'latest',
+  'abandoned',
+  'accept',
+  'undo',
+  'mend',
+];
+const HUNTED_SOMETIMES = [
+  ...['fill', 'checkpoint', 'backup', 'increment', 'preview', 'clone', 'kill'],
+  ...Object.keys(DAMAGING),
+];
+
+/**
+ * Lists the steps from which a life draws. A hunt leaves out about half of them in each life, because
+ * a sequence of several particular steps is much more likely among few.
+ */
+export function listVerbs(layout: Layout | null, seed: number): readonly string[] {
+  if (layout === null) return Object.keys(ORDINARY);
+  const random = new Random(seed).fork('verbs');
+  const optional = [
+    ...HUNTED_SOMETIMES,
+    ...(layout.servers > 1 ? ['switchover'] : []),
+    // This step commits while the old primary is down, which may need it as a synchronous standby.
+    ...(layout.servers > 1 && layout.durability !== 'required' ? ['failover'] : []),
+    ...(layout.version === 17 ? ['upgrade'] : []),
+  ];
+  return [...new Set([...HUNTED_ALWAYS, ...optional.filter(() => random.chance(0.5))])];
+}
+
 /** A step, written as `restore.4711` on the command line. */
 export interface Step {
   readonly verb: string;
@@ -37,8 +83,8 @@ export interface Step {
 
 const SEEDS = 9999;
 
-export function nextStep(model: Model, random: Random): Step {
-  const weights = Object.entries(VERBS).map(([verb, { weight }]) => [verb, weight(model)] as const);
+export function nextStep(verbs: readonly string[], model: Model, random: Random): Step {
+  const weights = verbs.map((verb) => [verb, VERBS[verb]!.weight(model)] as const);
   const sum = weights.reduce((all, [, weight]) => all + weight, 0);
   let left = random.between(0, sum);
   const [verb] = weights.find(([, weight]) => (left -= weight) < 0) ?? weights[0]!;

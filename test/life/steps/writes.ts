@@ -154,3 +154,14 @@ export const WRITING: Readonly<Record<string, Verb>> = {
     },
   },
 };
+
+/** In a hunt, every write is followed by a recovery target, so that most restores abandon one. */
+export const COMMITTING: Readonly<Record<string, Verb>> = {
+  commit: {
+    weight: ordinarily(12),
+    act: async (life, random) => {
+      await writes(life, random);
+      await remember(life);
+    },
+  },
+};

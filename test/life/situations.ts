@@ -1,0 +1,54 @@
+/** The situations that a hunt should reach. It reports those that it did not. */
+import { type Layout } from './layout';
+
+export const SITUATIONS = [
+  'one server',
+  'a delayed standby',
+  'synchronous replication',
+  'a retention policy',
+  'a retention tier',
+  'PostgreSQL 17',
+  'PostgreSQL 18',
+  'an incremental backup',
+  'an incremental backup after an accepted restore',
+  'a backup that only a tier keeps',
+  'a slow clock',
+  'a fast clock',
+  'a kill during a large write',
+  'a failover from a primary that cannot start',
+  'damaged WAL',
+  'a damaged backup',
+  'an accepted upgrade',
+  'an undone upgrade',
+  'a restore of a primary that cannot start',
+  'a restore after damage',
+  'a restore to latest in place',
+  'a restore into an abandoned timeline',
+  'a restore of a named backup into a new cluster',
+  'a refusal of a target that was not offered',
+] as const;
+
+export type Situation = (typeof SITUATIONS)[number];
+
+export const situationsOf = (layout: Layout): readonly Situation[] => [
+  `PostgreSQL ${layout.version}`,
+  ...(layout.servers === 1 ? (['one server'] as const) : []),
+  ...(layout.isDelayed ? (['a delayed standby'] as const) : []),
+  ...(layout.durability === 'asynchronous' ? [] : (['synchronous replication'] as const)),
+  ...(layout.retention === 'none' ? [] : (['a retention policy'] as const)),
+  ...(layout.store === 'tiers' ? (['a retention tier'] as const) : []),
+];
+
+/** `lives` has the situations that each life reached. */
+export function describeSituations(lives: readonly (readonly Situation[])[]): string {
+  const counts = SITUATIONS.map(
+    (name) => [name, lives.filter((each) => each.includes(name)).length] as const,
+  );
+  const reached = counts.filter(([, count]) => count > 0);
+  const missed = counts.filter(([, count]) => count === 0).map(([name]) => `     ${name}`);
+  return [
+    'Reached, with the number of lives:',
+    ...reached.map(([name, count]) => `${String(count).padStart(4)} ${name}`),
+    ...(missed.length === 0 ? [] : ['Never reached:', ...missed]),
+  ].join('\n');
+}

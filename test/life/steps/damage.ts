@@ -1,0 +1,145 @@
+/** Steps that damage a data directory, WAL or a backup, or that mislead the operator's clock. */
+import { closeSync, openSync, readdirSync, rmdirSync, statSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { DAY_MS } from '../../../src/core/retention/tiers';
+import { dataVolumeName } from '../../../src/core/names';
+import { type Random } from '../../sim/kernel/random';
+import { isInWindow } from '../checks/offers';
+import { findBackupFolder } from '../checks/retention';
+import { claimsWritable } from '../checks/writable';
+import { type Life } from '../life';
+import { CLUSTER, LIST_BUCKET_EVERY_MS } from '../place/place';
+import { mark, untilEverywhere } from './marks';
+import { ordinarily, type Verb } from './verb';
+
+/** PostgreSQL cannot start without this directory, which never contains anything durable. */
+const NEEDED_DIRECTORY = 'pg_notify';
+const ARCHIVED_WITHIN_MS = 20_000;
+
+const dataVolume = ({ place }: Life, server: string): string =>
+  place.swarm.volume(dataVolumeName(CLUSTER, server));
+
+function overwrite(path: string, position: number): void {
+  const descriptor = openSync(path, 'r+');
+  writeSync(descriptor, 'damaged!', position);
+  closeSync(descriptor);
+}
+
+/** A single server stays down until it is mended or restored. Otherwise, a standby takes over. */
+async function makeUnstartable(life: Life): Promise<void> {
+  const { place, primary } = life;
+  const { lsn } = await untilEverywhere(life, await mark(life));
+  const isArchived = (): boolean => isInWindow(life, primary, lsn);
+  await life.reaches('the last commit to be archived', isArchived, ARCHIVED_WITHIN_MS);
+  await place.sessions.close();
+  life.say(`removing ${NEEDED_DIRECTORY} on ${primary}, and killing its container`);
+  rmdirSync(join(dataVolume(life, primary), 'pgdata', NEEDED_DIRECTORY));
+  (await place.swarm.takeDown(primary))();
+  await life.until('the outage', (status) => !claimsWritable(status) || status.primary !== primary);
+  life.model = { ...life.model, unstartable: { server: primary, lsn } };
+  if (life.standbys.length === 0) return;
+  // With required durability, writes may wait until the server is mended.
+  await life.until('a failover', ({ servers }) =>
+    servers.some(({ name, role }) => role === 'primary' && name !== primary),
+  );
+  life.reached.add('a failover from a primary that cannot start');
+  await mend(life);
+}
+
+/** Recreates the directory in the data directory, and in the one that a restore has set aside. */
+export async function mend(life: Life): Promise<void> {
+  const { unstartable, ...model } = life.model;
+  if (unstartable === undefined) return;
+  const script = `for d in /var/lib/pgswarm/data/pgdata*/pg_xact; do mkdir -p -m 700 \${d%/*}/${NEEDED_DIRECTORY}; done`;
+  await life.place.swarm.container(unstartable.server).run('sh', '-c', script);
+  life.model = model;
+}
+
+/** Kills the primary within a record that spans segments. The transaction changes no row. */
+async function killWhileWriting(life: Life): Promise<void> {
+  const { place, primary } = life;
+  const [start] = await life.sql('app', 'select pg_current_wal_insert_lsn()::text as lsn');
+  const write = life
+    .sql(
+      'app',
+      "select count(pg_logical_emit_message(true, 'life', repeat('x', 12000000))) from generate_series(1, 20)",
+    )
+    .then(
+      () => false,
+      () => true,
+    );
+  const hasBegun = `select from pg_current_wal_lsn() lsn where lsn - '${String(start!['lsn'])}' > 20e6`;
+  while ((await place.probes.query(primary, 'app', hasBegun)).length === 0) await pause(5);
+  life.say(`killing the container of ${primary}`);
+  (await place.swarm.takeDown(primary))();
+  if (await write) life.reached.add('a kill during a large write');
+  await place.sessions.close();
+}
+
+/** Overwrites part of a commit in the primary's `pg_wal`, where no crash recovery will need it. */
+async function damageWal(life: Life): Promise<void> {
+  const { primary } = life;
+  const { lsn } = await mark(life);
+  const [at] = await life.sql('app', `select * from pg_walfile_name_offset('${lsn}'::pg_lsn - 16)`);
+  // PostgreSQL writes the current page again from its buffers, which would repair the damage.
+  await life.sql('app', "select pg_logical_emit_message(true, 'life', repeat('x', 20000))");
+  await life.sql('app', 'checkpoint');
+  await untilEverywhere(life, { lsn });
+  const file = join('pgdata/pg_wal', String(at!['file_name']));
+  life.say(`damaging ${file} on ${primary} before ${lsn}`);
+  overwrite(join(dataVolume(life, primary), file), Number(at!['file_offset']));
+  life.model = { ...life.model, isDamaged: true };
+  life.reached.add('damaged WAL');
+}
+
+/** The status cannot know of the damage at once, so the step waits until it is reported or repaired. */
+async function damageBackup(life: Life, random: Random): Promise<void> {
+  const server = random.pick(life.wanted.servers);
+  const backups = life.place.status()!.backups.filter((each) => each.on.includes(server));
+  const intact = backups.filter(({ problem }) => problem === null);
+  if (intact.length === 0) return;
+  const { id } = random.pick(intact);
+  const folder = findBackupFolder(life, server, id);
+  if (folder === null) return;
+  const [file] = readdirSync(join(folder, 'data'), { recursive: true, encoding: 'utf8' })
+    .map((name) => join(folder, 'data', name))
+    .filter((path) => statSync(path).isFile())
+    .toSorted((a, b) => statSync(b).size - statSync(a).size);
+  const { ino, size } = statSync(file!);
+  life.say(`damaging ${file!}`);
+  overwrite(file!, Math.floor(size / 2));
+  const { damagedBackups = [] } = life.model;
+  life.model = { ...life.model, isDamaged: true, damagedBackups: [...damagedBackups, id] };
+  await life.until(
+    `the damage of ${id} to be reported or repaired`,
+    (status) =>
+      statSync(file!, { throwIfNoEntry: false })?.ino !== ino ||
+      status.backups.some((each) => each.id === id && each.problem !== null),
+  );
+  life.reached.add('a damaged backup');
+}
+
+/** The wrong time lasts long enough for the retention of the servers and of the store to run. */
+async function jumpClock(life: Life, random: Random): Promise<void> {
+  const size = random.pick([0.05, 40, 400]);
+  for (const days of random.shuffled([-size, size])) {
+    life.say(`moving the clock of the operator by ${days} days`);
+    life.place.shiftOperatorClock(days * DAY_MS);
+    await pause(LIST_BUCKET_EVERY_MS * 1.2);
+    life.reached.add(days < 0 ? 'a slow clock' : 'a fast clock');
+  }
+  life.place.shiftOperatorClock(0);
+}
+
+export const DAMAGING: Readonly<Record<string, Verb>> = {
+  unstartable: { weight: ordinarily(4), act: makeUnstartable },
+  mend: {
+    weight: ({ unstartable, restored }) => (unstartable !== undefined && restored === null ? 2 : 0),
+    act: mend,
+  },
+  'kill-writing': { weight: ordinarily(2), act: killWhileWriting },
+  'damage-wal': { weight: ordinarily(3), act: damageWal },
+  'damage-backup': { weight: ordinarily(1), act: damageBackup },
+  clock: { weight: ordinarily(2), act: jumpClock },
+};
