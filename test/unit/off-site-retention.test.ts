@@ -77,13 +77,15 @@ interface Step {
   readonly hours: number;
   readonly isIncremental: boolean;
   readonly uploads: 'all' | 'backups' | 'wal' | 'nothing';
+  /** Retention then runs once more, with the operator leader's clock this far behind. */
+  readonly slowHours?: number;
 }
 
 async function live(own: OffSiteRetentionSpec, steps: readonly Step[]) {
   const [local, store, all] = [new Copy(), new Copy(), [] as Taken[]];
   const offSiteRules = mergeOffSiteRetention(LOCAL, own)!;
   let nowMs = START_MS;
-  for (const { hours, isIncremental, uploads } of steps) {
+  for (const { hours, isIncremental, uploads, slowHours = 0 } of steps) {
     nowMs += hours * 3_600_000;
     const [at, segment] = [new Date(nowMs).toISOString(), 3 * all.length + 1];
     const wal = {
@@ -112,14 +114,17 @@ async function live(own: OffSiteRetentionSpec, steps: readonly Step[]) {
     if (['all', 'wal'].includes(uploads)) {
       store.inventory = mergeSegmentInventories(store.inventory, local.inventory);
     }
-    const leaderMs = nowMs + 60_000;
-    await local.prune({
-      rules: LOCAL,
-      offSiteRules,
-      leaderMs,
-      storedOffSite: uploads === 'nothing' ? undefined : store,
-    });
-    await store.prune({ rules: offSiteRules, leaderMs }, local.ids);
+    for (const leaderMs of new Set(
+      [0, slowHours].map((each) => nowMs + 60_000 - each * 3_600_000),
+    )) {
+      await local.prune({
+        rules: LOCAL,
+        offSiteRules,
+        leaderMs,
+        storedOffSite: uploads === 'nothing' ? undefined : store,
+      });
+      await store.prune({ rules: offSiteRules, leaderMs }, local.ids);
+    }
   }
   return { local, store, all, nowMs: nowMs + 60_000 };
 }
@@ -136,6 +141,24 @@ describe('off-site retention', () => {
     );
     expect(store.inventory).to.deep.equal([{ timeline: 1, from: 214, to: 219 }]);
     expect(withTiersAsWindow(rules)).to.deep.equal({ keep: 2, maxAgeMs: 62 * DAY_MS });
+  });
+
+  it("keeps the backups of its tiers while the leader's clock is behind", async () => {
+    const { store } = await live({ keep: 1, maxAgeMs: null, monthly: 2 }, [
+      ...Array<Step>(40).fill(DAILY),
+      { ...DAILY, slowHours: 365 * 24 },
+    ]);
+    expect(store.ids.map((id) => id.slice(5, 10)).join(' ')).to.equal('01-02 02-01 02-11');
+  });
+
+  it('does not let a backup that is dated in the future displace a real period', async () => {
+    const { store, nowMs } = await live({ keep: 9, maxAgeMs: null }, Array<Step>(3).fill(DAILY));
+    store.backups = store.backups.with(1, {
+      ...store.backups[1]!,
+      startedAt: '2099-01-01T00:00:00Z',
+    });
+    await store.prune({ rules: { keep: 1, maxAgeMs: null, monthly: 1 }, leaderMs: nowMs });
+    expect(store.ids.map((id) => id.slice(5, 10)).join(' ')).to.equal('01-02 01-03 01-04');
   });
 
   it('replaces a damaged backup by an older one, and continues to expire the rest', async () => {
@@ -216,6 +239,7 @@ describe('off-site retention', () => {
       hours: fc.constantFrom(5, 24, 24, 200),
       isIncremental: fc.boolean(),
       uploads: fc.constantFrom('all', 'all', 'backups', 'wal', 'nothing'),
+      slowHours: fc.constantFrom(0, 0, 0, 1, 100, 10_000),
     });
     const property = fc.asyncProperty(
       rules,

@@ -18,24 +18,36 @@ const PERIODS = {
 
 export const TIERS = ['monthly', 'weekly', 'daily'] as const;
 
-/** Returns the reason for each backup that a tier needs, by ID. `backups` must be intact. */
+/**
+ * Returns the reason for each backup that a tier needs, by ID. `backups` must be intact.
+ *
+ * If a backup is dated after `nowMs`, either its date or the clock is wrong. The tiers are then filled
+ * both with and without such backups, so that neither error deletes a backup that they need.
+ */
 export function selectTierBackups(
   backups: readonly BackupSummary[],
   rules: OffSiteRetentionSpec,
   nowMs: number,
 ): ReadonlyMap<string, string> {
-  const reasons = new Map<string, string>();
-  if (TIERS.every((tier) => rules[tier] === undefined)) return reasons;
+  if (TIERS.every((tier) => rules[tier] === undefined)) return new Map();
   const chains = listCompleteChains(backups);
+  const complete = backups.filter(({ id }) => chains.has(id));
+  const past = complete.filter(({ startedAt }) => Date.parse(startedAt) <= nowMs);
+  const reasons = new Map([...fillTiers(complete, rules), ...fillTiers(past, rules)]);
+  const ancestors = [...reasons.keys()].flatMap((id) =>
+    (chains.get(id) ?? []).map((each) => [each, `required by incremental backup ${id}`] as const),
+  );
+  return new Map([...ancestors, ...reasons]);
+}
+
+function fillTiers(
+  backups: readonly BackupSummary[],
+  rules: OffSiteRetentionSpec,
+): ReadonlyMap<string, string> {
+  const reasons = new Map<string, string>();
   for (const noun of ['backup', 'dump']) {
-    // A timestamp in the future must not displace a real period.
     const candidates = backups
-      .filter(
-        ({ id, method, startedAt }) =>
-          chains.has(id) &&
-          (method === 'dump') === (noun === 'dump') &&
-          Date.parse(startedAt) <= nowMs,
-      )
+      .filter(({ method }) => (method === 'dump') === (noun === 'dump'))
       .toSorted((a, b) => Date.parse(b.startedAt) - Date.parse(a.startedAt));
     for (const tier of TIERS.toReversed()) {
       const firsts = new Map(
@@ -46,10 +58,7 @@ export function selectTierBackups(
       }
     }
   }
-  const ancestors = [...reasons.keys()].flatMap((id) =>
-    (chains.get(id) ?? []).map((each) => [each, `required by incremental backup ${id}`] as const),
-  );
-  return new Map([...ancestors, ...reasons]);
+  return reasons;
 }
 
 /** Returns the ancestors of each backup that has all of them. */
