@@ -109,7 +109,7 @@ async function finish(
     }
     await perform(life, { verb: 'undo', seed: 1 });
   }
-  if (life.model.unstartable !== undefined) await perform(life, { verb: 'mend', seed: 1 });
+  if (life.model.unstartable !== undefined) await perform(life, { verb: 'repair', seed: 1 });
   if (life.layout !== null) await perform(life, { verb: 'clone', seed: random.integer(1, 9999) });
   await checkStructure(life, random);
   const { copies, problem } = await finalCopies(life);

@@ -26,7 +26,7 @@ function overwrite(path: string, position: number): void {
   closeSync(descriptor);
 }
 
-/** A single server stays down until it is mended or restored. Otherwise, a standby takes over. */
+/** A single server stays down until it is repaired or restored. Otherwise, a standby takes over. */
 async function makeUnstartable(life: Life): Promise<void> {
   const { place, primary } = life;
   const { lsn } = await untilEverywhere(life, await mark(life));
@@ -39,16 +39,16 @@ async function makeUnstartable(life: Life): Promise<void> {
   await life.until('the outage', (status) => !claimsWritable(status) || status.primary !== primary);
   life.model = { ...life.model, unstartable: { server: primary, lsn } };
   if (life.standbys.length === 0) return;
-  // With required durability, writes may wait until the server is mended.
+  // With required durability, writes may wait until the server is repaired.
   await life.until('a failover', ({ servers }) =>
     servers.some(({ name, role }) => role === 'primary' && name !== primary),
   );
   life.reached.add('a failover from a primary that cannot start');
-  await mend(life);
+  await repair(life);
 }
 
 /** Recreates the directory in the data directory, and in the one that a restore has set aside. */
-export async function mend(life: Life): Promise<void> {
+export async function repair(life: Life): Promise<void> {
   const { unstartable, ...model } = life.model;
   if (unstartable === undefined) return;
   const script = `for d in /var/lib/pgswarm/data/pgdata*/pg_xact; do mkdir -p -m 700 \${d%/*}/${NEEDED_DIRECTORY}; done`;
@@ -134,9 +134,9 @@ async function jumpClock(life: Life, random: Random): Promise<void> {
 
 export const DAMAGING: Readonly<Record<string, Verb>> = {
   unstartable: { weight: ordinarily(4), act: makeUnstartable },
-  mend: {
+  repair: {
     weight: ({ unstartable, restored }) => (unstartable !== undefined && restored === null ? 2 : 0),
-    act: mend,
+    act: repair,
   },
   'kill-writing': { weight: ordinarily(2), act: killWhileWriting },
   'damage-wal': { weight: ordinarily(3), act: damageWal },

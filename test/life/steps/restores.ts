@@ -7,7 +7,7 @@ import { restoreIfOffered } from '../checks/offers';
 import { WAIT, type Life } from '../life';
 import { accepted, restoredTo, undone, type Point } from '../model/model';
 import { CLUSTER } from '../place/place';
-import { mend } from './damage';
+import { repair } from './damage';
 import { subscribeAnew } from './feed';
 import { whileRestored, type Verb } from './verb';
 
@@ -67,7 +67,7 @@ async function hasRestoreTask({ place }: Life): Promise<boolean> {
 export async function undo(life: Life): Promise<void> {
   await life.place.sessions.close();
   // The original data directory of an unstartable server returns as it was, and would not start.
-  if (life.model.unstartable !== undefined) await mend(life);
+  if (life.model.unstartable !== undefined) await repair(life);
   await life.type('restore', CLUSTER, '--undo', '--yes', ...WAIT);
   if (life.model.restored !== null) life.model = undone(life.model);
 }

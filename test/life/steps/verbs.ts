@@ -50,7 +50,7 @@ const HUNTED_ALWAYS = [
   'abandoned',
   'accept',
   'undo',
-  'mend',
+  'repair',
 ];
 const HUNTED_SOMETIMES = [
   ...['fill', 'checkpoint', 'backup', 'increment', 'preview', 'clone', 'kill'],
