@@ -53,3 +53,20 @@ export function maxLsn(lsns: readonly (Lsn | null | undefined)[]): Lsn | null {
     null,
   );
 }
+
+/** Moves an LSN by a number of bytes, which can be negative. */
+export const advanceLsn = (lsn: Lsn, bytes: number): Lsn =>
+  formatLsn(lsnToBytes(lsn) + BigInt(bytes));
+
+/** Returns the number of the page or segment that contains `lsn`, and the offset within it. */
+export function locateLsn(
+  lsn: Lsn,
+  unitBytes: number,
+): { readonly number: number; readonly offset: number } {
+  const [bytes, unit] = [lsnToBytes(lsn), BigInt(unitBytes)];
+  return { number: Number(bytes / unit), offset: Number(bytes % unit) };
+}
+
+/** The file offset of `lsn` in the given segment. It is out of range if `lsn` lies in another. */
+export const offsetInSegment = (lsn: Lsn, number: number, segmentBytes: number): number =>
+  Number(lsnToBytes(lsn) - BigInt(number) * BigInt(segmentBytes));

@@ -146,7 +146,8 @@ export function findForkPoint(
   other: TimelineHistory,
 ): ForkPoint | 'endless' | 'unrelated' {
   const [a, b] = [timelineRanges(one), timelineRanges(other)];
-  const shared = a.filter((range, index) => isSameStart(range, b[index])).length;
+  const different = a.findIndex((range, index) => !isSameStart(range, b[index]));
+  const shared = different < 0 ? a.length : different;
   const last = a[shared - 1];
   if (last === undefined) return 'unrelated';
   const endLsn = earlier(last.endLsn, b[shared - 1]?.endLsn ?? null);
