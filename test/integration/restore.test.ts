@@ -14,6 +14,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { replicationOriginLimit } from '../../src/core/postgres/limits';
 import { expect } from 'chai';
 import { findServerProcesses } from '../../src/adapters/postgres/processes';
 import { lagBytes } from '../../src/core/postgres/lsn';
@@ -105,7 +106,12 @@ class Original {
   }
 
   async live(): Promise<Story> {
+    // PostgreSQL's default limit is ten replication origins.
+    const version = Number(readFileSync(join(this.data, 'PG_VERSION'), 'utf8'));
+    this.configure([`${replicationOriginLimit(version).name} = 11`]);
     this.start();
+    this.sql("select pg_replication_origin_create('o' || n) from generate_series(1, 11) n");
+    this.sql("select pg_replication_origin_advance(roname, '0/1') from pg_replication_origin");
     this.sql('create table numbers (n int primary key); insert into numbers values (1)');
     const options = ['-U', 'postgres', '-h', this.root, '-X', 'none', '-c', 'fast'];
     this.run('pg_basebackup', ['-D', this.backup, ...options]);

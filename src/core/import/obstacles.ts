@@ -1,4 +1,5 @@
 /** Finds the reasons why a source cannot be imported or followed, before anything is changed. */
+import { replicationOriginLimit } from '../postgres/limits';
 import {
   type ImportTarget,
   type InspectedDatabase,
@@ -78,10 +79,11 @@ export function chooseControlDatabase({ connectable, databases }: InspectedSourc
 
 export function findFollowObstacles(
   source: InspectedSource,
-  { parameters }: ImportTarget,
+  { parameters, majorVersion }: ImportTarget,
 ): readonly string[] {
   const { server, databases } = source;
   const count = databases.length;
+  const origins = replicationOriginLimit(majorVersion);
   const limit = (name: string, fallback: number, spare: number): readonly string[] =>
     when(
       Number(parameters[name] ?? fallback) < count + spare,
@@ -103,6 +105,7 @@ export function findFollowObstacles(
     ),
     ...limit('max_logical_replication_workers', 4, 0),
     ...limit('max_worker_processes', 8, 1),
+    ...limit(origins.name, origins.byDefault, 0),
     ...databases.flatMap((database) => findReplicationObstacles(database, server)),
   ];
 }

@@ -52,3 +52,25 @@ export function findInsufficientStandbyLimits(
     }),
   );
 }
+
+/** The parameter that limits replication origins, of which each subscription needs one. */
+export const replicationOriginLimit = (
+  majorVersion: number,
+): { readonly name: string; readonly byDefault: number } =>
+  majorVersion >= 18
+    ? { name: 'max_active_replication_origins', byDefault: 10 }
+    : { name: 'max_replication_slots', byDefault: DEFAULT_REPLICATION_SLOTS };
+
+export const DEFAULT_REPLICATION_SLOTS = 16;
+
+/** A backup does not record its server's limit, and unused entries need little memory. */
+const RECOVERY_ORIGINS = 1000;
+
+/** Lets a recovery track the replication origins of the server that wrote the WAL. */
+export function buildRecoveryOriginLimit(
+  majorVersion: number,
+  parameters: Readonly<Record<string, string>>,
+): Readonly<Record<string, string>> {
+  const { name } = replicationOriginLimit(majorVersion);
+  return { [name]: String(Math.max(RECOVERY_ORIGINS, Number(parameters[name] ?? 0))) };
+}

@@ -7,6 +7,7 @@ import {
   type ValidationFinding,
 } from '../spec/findings';
 import { DEFAULTS } from '../spec/generated';
+import { replicationOriginLimit } from './limits';
 import { parseTableName } from './publications';
 
 /** PostgreSQL's default `max_logical_replication_workers`. Each subscription needs one worker. */
@@ -117,6 +118,22 @@ function checkSubscriber(spec: SpecDraft, count: number): ValidationFinding[] {
       ),
     ];
   }
+  return [
+    ...checkWorkers(spec, count),
+    ...(version === undefined ? [] : checkOrigins(spec, count, version)),
+  ];
+}
+
+function checkOrigins(spec: SpecDraft, count: number, version: number): ValidationFinding[] {
+  const { name, byDefault } = replicationOriginLimit(version);
+  const limit = Number(parameterOf(spec, name) ?? byDefault);
+  if (limit > count) return [];
+  const message = `the subscriptions need ${count + 1} replication origins (one each, plus one to copy tables), but ${name} is ${limit}`;
+  const hint = `set \`${name}: ${count + 2}\` under \`spec.postgres.parameters\``;
+  return [createFieldWarning('spec.subscriptions', message, hint)];
+}
+
+function checkWorkers(spec: SpecDraft, count: number): ValidationFinding[] {
   const workers = Number(parameterOf(spec, 'max_logical_replication_workers') ?? WORKERS);
   if (workers > count) return [];
   const message = `the subscriptions need ${count + 1} workers (one each, plus one to copy tables), but max_logical_replication_workers is ${workers}`;

@@ -13,6 +13,7 @@ import {
   findInsufficientStandbyLimits,
   type HotStandbyLimits,
   changedDefaultLimits,
+  DEFAULT_REPLICATION_SLOTS,
 } from './limits';
 import { REPLICATION_ROLE, serverOfHostName } from '../names';
 import { buildSessionOptions } from './session';
@@ -71,7 +72,7 @@ export function defaultParameters(machine: ServerEnvironment): Parameters {
     jit: 'off',
     // pgswarm parses the log, so messages must not be translated.
     lc_messages: 'C',
-    max_replication_slots: '16',
+    max_replication_slots: String(DEFAULT_REPLICATION_SLOTS),
     // Retain some WAL without a slot, in case a standby's slot is created slightly late.
     wal_keep_size: '128MB',
     // Before crash recovery, sync the file system once instead of syncing each file.

@@ -2,7 +2,11 @@
  * PostgreSQL settings for the data directory that an in-place restore creates from a backup (the
  * restored copy). They apply until the user accepts the restore.
  */
-import { effectiveHotStandbyLimit, type HotStandbyLimits } from '../postgres/limits';
+import {
+  effectiveHotStandbyLimit,
+  type HotStandbyLimits,
+  buildRecoveryOriginLimit,
+} from '../postgres/limits';
 import {
   renderParameterLines,
   GENERATED_FILE_HEADER,
@@ -22,7 +26,6 @@ const LIMIT_PARAMETERS = [
   'max_locks_per_transaction',
   'max_connections',
 ];
-const MIN_REPLICATION_ORIGINS = 100;
 
 export interface RestoreSettings {
   readonly target: RestoreTarget;
@@ -86,7 +89,6 @@ export const extractHotStandbyLimits = (text: string): string =>
 
 function raisedLimits(settings: RestoreSettings): Readonly<Record<string, string>> {
   const parameters = userParameters(settings);
-  const slots = Number(parameters['max_replication_slots'] ?? 0);
   const raised = LIMIT_PARAMETERS.flatMap((name) => {
     const [wanted, needed] = [effectiveHotStandbyLimit(parameters, name), settings.limits[name]];
     const isLow = wanted !== null && needed !== undefined && wanted < needed;
@@ -94,8 +96,6 @@ function raisedLimits(settings: RestoreSettings): Readonly<Record<string, string
   });
   return {
     ...Object.fromEntries(raised),
-    ...(slots < MIN_REPLICATION_ORIGINS
-      ? { max_replication_slots: String(MIN_REPLICATION_ORIGINS) }
-      : {}),
+    ...buildRecoveryOriginLimit(settings.machine.majorVersion, parameters),
   };
 }

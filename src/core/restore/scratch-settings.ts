@@ -3,6 +3,7 @@
  * default, only the instance manager can connect to this server. The copy's own configuration is
  * ignored, because it refers to the cluster's port, archive and upstream.
  */
+import { buildRecoveryOriginLimit } from '../postgres/limits';
 import { renderParameterLines, LOG_LINE_PREFIX } from '../postgres/settings';
 import { buildRecoveryTargetParameters } from './target';
 import { type RestoreTarget } from './types';
@@ -47,6 +48,7 @@ export const mergeRecoveryParameterLimits = (
 export interface ScratchServerSettings {
   readonly socketDirectory: string;
   readonly port: number;
+  readonly majorVersion: number;
   readonly restoreCommand: string;
   readonly target: RestoreTarget;
   readonly minimums: RecoveryParameterLimits;
@@ -72,6 +74,7 @@ export function renderScratchServerSettings(settings: ScratchServerSettings): st
     '',
     ...renderParameterLines({
       ...ISOLATION_SETTINGS,
+      ...buildRecoveryOriginLimit(settings.majorVersion, parameters),
       ...(keepsData ? PERSISTENT_COPY_SETTINGS : {}),
       ...Object.fromEntries(needed),
       ...buildRecoveryTargetParameters(target),
@@ -128,9 +131,6 @@ const ISOLATION_SETTINGS: Readonly<Record<string, string>> = {
   logging_collector: 'off',
   // Prevent the copy from resuming the original cluster's subscriptions.
   max_logical_replication_workers: '0',
-  // The copy has no replication slots, but this setting also limits the number of replication
-  // origins that can be tracked during replay.
-  max_replication_slots: '100',
   primary_conninfo: '',
   synchronous_standby_names: '',
   unix_socket_permissions: '0700',

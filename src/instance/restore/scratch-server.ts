@@ -3,7 +3,7 @@
  * recovery target. It does not archive WAL, has no upstream, and listens on the network only if
  * `access` is set. The watchdog kills it when the instance manager exits for any reason.
  */
-import { chmod, readdir, rm } from 'node:fs/promises';
+import { chmod, readdir, rm, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
@@ -231,6 +231,7 @@ export class ScratchServer {
     const settings = renderScratchServerSettings({
       socketDirectory,
       port,
+      majorVersion: Number(await readFile(join(dataDirectory, 'PG_VERSION'), 'utf8')),
       isOpen: access !== undefined,
       restoreCommand: order.restoreCommand,
       target: order.target,
