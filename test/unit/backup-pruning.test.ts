@@ -1,14 +1,23 @@
 /**
  * Tests the retention of dumps and damaged backups. See archive-retention.test.ts for base backups.
  */
+import {
+  computeReplayRanges,
+  isUsableBackup,
+  selectBaseBackups,
+} from '../../src/core/archive/backups';
 import { expect } from 'chai';
 import { findMissingWalFiles } from '../../src/core/archive/missing-files';
 import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/archive/wal-files';
 import { decideBackupRetention, computeWalCutoffs } from '../../src/core/retention/pruning';
-import { selectBackupsToVerify, markDependentBackupsCorrupt } from '../../src/core/backup/damage';
+import {
+  selectBackupsToVerify,
+  markDependentBackupsCorrupt,
+  markAbandonedChains,
+} from '../../src/core/backup/damage';
 import { type BackupSummary } from '../../src/core/backup/types';
 import { type RetentionSpec } from '../../src/core/spec/spec';
-import { archive, HOUR_MS, MORNING_MS, position } from './archive-world';
+import { archive, HOUR_MS, MORNING_MS, position, timelineEnd } from './archive-world';
 
 const time = (hour: number): string => new Date(MORNING_MS + hour * HOUR_MS).toISOString();
 
@@ -39,6 +48,26 @@ const UNVERIFIED = { isUnverified: true } as const;
 
 describe('a chain of backups', () => {
   const increments = [base('c', 3, { parent: 'b' }), base('d', 4, { parent: 'c' })];
+
+  it('is usable only if the fork does not precede the end of its first backup', () => {
+    const wal = (at: number) => ({ ...base('', at).wal!, timeline: 2 });
+    const chain = [
+      base('b', 2),
+      base('c', 6, { parent: 'b', wal: wal(6) }),
+      base('d', 8, { parent: 'c', wal: wal(8) }),
+    ];
+    for (let fork = 2; fork <= 5; fork += 0.25) {
+      const lineage = { timeline: 2, history: [timelineEnd(1, fork)] };
+      const marked = markAbandonedChains(chain, () => lineage).filter(
+        ({ verification }) => verification?.hasAbandonedParent,
+      );
+      const contents = { segmentBytes, inventory: [], backups: selectBaseBackups(chain) };
+      const usable = computeReplayRanges(contents, lineage).filter(isUsableBackup);
+      expect([marked.map(({ id }) => id), usable.map(({ backup }) => backup.id)]).to.deep.equal(
+        fork < 3.5 ? [['c', 'd'], []] : [[], ['b', 'c', 'd']],
+      );
+    }
+  });
 
   it('inherits damage', () => {
     const all = markDependentBackupsCorrupt([base('b', 2, CORRUPT), ...increments, base('e', 5)]);

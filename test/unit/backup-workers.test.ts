@@ -49,7 +49,13 @@ class TestServer {
     };
     const retained = () => Promise.resolve({ ...here, histories: {} });
     this.backups = new BackupManager({
-      ...{ cluster: 'orders', machine: null as never, dataDirectory: '', binDirectory: '' },
+      ...{
+        cluster: 'orders',
+        machine: null as never,
+        findTimelineHistory: () => null,
+        dataDirectory: '',
+        binDirectory: '',
+      },
       ...{ volume, supervisor, peers, log },
       wal: { isPaused: false, retained, setRetentionCutoffs: () => undefined, discard },
     });

@@ -999,6 +999,21 @@ const CASES: readonly Case[] = [
     rule: 'backup-missing',
   },
   {
+    name: 'the newest backup depends on an abandoned timeline',
+    situation: withReport(pair, 'pg1', {
+      archive: { ...ARCHIVE, window: { ...BROKEN, isDisturbed: false } },
+      backups: [null, { at: '', problem: 'abandoned', hasAbandonedParent: true } as const].map(
+        (verification, index) => ({
+          ...({ id: `b${index}`, method: 'base', format: 'tar', compression: 'none' } as const),
+          ...{ parent: null, server: 'pg1', bytes: 1, because: '', retention: null, verification },
+          ...{ startedAt: pair.now, stoppedAt: pair.now },
+          wal: { timeline: 1, startLsn: '0/1', stopLsn: '0/2' },
+        }),
+      ),
+    }),
+    rule: 'backup-missing',
+  },
+  {
     name: 'a requested backup runs on the standby',
     situation: withState(pair, { backup: { request: REQUEST, begun: null } }),
     rule: 'backup-begin',

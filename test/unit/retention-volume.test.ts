@@ -391,6 +391,7 @@ describe('retention on an archive volume', () => {
     }: Volume): Omit<ConstructorParameters<typeof BackupManager>[0], 'peers' | 'wal'> => ({
       cluster: 'orders',
       machine: null as never,
+      findTimelineHistory: () => null,
       volume: path,
       dataDirectory: '',
       binDirectory: '',

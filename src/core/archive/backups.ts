@@ -102,8 +102,8 @@ export type UsableBackup = Extract<BackupReplayRange, { kind: 'usable' }>;
 
 /**
  * Computes how far WAL can be replayed from each backup along the given timeline history. The
- * results are ordered by the backups' stop LSNs. A backup is usable only if all its ancestors exist
- * and the WAL it needs to reach consistency is in the archive or in the backup itself.
+ * results are ordered by the backups' stop LSNs. A backup is usable only if its whole chain lies in that
+ * history, and the WAL it needs to reach consistency is in the archive or in the backup itself.
  */
 export function computeReplayRanges(
   contents: ArchiveContents,
@@ -118,8 +118,7 @@ export function computeReplayRanges(
     missing: subtractSegmentInventory(lineageSegments, contents.inventory),
   };
   return sortByStopLsn(contents.backups).map((backup): BackupReplayRange => {
-    const because =
-      brokenChainReason(backup, contents.backups) ?? describeTimelineMismatch(backup, lineage);
+    const because = unusableChainReason(backup, contents.backups, lineage);
     if (because !== null) return { kind: 'unusable', backup, because };
     return computeWalRange(backup, wal, contents);
   });
@@ -156,12 +155,32 @@ export const sortByStopLsn = (backups: readonly BaseBackup[]): readonly BaseBack
 export const isUsableBackup = (reach: BackupReplayRange): reach is UsableBackup =>
   reach.kind === 'usable';
 
-function brokenChainReason(backup: BaseBackup, backups: readonly BaseBackup[]): string | null {
+function unusableChainReason(
+  backup: BaseBackup,
+  backups: readonly BaseBackup[],
+  lineage: TimelineHistory,
+): string | null {
   const { chain, isComplete } = resolveBackupChain(backup, backups);
-  if (isComplete) return null;
+  if (isComplete) {
+    return describeTimelineMismatch(backup, lineage) ?? describeAbandonedParent(chain, lineage);
+  }
   const last = chain.at(-1) ?? backup;
   const builds = last === backup ? '' : `backup ${backup.id} depends on ${last.id}, and `;
   return `${builds}incremental backup ${last.id} requires parent backup ${last.parent ?? ''}, which is missing`;
+}
+
+/**
+ * Explains why the first backup of a chain contains changes from outside a timeline history, or
+ * returns null. PostgreSQL accepts a parent that ends after a fork. Pages that changed only on the
+ * abandoned timeline are in no WAL summary, so a restore would take them from that parent.
+ */
+export function describeAbandonedParent(
+  [backup, ...ancestors]: readonly BaseBackup[],
+  lineage: TimelineHistory,
+): string | null {
+  const [mismatch] = ancestors.flatMap((each) => describeTimelineMismatch(each, lineage) ?? []);
+  if (backup === undefined || mismatch === undefined) return null;
+  return `incremental backup ${backup.id} depends on a backup of an abandoned timeline: ${mismatch}`;
 }
 
 /**

@@ -20,7 +20,9 @@ export function findAutomaticBackup(view: ClusterView): BackupRequest | null {
   const isUploaded = spec.archive.remote !== undefined && !isUploadSuspended(spec);
   const model =
     schedules.find(({ method }) => isPhysicalBackup(method)) ??
-    (isUploaded ? ({ method: 'base', server: null } as const) : schedules[0]);
+    (isUploaded || endsWithAbandonedChain(view)
+      ? ({ method: 'base', server: null } as const)
+      : schedules[0]);
   if (model === undefined || !isSettled(view) || isPausing(view)) return null;
   const { method, server } = model;
   if (method === 'dump' ? listUsableBackups(view).length > 0 : mayHaveRestorableBackup(view)) {
@@ -67,5 +69,13 @@ function mayHaveRestorableBackup(view: ClusterView): boolean {
     windows.some(({ isDisturbed }) => isDisturbed) &&
     windows.every(({ points }) => points === null) &&
     physical.every(({ wal, parent }) => wal?.timeline !== timeline || parent !== null);
-  return physical.length > 0 && !areAbandoned;
+  return physical.length > 0 && !areAbandoned && !endsWithAbandonedChain(view);
 }
+
+/** An older backup may be restorable, but only with all WAL since before the unusable chain. */
+const endsWithAbandonedChain = ({ servers }: ClusterView): boolean =>
+  servers
+    .flatMap(({ report }) => report?.backups ?? [])
+    .filter(({ method }) => isPhysicalBackup(method))
+    .toSorted((a, b) => a.id.localeCompare(b.id, 'en'))
+    .at(-1)?.verification?.hasAbandonedParent === true;

@@ -1,4 +1,6 @@
 /** Determines how a corrupt backup copy affects restores, retention and dependent backups. */
+import { describeAbandonedParent, resolveBackupChain, selectBaseBackups } from '../archive/backups';
+import { type TimelineHistory } from '../replication/timelines';
 import { isPhysicalBackup } from './backup';
 import { type BackupSummary, type CataloguedBackup } from './types';
 
@@ -27,6 +29,22 @@ export function markDependentBackupsCorrupt(
     if (cause === backup) return backup;
     const problem = `depends on the damaged backup ${cause.id}`;
     return { ...backup, verification: { at: cause.verification.at, problem } };
+  });
+}
+
+/** Marks the incremental backups that have an ancestor outside their own timeline history. */
+export function markAbandonedChains(
+  backups: readonly BackupSummary[],
+  findHistory: (timeline: number) => TimelineHistory | null,
+): readonly BackupSummary[] {
+  const physical = selectBaseBackups(clearBackupCorruptionFlags(backups));
+  return backups.map((backup) => {
+    const own = backup.parent === null ? undefined : physical.find(({ id }) => id === backup.id);
+    const lineage = own === undefined ? null : findHistory(own.timeline);
+    if (own === undefined || lineage === null) return backup;
+    const problem = describeAbandonedParent(resolveBackupChain(own, physical).chain, lineage);
+    if (problem === null) return backup;
+    return { ...backup, verification: { at: backup.stoppedAt, problem, hasAbandonedParent: true } };
   });
 }
 

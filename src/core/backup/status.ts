@@ -50,12 +50,12 @@ const NEWEST_DUMP = 'kept: newest dump';
 
 export function buildBackupStatuses(view: ClusterView): readonly BackupStatus[] {
   const all = new Map(listLocalBackups(view).map((each) => [each.id, each]));
-  for (const { verification: _, ...stored } of findOffSiteCatalogue(view)?.backups ?? []) {
+  for (const { verification, ...stored } of findOffSiteCatalogue(view)?.backups ?? []) {
     const local = all.get(stored.id);
     // Without a policy of its own, the store is about to delete a backup that no server has.
     if (local === undefined && !keepsMoreOffSite(view.spec)) continue;
     all.set(stored.id, {
-      ...(local ?? { ...stored, on: [], verifiedAt: null, problem: null }),
+      ...(local ?? { ...stored, on: [], verifiedAt: null, problem: verification?.problem ?? null }),
       offSite: true,
     });
   }

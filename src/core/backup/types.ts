@@ -108,6 +108,8 @@ export interface BackupVerification {
    * peer's copy.
    */
   readonly isCorrupt?: true;
+  /** Set in reports if no copy of this incremental backup is usable. See `markAbandonedChains`. */
+  readonly hasAbandonedParent?: true;
 }
 
 /** A backup in the catalogue of one archive volume. */

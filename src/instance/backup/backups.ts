@@ -13,11 +13,12 @@ import {
   type BackupVerification,
   type DumpLoadInstruction,
 } from '../../core/backup/types';
-import { markDependentBackupsCorrupt } from '../../core/backup/damage';
+import { markDependentBackupsCorrupt, markAbandonedChains } from '../../core/backup/damage';
 import { type FileListScope, type BackupFileList } from '../../core/backup/file-list';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Report } from '../../core/protocol';
 import { type ServerEnvironment } from '../../core/postgres/settings';
+import { type TimelineHistory } from '../../core/replication/timelines';
 import { truncate } from '../../core/truncate';
 import { workerInterval } from '../workers/interval';
 import { type WorkerSupervisor } from '../workers/supervisor';
@@ -48,6 +49,7 @@ export interface BackupManagerOptions extends Pick<DumpLoaderOptions, 'recall'> 
   readonly binDirectory: string;
   readonly peers: PeerBackupClient;
   readonly wal: WalRetentionPort;
+  readonly findTimelineHistory: (timeline: number) => TimelineHistory | null;
   readonly supervisor: WorkerSupervisor;
   readonly log: Log;
 }
@@ -447,10 +449,11 @@ export class BackupManager {
     const isCurrent = catalogue.systemIdentifier === this.#systemIdentifier;
     if (!isCurrent || sequence < this.#listings.published) return listing;
     this.#listings.published = sequence;
-    this.#listed = listing.backups
+    const summaries = listing.backups
       .filter(({ id }) => !catalogue.recalledIds.includes(id))
       .toSorted((a, b) => (a.startedAt < b.startedAt ? -1 : 1))
       .map((backup) => summarizeBackup(backup, this.#retentionNotes.get(backup.id) ?? null));
+    this.#listed = markAbandonedChains(summaries, this.#options.findTimelineHistory);
     return listing;
   }
 

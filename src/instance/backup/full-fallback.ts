@@ -59,6 +59,7 @@ const FALLBACK_REASONS: Readonly<Partial<Record<Reason, string>>> = {
   SummariesMissing: 'WAL summaries do not cover the entire period since the parent backup',
   NothingReplayed: 'this standby has not replayed enough WAL since the parent backup',
   IncrementalUnsafe: INCREMENTAL_DEFECT,
+  TimelineUnreachable: 'the parent backup contains changes of an abandoned timeline',
   BackupUnknown: 'the parent backup no longer exists on this server',
 };
 

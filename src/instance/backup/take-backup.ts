@@ -3,23 +3,31 @@
  * backup methods.
  */
 import { join } from 'node:path';
-import { writeFileDurably } from '../../adapters/postgres/durable-files';
+import { writeFileDurably, readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { BACKUP_SOURCE_INFO_SQL } from '../../adapters/postgres/sql';
 import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
+import { describeTimelineMismatch, selectBaseBackups } from '../../core/archive/backups';
 import { isPhysicalBackup } from '../../core/backup/backup';
 import { type Backup, type BackupMethod, type CataloguedBackup } from '../../core/backup/types';
 import { estimateBackupBytes } from '../../core/backup/base-backup';
 import { totalFileBytes } from '../../core/backup/file-list';
 import { OperatingError } from '../../core/errors';
+import { parseTimelineHistory, timelineHistoryFileName } from '../../core/replication/timelines';
+import { RECOVERY_STATUS_SQL, type RecoveryStatusRow } from '../restore/recovery-sql';
 import { writeBaseBackup } from './base-backup';
-import { UNVERIFIED_MARKER_FILE } from './catalogue';
+import { UNVERIFIED_MARKER_FILE, type StoredBackup } from './catalogue';
 import { supportsReflinks } from './copy-files';
 import { writeDump } from './dump';
 import { explainBackupFailure } from './failures';
 import { listFilesWithChecksums } from './list-files';
 import { requireDiskSpace } from './disk-space';
 import { writeSnapshot } from './snapshot';
-import { type BackupOutput, type TakeBackupOptions, type BackupContext } from './backup-context';
+import {
+  type BackupOutput,
+  type TakeBackupOptions,
+  type BackupContext,
+  type BackupSource,
+} from './backup-context';
 import {
   INCREMENTAL_DEFECT,
   mayHaveWrongVisibilityMaps,
@@ -63,6 +71,7 @@ export async function takeBackup(options: TakeBackupOptions): Promise<Catalogued
     ) {
       throw new OperatingError('refused', 'IncrementalUnsafe', INCREMENTAL_DEFECT);
     }
+    if (lease !== null) await requireParentsInHistory(lease.chain, options.source);
     const context = {
       ...options,
       parent: lease?.chain.at(-1) ?? null,
@@ -78,6 +87,24 @@ export async function takeBackup(options: TakeBackupOptions): Promise<Catalogued
     throw explainBackupFailure(error, errorPrefix(options));
   } finally {
     lease?.release();
+  }
+}
+
+/** See `describeAbandonedParent`. Without the history file, only this timeline is known to qualify. */
+async function requireParentsInHistory(
+  parents: readonly StoredBackup[],
+  { connection, dataDirectory }: BackupSource,
+): Promise<void> {
+  const query = { timeoutMs: FACTS_TIMEOUT_MS };
+  const [status] = await connection.query<RecoveryStatusRow>(RECOVERY_STATUS_SQL, query);
+  const timeline = status?.timeline ?? 0;
+  const path = join(dataDirectory, 'pg_wal', timelineHistoryFileName(timeline));
+  const history = parseTimelineHistory((await readTextFileIfExists(path)) ?? '');
+  for (const parent of selectBaseBackups(
+    parents.map(({ backup }) => ({ ...backup, verification: null })),
+  )) {
+    const mismatch = describeTimelineMismatch(parent, { timeline, history });
+    if (mismatch !== null) throw new OperatingError('refused', 'TimelineUnreachable', mismatch);
   }
 }
 

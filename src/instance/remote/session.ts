@@ -12,6 +12,7 @@ import {
 } from '../../core/archive/backups';
 import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { parseWalFileName, segmentNumberAtLsn } from '../../core/archive/wal-files';
+import { markAbandonedChains } from '../../core/backup/damage';
 import { OperatingError } from '../../core/errors';
 import { type OffSiteReport } from '../../core/protocol';
 import {
@@ -42,7 +43,7 @@ import {
   type OffSiteStoreReport,
   type UploadContext,
 } from '../../core/remote/report';
-import { newestTimelineHistory } from '../../core/replication/timelines';
+import { newestTimelineHistory, findTimelineHistory } from '../../core/replication/timelines';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { type RetentionContext } from '../retention/retention';
@@ -316,7 +317,10 @@ export class OffSiteSession {
         inventory,
         histories,
         withoutWal,
-        backups: backups.map((each) => summarizeBackup(each)),
+        backups: markAbandonedChains(
+          backups.map((each) => summarizeBackup(each)),
+          (timeline) => findTimelineHistory(timeline, histories),
+        ),
       };
       this.#summaries = { key, backups: summarizeStoredBackups(store, offSiteRules, Date.now()) };
     }

@@ -67,6 +67,7 @@ export async function openArchives({
     binDirectory,
     peers,
     wal: archive,
+    findTimelineHistory: (timeline) => archive.findTimelineHistory(timeline),
     supervisor,
     log,
   });
