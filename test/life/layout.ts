@@ -36,6 +36,37 @@ export function drawLayout(seed: number): Layout {
   };
 }
 
+const LAYOUT_TEXT =
+  /^([123]),(17|18),(asynchronous|preferred|required),(none|keep-[12]|max-age),(none|plain|tiers)(,summaries)?(,delayed)?$/;
+
+export const layoutText = (layout: Layout): string =>
+  [
+    ...[layout.servers, layout.version, layout.durability, layout.retention, layout.store],
+    ...(layout.summarizesWal ? ['summaries'] : []),
+    ...(layout.isDelayed ? ['delayed'] : []),
+  ].join();
+
+/** Accepts a seed, or the result of `layoutText`, whose meaning does not depend on the draw. */
+export function parseLayout(text: string): Layout {
+  if (/^\d+$/.test(text)) return drawLayout(Number(text));
+  const match = LAYOUT_TEXT.exec(text);
+  if (match === null) {
+    throw new Error(`invalid layout "${text}": expected a seed or ${LAYOUT_TEXT.source}`);
+  }
+  const [, servers, version, durability, retention, store, summaries, delayed] = match;
+  return {
+    ...{ servers: Number(servers), version: Number(version), durability, retention, store },
+    ...{ summarizesWal: summaries !== undefined, isDelayed: delayed !== undefined },
+  } as Layout;
+}
+
+/** Layouts share a template if they differ only in settings that a life can apply quickly. */
+export const templateLayoutOf = (layout: Layout): Layout => ({
+  ...layout,
+  ...{ durability: 'asynchronous', retention: 'none', summarizesWal: true },
+  store: layout.store === 'none' ? 'none' : 'plain',
+});
+
 const RETENTION = {
   none: null,
   'keep-1': { keep: 1 },

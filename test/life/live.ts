@@ -1,5 +1,5 @@
 /** Executes the steps of one run and returns its outcome. */
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessage } from '../../src/core/errors';
 import { Random } from '../sim/kernel/random';
@@ -7,13 +7,15 @@ import { checkStructure } from './amcheck';
 import { checkCopies, finalCopies } from './checks/copies';
 import { RetentionWatch } from './checks/retention';
 import { WritableWatch } from './checks/writable';
+import { wantedOf } from './layout';
 import { Difference, Life } from './life';
 import { Place } from './place/place';
 import { keepPlace } from './kept';
 import { situationsOf, type Situation } from './situations';
 import { settle } from './settle';
-import { listVerbs, nextStep, VERBS, type Step } from './steps/verbs';
+import { nextStep, ORDINARY_VERBS, VERBS, type Step } from './steps/verbs';
 import { type Beginning } from './template';
+import { drawSteps, type Hunt } from './themes';
 
 /** Defines a run by its seed or by an explicit list of steps. */
 export interface Course {
@@ -21,8 +23,8 @@ export interface Course {
   readonly length: number;
   /** If null, the steps are generated from the seed. */
   readonly steps: readonly Step[] | null;
-  /** Seeds the configuration. If null, the life has three servers and an off-site copy. */
-  readonly layout: number | null;
+  /** If null, the life has three servers, an off-site copy and the ordinary steps. */
+  readonly hunt: Hunt | null;
 }
 
 export interface Outcome {
@@ -30,8 +32,6 @@ export interface Outcome {
   /** The failure message, or null if the run passed. */
   readonly difference: string | null;
   readonly seconds: number;
-  /** The trace, with one line per action. */
-  readonly story: readonly string[];
   readonly covered: readonly string[];
   readonly reached: readonly Situation[];
 }
@@ -48,21 +48,23 @@ export interface LifeOptions {
 
 export async function live(course: Course, options: LifeOptions): Promise<Outcome> {
   const beganMs = performance.now();
-  const story: string[] = [];
+  const { program, beginning, logs, keep } = options;
+  const place = await Place.open(program, {
+    template: beginning.template,
+    hasPublisher: course.hunt === null,
+  });
   const say = (text: string): void => {
     const line = `${((performance.now() - beganMs) / 1000).toFixed(1).padStart(6)}  ${text}`;
-    story.push(line);
+    appendFileSync(join(place.root, 'logs/story'), `${line}\n`);
     options.say(line);
   };
-  const { program, beginning, logs, keep } = options;
-  const place = await Place.open(program, { template: beginning.template });
   const life = new Life(place, beginning, say);
   const steps: Step[] = [];
   let difference: string | null = null;
   const writable = new WritableWatch(place);
   const retention = new RetentionWatch(life);
   try {
-    await settle(life);
+    await start(life);
     retention.check();
     for (const step of following(course, life)) {
       steps.push(step);
@@ -84,7 +86,14 @@ export async function live(course: Course, options: LifeOptions): Promise<Outcom
   await place.close(difference === null ? null : logs);
   const seconds = (performance.now() - beganMs) / 1000;
   const reached = [...(life.layout === null ? [] : situationsOf(life.layout)), ...life.reached];
-  return { steps, difference, seconds, story, covered: [...life.covered], reached };
+  return { steps, difference, seconds, covered: [...life.covered], reached };
+}
+
+async function start(life: Life): Promise<void> {
+  await settle(life);
+  if (life.layout === null) return;
+  await life.apply({ ...wantedOf(life.layout), primary: life.primary });
+  await settle(life);
 }
 
 async function perform(life: Life, { verb, seed }: Step): Promise<void> {
@@ -123,15 +132,17 @@ async function finish(
   if (problem !== null) throw new Difference(problem);
 }
 
-function* following({ seed, length, steps }: Course, life: Life): Generator<Step> {
+function* following({ seed, length, steps, hunt }: Course, life: Life): Generator<Step> {
   for (const step of steps ?? []) {
     // A shortened life can lack the step that made this one possible.
     if (life.layout === null || VERBS[step.verb]!.weight(life.model) > 0) yield step;
   }
   if (steps !== null) return;
   const random = new Random(seed);
-  const verbs = listVerbs(life.layout, seed);
-  for (let count = 0; count < length; count += 1) yield nextStep(verbs, life.model, random);
+  const drawn = hunt === null ? null : drawSteps(hunt, seed, life);
+  for (let count = 0; count < length; count += 1) {
+    yield drawn?.next().value ?? nextStep(ORDINARY_VERBS, life.model, random);
+  }
 }
 
 /**

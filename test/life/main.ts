@@ -1,17 +1,17 @@
 /** Runs seeded lifecycle tests against real PostgreSQL clusters (`npm run life` and `npm run hunt`). */
 import { randomInt } from 'node:crypto';
-import { mkdirSync, writeFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { keptPlace } from './kept';
-import { drawLayout } from './layout';
+import { layoutText, parseLayout } from './layout';
 import { live, type Course, type Outcome } from './live';
 import { shorten } from './shorten';
 import { describeSituations } from './situations';
 import { parseSteps, stepText, type Step } from './steps/verbs';
 import { begin, type Beginning } from './template';
+import { drawLayoutFor, themeOf, type Hunt } from './themes';
 
 const repository = resolve(__dirname, '../..');
 const FOLDER = join(repository, '.build/life');
@@ -24,6 +24,9 @@ const LOAD_POLL_MS = 30_000;
 const OPTIONS = {
   hunt: { type: 'boolean', default: false },
   layout: { type: 'string' },
+  theme: { type: 'string' },
+  without: { type: 'string', default: '' },
+  bail: { type: 'boolean', default: false },
   seed: { type: 'string' },
   lives: { type: 'string' },
   jobs: { type: 'string', default: '1' },
@@ -40,24 +43,30 @@ const OPTIONS = {
 
 type Values = ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values'];
 
+function huntOf({ theme: name, layout, without }: Values, seed: number): Hunt {
+  // Only `mixed` suits every layout.
+  const theme = themeOf(seed, name ?? (layout === undefined ? undefined : 'mixed'));
+  return {
+    theme,
+    layout: layout === undefined ? drawLayoutFor(theme, seed) : parseLayout(layout),
+    without: without.split(','),
+  };
+}
+
+const firstSeed = ({ seed, layout = '', hunt }: Values): number =>
+  Number(seed ?? /^\d+$/.exec(layout)?.[0] ?? (hunt ? randomInt(1_000_000_000) : 1));
+
 /** A hunt begins at a new seed, draws a layout for each life, and runs until its time is up. */
-function* listCourses({
-  hunt,
-  layout,
-  seed,
-  lives,
-  length,
-  minutes,
-  steps,
-}: Values): Generator<Course> {
-  const first = Number(seed ?? layout ?? (hunt ? randomInt(1_000_000_000) : 1));
+function* listCourses(values: Values): Generator<Course> {
+  const { hunt, lives, length, minutes, steps } = values;
+  const first = firstSeed(values);
   const count = Number(lives ?? (hunt && minutes !== 'Infinity' ? Infinity : 1));
   for (let next = first; next < first + count; next += 1) {
     yield {
       seed: next,
       length: Number(length ?? (hunt ? HUNT_LENGTH : LENGTH)),
       steps: steps === undefined ? null : parseSteps(steps),
-      layout: hunt ? Number(layout ?? next) : null,
+      hunt: hunt ? huntOf(values, next) : null,
     };
   }
 }
@@ -71,8 +80,8 @@ async function main(): Promise<number> {
   const shared = values.hunt
     ? null
     : await (from === undefined ? begin(program, say) : keptPlace(from));
-  const beginningOf = async ({ layout }: Course): Promise<Beginning> =>
-    shared ?? (await begin(program, say, drawLayout(layout ?? 0)));
+  const beginningOf = async ({ hunt }: Course): Promise<Beginning> =>
+    shared ?? (await begin(program, say, hunt?.layout));
   const farm = {
     program,
     say,
@@ -82,7 +91,9 @@ async function main(): Promise<number> {
   };
   const outcomes: Outcome[] = [];
   const left = listCourses(values);
-  const isLate = (): boolean => performance.now() - beganMs > Number(values.minutes) * 60_000;
+  const isLate = (): boolean =>
+    performance.now() - beganMs > Number(values.minutes) * 60_000 ||
+    (values.bail && outcomes.some(({ difference }) => difference !== null));
   const work = async (): Promise<void> => {
     for (let next = left.next(); next.done !== true; next = left.next()) {
       const course = next.value;
@@ -120,17 +131,18 @@ interface Farm {
 async function liveAndTell(course: Course, farm: Farm): Promise<Outcome> {
   const logs = join(farm.logs, String(course.seed));
   const outcome = await live(course, { ...farm, logs });
-  const { steps, difference, seconds, story } = outcome;
+  const { steps, difference, seconds } = outcome;
   const verdict = difference === null ? 'well ' : 'WRONG';
-  console.log(`${verdict} seed ${course.seed}, ${seconds.toFixed(0)} s: ${textOf(steps)}`);
+  const { seed, hunt } = course;
+  const minute = (process.uptime() / 60).toFixed(1);
+  const drawn =
+    hunt === null ? '' : ` (${hunt.theme}; ${layoutText(hunt.layout)}; minute ${minute})`;
+  console.log(`${verdict} seed ${seed}${drawn}, ${seconds.toFixed(0)} s: ${textOf(steps)}`);
   if (difference === null) return outcome;
-  if (farm.beginning.layout) console.log(JSON.stringify(farm.beginning.layout));
-  mkdirSync(logs, { recursive: true });
-  writeFileSync(join(logs, 'story'), story.join('\n'));
   console.log(`${difference}\nTrace and logs: ${logs}`);
   const few = farm.isShortened ? await shortened(course, steps, difference, farm) : steps;
-  const command = course.layout === null ? 'life --' : `hunt -- --layout ${course.layout}`;
-  console.log(`To reproduce: npm run ${command} --steps '${textOf(few)}'`);
+  const command = hunt === null ? 'life --' : `hunt -- --layout ${layoutText(hunt.layout)}`;
+  console.log(`To reproduce: npm run ${command} --seed ${seed} --steps '${textOf(few)}'`);
   return outcome;
 }
 
@@ -144,7 +156,9 @@ async function shortened(
   const logs = join(farm.logs, `${course.seed}-shorter`);
   const fails = async (fewer: readonly Step[]): Promise<boolean> => {
     const outcome = await live({ ...course, steps: fewer }, { ...farm, logs, keep: null });
-    return outcome.difference !== null && kindOf(outcome.difference) === kindOf(difference);
+    const isSame = outcome.difference !== null && kindOf(outcome.difference) === kindOf(difference);
+    if (isSame) console.log(`Seed ${course.seed} also fails with: ${textOf(fewer)}`);
+    return isSame;
   };
   return await shorten(steps, fails, ATTEMPTS);
 }
@@ -156,6 +170,7 @@ const kindOf = (difference: string): string =>
   difference
     .split('\n')
     .filter((line, index) => index === 0 || line.startsWith('pgswarm:'))
+    .map((line) => line.replace(/(differs from the model).*/, '$1'))
     .join()
     .replace(/--(time|name|xid|lsn) \S+|[\dA-F/]*\d[\dA-F/:.TZ]*/g, '');
 

@@ -1,6 +1,17 @@
 /** The situations that a hunt should reach. It reports those that it did not. */
 import { type Layout } from './layout';
 
+const TARGET_KINDS = [
+  'latest',
+  'an earlier target',
+  'a time on an abandoned timeline',
+  'a time in a replaced version',
+] as const;
+const METHODS = ['in place', 'as a preview', 'from an archive volume', 'from the store'] as const;
+
+export type TargetKind = (typeof TARGET_KINDS)[number];
+export type Method = (typeof METHODS)[number];
+
 export const SITUATIONS = [
   'one server',
   'a delayed standby',
@@ -14,6 +25,9 @@ export const SITUATIONS = [
   'a backup that only a tier keeps',
   'a slow clock',
   'a fast clock',
+  'a wrong clock on a server',
+  'a loaded dump',
+  'an accepted restore to a target within a backup',
   'a kill during a large write',
   'a failover from a primary that cannot start',
   'damaged WAL',
@@ -26,6 +40,7 @@ export const SITUATIONS = [
   'a restore into an abandoned timeline',
   'a restore of a named backup into a new cluster',
   'a refusal of a target that was not offered',
+  ...TARGET_KINDS.flatMap((kind) => METHODS.map((method) => `${kind}, ${method}` as const)),
 ] as const;
 
 export type Situation = (typeof SITUATIONS)[number];

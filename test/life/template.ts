@@ -15,7 +15,7 @@ import { dirname, join, resolve } from 'node:path';
 import { eventually } from '../support/eventually';
 import { untilRestorable } from './checks/off-site-claims';
 import { claimsWritable } from './checks/writable';
-import { wantedOf, type Layout } from './layout';
+import { templateLayoutOf, wantedOf, type Layout } from './layout';
 import { document, Life, type Wanted } from './life';
 import { type Model } from './model/model';
 import { MARKS } from './model/writes';
@@ -52,7 +52,7 @@ export async function begin(
   say: (text: string) => void,
   layout?: Layout,
 ): Promise<Beginning> {
-  const wanted = layout === undefined ? WANTED : wantedOf(layout);
+  const wanted = layout === undefined ? WANTED : wantedOf(templateLayoutOf(layout));
   const sources = [dirname(program), join(__dirname, 'place'), __filename];
   const folder = join(KEPT, digestOf(sources, wanted));
   const note = join(folder, 'beginning.json');
@@ -116,7 +116,7 @@ async function liveFirstHour(
   volumes: string,
   say: (text: string) => void,
 ): Promise<Beginning> {
-  const place = await Place.open(program);
+  const place = await Place.open(program, { hasPublisher: wanted.isSubscribed === true });
   try {
     const { code, text } = await place.apply(document(wanted));
     if (code !== 0) throw new Error(`could not create the cluster: ${text}`);

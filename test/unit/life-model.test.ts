@@ -12,8 +12,9 @@ import {
 } from '../life/model/model';
 import { WRITES, type WriteName } from '../life/model/writes';
 import { listPromisedBackups } from '../life/checks/retention';
-import { drawLayout, type Layout } from '../life/layout';
-import { listVerbs, nextStep, parseSteps, stepText, VERBS } from '../life/steps/verbs';
+import { drawLayout, layoutText, parseLayout, type Layout } from '../life/layout';
+import { nextStep, ORDINARY_VERBS, parseSteps, stepText, VERBS } from '../life/steps/verbs';
+import { drawLayoutFor, listStages, themeOf } from '../life/themes';
 import { Random } from '../sim/kernel/random';
 
 const table = (rows: Readonly<Record<string, string>>, isUnlogged = false): Contents => ({
@@ -114,7 +115,7 @@ describe('the lifecycle model', () => {
 
   it('chooses only valid steps and serializes them reversibly', () => {
     const random = new Random(1);
-    const steps = Array.from({ length: 200 }, () => nextStep(listVerbs(null, 1), model, random));
+    const steps = Array.from({ length: 200 }, () => nextStep(ORDINARY_VERBS, model, random));
     const verbs = new Set(steps.map(({ verb }) => verb));
     expect(verbs).to.include('restore').and.not.include('undo');
     expect(parseSteps(steps.map(stepText).join(' '))).to.deep.equal(steps);
@@ -123,16 +124,22 @@ describe('the lifecycle model', () => {
 
   it('offers a hunt only the steps that its layout allows, and each of them in some life', () => {
     const lives = Array.from({ length: 200 }, (_, seed) => {
-      const layout = drawLayout(seed);
-      return { layout, verbs: listVerbs(layout, seed) };
+      const theme = themeOf(seed);
+      const layout = drawLayoutFor(theme, seed);
+      return { layout, verbs: listStages({ theme, layout, without: [] }, seed).flat() };
     });
     const layoutsWith = (verb: string): readonly Layout[] =>
       lives.flatMap(({ layout, verbs }) => (verbs.includes(verb) ? [layout] : []));
     expect(new Set(layoutsWith('switchover').map(({ servers }) => servers))).to.have.keys([2, 3]);
     expect(new Set(layoutsWith('upgrade').map(({ version }) => version))).to.have.keys([17]);
-    const ordinary = listVerbs(null, 1);
-    const hunted = Object.keys(VERBS).filter((verb) => !ordinary.includes(verb));
+    const hunted = Object.keys(VERBS).filter((verb) => !ORDINARY_VERBS.includes(verb));
     expect(lives.flatMap(({ verbs }) => verbs)).to.include.members(hunted);
+  });
+
+  it('reads the text of every layout', () => {
+    const layouts = Array.from({ length: 200 }, (_, seed) => drawLayout(seed));
+    expect(layouts.map(layoutText).map(parseLayout)).to.deep.equal(layouts);
+    expect(() => parseLayout('4,17')).to.throw('invalid layout "4,17"');
   });
 
   it('promises only the backups that the policy certainly keeps', () => {

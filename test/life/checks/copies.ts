@@ -4,6 +4,7 @@ import { archiveVolumeName } from '../../../src/core/names';
 import { compareLsn } from '../../../src/core/postgres/lsn';
 import { archiveSpec, Difference, WAIT, type Life } from '../life';
 import { differences, type Contents } from '../model/contents';
+import { type Point } from '../model/model';
 import { type Objects } from '../place/bucket';
 import { CLUSTER, Place, type PlaceOptions, type Typed } from '../place/place';
 import { readContents } from '../place/read';
@@ -16,6 +17,8 @@ export interface Copy {
   readonly data: Pick<PlaceOptions, 'objects' | 'volumes'>;
   /** The fields of the new cluster's spec that refer to the copy. */
   readonly spec: Readonly<Record<string, unknown>>;
+  /** The target in the spec, unless it is the cluster's current state. */
+  readonly point?: Point;
 }
 
 /** Twice the longest pause between upload attempts. */
@@ -24,16 +27,18 @@ const RESTORED = 'restored';
 /** Damaged WAL may keep a copy incomplete for good. */
 const COMPLETE_AFTER_DAMAGE_MS = 20_000;
 
-const latestFrom = (backup: string | undefined): object => ({
-  from: CLUSTER,
-  target: { latest: true },
-  ...(backup === undefined ? {} : { backup }),
-});
+const LATEST = { from: CLUSTER, target: { latest: true } };
+
+/** Fields of `bootstrap.restore`. */
+interface Selection {
+  readonly backup?: string;
+  readonly target?: object;
+}
 
 /** The bucket as it is now, with only the keys that the status says are needed. */
-export function bucketCopy(life: Life, backup?: string): Copy {
+export function bucketCopy(life: Life, selection?: Selection): Copy {
   const objects: Objects = new Map(life.place.bucket.objects);
-  const bootstrap = { restore: { ...latestFrom(backup), remote: true } };
+  const bootstrap = { restore: { ...LATEST, ...selection, remote: true } };
   return {
     name: 'bucket',
     data: { objects },
@@ -41,12 +46,12 @@ export function bucketCopy(life: Life, backup?: string): Copy {
   };
 }
 
-export function archiveCopy({ place }: Life, server: string, backup?: string): Copy {
+export function archiveCopy({ place }: Life, server: string, selection?: Selection): Copy {
   const volume = archiveVolumeName(CLUSTER, server);
   return {
     name: `${server}-archive`,
     data: { volumes: { [volume]: place.swarm.volume(volume) } },
-    spec: { bootstrap: { restore: { ...latestFrom(backup), server } } },
+    spec: { bootstrap: { restore: { ...LATEST, ...selection, server } } },
   };
 }
 
@@ -106,8 +111,10 @@ export async function checkCopies(life: Life, copies: readonly Copy[]): Promise<
   if (errors.length > 0) throw new Difference(errors.map(({ message }) => message).join('\n'));
 }
 
-function compareCopy({ model }: Life, { name }: Copy, found: Contents): void {
-  const wrong = differences(model.contents, found, { mayHaveLaterSequences: true });
+function compareCopy({ model }: Life, { name, point }: Copy, found: Contents): void {
+  const wrong = differences((point?.held ?? model).contents, found, {
+    mayHaveLaterSequences: true,
+  });
   if (wrong.length === 0) return;
   throw new Difference(`the restore from ${name} differs from the model:\n${wrong.join('\n')}`);
 }
@@ -127,7 +134,7 @@ export async function restoreCopy(life: Life, copy: Copy): Promise<Contents> {
 
 async function restoreIntoNewCluster(
   life: Life,
-  { name, data, spec }: Copy,
+  { name, data, spec, point }: Copy,
 ): Promise<Typed & { readonly contents: Contents | null }> {
   life.say(`restoring from ${name}`);
   const place = await Place.open(life.place.build, { cluster: RESTORED, ...data });
@@ -138,7 +145,7 @@ async function restoreIntoNewCluster(
     kind: 'PostgresCluster',
     metadata: { name: RESTORED },
     spec: {
-      postgres: { version: life.wanted.version ?? 17, parameters },
+      postgres: { version: point?.version ?? life.wanted.version ?? 17, parameters },
       failover: { mode: 'manual' },
       network: { subnet: '10.0.201.0/24' },
       primary: 'pg1',

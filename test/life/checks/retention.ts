@@ -20,6 +20,10 @@ export function listPromisedBackups(
   const bases = seen.filter(({ method }) => method !== 'dump');
   const promised = [
     [bases.at(-1), 'it is the newest backup'],
+    [
+      retention === 'keep-2' ? bases.at(-2) : undefined,
+      'it is one of the two newest intact backups',
+    ],
     [seen.findLast(({ method }) => method === 'dump'), 'it is the newest dump'],
     [
       store === 'tiers' ? bases.find(({ offSite }) => offSite) : undefined,
@@ -31,7 +35,9 @@ export function listPromisedBackups(
 
 export class RetentionWatch {
   readonly #life: Life;
-  readonly #seen = new Map<string, SeenBackup>();
+  readonly #seen = new Map<string, BackupStatus>();
+  /** The backups that the policy has not promised at some time, and that may thus be gone. */
+  readonly #released = new Set<string>();
 
   constructor(life: Life) {
     this.#life = life;
@@ -39,18 +45,40 @@ export class RetentionWatch {
 
   /** Notes the backups in the status, and looks for the promised ones on the volumes and in the bucket. */
   check(): void {
-    const { place, layout, model, reached } = this.#life;
+    const { place, layout, reached } = this.#life;
     if (layout === null) return;
     for (const backup of place.status()?.backups ?? []) {
       if (this.#seen.get(backup.id)?.offSite !== true) this.#seen.set(backup.id, backup);
       if (backup.parent !== null) reached.add('an incremental backup');
       if (backup.on.length === 0 && backup.offSite) reached.add('a backup that only a tier keeps');
     }
+    this.#checkPromised(layout);
+  }
+
+  #checkPromised(layout: Layout): void {
+    const { model } = this.#life;
     const seen = [...this.#seen.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1));
-    for (const [id, because] of listPromisedBackups(layout, seen)) {
-      if (model.damagedBackups?.includes(id) === true || this.#exists(id)) continue;
+    const counted = seen.filter(({ id }) => !this.#isBeyondRepair(id));
+    const promised = listPromisedBackups(layout, counted);
+    for (const { id } of seen) if (promised.every(([each]) => each !== id)) this.#released.add(id);
+    for (const [id, because] of promised) {
+      const isExcused =
+        model.damagedBackups !== undefined &&
+        (model.damagedBackups.includes(id) || this.#released.has(id));
+      if (isExcused || this.#exists(id)) continue;
       throw new Difference(`the only copy of backup ${id} was deleted, although ${because}`);
     }
+  }
+
+  /** Whether the only copy of a backup or of one of its ancestors is damaged. */
+  #isBeyondRepair(id: string): boolean {
+    const { wanted, model } = this.#life;
+    if (wanted.servers.length > 1 || wanted.keys !== undefined) return false;
+    const parent = this.#seen.get(id)?.parent;
+    return (
+      model.damagedBackups?.includes(id) === true ||
+      (parent != null && this.#isBeyondRepair(parent))
+    );
   }
 
   #exists(id: string): boolean {

@@ -27,6 +27,7 @@ export interface Leniency {
    * Sequences are not transactional, so they may be ahead of the recovery target after a restore.
    */
   readonly mayHaveLaterSequences?: boolean;
+  readonly needsUnloggedRows?: boolean;
 }
 
 /** Returns one message for each difference. */
@@ -57,7 +58,7 @@ function inDatabase(
     ...tables.flatMap(({ name, words, one, other }) =>
       one === undefined || other === undefined
         ? [words]
-        : inTable(`${database}.${name}`, one, other),
+        : inTable(`${database}.${name}`, one, other, leniency),
     ),
     ...sequences.flatMap(({ name, words, one, other }) => {
       if (one === undefined || other === undefined) return [words];
@@ -68,9 +69,14 @@ function inDatabase(
   ];
 }
 
-function inTable(name: string, expected: TableContents, found: TableContents): readonly string[] {
+function inTable(
+  name: string,
+  expected: TableContents,
+  found: TableContents,
+  leniency: Leniency,
+): readonly string[] {
   // Unlogged tables are emptied by a crash or a change of primary, and cannot be read on standbys.
-  const mayBeEmpty = expected.isUnlogged;
+  const mayBeEmpty = expected.isUnlogged && leniency.needsUnloggedRows !== true;
   const place = ({ tablespace }: TableContents): string => tablespace ?? 'the default tablespace';
   return [
     ...(place(expected) === place(found)

@@ -30,6 +30,9 @@ export interface Model extends Held {
   readonly points: readonly Point[];
   /** The recovery targets that accepted restores have left on abandoned timelines. */
   readonly abandoned?: readonly Point[];
+  /** The recovery targets of the systems that an upgrade or its undo has replaced. */
+  readonly replaced?: readonly Point[];
+  readonly isUpgraded?: true;
   /** The only server, if its PostgreSQL cannot start, and the end of its last commit. */
   readonly unstartable?: { readonly server: string; readonly lsn: string };
   /** Set once WAL or a backup has been damaged, after which some targets may be lost. */
@@ -55,6 +58,8 @@ export interface Point {
   /** ISO 8601, with microseconds. */
   readonly time: string;
   readonly held: Held;
+  /** The major version, if an upgrade or its undo has replaced the target's system. */
+  readonly version?: number;
 }
 
 export interface Restored {
@@ -67,6 +72,10 @@ export interface Restored {
 export function rememberedPoint(model: Model, point: Point): Model {
   return { ...model, points: [...model.points, point] };
 }
+
+export const latestPoint = (model: Model, lsn: string): Point => ({
+  ...{ name: 'latest', isNamed: false, lsn, xid: '', time: '', held: heldBy(model) },
+});
 
 /** Models a restore that has not been accepted yet and can still be undone. */
 export function restoredTo(model: Model, point: Point, isByTime: boolean): Model {

@@ -75,6 +75,8 @@ export interface PlaceOptions {
   readonly template?: Template;
   /** Any cluster other than the default is a restore target, and has no publisher. */
   readonly cluster?: string;
+  /** False saves the time to start a publisher that no step uses. */
+  readonly hasPublisher?: boolean;
   /** The initial contents of the bucket. */
   readonly objects?: Objects;
   /** Existing volumes: their directories, by name. */
@@ -156,6 +158,7 @@ export class Place {
         PGSWARM_PREVIEW_PORT: String(portsOf(ports, server).preview),
         PGSWARM_PG_ROOT: process.env['PGSWARM_PG_ROOT'] ?? '/usr/lib/postgresql',
         PGSWARM_LIFE_PEERS: peers,
+        PGSWARM_LIFE_CLOCK: join(OUTSIDE, `${server}.clock`),
         PGSWARM_REMOTE_LIST_MS: String(LIST_BUCKET_EVERY_MS),
       }),
     });
@@ -166,10 +169,9 @@ export class Place {
     for (const [name, folder] of Object.entries(volumes)) symlinkSync(folder, swarm.volume(name));
     const address = network.externalAddress;
     const bucket = await Bucket.open(address, objects ?? Bucket.load(join(root, BUCKET_FILE)));
-    const outside =
-      cluster === CLUSTER
-        ? Outside.start(join(root, 'volumes/outside'), join(root, 'outside'), address)
-        : null;
+    const outside = needsPublisher(options)
+      ? Outside.start(join(root, 'volumes/outside'), join(root, 'outside'), address)
+      : null;
     if (template !== null) swarm.adopt(template.objects);
     const local = await startOperator({
       ...{ cluster, swarm, keys: new RootKeys(), port, records: template?.records ?? [] },
@@ -241,6 +243,11 @@ export class Place {
 
   shiftOperatorClock(byMs: number): void {
     this.#local.shiftClock(byMs);
+  }
+
+  /** See clock.cjs. */
+  shiftServerClock(server: string, byMs: number): void {
+    writeFileSync(join(this.root, 'outside', `${server}.clock`), String(byMs));
   }
 
   /** Triggers an immediate report from every connected server. */
@@ -429,6 +436,9 @@ function movePorts(volumes: string, by: number): void {
     }
   }
 }
+
+const needsPublisher = ({ cluster = CLUSTER, hasPublisher = true }: PlaceOptions): boolean =>
+  hasPublisher && cluster === CLUSTER;
 
 const isOfCluster = ({ name }: StoredRecord<unknown>): boolean => name !== LEADER_RECORD_NAME;
 

@@ -24,13 +24,14 @@ async function backup(life: Life, random: Random): Promise<void> {
   await backUp(life, ...method, ...on);
 }
 
-async function backUp(life: Life, ...options: readonly string[]): Promise<void> {
+async function backUp(life: Life, ...options: readonly string[]): Promise<string> {
   await life.until('any automatic backup', ({ backupUnderWay }) => backupUnderWay === null);
   const text = await life.type('backup', CLUSTER, ...options, ...WAIT);
   const taken = life.place.status()?.backups.find(({ id }) => text.includes(`Backup ${id}`));
   if (taken?.parent != null && (life.model.abandoned ?? []).length > 0) {
     life.reached.add('an incremental backup after an accepted restore');
   }
+  return /Backup (\d\w+)/.exec(text)?.[1] ?? '';
 }
 
 async function drill(life: Life): Promise<void> {
@@ -89,7 +90,41 @@ async function increment(life: Life, random: Random): Promise<void> {
   await backUp(life, '--incremental');
 }
 
-/** In a hunt, backups form chains more often than `backup` alone would make them. */
-export const INCREMENTS: Readonly<Record<string, Verb>> = {
+/** Replaces a database with its own dump, which must also have the rows of unlogged tables. */
+async function reload(life: Life, random: Random): Promise<void> {
+  const { contents } = life.model;
+  const database = random.pick(Object.keys(contents).filter((name) => name !== 'postgres'));
+  const isTemplate = random.chance(0.3);
+  if (isTemplate) await life.sql('postgres', `alter database ${database} is_template true`);
+  const id = await backUp(life, '--method', 'dump');
+  const unmark = `alter database ${database} is_template false`;
+  await life.sql('postgres', unmark);
+  await untilCopied(life, life.primary);
+  await life.place.sessions.close();
+  await life.type('load', CLUSTER, id, '--database', database, '--replace', '--yes', ...WAIT);
+  await life.sql('postgres', unmark);
+  const found = await readContents(life.place.sessions, life.primary);
+  const wrong = differences(contents, found, { needsUnloggedRows: true });
+  if (wrong.length > 0) {
+    throw new Difference(`the loaded dump differs from the model: ${wrong.join('\n')}`);
+  }
+  life.reached.add('a loaded dump');
+}
+
+/** A hunt needs chains, expired backups and loaded dumps more often than `backup` would provide them. */
+export const HUNTED_BACKUPS: Readonly<Record<string, Verb>> = {
   increment: { weight: ordinarily(6), act: increment },
+  extend: {
+    weight: ordinarily(6),
+    act: async (life) => {
+      await backUp(life, '--incremental');
+    },
+  },
+  full: {
+    weight: ordinarily(8),
+    act: async (life) => {
+      await backUp(life);
+    },
+  },
+  reload: { weight: ordinarily(3), act: reload },
 };

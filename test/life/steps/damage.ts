@@ -1,4 +1,4 @@
-/** Steps that damage a data directory, WAL or a backup, or that mislead the operator's clock. */
+/** Steps that damage a data directory, WAL or a backup, or that mislead a clock. */
 import { closeSync, openSync, readdirSync, rmdirSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -121,15 +121,21 @@ async function damageBackup(life: Life, random: Random): Promise<void> {
 }
 
 /** The wrong time lasts long enough for the retention of the servers and of the store to run. */
-async function jumpClock(life: Life, random: Random): Promise<void> {
+async function jumpClock(life: Life, random: Random, server: string | null): Promise<void> {
+  const { place } = life;
+  const shift = (days: number): void => {
+    life.say(`setting the clock of ${server ?? 'the operator'} to differ by ${days} days`);
+    if (server === null) place.shiftOperatorClock(days * DAY_MS);
+    else place.shiftServerClock(server, days * DAY_MS);
+  };
   const size = random.pick([0.05, 40, 400]);
   for (const days of random.shuffled([-size, size])) {
-    life.say(`moving the clock of the operator by ${days} days`);
-    life.place.shiftOperatorClock(days * DAY_MS);
+    shift(days);
     await pause(LIST_BUCKET_EVERY_MS * 1.2);
     life.reached.add(days < 0 ? 'a slow clock' : 'a fast clock');
   }
-  life.place.shiftOperatorClock(0);
+  shift(0);
+  if (server !== null) life.reached.add('a wrong clock on a server');
 }
 
 export const DAMAGING: Readonly<Record<string, Verb>> = {
@@ -141,5 +147,9 @@ export const DAMAGING: Readonly<Record<string, Verb>> = {
   'kill-writing': { weight: ordinarily(2), act: killWhileWriting },
   'damage-wal': { weight: ordinarily(3), act: damageWal },
   'damage-backup': { weight: ordinarily(1), act: damageBackup },
-  clock: { weight: ordinarily(2), act: jumpClock },
+  clock: { weight: ordinarily(2), act: (life, random) => jumpClock(life, random, null) },
+  'server-clock': {
+    weight: ordinarily(2),
+    act: (life, random) => jumpClock(life, random, random.pick(life.wanted.servers)),
+  },
 };

@@ -1,10 +1,17 @@
 /** A major upgrade that is accepted or undone after a commit on the new version. */
 import { type Random } from '../../sim/kernel/random';
+import { untilClaimed } from '../checks/copies';
 import { document, Difference, WAIT, type Life } from '../life';
+import { type Point } from '../model/model';
 import { CLUSTER } from '../place/place';
 import { settle } from '../settle';
 import { mark } from './marks';
+import { untilCopied } from './restores';
 import { ordinarily, type Verb } from './verb';
+import { remember } from './writes';
+
+const ofVersion = (version: number, points: readonly Point[]): readonly Point[] =>
+  points.map((point) => ({ ...point, version }));
 
 async function upgrade(life: Life, random: Random): Promise<void> {
   const { place, wanted: before, primary } = life;
@@ -21,20 +28,27 @@ async function upgrade(life: Life, random: Random): Promise<void> {
   if (code !== 0) throw new Difference(`the rehearsal of the upgrade failed:\n${text}`);
   await run();
   await settle(life);
-  const { before: contents } = await mark(life);
-  // The targets of the old version cannot be restored in place.
+  const { contents, points, abandoned = [], replaced = [] } = life.model;
   life.model = { ...life.model, points: [], abandoned: [] };
   const isAccepted = random.chance(0.5);
-  if (isAccepted) {
+  if (isAccepted || random.chance(0.7)) {
     await life.until('a backup of the new version', ({ backups }) => backups.length > 0);
-  }
+    await untilCopied(life, life.primary);
+    await remember(life);
+    await untilClaimed(life, await mark(life), [...before.servers, ...(before.keys ? [null] : [])]);
+  } else await mark(life);
   await run(isAccepted ? '--accept' : '--undo');
   life.reached.add(isAccepted ? 'an accepted upgrade' : 'an undone upgrade');
-  if (isAccepted) return;
-  life.model = { ...life.model, contents };
+  if (isAccepted) {
+    const old = ofVersion(17, [...points, ...abandoned]);
+    life.model = { ...life.model, isUpgraded: true, replaced: [...replaced, ...old] };
+    return;
+  }
+  const undone = ofVersion(18, life.model.points);
+  life.model = { ...life.model, contents, points, abandoned, replaced: [...replaced, ...undone] };
   await life.apply({ version: 17 });
 }
 
 export const UPGRADING: Readonly<Record<string, Verb>> = {
-  upgrade: { weight: ordinarily(3), act: upgrade },
+  upgrade: { weight: (model) => (model.isUpgraded ? 0 : ordinarily(8)(model)), act: upgrade },
 };

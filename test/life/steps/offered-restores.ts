@@ -3,7 +3,7 @@ import { type Random } from '../../sim/kernel/random';
 import { archiveCopy, bucketCopy, tryRestoreCopy, untilClaimed } from '../checks/copies';
 import { restoreIfOffered, windowOf } from '../checks/offers';
 import { type Life } from '../life';
-import { heldBy, restoredTo, type Point } from '../model/model';
+import { latestPoint, restoredTo } from '../model/model';
 import { settle } from '../settle';
 import { previewPoint } from './backups';
 import { mark } from './marks';
@@ -18,15 +18,7 @@ async function latest(life: Life): Promise<void> {
   const lsn = String(row.lsn);
   if (!(await restoreInPlace(life, ['--latest'], lsn))) return;
   life.reached.add('a restore to latest in place');
-  const point: Point = {
-    name: 'latest',
-    isNamed: false,
-    lsn,
-    xid: '',
-    time: '',
-    held: heldBy(life.model),
-  };
-  life.model = restoredTo(life.model, point, false);
+  life.model = restoredTo(life.model, latestPoint(life.model, lsn), false);
 }
 
 /** A time on an abandoned timeline must give the rows that clients saw at that time. */
@@ -65,7 +57,8 @@ async function clone(life: Life, random: Random): Promise<void> {
   // The oldest backup of the window replays the most WAL.
   const oldest = listed.find((each) => each.wal?.stopLsn === earliest);
   const { id, wal, on } = (random.chance(0.5) ? oldest : undefined) ?? random.pick(listed);
-  const copy = server === null ? bucketCopy(life, id) : archiveCopy(life, server, id);
+  const copy =
+    server === null ? bucketCopy(life, { backup: id }) : archiveCopy(life, server, { backup: id });
   // The list does not say whether a restore has abandoned a backup, and a tier keeps no later WAL.
   const isOffered =
     wal !== null && on.length > 0 && (wal.timeline === timeline || id === oldest?.id);

@@ -3,13 +3,14 @@ import { stateRecordName } from '../../../src/core/names';
 import { type ClusterState } from '../../../src/core/state';
 import { type Random } from '../../sim/kernel/random';
 import { eventually } from '../../support/eventually';
-import { restoreIfOffered } from '../checks/offers';
+import { isWithinBackup, restoreIfOffered } from '../checks/offers';
 import { WAIT, type Life } from '../life';
 import { accepted, restoredTo, undone, type Point } from '../model/model';
 import { CLUSTER } from '../place/place';
+import { settle } from '../settle';
 import { repair } from './damage';
 import { subscribeAnew } from './feed';
-import { whileRestored, type Verb } from './verb';
+import { ordinarily, whileRestored, type Verb } from './verb';
 
 const WAYS: readonly ((point: Point) => readonly string[])[] = [
   ({ time }) => ['--time', time],
@@ -43,17 +44,18 @@ export async function untilCopied({ place, wanted }: Life, server: string): Prom
   });
 }
 
-/** Returns false if a target that was not offered is refused. `lsn` is as in `Offer`. */
+/** Returns false if a target that was not offered is refused. The last arguments are as in `Offer`. */
 export async function restoreInPlace(
   life: Life,
   target: readonly string[],
   lsn: string | null,
+  mayRefuse?: () => boolean,
 ): Promise<boolean> {
   const { restored, unstartable } = life.model;
   if (unstartable !== undefined) life.reached.add('a restore of a primary that cannot start');
   if (restored === null) await untilCopied(life, life.primary);
   await life.place.sessions.close();
-  const isRestored = await restoreIfOffered(life, { server: life.primary, lsn }, () =>
+  const isRestored = await restoreIfOffered(life, { server: life.primary, lsn, mayRefuse }, () =>
     life.attempt('restore', CLUSTER, ...target, '--yes', ...WAIT),
   );
   if (!isRestored && (await hasRestoreTask(life))) await undo(life);
@@ -77,12 +79,37 @@ async function restore(life: Life, random: Random): Promise<void> {
   if (points.length === 0) return;
   // Favor the latest target, to cover the case where little or no WAL follows it.
   const point = random.chance(0.4) ? points.at(-1)! : random.pick(points);
+  await restoreTo(life, point, random);
+}
+
+/** Favors the targets at a boundary: those within a backup, and the most recent ones. */
+export function pickPoint(life: Life, random: Random): Point {
+  const { points } = life.model;
+  const recent = points.slice(-3);
+  const within = recent.filter(({ lsn }) => isWithinBackup(life, lsn));
+  return random.pick(
+    within.length > 0 && random.chance(0.6) ? within : random.pick([points, recent]),
+  );
+}
+
+async function restoreTo(life: Life, point: Point, random: Random): Promise<void> {
   const way = wayTo(point, random);
   if (!(await restoreInPlace(life, way, point.lsn))) return;
   // The transaction precedes the named restore point, so --xid leaves that point on the abandoned
   // timeline.
   const isNamed = point.isNamed && way[0] !== '--xid';
   life.model = restoredTo(life.model, { ...point, isNamed }, way[0] === '--time');
+}
+
+async function accept(life: Life): Promise<void> {
+  if (life.model.restored === null) return;
+  if (isWithinBackup(life, life.model.restored.point.lsn)) {
+    life.reached.add('an accepted restore to a target within a backup');
+  }
+  await life.place.sessions.close();
+  await life.type('restore', CLUSTER, '--accept', '--yes', ...WAIT);
+  life.model = accepted(life.model);
+  await subscribeAnew(life);
 }
 
 export const RESTORING: Readonly<Record<string, Verb>> = {
@@ -96,14 +123,16 @@ export const RESTORING: Readonly<Record<string, Verb>> = {
       if (life.model.restored !== null) await undo(life);
     },
   },
-  accept: {
-    weight: whileRestored(10),
-    act: async (life) => {
-      if (life.model.restored === null) return;
-      await life.place.sessions.close();
-      await life.type('restore', CLUSTER, '--accept', '--yes', ...WAIT);
-      life.model = accepted(life.model);
-      await subscribeAnew(life);
+  accept: { weight: whileRestored(10), act: accept },
+};
+
+export const REWINDING: Readonly<Record<string, Verb>> = {
+  rewind: {
+    weight: (model) => (model.points.length > 0 ? ordinarily(8)(model) : 0),
+    act: async (life, random) => {
+      await restoreTo(life, pickPoint(life, random), random);
+      await settle(life);
+      await accept(life);
     },
   },
 };

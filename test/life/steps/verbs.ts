@@ -1,8 +1,7 @@
 /** Lists all step types and selects the next step. */
-import { Random } from '../../sim/kernel/random';
+import { type Random } from '../../sim/kernel/random';
 import { type Model } from '../model/model';
-import { type Layout } from '../layout';
-import { BACKING, INCREMENTS } from './backups';
+import { BACKING, HUNTED_BACKUPS } from './backups';
 import { DAMAGING } from './damage';
 import { UPGRADING } from './major-upgrade';
 import { OFFERED_RESTORES } from './offered-restores';
@@ -12,7 +11,8 @@ import { FEEDING } from './feed';
 import { OFF_SITE } from './off-site';
 import { OVERLAPS } from './overlaps';
 import { PASSWORDS } from './passwords';
-import { RESTORING } from './restores';
+import { RESTORING, REWINDING } from './restores';
+import { SAMPLES } from './samples';
 import { SERVING } from './servers';
 import { type Verb } from './verb';
 import { COMMITTING, WRITING } from './writes';
@@ -35,44 +35,16 @@ const ORDINARY: Readonly<Record<string, Verb>> = {
 export const VERBS: Readonly<Record<string, Verb>> = {
   ...ORDINARY,
   ...COMMITTING,
-  ...INCREMENTS,
+  ...HUNTED_BACKUPS,
   ...DAMAGING,
   ...OFFERED_RESTORES,
   ...UPGRADING,
+  ...REWINDING,
+  ...SAMPLES,
 };
 
-/** Every life of a hunt can write, restore, and end a restore or an outage. */
-const HUNTED_ALWAYS = [
-  'commit',
-  'switch',
-  'restore',
-  'latest',
-  'abandoned',
-  'accept',
-  'undo',
-  'repair',
-];
-const HUNTED_SOMETIMES = [
-  ...['fill', 'checkpoint', 'backup', 'increment', 'preview', 'clone', 'kill'],
-  ...Object.keys(DAMAGING),
-];
-
-/**
- * Lists the steps from which a life draws. A hunt leaves out about half of them in each life, because
- * a sequence of several particular steps is much more likely among few.
- */
-export function listVerbs(layout: Layout | null, seed: number): readonly string[] {
-  if (layout === null) return Object.keys(ORDINARY);
-  const random = new Random(seed).fork('verbs');
-  const optional = [
-    ...HUNTED_SOMETIMES,
-    ...(layout.servers > 1 ? ['switchover'] : []),
-    // This step commits while the old primary is down, which may need it as a synchronous standby.
-    ...(layout.servers > 1 && layout.durability !== 'required' ? ['failover'] : []),
-    ...(layout.version === 17 ? ['upgrade'] : []),
-  ];
-  return [...new Set([...HUNTED_ALWAYS, ...optional.filter(() => random.chance(0.5))])];
-}
+/** The steps from which a life draws outside a hunt. */
+export const ORDINARY_VERBS = Object.keys(ORDINARY);
 
 /** A step, written as `restore.4711` on the command line. */
 export interface Step {

@@ -13,6 +13,7 @@ import {
 } from '../model/writes';
 import { withMark } from '../model/marks';
 import { heldBy, rememberedPoint } from '../model/model';
+import { mark } from './marks';
 import { ordinarily, type Verb } from './verb';
 
 async function write(life: Life, name: WriteName, random: Random): Promise<void> {
@@ -155,8 +156,38 @@ export const WRITING: Readonly<Record<string, Verb>> = {
   },
 };
 
+const ROW_CHANGES = ['insert', 'update', 'delete'] as const;
+
+/**
+ * Hours of an application's work, with several recovery targets. Each burst changes few of the tables, so
+ * that later WAL does not overwrite every page that a backup got wrong.
+ */
+async function traffic(life: Life, random: Random): Promise<void> {
+  for (let count = 0; count < 3; count += 1) await write(life, 'table', random);
+  if (random.chance(0.3)) await writes(life, random);
+  for (let burst = 0; burst < 3; burst += 1) {
+    if (random.chance(burst === 0 ? 0.9 : 0.15)) await maintain(life, random);
+    for (let count = random.integer(1, 2); count > 0; count -= 1) {
+      await write(life, random.pick(ROW_CHANGES), random);
+    }
+    await remember(life);
+  }
+  await mark(life);
+}
+
+/** Does what autovacuum and the checkpointer would do in that time. */
+async function maintain(life: Life, random: Random): Promise<void> {
+  for (const [database, { tables }] of Object.entries(life.model.contents)) {
+    const names = Object.keys(tables).filter(() => random.chance(0.6));
+    if (names.length > 0) await life.sql(database, `vacuum ${names.join()}`);
+  }
+  await life.sql('app', 'select pg_switch_wal()');
+  await life.sql('app', 'checkpoint');
+}
+
 /** In a hunt, every write is followed by a recovery target, so that most restores abandon one. */
 export const COMMITTING: Readonly<Record<string, Verb>> = {
+  traffic: { weight: ordinarily(6), act: traffic },
   commit: {
     weight: ordinarily(12),
     act: async (life, random) => {
