@@ -50,7 +50,7 @@ const VERSION_SENSITIVE = words(`
   rejoin backup instance logical-slots logical-replication-switchover import load-file load-properties restore-in-place
   tablespaces-restored settings standby-timeline contents restore-subscriptions restore-summaries
   incremental logical-replication declared roles every-parameter parameter-forms diverged-wal
-  rewind-after-crash fill-segment major-upgrade-obstacles monitoring activity hba-lines
+  rewind-after-crash fill-segment major-upgrade-obstacles monitoring activity hba-lines wal-check
 `);
 
 /** These test features that PostgreSQL 15 lacks. */

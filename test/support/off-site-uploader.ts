@@ -137,6 +137,7 @@ export class Uploader {
         ...DATABASE,
         revision: this.archive.revision,
         inventory: this.archive.inventory,
+invalidVersions: this.archive.invalidVersions,
         otherFiles: this.archive.otherFiles,
         locationOf: this.archive.locationOf.bind(this.archive),
         locate: this.archive.locate.bind(this.archive),

@@ -65,6 +65,7 @@ export async function openWalUploader(archive: ArchiveStore): Promise<{
       revision: '0',
       inventory: archive.inventory,
       otherFiles: [],
+      invalidVersions: [],
       histories: () => ({}),
     },
     ...{

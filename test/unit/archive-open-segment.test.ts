@@ -47,10 +47,10 @@ describe('the open segment', () => {
   });
   afterEach(async () => await rm(place, { recursive: true }));
 
-  const store = (): Pick<
-    ConstructorParameters<typeof OpenSegmentCopier>[0]['store'],
-    'directory' | 'has'
-  > => ({
+  const store = (): ConstructorParameters<typeof OpenSegmentCopier>[0]['store'] => ({
+    checker: null,
+    isInvalid: () => false,
+    noteDamage: () => Promise.resolve(),
     directory,
     has: (file) => whole.includes('segment' in file ? file.segment : `history ${file.timeline}`),
   });

@@ -9,13 +9,14 @@ import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { type PeerClient } from '../../src/adapters/control/peer-client';
 import { truncateFileHash } from '../../src/core/archive/stored-files';
-import { formatSegmentName } from '../../src/core/archive/wal-files';
+import { formatSegmentName, parseWalSegmentName } from '../../src/core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../src/core/errors';
 import { type Reason } from '../../src/core/reasons';
 import { Archive } from '../../src/instance/archive/archive';
 import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 import { eventually } from '../support/eventually';
 import { archive as ranges } from './archive-world';
+import { buildWal } from '../support/wal-segments';
 
 const DATABASE = { systemIdentifier: '7575', segmentBytes: 1024 ** 2 };
 const LAST = 9;
@@ -33,7 +34,8 @@ describe('archive repair', () => {
       Promise.resolve({ ...DATABASE, ranges: ranges([1, 0, LAST]), histories: {} }),
     openArchived: (_, { file }) => {
       fetched.push(file);
-      const bytes = Buffer.alloc(DATABASE.segmentBytes, file);
+      const bytes = buildWal(DATABASE, parseWalSegmentName(file, DATABASE.segmentBytes)!)
+        .segments[0]!;
       const hash = truncateFileHash(createHash('sha256').update(bytes).digest('hex'));
       return Promise.resolve({ stored: `${file}-${hash}`, stream: Readable.from([bytes]) });
     },

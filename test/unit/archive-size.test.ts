@@ -87,6 +87,7 @@ describe('a large archive', () => {
         },
       },
       backups: () => [],
+      checksRecords: false,
       log: createLogger({ silent: true }),
     });
     archive.compression = 'none';

@@ -1014,6 +1014,13 @@ const CASES: readonly Case[] = [
     rule: 'backup-missing',
   },
   {
+    name: 'WAL after the newest backup is damaged on every server',
+    situation: withReport(pair, 'pg1', {
+      archive: { ...ARCHIVE, window: BROKEN, damagedSegment: '000000010000000000000005' },
+    }),
+    rule: 'backup-missing',
+  },
+  {
     name: 'a requested backup runs on the standby',
     situation: withState(pair, { backup: { request: REQUEST, begun: null } }),
     rule: 'backup-begin',

@@ -6,10 +6,8 @@ import sinon from 'sinon';
 import { errorMessage } from '../../src/core/errors';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { OpenSegmentArchiver } from '../../src/instance/archive/open-segment-archiver';
-import {
-  listPartialSegments,
-  getOpenSegmentDirectory,
-} from '../../src/instance/archive/open-segment';
+import { listPartialSegments } from '../../src/instance/archive/open-segment';
+import { getOpenSegmentDirectory } from '../../src/instance/archive/salvage';
 
 const segmentBytes = 1024 ** 2;
 const HISTORY = '1\t0/100100\tno recovery target specified\n';

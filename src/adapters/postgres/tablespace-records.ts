@@ -10,13 +10,16 @@
  * field.
  */
 import {
-  WAL_ALIGNMENT_BYTES,
+  alignWalOffset,
   WAL_LONG_PAGE_HEADER,
   WAL_PAGE_FLAGS,
   WAL_PAGE_HEADER,
   WAL_RECORD_HEADER,
+  WAL_RECORD_TYPES,
 } from '../../core/postgres/wal-layout';
 import { type Tablespace } from './tablespaces';
+import { computeRecordChecksum } from '../../core/archive/segment-scanner';
+import { CRC32C_START, updateCrc32c, viewOf } from '../../core/postgres/crc32c';
 
 /** The result of scanning one segment. */
 export interface TablespaceScanResult {
@@ -28,15 +31,6 @@ export interface TablespaceScanResult {
   readonly unfinished: Buffer | null;
 }
 
-/**
- * Identifies a WAL switch record (`RM_XLOG_ID`, `XLOG_SWITCH`), which is always the last record in
- * its segment.
- */
-const SWITCH = { manager: 0, info: 0x40 };
-/** Identifies a CREATE TABLESPACE record (`RM_TBLSPC_ID`, `XLOG_TBLSPC_CREATE`). */
-const CREATE = { manager: 5, info: 0 };
-/** Selects the high four bits of `xl_info`, whose meaning depends on the resource manager. */
-const INFO_MASK = 0xf0;
 /**
  * The reserved block IDs (`XLR_BLOCK_ID_*`). In a WAL record, the optional replication origin and
  * transaction ID come before the main data length.
@@ -66,7 +60,7 @@ export function stripTablespaceLocations(
   const { position: first, left } = headerAt(segment, 0);
   const rest = collect(segment, { at: first, left, pageBytes });
   if (before !== null && left > 0) refuseCreate(joinPieces(segment, rest.pieces, before));
-  for (let at = aligned(rest.end); at < segment.length;) {
+  for (let at = alignWalOffset(rest.end); at < segment.length;) {
     if (at % pageBytes === 0) {
       if (segment.readUInt16LE(at + WAL_PAGE_HEADER.magicAt) !== magic) break;
       at = headerAt(segment, at).position;
@@ -80,10 +74,10 @@ export function stripTablespaceLocations(
     }
     if (state === 'whole' && isSmall) {
       const record = joinPieces(segment, pieces);
-      if (hasRecordType(record, SWITCH)) break;
+      if (hasRecordType(record, WAL_RECORD_TYPES.switch)) break;
       tablespaces.push(...stripLocation(segment, pieces, record));
     }
-    at = aligned(end);
+    at = alignWalOffset(end);
   }
   return { tablespaces, unfinished: null };
 }
@@ -168,16 +162,16 @@ function writeRecord(segment: Buffer, pieces: readonly Piece[], record: Buffer):
   }
 }
 
-const hasRecordType = (record: Buffer, { manager, info }: typeof CREATE): boolean =>
-  record[WAL_RECORD_HEADER.managerAt] === manager &&
-  ((record[WAL_RECORD_HEADER.infoAt] ?? 0) & INFO_MASK) === info;
+const hasRecordType = (record: Buffer, type: number): boolean =>
+  record.length >= WAL_RECORD_HEADER.bytes &&
+  (record.readUInt16LE(WAL_RECORD_HEADER.infoAt) & WAL_RECORD_TYPES.mask) === type;
 
 /**
  * Whether the record is a CREATE TABLESPACE record with a valid checksum. Corrupt records are
  * ignored because PostgreSQL never replays them.
  */
 const isCreate = (record: Buffer): boolean =>
-  hasRecordType(record, CREATE) &&
+  hasRecordType(record, WAL_RECORD_TYPES.createTablespace) &&
   record.readUInt32LE(WAL_RECORD_HEADER.checksumAt) === computeChecksum(record);
 
 /**
@@ -198,26 +192,8 @@ function clearLocation(record: Buffer): readonly Tablespace[] {
   return location === '' ? [] : [{ oid, location }];
 }
 
-const aligned = (position: number): number =>
-  Math.ceil(position / WAL_ALIGNMENT_BYTES) * WAL_ALIGNMENT_BYTES;
-
-/** The CRC-32C polynomial in reflected form (port/pg_crc32c_sb8.c). */
-const POLYNOMIAL = 0x82f63b78;
-const TABLE = Uint32Array.from({ length: 256 }, (_, byte) => {
-  let value = byte;
-  for (let bit = 0; bit < 8; bit += 1) value = (value >>> 1) ^ (value & 1 ? POLYNOMIAL : 0);
-  return value;
-});
-
-/**
- * Computes the CRC over the data, then over the header up to the checksum field (xloginsert.c,
- * `XLogRecordAssemble`).
- */
 function computeChecksum(record: Buffer): number {
-  const { bytes, checksumAt } = WAL_RECORD_HEADER;
-  let value = 0xffffffff;
-  for (const part of [record.subarray(bytes), record.subarray(0, checksumAt)]) {
-    for (const byte of part) value = (value >>> 8) ^ (TABLE[(value ^ byte) & 0xff] ?? 0);
-  }
-  return (value ^ 0xffffffff) >>> 0;
+  const view = viewOf(record);
+  const data = updateCrc32c(CRC32C_START, view, WAL_RECORD_HEADER.bytes, record.length);
+  return computeRecordChecksum(view, data) >>> 0;
 }

@@ -95,6 +95,12 @@ export function formatSegmentName({ timeline, number }: WalSegment, segmentBytes
 export const segmentNameAtLsn = (timeline: number, lsn: Lsn, segmentBytes: number): string =>
   formatSegmentName({ timeline, number: segmentNumberAtLsn(lsn, segmentBytes) }, segmentBytes);
 
+export const segmentFile = (segment: WalSegment, segmentBytes: number): WalFile => ({
+  kind: 'segment',
+  timeline: segment.timeline,
+  segment: formatSegmentName(segment, segmentBytes),
+});
+
 export const nextSegment = ({ timeline, number }: WalSegment): WalSegment => ({
   timeline,
   number: number + 1,

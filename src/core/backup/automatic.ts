@@ -13,7 +13,7 @@ const PAUSE_AFTER_FAILURE_MS = 3_600_000;
 /** A switchover or a restart can interrupt the backup. */
 const RETRIES = 2;
 
-/** Returns the backup to take if the cluster is known to have no restorable one. */
+/** Returns the backup to take if it is known that no backup can restore the cluster's current state. */
 export function findAutomaticBackup(view: ClusterView): BackupRequest | null {
   const { spec, situation } = view;
   const schedules = spec.backup.schedules.filter(({ suspend }) => !suspend);
@@ -23,14 +23,11 @@ export function findAutomaticBackup(view: ClusterView): BackupRequest | null {
     (isUploaded || endsWithAbandonedChain(view)
       ? ({ method: 'base', server: null } as const)
       : schedules[0]);
-  if (model === undefined || !isSettled(view) || isPausing(view)) return null;
-  const { method, server } = model;
-  if (method === 'dump' ? listUsableBackups(view).length > 0 : mayHaveRestorableBackup(view)) {
-    return null;
-  }
+  if (!isSettled(view) || isPausing(view)) return null;
+  const source = chooseMissingBackup(view, model);
+  if (source === null) return null;
   return {
-    method,
-    server,
+    ...source,
     incremental: false,
     format: 'tar',
     bytesPerSecondMax: null,
@@ -39,6 +36,23 @@ export function findAutomaticBackup(view: ClusterView): BackupRequest | null {
     retries: RETRIES,
     at: situation.now,
   };
+}
+
+type BackupSource = Pick<BackupRequest, 'method' | 'server'>;
+
+function chooseMissingBackup(
+  view: ClusterView,
+  model: BackupSource | undefined,
+): BackupSource | null {
+  // A standby's backup would start at its last restartpoint, which can precede the damage.
+  if (view.primary?.report?.archive?.damagedSegment !== undefined) {
+    return { method: 'base', server: view.primary.name };
+  }
+  if (model === undefined) return null;
+  const { method, server } = model;
+  const exists =
+    method === 'dump' ? listUsableBackups(view).length > 0 : mayHaveRestorableBackup(view);
+  return exists ? null : { method, server };
 }
 
 function isPausing({ state: { lastBackup, lastRestore }, situation }: ClusterView): boolean {

@@ -31,6 +31,8 @@ export interface ArchiveReport {
   readonly behindMs?: number;
   /** The first WAL file in a gap that could not be repaired; absent if there is no such gap. */
   readonly missingFile?: string;
+  /** A damaged segment after the newest backup, of which no server is known to have an intact copy. */
+  readonly damagedSegment?: string;
   /** The servers whose retained WAL is all in this archive too. Absent before 0.4.0. */
   readonly hasWalOf?: readonly string[];
 }

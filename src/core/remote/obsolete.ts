@@ -1,5 +1,5 @@
 /** Decides which uploads can be deleted because other objects in the store supersede them. */
-import { parseWalSegmentName, segmentStartLsn } from '../archive/wal-files';
+import { formatWalFileName, parseWalSegmentName, segmentStartLsn } from '../archive/wal-files';
 import { isSegmentInTimelineHistory } from '../archive/lineage-segments';
 import { compareLsn, lagBytes } from '../postgres/lsn';
 import { type OffSiteCoverage, type OffSiteStoreContents } from './coverage';
@@ -9,9 +9,11 @@ import {
   getUploadContentHash,
   isSameUpload,
   isUploadComplete,
+  isUploadReadable,
   type FileUpload,
   type OffSiteStoreIndex,
 } from './store-index';
+import { type StoredWalFile } from '../archive/stored-files';
 
 export interface ObsoleteUploads {
   readonly runs: readonly FileUpload[];
@@ -33,6 +35,25 @@ export function findSupersededUploads(index: OffSiteStoreIndex, entry: string): 
     .filter((run) => getUploadContentHash(run) === getUploadContentHash(replacement))
     .filter((run) => !isUploadComplete(run) || run.key === 'old' || run.damagedPart !== null);
   return { runs, replacement };
+}
+
+export const listUploadsOfVersion = (
+  index: OffSiteStoreIndex,
+  { file, hash }: StoredWalFile,
+): readonly FileUpload[] =>
+  index.runs(formatWalFileName(file)).filter((run) => getUploadContentHash(run) === hash);
+
+/** Finds the uploads of a segment with invalid records, provided that its intact version is stored. */
+export function findReplacedInvalidUploads(
+  index: OffSiteStoreIndex,
+  invalid: StoredWalFile,
+  intact: StoredWalFile | undefined,
+): ObsoleteUploads {
+  if (intact === undefined || intact.hash === invalid.hash) return NONE;
+  const replacement = listUploadsOfVersion(index, intact).find(isUploadReadable);
+  return replacement === undefined
+    ? NONE
+    : { runs: listUploadsOfVersion(index, invalid), replacement };
 }
 
 /**

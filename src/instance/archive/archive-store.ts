@@ -6,11 +6,22 @@
  *       wal/<subdirectory>/<file>-<hash>[.zst|.lz4|.gz]
  *       incoming/     incomplete files, deleted whenever the archive is opened
  *       corrupt/      files that failed verification, kept for inspection
+ *       invalid/      segments that match their hash, but have invalid pages or records
  *
  * A file is written to `incoming`, synced and renamed, and its directory is synced, before it is
  * acknowledged. After a crash, it is therefore either complete or absent.
  */
-import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
+import {
+  mkdir,
+  open,
+  readdir,
+  rename,
+  rm,
+  stat,
+  statfs,
+  writeFile,
+  type FileHandle,
+} from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 import { syncDirectory, syncFile } from '../../adapters/postgres/durable-files';
@@ -38,6 +49,9 @@ import {
   explainVolumeError,
   isReadError,
 } from './volume-errors';
+import { damageNoteFile } from '../../core/archive/damaged-wal';
+import { moveDurably, salvageSegment } from './salvage';
+import { SegmentChecker, type SegmentCheckerOptions } from './segment-checker';
 
 export interface ArchiveStoreOptions {
   /** Mount point of the archive volume. */
@@ -54,6 +68,8 @@ export interface ArchiveStoreOptions {
    * `pg_rewind` can copy the segment from another server.
    */
   readonly mayDiffer: (file: WalFile) => boolean;
+  /** If absent, only hashes are verified. This suffices for an archive that receives no new WAL. */
+  readonly recordCheck?: Pick<SegmentCheckerOptions, 'mayBeUnfinished'>;
   /** Called after a corrupt file has been quarantined. */
   readonly onCorrupt: (stored: StoredWalFile, because: string) => void;
 }
@@ -68,15 +84,22 @@ export interface WalFileLocation {
   readonly path: string;
 }
 
+type PutResult = 'stored' | 'present' | 'damaged';
+
 const DISAPPEARED = 'the file is missing';
 const WAL = 'wal';
 const INCOMING = 'incoming';
 const CORRUPT = 'corrupt';
+const INVALID = 'invalid';
+const DAMAGE_NOTE =
+  'This is not a backup. WAL was written up to this position, but a copy of it was damaged.\n';
 
 export class ArchiveStore {
   readonly directory: string;
   readonly losses: LostWalFileTracker;
+  readonly checker: SegmentChecker | null;
   compression: Compression;
+  #invalid: readonly StoredWalFile[] = [];
   readonly #options: ArchiveStoreOptions;
   #catalogue: WalCatalogue;
   /** The current or completed directory scan. Null forces a rescan before the next operation. */
@@ -87,7 +110,7 @@ export class ArchiveStore {
   /** The latest operation on each file, used to serialize access to that file. */
   readonly #fileOperations = new Map<string, Promise<unknown>>();
   /** Writes in progress in `incoming`. */
-  readonly #writing = new Set<Promise<void>>();
+  readonly #writing = new Set<Promise<unknown>>();
   #puts = 0;
   #scanCount = 0;
 
@@ -97,6 +120,11 @@ export class ArchiveStore {
     this.losses = new LostWalFileTracker(options.segmentBytes);
     this.directory = join(options.volume, options.systemIdentifier);
     this.compression = options.compression;
+    const { recordCheck } = options;
+    this.checker =
+      recordCheck === undefined
+        ? null
+        : new SegmentChecker({ ...options, ...recordCheck, locate: (file) => this.locate(file) });
   }
 
   /** Scans the archive. `put`, `get` and `remove` do this implicitly. */
@@ -109,9 +137,10 @@ export class ArchiveStore {
 
   /**
    * Archives the file at `path`. Returns `present` if it is already archived with identical
-   * content, and throws `ArchiveConflict` if the content differs.
+   * content, and throws `ArchiveConflict` if the content differs. A `damaged` segment is kept outside
+   * the inventory. This is not an error, because it must not hold up later WAL.
    */
-  async put(file: WalFile, path: string): Promise<'stored' | 'present'> {
+  async put(file: WalFile, path: string): Promise<PutResult> {
     const name = formatWalFileName(file);
     return await this.#withFileLock(name, async () => {
       const source = await openSource(path);
@@ -141,7 +170,7 @@ export class ArchiveStore {
   }
 
   /**
-   * Returns whether a file exists and matches its checksum. A damaged file is quarantined, and an
+   * Returns whether a file exists and is intact. A damaged file is quarantined, and an
    * intact file that the user has copied into the archive is added to the catalogue.
    */
   async verify(stored: StoredWalFile): Promise<boolean> {
@@ -153,6 +182,36 @@ export class ArchiveStore {
         async () => await this.#verify(stored),
       );
     });
+  }
+
+  /** Removes a segment from the inventory, because a different version has proved to be the intact one. */
+  async invalidate(stored: StoredWalFile, because: string): Promise<void> {
+    await this.#withFileLock(formatWalFileName(stored.file), async () => {
+      if (this.#catalogue.includes(stored)) await this.#setAside(this.locationOf(stored), because);
+    });
+  }
+
+  /** Records that a damaged segment had `bytes` of WAL, so that no restore silently ends earlier. */
+  async noteDamage(file: WalFile, bytes: number): Promise<void> {
+    const note = file.kind === 'segment' ? damageNoteFile(file, bytes) : null;
+    if (note === null || this.has(note)) return;
+    await this.#withTemporaryFile(note, async (path) => {
+      await writeFile(path, DAMAGE_NOTE, { mode: 0o600 });
+      await this.put(note, path);
+    });
+  }
+
+  /** The versions of segments that have invalid pages or records, even if they have been replaced. */
+  get invalidVersions(): readonly StoredWalFile[] {
+    return this.#invalid.filter(
+      ({ file, hash }) => !this.#catalogue.find(file).some((each) => each.hash === hash),
+    );
+  }
+
+  /** Whether the archive has only invalid versions of a complete segment. */
+  isInvalid(file: WalFile): boolean {
+    const name = formatWalFileName(file);
+    return !this.has(file) && this.#invalid.some((each) => formatWalFileName(each.file) === name);
   }
 
   async folders(): Promise<string[]> {
@@ -263,6 +322,7 @@ export class ArchiveStore {
     this.#catalogue = await WalCatalogue.read(join(this.directory, WAL), segmentBytes, isReadOnly);
     this.#scanCount += 1;
     await this.losses.read(join(this.directory, CORRUPT), (file) => this.has(file));
+    this.#invalid = await this.losses.read(join(this.directory, INVALID), (file) => this.has(file));
     this.#wasOpened = true;
   }
 
@@ -287,42 +347,99 @@ export class ArchiveStore {
     }
   }
 
-  async #putOpened(file: WalFile, source: FileHandle, path: string): Promise<'stored' | 'present'> {
+  async #putOpened(file: WalFile, source: FileHandle, path: string): Promise<PutResult> {
     try {
       if (await this.#isAlreadyArchived(file, source, path)) return 'present';
-      await this.#store(file, source);
-      return 'stored';
+      const stored = await this.#store(file, source);
+      if (!this.has(file)) await this.#salvage(stored);
+      return this.has(file) ? 'stored' : 'damaged';
     } catch (error) {
       throw isReadError(error) ? unreadableSourceError(path, error) : error;
     }
   }
 
-  async #store(file: WalFile, from: FileHandle): Promise<void> {
+  async #store(file: WalFile, from: FileHandle): Promise<StoredWalFile> {
     const writing = this.#write(file, from);
     this.#writing.add(writing);
     try {
-      await writing;
+      return await writing;
     } finally {
       this.#writing.delete(writing);
     }
   }
 
-  async #write(file: WalFile, from: FileHandle): Promise<void> {
-    this.#puts += 1;
-    const temporary = join(this.directory, INCOMING, `${formatWalFileName(file)}.${this.#puts}`);
-    const { compression } = this;
-    try {
-      const sha256 = await writeSynced(temporary, from, compression);
+  async #write(file: WalFile, from: FileHandle): Promise<StoredWalFile> {
+    const { compression, checker } = this;
+    return await this.#withTemporaryFile(file, async (path) => {
+      const scanner = checker?.createScanner(file) ?? null;
+      const sha256 = await writeSynced(path, from, compression, (chunk) => scanner?.push(chunk));
       const stored = { file, hash: truncateFileHash(sha256), compression };
-      await this.#ensureSubdirectory(walSubdirectory(file));
-      await rename(temporary, this.#pathOf(stored));
-      await syncDirectory(dirname(this.#pathOf(stored)));
-      this.#catalogue.add(stored);
-      this.losses.forget(file);
-    } catch (error) {
-      await rm(temporary, { force: true }).catch(() => undefined);
-      throw error;
+      const add = async (): Promise<void> => {
+        await this.#ensureSubdirectory(walSubdirectory(file));
+        await rename(path, this.#pathOf(stored));
+        await syncDirectory(dirname(this.#pathOf(stored)));
+        this.#catalogue.add(stored);
+        this.losses.forget(file);
+      };
+      if (checker === null || scanner === null) await add();
+      else {
+        const damage = await checker.admit(stored, scanner.finish(), add);
+        if (damage !== null) await this.#setAside({ stored, path }, damage.because);
+      }
+      return stored;
+    });
+  }
+
+  async #withTemporaryFile<T>(file: WalFile, work: (path: string) => Promise<T>): Promise<T> {
+    this.#puts += 1;
+    const path = join(this.directory, INCOMING, `${formatWalFileName(file)}.${this.#puts}`);
+    try {
+      return await work(path);
+    } finally {
+      // A leftover file is deleted when the archive is next opened.
+      await rm(path, { force: true }).catch(() => undefined);
     }
+  }
+
+  async #setAside({ stored, path }: WalFileLocation, because: string): Promise<void> {
+    const destination = this.#invalidPathOf(stored);
+    await moveDurably(path, destination);
+    this.#catalogue.remove(stored);
+    this.#invalid = [
+      ...this.#invalid.filter((each) => this.#invalidPathOf(each) !== destination),
+      stored,
+    ];
+    if (!this.has(stored.file)) this.losses.add(stored.file, 'damaged');
+    this.#options.onCorrupt(stored, because);
+  }
+
+  /** Repairs a segment that has been set aside, or else keeps its valid part and notes the damage. */
+  async #salvage(stored: StoredWalFile): Promise<void> {
+    const { checker } = this;
+    const { file } = stored;
+    const { segmentBytes } = this.#options;
+    await this.#withTemporaryFile(file, async (path) => {
+      const extraction = {
+        path: this.#invalidPathOf(stored),
+        stored,
+        destination: path,
+        segmentBytes,
+      };
+      if (checker === null || (await extractWalFile(extraction)) !== null) return;
+      if (!(await salvageSegment(this.directory, checker, { file, path }))) return;
+      const repaired = await open(path, 'r');
+      await this.#store(file, repaired).finally(async () => await repaired.close());
+    });
+    if (!this.has(file)) await this.noteDamage(file, segmentBytes);
+  }
+
+  /** Whether a different version of a file is explained by damage rather than by a second writer. */
+  async #isDamagedVersion(file: WalFile, path: string, hash: string): Promise<boolean> {
+    if (this.#invalid.some((each) => each.hash === hash)) return true;
+    const damage = await this.checker?.checkFiles([{ file, path }]);
+    if (damage?.suspects.length !== 0) return false;
+    this.#options.onCorrupt({ file, hash, compression: 'none' }, damage.because);
+    return true;
   }
 
   /**
@@ -337,13 +454,19 @@ export class ArchiveStore {
     if (same === undefined) {
       const others = await this.#filterExisting(known);
       if (others.length === 0 || this.#options.mayDiffer(file)) return false;
+      // The archived version can be the damaged one. Its repair can produce this version.
+      if (this.checker !== null) for (const other of others) await this.#verify(other);
+      if (!others.some((other) => this.#catalogue.includes(other))) {
+        return await this.#isAlreadyArchived(file, source, path);
+      }
+      if (await this.#isDamagedVersion(file, path, hash)) return true;
       throw archiveConflictError(others, { path, hash, archive: this.directory });
     }
     if (!(await pathExists(this.#pathOf(same)))) {
       this.#catalogue.remove(same);
       return false;
     }
-    if (!(await this.#verify(same))) return false;
+    if (!(await this.#verify(same))) return await this.#isAlreadyArchived(file, source, path);
     // Sync the file and its directory, because they may not be durable yet. A user may have copied
     // the file here, or the process that stored it may have been killed before it synced the
     // directory.
@@ -385,11 +508,19 @@ export class ArchiveStore {
       // A file that is not in the catalogue was either deleted by retention or is still being
       // copied in by the user, so it is not quarantined.
       if (this.#catalogue.includes(stored)) await this.#reject(stored, because);
+      return false;
+    }
+    const damage = (await this.checker?.checkStored({ stored, path })) ?? null;
+    if (damage !== null) {
+      // The note comes first, because nothing would repeat it after a crash.
+      await this.noteDamage(stored.file, this.#options.segmentBytes);
+      await this.#setAside({ stored, path }, damage.because);
+      if (!this.has(stored.file)) await this.#salvage(stored);
     } else if (!this.has(stored.file)) {
       this.#catalogue.add(stored);
       this.losses.forget(stored.file);
     }
-    return because === null;
+    return damage === null;
   }
 
   async #describeMissingFile(error: unknown, path: string): Promise<string> {
@@ -457,6 +588,10 @@ export class ArchiveStore {
     }
   }
 
+  #invalidPathOf(stored: StoredWalFile): string {
+    return join(this.directory, INVALID, formatStoredWalFileName(stored));
+  }
+
   #pathOf(stored: StoredWalFile): string {
     return join(this.directory, WAL, walSubdirectory(stored.file), formatStoredWalFileName(stored));
   }
@@ -467,14 +602,12 @@ async function writeSynced(
   path: string,
   from: FileHandle,
   compression: Compression,
+  onRead: (chunk: Buffer) => void,
 ): Promise<string> {
   const to = await open(path, 'wx', 0o600);
   try {
-    const { sha256 } = await copyAndHashInput({
-      from,
-      to,
-      filter: getCompressCommand(compression),
-    });
+    const filter = getCompressCommand(compression);
+    const { sha256 } = await copyAndHashInput({ from, to, filter }, onRead);
     await to.sync();
     return sha256;
   } finally {

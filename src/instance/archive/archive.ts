@@ -3,7 +3,7 @@
  * missing files with the archives of its peers.
  */
 import { createReadStream } from 'node:fs';
-import { mkdir, rm, stat } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { type Server } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -30,6 +30,7 @@ import {
   parseWalFileName,
   formatWalFileName,
   type WalFile,
+  type WalSegment,
 } from '../../core/archive/wal-files';
 import { extendWindowWithPartialWal } from '../../core/archive/window-report';
 import { type WalRetentionDecision } from '../../core/retention/wal';
@@ -74,9 +75,15 @@ import {
 } from './wal-socket';
 import { workerInterval } from '../workers/interval';
 import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
-import { findTimelineHistory, type TimelineHistory } from '../../core/replication/timelines';
+import {
+  findTimelineHistory,
+  newestTimelineHistory,
+  parseTimelineHistory,
+  type TimelineHistory,
+} from '../../core/replication/timelines';
 import { type VolumeSpace } from '../../core/storage/types';
 import { ScrubPosition } from './scrub-position';
+import { findBlockingDamage, mayBeUnfinished } from '../../core/archive/damaged-wal';
 
 export interface ArchiveOptions {
   /** Mount point of the archive volume. */
@@ -90,6 +97,8 @@ export interface ArchiveOptions {
   readonly backups: () => readonly BaseBackup[];
   /** The recorder for archive metrics. If absent, no metrics are recorded. */
   readonly meter?: ArchiveMetricsRecorder;
+  /** False if the segments are placeholders, as in benchmarks. */
+  readonly checksRecords?: false;
   readonly log: Log;
 }
 
@@ -101,6 +110,7 @@ export interface WalArchiveReader extends DatabaseSystemIdentity {
   readonly revision: string;
   readonly inventory: SegmentInventory;
   readonly otherFiles: ArchiveStore['otherFiles'];
+  readonly invalidVersions: ArchiveStore['invalidVersions'];
   readonly locationOf: ArchiveStore['locationOf'];
   readonly locate: ArchiveStore['locate'];
   readonly verify: ArchiveStore['verify'];
@@ -134,6 +144,8 @@ const PREPARE_MAX_MS = 1500;
 const ARCHIVED_POLL_MS = 50;
 /** Timeout for archiving at shutdown. Docker kills the container after its stop grace period. */
 const FINISH_MAX_MS = 2000;
+/** How long the peers have to offer an intact copy before a damaged segment is reported. */
+const REPLACEMENT_WAIT_MS = 3 * MAINTENANCE_INTERVAL_MS;
 const FETCH_TIMEOUT_MS = 60_000;
 /**
  * How long WAL restores may be suspended during a switchover. The limit is short because standbys
@@ -145,6 +157,8 @@ const RESTORE_SUSPENSION_MAX_MS = 3000;
 type WithholdReason = 'detached' | 'promoting' | 'switchover';
 
 export class Archive implements WalRetentionPort {
+  /** Makes the primary complete its current segment. Returns null on failure. */
+  switchWal: (() => Promise<unknown>) | null = null;
   readonly #options: ArchiveOptions;
   readonly #peers: PeerArchives;
   readonly #histories: TimelineHistoryCache;
@@ -159,6 +173,7 @@ export class Archive implements WalRetentionPort {
   readonly #growth = new GrowthRateEstimator(GROWTH_KNOWN_AFTER_MS);
   #window: RecoveryWindowReport | null = null;
   #gap: TrackedArchiveGap | null = null;
+  #damage: { readonly file: string | null; readonly sinceMs: number } = { file: null, sinceMs: 0 };
   #walEnd: () => WalEndPosition | null = () => null;
   readonly #withheld = new Set<WithholdReason>();
   #suspensionTimer: NodeJS.Timeout | null = null;
@@ -327,6 +342,7 @@ export class Archive implements WalRetentionPort {
       revision,
       inventory,
       otherFiles,
+      invalidVersions: parts.store.invalidVersions,
       locationOf: (stored) => parts.store.locationOf(stored),
       locate: (file) => parts.store.locate(file),
       verify: async (stored) => await parts.store.verify(stored),
@@ -489,6 +505,7 @@ export class Archive implements WalRetentionPort {
     const deadlineMs = performance.now() + maxMs;
     while (file !== null && performance.now() < deadlineMs) {
       if (this.#components?.store.has(file) === true) return true;
+      if (this.#components?.store.isInvalid(file) === true && !this.#peers.hasPeers) return false;
       await pause(ARCHIVED_POLL_MS);
     }
     return false;
@@ -513,6 +530,7 @@ export class Archive implements WalRetentionPort {
         has: (file) => store.has(file),
       }),
       ...(isPersistentArchiveGap(this.#gap) ? { missingFile: this.#gap.file } : {}),
+      ...this.#reportDamage(this.#components),
       behindMs: openSegmentArchiver.measureLagMs(this.#walEnd()),
       hasWalOf: this.#repair.copiedPeers,
     };
@@ -636,12 +654,17 @@ export class Archive implements WalRetentionPort {
   #createComponents(database: DatabaseSystemIdentity): ArchiveComponents {
     const { volume, walDirectory, spoolDirectory, meter, log } = this.#options;
     const { segmentBytes } = database;
-    const store = new ArchiveStore({
+    const recordCheck = {
+      mayBeUnfinished: async (segment: WalSegment): Promise<boolean> =>
+        await this.#mayBeUnfinished(segment, store, segmentBytes),
+    };
+    const store: ArchiveStore = new ArchiveStore({
       ...database,
       volume,
       compression: this.#compression,
       mayDiffer: (file) =>
         file.kind === 'partial' || !this.#histories.isInHistory(file, segmentBytes),
+      ...(this.#options.checksRecords === false ? {} : { recordCheck }),
       onCorrupt: (stored, because) => {
         const file = formatStoredWalFileName(stored);
         log.error('Dropped a WAL file from the archive because it is corrupt or missing on disk', {
@@ -666,6 +689,7 @@ export class Archive implements WalRetentionPort {
       store,
       archiver,
       histories,
+      switchWal: async () => await this.switchWal?.(),
       walDirectory,
       segmentBytes,
     });
@@ -680,6 +704,58 @@ export class Archive implements WalRetentionPort {
         new ScrubPosition(join(store.directory, 'scrub-position'), log),
       ),
     };
+  }
+
+  /** A standby archives the last segment of a timeline before the history file that ends it. */
+  async #mayBeUnfinished(
+    segment: WalSegment,
+    store: ArchiveStore,
+    segmentBytes: number,
+  ): Promise<boolean> {
+    const { walDirectory } = this.#options;
+    const names = await readdir(walDirectory).catch(fallbackIfNotFound([]));
+    const name =
+      names
+        .filter((each) => each.endsWith('.history'))
+        .toSorted()
+        .at(-1) ?? '';
+    const timeline = parseWalFileName(name)?.timeline ?? 0;
+    let newest = newestTimelineHistory(this.#histories.all);
+    if (timeline > newest.timeline) {
+      newest = {
+        timeline,
+        history: parseTimelineHistory(await readFile(join(walDirectory, name), 'utf8')),
+      };
+    }
+    // Until the archived history files have been loaded, the decision is left to the scrubber.
+    const archived = store.historyFiles().at(-1)?.file.timeline ?? 0;
+    return (
+      archived > Math.max(newest.timeline, segment.timeline) ||
+      mayBeUnfinished(segment, newest, segmentBytes)
+    );
+  }
+
+  #reportDamage({ store, database }: ArchiveComponents): Pick<ArchiveReport, 'damagedSegment'> {
+    const damaged = this.damaged();
+    const file =
+      damaged.length === 0
+        ? null
+        : findBlockingDamage(
+            {
+              segmentBytes: database.segmentBytes,
+              backups: this.#options.backups(),
+              inventory: mergeSegmentInventories(
+                store.inventory,
+                ...this.#peers.walInventories.map(({ ranges }) => ranges),
+              ),
+            },
+            damaged,
+            newestTimelineHistory(this.#histories.all),
+          );
+    if (file !== this.#damage.file) this.#damage = { file, sinceMs: performance.now() };
+    const isWaiting =
+      this.#peers.hasPeers && performance.now() - this.#damage.sinceMs < REPLACEMENT_WAIT_MS;
+    return file === null || isWaiting ? {} : { damagedSegment: file };
   }
 
   #createPeerFetcher(database: DatabaseSystemIdentity): WalRestorerOptions['fetchFromPeer'] {

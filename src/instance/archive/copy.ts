@@ -3,8 +3,16 @@
  * command (a filter). Memory use is independent of the file size, and buffers are reused.
  */
 import { createHash } from 'node:crypto';
-import { type FileHandle } from 'node:fs/promises';
-import { CompressionProcess, isCompressionProcessError, type CompressionCommand } from './filters';
+import { once } from 'node:events';
+import { open, type FileHandle } from 'node:fs/promises';
+import { spawnChild } from '../../adapters/child-process/spawn';
+import { type Compression } from '../../core/archive/stored-files';
+import {
+  CompressionProcess,
+  getDecompressCommand,
+  isCompressionProcessError,
+  type CompressionCommand,
+} from './filters';
 
 /**
  * The chunk size is large enough to amortize call overhead, but small enough not to block the event
@@ -33,9 +41,15 @@ export async function computeFileDigest(file: FileHandle): Promise<FileDigest> {
   return digest.result;
 }
 
-export async function copyAndHashInput(copying: FileCopyOptions): Promise<FileDigest> {
+export async function copyAndHashInput(
+  copying: FileCopyOptions,
+  onRead?: ChunkHandler,
+): Promise<FileDigest> {
   const digest = new DigestBuilder();
-  await copy(copying, (chunk) => digest.update(chunk));
+  await copy(copying, (chunk) => {
+    digest.update(chunk);
+    onRead?.(chunk);
+  });
   return digest.result;
 }
 
@@ -44,6 +58,35 @@ export async function copyAndHashOutput(copying: FileCopyOptions): Promise<FileD
   if (copying.filter === null) return await copyAndHashInput(copying);
   await copy(copying, () => undefined);
   return await computeFileDigest(copying.to);
+}
+
+/** Yields a part of a file. A chunk is valid only until the next one is requested. */
+export async function* readFileRange(
+  path: string,
+  from = 0,
+  to = Infinity,
+): AsyncGenerator<Buffer> {
+  const file = await open(path, 'r');
+  try {
+    yield* readChunks(file, from, to);
+  } finally {
+    await file.close();
+  }
+}
+
+/** Yields a file's contents. They end early if the decompressor fails, so the caller must verify them. */
+export async function* readDecompressed(
+  path: string,
+  compression: Compression,
+): AsyncGenerator<Buffer> {
+  const [program, ...options] = getDecompressCommand(compression) ?? [];
+  if (program === undefined) {
+    yield* readFileRange(path);
+    return;
+  }
+  const child = spawnChild(program, [...options, path], { stdio: ['ignore', 'pipe', 'ignore'] });
+  await once(child, 'spawn');
+  yield* child.stdout as AsyncIterable<Buffer>;
 }
 
 class DigestBuilder {
@@ -109,14 +152,15 @@ async function writeWhole(to: FileHandle, chunk: Buffer): Promise<void> {
 const bufferPool: Buffer[] = [];
 
 /**
- * Yields a file's chunks from offset 0, reading one chunk ahead. A chunk is valid only until the
+ * Yields a file's chunks, reading one chunk ahead. A chunk is valid only until the
  * next one is requested.
  */
-async function* readChunks(file: FileHandle): AsyncGenerator<Buffer> {
+async function* readChunks(file: FileHandle, from = 0, to = Infinity): AsyncGenerator<Buffer> {
   let [ready, next] = [acquireBuffer(), acquireBuffer()];
-  let position = 0;
+  let position = from;
   const read = (into: Buffer): Promise<number> => {
-    const bytes = file.read(into, 0, CHUNK_BYTES, position).then(({ bytesRead }) => bytesRead);
+    const length = Math.min(CHUNK_BYTES, to - position);
+    const bytes = file.read(into, 0, length, position).then(({ bytesRead }) => bytesRead);
     // Avoid an unhandled rejection. The error is thrown when the chunk is requested.
     bytes.catch(() => undefined);
     return bytes;

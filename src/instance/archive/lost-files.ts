@@ -3,7 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { createSegmentInventory } from '../../core/archive/inventory';
 import { type SegmentInventory } from '../../core/archive/types';
-import { parseStoredWalFileName } from '../../core/archive/stored-files';
+import { parseStoredWalFileName, type StoredWalFile } from '../../core/archive/stored-files';
 import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 
 type Cause = 'damaged' | 'deleted';
@@ -18,13 +18,16 @@ export class LostWalFileTracker {
 
   /**
    * Reads the file names in the quarantine directory and records each file as damaged, unless it
-   * has been replaced.
+   * has been replaced. Returns all the files.
    */
-  async read(quarantine: string, isReplaced: (file: WalFile) => boolean): Promise<void> {
-    for (const name of await readdir(quarantine).catch(fallbackIfNotFound([]))) {
-      const file = parseStoredWalFileName(name)?.file;
-      if (file !== undefined && !isReplaced(file)) this.add(file, 'damaged');
-    }
+  async read(
+    quarantine: string,
+    isReplaced: (file: WalFile) => boolean,
+  ): Promise<readonly StoredWalFile[]> {
+    const names = await readdir(quarantine).catch(fallbackIfNotFound([]));
+    const files = names.flatMap((name) => parseStoredWalFileName(name) ?? []);
+    for (const { file } of files) if (!isReplaced(file)) this.add(file, 'damaged');
+    return files;
   }
 
   add(file: WalFile, cause: Cause): void {

@@ -21,12 +21,18 @@ import { maxLsn, compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type ArchiveStore } from './archive-store';
 import { type Archiver, type ArchivingFailure } from './archiver';
 import { type TimelineHistoryCache } from './histories';
-import { OpenSegmentCopier, type OpenSegmentCopierOptions } from './open-segment';
+import {
+  OpenSegmentCopier,
+  type OpenSegmentCopierOptions,
+  type OpenSegmentDamage,
+} from './open-segment';
 
 export interface OpenSegmentArchiverOptions extends OpenSegmentCopierOptions {
-  readonly store: Pick<ArchiveStore, 'directory' | 'has' | 'open' | 'put'>;
+  readonly store: OpenSegmentCopierOptions['store'] & Pick<ArchiveStore, 'open' | 'put'>;
   readonly archiver: Pick<Archiver, 'state' | 'isQuiet' | 'archiveReadyFiles'>;
   readonly histories: Pick<TimelineHistoryCache, 'tryLoad'>;
+  /** Makes the primary complete its current segment. Returns null on failure. */
+  readonly switchWal?: () => Promise<unknown>;
 }
 
 /** A WAL position and a time (ISO 8601) at which the server had reached it. */
@@ -36,6 +42,8 @@ export interface TimestampedWalPosition extends WalEndPosition {
 
 /** The assumed age of an observed LSN. The LSN is polled only once a second. */
 const OBSERVED_AGO_MS = 1500;
+/** A standby can report a position shortly before its file has that WAL. */
+const DAMAGE_CERTAIN_AFTER_MS = 5000;
 
 export class OpenSegmentArchiver {
   readonly #options: OpenSegmentArchiverOptions;
@@ -43,6 +51,8 @@ export class OpenSegmentArchiver {
   /** The timeline whose history files are known to be archived. */
   #archivedTimeline = 1;
   #unarchived: readonly WalPositionSample[] = [];
+  #damage: (OpenSegmentDamage & { readonly sinceMs: number }) | null = null;
+  #switchedSegment: string | null = null;
   #failure: ArchivingFailure | null = null;
   #observed: TimestampedWalPosition | null = null;
   #copied: TimestampedWalPosition | null = null;
@@ -119,7 +129,7 @@ export class OpenSegmentArchiver {
     try {
       await this.#options.store.open();
       await this.#archiveHistories(end.timeline);
-      await this.#segment.follow(end);
+      await this.#handleDamage(await this.#segment.follow(end));
       if (this.#segment.end?.lsn === end.lsn) this.#copied = observed;
       // Do not wait for PostgreSQL's archiver, which sleeps for up to a minute after a failure.
       else await this.#options.archiver.archiveReadyFiles();
@@ -132,6 +142,25 @@ export class OpenSegmentArchiver {
       this.#failure = { file: end.lsn, reason, message: errorMessage(error), sinceMs };
       throw error;
     }
+  }
+
+  /**
+   * Throws if the damage lasts. The segment is then completed, because only a complete segment can be
+   * replaced from another server, and no later WAL is archived before that.
+   */
+  async #handleDamage(damage: OpenSegmentDamage | null): Promise<void> {
+    if (damage?.file.segment !== this.#damage?.file.segment) {
+      this.#damage = damage === null ? null : { ...damage, sinceMs: performance.now() };
+    }
+    if (this.#damage === null) return;
+    const { file, bytes, because, sinceMs } = this.#damage;
+    if (performance.now() - sinceMs < DAMAGE_CERTAIN_AFTER_MS) return;
+    await this.#options.store.noteDamage(file, bytes);
+    if (this.#switchedSegment !== file.segment && (await this.#options.switchWal?.()) != null) {
+      this.#switchedSegment = file.segment;
+    }
+    const message = `could not archive open WAL segment ${file.segment}: ${because}. Check the data volume and the kernel log`;
+    throw new OperatingError('transient', 'WalDamaged', message);
   }
 
   /**
@@ -164,7 +193,8 @@ export class OpenSegmentArchiver {
     );
     if (failure === null && store.has({ kind: 'segment', timeline, segment })) return lsn;
     const open = this.#segment.end;
-    const whole = lastArchived?.file ?? '';
+    const isInvalid = store.isInvalid({ kind: 'segment', timeline, segment });
+    const whole = isInvalid ? '' : (lastArchived?.file ?? '');
     return maxLsn([
       open?.timeline === timeline ? open.lsn : null,
       parseWalFileName(whole)?.timeline === timeline

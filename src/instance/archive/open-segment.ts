@@ -6,7 +6,7 @@
  *
  * The file holds the part of the segment written so far. Replay ends at the first incomplete
  * record, so a truncated copy is valid up to that point. The copy is deleted after the complete
- * segment has been archived.
+ * segment has been archived. It stops growing at a damaged record.
  */
 import {
   mkdir,
@@ -16,7 +16,8 @@ import {
   rename,
   rm,
   stat,
-  type FileHandle,
+  truncate,
+  writeFile,
 } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -33,37 +34,54 @@ import {
 } from '../../core/archive/wal-files';
 import { lagBytes } from '../../core/postgres/lsn';
 import { type ArchiveStore } from './archive-store';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { OperatingError } from '../../core/errors';
 import { listWalFilesReadyToArchive } from './ready-files';
 import { explainVolumeError } from './volume-errors';
+import {
+  beginCheckedWal,
+  extendCheckedWal,
+  readBestVersion,
+  readWal,
+  type CheckedWal,
+} from './open-segment-source';
+import { getOpenSegmentDirectory } from './salvage';
+import { advanceLsn } from '../../core/restore/later-wal';
 
 export interface OpenSegmentCopierOptions {
-  readonly store: Pick<ArchiveStore, 'directory' | 'has'>;
+  readonly store: Pick<ArchiveStore, 'directory' | 'has' | 'isInvalid' | 'checker' | 'noteDamage'>;
   /** The path of the `pg_wal` directory. */
   readonly walDirectory: string;
   readonly segmentBytes: number;
 }
 
 /** The partial copy of the open segment. */
-interface Copy {
+interface Copy extends CheckedWal {
   readonly name: string;
   readonly timeline: number;
-  readonly bytes: number;
-  /** The CRC-32 and modification time after the last write, used to detect damage. */
-  readonly checksum: number;
+  /** The modification time after the last write, used to detect damage. */
   readonly mtimeMs: number;
   /** The range of the last write, until it has been compared with `pg_wal` a second time. */
   readonly unconfirmed?: { readonly from: number; readonly checksumBefore: number } | null;
 }
 
-type Fingerprint = Pick<Copy, 'checksum' | 'mtimeMs' | 'unconfirmed'>;
+type SegmentFile = Extract<WalFile, { kind: 'segment' }>;
+
+export interface OpenSegmentDamage {
+  readonly file: SegmentFile;
+  /** The amount of WAL that the segment should contain. */
+  readonly bytes: number;
+  readonly because: string;
+}
+
+const fileOf = ({ name, timeline }: Pick<Copy, 'name' | 'timeline'>): SegmentFile => ({
+  kind: 'segment',
+  timeline,
+  segment: name,
+});
 
 const VERIFY_EVERY_MS = 60_000;
-const OPEN = 'open';
+const DAMAGE_RETRY_MS = 2000;
 const NEW = '.new';
-const CHUNK_BYTES = 1024 * 1024;
-
-export const getOpenSegmentDirectory = (archive: string): string => join(archive, OPEN);
 
 export class OpenSegmentCopier {
   readonly #options: OpenSegmentCopierOptions;
@@ -72,6 +90,7 @@ export class OpenSegmentCopier {
   #lastCopy: (Copy & { readonly end: WalEndPosition }) | null = null;
   #end: WalEndPosition | null = null;
   #verifiedAtMs = performance.now();
+  #retriedAtMs = -Infinity;
 
   constructor(options: OpenSegmentCopierOptions) {
     this.#options = options;
@@ -84,7 +103,7 @@ export class OpenSegmentCopier {
 
   /** The current partial copy, or null if there is none. */
   get copied(): { readonly name: string; readonly path: string; readonly bytes: number } | null {
-    if (this.#copy === null) return null;
+    if (this.#copy === null || this.#copy.bytes === 0) return null;
     const { name, bytes } = this.#copy;
     return {
       name,
@@ -102,34 +121,64 @@ export class OpenSegmentCopier {
   }
 
   /** Copies and syncs new WAL up to `end`. Does nothing while earlier segments await archiving. */
-  async follow(end: WalEndPosition): Promise<void> {
+  async follow(end: WalEndPosition): Promise<OpenSegmentDamage | null> {
     const { store, segmentBytes } = this.#options;
     const { timeline, lsn } = end;
     const number = segmentNumberBeforeLsn(lsn, segmentBytes);
     const name = formatSegmentName({ timeline, number }, segmentBytes);
     const bytes = lagBytes(lsn, segmentStartLsn(number, segmentBytes));
-    const file = parseWalFileName(name);
-    if (file === null || store.has(file)) return;
+    const file = fileOf({ name, timeline });
+    if (store.has(file) || store.isInvalid(file)) return null;
     const before = this.#copy?.name === name ? this.#copy : null;
-    if (before === null && (await this.#mustWait(name, bytes))) return;
+    if (before === null && (await this.#mustWait(name, bytes))) return null;
     try {
-      if (before === null || !(await this.#isIntact(before)) || !(await this.#confirm(before))) {
-        const copy = { name, timeline, bytes, ...(await this.#begin(name, bytes)) };
-        await this.#removeSuperseded(copy);
-        this.#copy = copy;
-      } else if (before.bytes < bytes) {
-        this.#copy = { name, timeline, bytes, ...(await this.#append(before, bytes)) };
-      } else {
-        this.#copy = { ...before, unconfirmed: null };
-        return;
-      }
+      this.#copy = await this.#update(before, file, bytes);
     } catch (error) {
       this.#copy = null;
       const attempted = `could not store open WAL segment ${name}`;
       throw explainVolumeError(error, { attempted, archive: store.directory });
     }
-    this.#end = end;
-    this.#lastCopy = { ...this.#copy, end };
+    const { bytes: copied, damage: because } = this.#copy;
+    this.#end =
+      copied === bytes
+        ? end
+        : { timeline, lsn: advanceLsn(segmentStartLsn(number, segmentBytes), copied) };
+    this.#lastCopy = { ...this.#copy, end: this.#end };
+    return because === null ? null : { file, bytes, because };
+  }
+
+  async #update(before: Copy | null, file: SegmentFile, bytes: number): Promise<Copy> {
+    if (before !== null && (await this.#isIntact(before))) {
+      if (before.damage !== null) {
+        if (!(await this.#canPassDamage(before, bytes))) return before;
+      } else if (await this.#confirm(before)) {
+        return before.bytes < bytes
+          ? await this.#append(before, bytes)
+          : { ...before, unconfirmed: null };
+      }
+    }
+    const copy = await this.#begin(file, bytes);
+    await this.#removeSuperseded(copy);
+    return copy;
+  }
+
+  /** Damage can disappear, because PostgreSQL writes its current page repeatedly. */
+  async #canPassDamage(copy: Copy, bytes: number): Promise<boolean> {
+    if (performance.now() - this.#retriedAtMs < DAMAGE_RETRY_MS) return false;
+    this.#retriedAtMs = performance.now();
+    const file = fileOf(copy);
+    const { store } = this.#options;
+    const checked = await extendCheckedWal(
+      store,
+      beginCheckedWal(store, file),
+      this.#read(file, bytes),
+    );
+    return checked.bytes > copy.bytes;
+  }
+
+  #read(file: SegmentFile, bytes: number): AsyncIterable<Buffer> {
+    const { store, walDirectory } = this.#options;
+    return readBestVersion(store, { file, path: join(walDirectory, file.segment) }, bytes);
   }
 
   /**
@@ -157,9 +206,10 @@ export class OpenSegmentCopier {
     await this.verify();
     const copy = this.#lastCopy;
     if (copy === null || this.#end !== null) return;
-    const { name, timeline, bytes, checksum, end } = copy;
-    if (this.#options.store.has({ kind: 'segment', timeline, segment: name })) return;
-    this.#lastCopy = { ...copy, ...(await this.#begin(name, bytes, checksum)) };
+    const { bytes, checksum, end } = copy;
+    const { store } = this.#options;
+    if (store.has(fileOf(copy)) || store.isInvalid(fileOf(copy))) return;
+    this.#lastCopy = { ...(await this.#begin(fileOf(copy), bytes, checksum)), end };
     this.#end = end;
   }
 
@@ -182,13 +232,12 @@ export class OpenSegmentCopier {
    */
   async #confirm({ name, bytes, checksum, unconfirmed }: Copy): Promise<boolean> {
     if (unconfirmed == null) return true;
-    const source = await openWal(join(this.#options.walDirectory, name));
-    try {
-      const range = { name, from: unconfirmed.from, to: bytes };
-      return (await copyRange(source, null, range, unconfirmed.checksumBefore)) === checksum;
-    } finally {
-      await source.close();
+    let current = unconfirmed.checksumBefore;
+    const path = join(this.#options.walDirectory, name);
+    for await (const chunk of readWal(path, unconfirmed.from, bytes)) {
+      current = crc32(chunk, current);
     }
+    return current === checksum;
   }
 
   /**
@@ -199,14 +248,19 @@ export class OpenSegmentCopier {
   async #mustWait(name: string, bytes: number): Promise<boolean> {
     const { store, walDirectory } = this.#options;
     const ready = await listWalFilesReadyToArchive(walDirectory);
-    if (ready.some((file) => file.kind === 'segment' && !store.has(file))) return true;
+    if (
+      ready.some((file) => file.kind === 'segment' && !store.has(file) && !store.isInvalid(file))
+    ) {
+      return true;
+    }
     const known = await stat(join(getOpenSegmentDirectory(store.directory), name)).catch(
       fallbackIfNotFound(null),
     );
     return known !== null && known.size > bytes;
   }
 
-  async #begin(name: string, bytes: number, expectedChecksum?: number): Promise<Fingerprint> {
+  async #begin(file: SegmentFile, bytes: number, expectedChecksum?: number): Promise<Copy> {
+    const { segment: name, timeline } = file;
     const folder = getOpenSegmentDirectory(this.#options.store.directory);
     // Do not create parent directories, because an archive directory that has disappeared must not
     // be recreated.
@@ -215,41 +269,52 @@ export class OpenSegmentCopier {
     });
     const temporary = join(folder, `${name}${NEW}`);
     await rm(temporary, { force: true });
-    const fingerprint = await this.#copyInto(temporary, 'wx', { name, from: 0, to: bytes });
-    if (expectedChecksum !== undefined && fingerprint.checksum !== expectedChecksum) {
+    const empty = { name, timeline, ...beginCheckedWal(this.#options.store, file) };
+    const copy = await this.#copyInto(temporary, 'wx', empty, this.#read(file, bytes));
+    if (expectedChecksum !== undefined && copy.checksum !== expectedChecksum) {
       const message = `could not repair the archived copy of open WAL segment ${name}: the file in pg_wal has changed. Do not restore from this archive until the server is streaming again`;
       throw new OperatingError('transient', 'WalFileUnreadable', message);
     }
+    if (copy.damage !== null) await this.#noteIfShortened(file, copy.bytes);
     await rename(temporary, join(folder, name));
     await syncDirectory(folder);
     await syncDirectory(this.#options.store.directory);
-    return fingerprint;
+    return copy;
   }
 
-  async #append({ name, bytes: from, checksum }: Copy, to: number): Promise<Fingerprint> {
-    const path = join(getOpenSegmentDirectory(this.#options.store.directory), name);
-    return await this.#copyInto(path, 'r+', { name, from, to }, checksum);
+  /** The length of a damaged copy, for example from an earlier release, is proof of later WAL. */
+  async #noteIfShortened(file: SegmentFile, bytes: number): Promise<void> {
+    const { store } = this.#options;
+    const path = join(getOpenSegmentDirectory(store.directory), file.segment);
+    const known = await stat(path).catch(fallbackIfNotFound(null));
+    if (known !== null && known.size > bytes) await store.noteDamage(file, known.size);
+  }
+
+  async #append(copy: Copy, to: number): Promise<Copy> {
+    const { store, walDirectory } = this.#options;
+    const path = join(getOpenSegmentDirectory(store.directory), copy.name);
+    return await this.#copyInto(
+      path,
+      'r+',
+      copy,
+      readWal(join(walDirectory, copy.name), copy.bytes, to),
+    );
   }
 
   async #copyInto(
     path: string,
     flags: 'wx' | 'r+',
-    range: { readonly name: string; readonly from: number; readonly to: number },
-    checksumBefore = 0,
-  ): Promise<Fingerprint> {
-    const source = await openWal(join(this.#options.walDirectory, range.name));
+    before: Omit<Copy, 'mtimeMs'>,
+    chunks: AsyncIterable<Buffer>,
+  ): Promise<Copy> {
+    const target = await open(path, flags, 0o600);
     try {
-      const target = await open(path, flags, 0o600);
-      try {
-        const checksum = await copyRange(source, target, range, checksumBefore);
-        await target.sync();
-        const unconfirmed = { from: range.from, checksumBefore };
-        return { checksum, unconfirmed, mtimeMs: (await target.stat()).mtimeMs };
-      } finally {
-        await target.close();
-      }
+      const progress = await extendCheckedWal(this.#options.store, before, chunks, target);
+      await target.sync();
+      const unconfirmed = { from: before.bytes, checksumBefore: before.checksum };
+      return { ...before, ...progress, unconfirmed, mtimeMs: (await target.stat()).mtimeMs };
     } finally {
-      await source.close();
+      await target.close();
     }
   }
 
@@ -259,48 +324,13 @@ export class OpenSegmentCopier {
     const folder = getOpenSegmentDirectory(store.directory);
     for (const name of await readdir(folder)) {
       const file = parseWalFileName(name);
-      if (name === own) continue;
+      if (name === own || (file !== null && store.isInvalid(file))) continue;
       if (file !== null && !isOpenSegmentObsolete(file, timeline, (each) => store.has(each))) {
         continue;
       }
       await rm(join(folder, name), { force: true });
     }
   }
-}
-
-async function openWal(path: string): Promise<FileHandle> {
-  try {
-    return await open(path, 'r');
-  } catch (error) {
-    const message = `could not archive open WAL segment ${path}: ${errorMessage(error)}`;
-    throw new OperatingError('transient', 'WalFileUnreadable', message, error);
-  }
-}
-
-/**
- * Copies a byte range, or only reads it if there is no target. Returns the CRC-32 of the target file from its start to the end of that
- * range.
- */
-async function copyRange(
-  source: FileHandle,
-  target: FileHandle | null,
-  { from, to, name }: { readonly from: number; readonly to: number; readonly name: string },
-  checksumBefore = 0,
-): Promise<number> {
-  let checksum = checksumBefore;
-  const chunk = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, to - from));
-  for (let at = from; at < to;) {
-    const { bytesRead } = await source.read(chunk, 0, Math.min(chunk.length, to - at), at);
-    if (bytesRead === 0) {
-      throw new Error(`could not copy WAL segment ${name}: unexpected end of file at offset ${at}`);
-    }
-    for (let done = 0; target !== null && done < bytesRead;) {
-      done += (await target.write(chunk, done, bytesRead - done, at + done)).bytesWritten;
-    }
-    checksum = crc32(chunk.subarray(0, bytesRead), checksum);
-    at += bytesRead;
-  }
-  return checksum;
 }
 
 /** A partial copy of a segment that has not been archived in full. */
@@ -335,22 +365,12 @@ export async function listPartialSegments(
 
 /** Pads a partial copy with zeros, because PostgreSQL accepts only full-size segments. */
 export async function padPartialSegment(
-  { path, bytes, file }: PartialSegment,
+  { path, bytes }: PartialSegment,
   destination: string,
   segmentBytes: number,
 ): Promise<void> {
-  const source = await open(path, 'r');
-  try {
-    const temporary = `${destination}.new`;
-    const target = await open(temporary, 'w', 0o600);
-    try {
-      await copyRange(source, target, { name: formatWalFileName(file), from: 0, to: bytes });
-      await target.truncate(segmentBytes);
-    } finally {
-      await target.close();
-    }
-    await rename(temporary, destination);
-  } finally {
-    await source.close();
-  }
+  const temporary = `${destination}.new`;
+  await writeFile(temporary, readWal(path, 0, bytes), { mode: 0o600 });
+  await truncate(temporary, segmentBytes);
+  await rename(temporary, destination);
 }

@@ -5,9 +5,18 @@ import { pipeline } from 'node:stream/promises';
 import { areHistoriesEqual } from '../../core/archive/compact-histories';
 import { type PeerClient } from '../../adapters/control/peer-client';
 import { type Log } from '../../adapters/log';
-import { containsSegment } from '../../core/archive/inventory';
+import {
+  containsSegment,
+  createSegmentInventory,
+  subtractSegmentInventory,
+} from '../../core/archive/inventory';
 import { parseStoredWalFileName } from '../../core/archive/stored-files';
-import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
+import {
+  parseWalSegmentName,
+  formatWalFileName,
+  type WalFile,
+  type WalSegment,
+} from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type ArchivedWalInventory } from '../../core/protocol';
 import { extractWalFile } from './extract';
@@ -19,9 +28,13 @@ export interface DatabaseSystemIdentity {
   readonly segmentBytes: number;
 }
 
+/** How long a peer's damaged segment is ignored. The peer may have replaced it after that. */
+const IGNORE_DAMAGED_MS = 10 * 60_000;
+
 export class PeerArchives {
   readonly #client: Pick<PeerClient, 'listArchive' | 'openArchived'>;
   readonly #log: Pick<Log, 'warn'>;
+  #damaged: readonly { peer: string; segment: WalSegment; untilMs: number }[] = [];
   #names: readonly string[] = [];
   #walInventories = new Map<string, ArchivedWalInventory>();
 
@@ -41,6 +54,15 @@ export class PeerArchives {
   /** Discards the cached listings, including those that are still being fetched. */
   forget(): void {
     this.#walInventories = new Map();
+    this.#damaged = [];
+  }
+
+  /** Omits a segment from the next listings of a peer that has not noticed the damage. */
+  ignoreDamaged(peer: string, segment: WalSegment): void {
+    this.#damaged = [
+      ...this.#damaged,
+      { peer, segment, untilMs: performance.now() + IGNORE_DAMAGED_MS },
+    ];
   }
 
   /**
@@ -51,6 +73,7 @@ export class PeerArchives {
   async refresh({ systemIdentifier }: DatabaseSystemIdentity): Promise<readonly string[]> {
     const errors: string[] = [];
     const inventories = this.#walInventories;
+    this.#damaged = this.#damaged.filter(({ untilMs }) => untilMs > performance.now());
     const refreshOne = async (peer: string): Promise<void> => {
       try {
         const holdings = await this.#client.listArchive(peer);
@@ -58,7 +81,9 @@ export class PeerArchives {
           // Keep unchanged histories, so that results derived from them remain cached.
           const { histories = {} } = inventories.get(peer) ?? {};
           const isSame = areHistoriesEqual(histories, holdings.histories);
-          inventories.set(peer, isSame ? { ...holdings, histories } : holdings);
+          const damaged = this.#damaged.flatMap((each) => (each.peer === peer ? each.segment : []));
+          const ranges = subtractSegmentInventory(holdings.ranges, createSegmentInventory(damaged));
+          inventories.set(peer, { ...holdings, ranges, ...(isSame ? { histories } : {}) });
         }
       } catch (error) {
         const isDown = error instanceof OperatingError && error.code === 'PeerUnknown';
@@ -67,6 +92,10 @@ export class PeerArchives {
     };
     await Promise.all(this.#names.map(refreshOne));
     return errors;
+  }
+
+  get hasPeers(): boolean {
+    return this.#names.length > 0;
   }
 
   get walInventories(): readonly ArchivedWalInventory[] {
@@ -88,9 +117,10 @@ export class PeerArchives {
       destination,
     }: { readonly database: DatabaseSystemIdentity; readonly destination: string },
     signal: AbortSignal,
+    peers = this.#names,
   ): Promise<PeerFetchResult> {
     let isCertain = true;
-    for (const peer of this.#names) {
+    for (const peer of peers) {
       const holdings = this.#walInventories.get(peer);
       if (holdings === undefined) isCertain = false;
       if (holdings === undefined || !peerHasFile(holdings, file, database)) continue;

@@ -1,18 +1,20 @@
 /** Repairs the local archive by fetching missing files from peers. */
-import { rm } from 'node:fs/promises';
+import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
 import { createTimeoutSignal } from '../../adapters/timeout';
-import { intersectSegmentInventories } from '../../core/archive/inventory';
+import { intersectSegmentInventories, mergeSegmentInventories } from '../../core/archive/inventory';
 import { type SegmentInventory } from '../../core/archive/types';
 import { findMissingWalFiles, iterateMissingWalFiles } from '../../core/archive/missing-files';
-import { formatWalFileName, type WalFile } from '../../core/archive/wal-files';
+import { formatWalFileName, parseWalSegmentName, type WalFile } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { type WalRetentionDecision } from '../../core/retention/wal';
 import { type ArchiveStore } from './archive-store';
 import { type TimelineHistoryCache } from './histories';
 import { type DatabaseSystemIdentity, type PeerArchives } from './peer-archives';
 import { type PeerFetchResult } from './restorer';
+import { computeFileDigest } from './copy';
+import { type WalSource } from './segment-checker';
 
 export interface ArchiveRepairerOptions {
   readonly spoolDirectory: string;
@@ -84,7 +86,11 @@ export class ArchiveRepairer {
       retentionCutoffs: this.#retentionCutoffs ?? [],
     });
     const missing = this.#retentionCutoffs === null ? [] : segments;
-    const due = intersectSegmentInventories(missing, this.#previouslyMissing);
+    const overdue = mergeSegmentInventories(
+      this.#previouslyMissing,
+      store.losses.segments('damaged'),
+    );
+    const due = intersectSegmentInventories(missing, overdue);
     this.#compareWithPeers(missing, due);
     const untilMs = performance.now() + REPAIR_MAX_MS;
     let first: string | null = null;
@@ -112,25 +118,81 @@ export class ArchiveRepairer {
     this.#comparedPeers = listings.map(([peer]) => peer);
   }
 
+  /** Tries each peer until one has an intact copy. */
   async #fetchFile(
     file: WalFile,
-    { store, database }: RepairTarget,
+    target: RepairTarget,
     signal: AbortSignal,
   ): Promise<PeerFetchResult> {
-    const { spoolDirectory, peers, histories, log } = this.#options;
-    const name = formatWalFileName(file);
-    // Two passes can run at the same time, so each download needs its own file.
-    const destination = join(spoolDirectory, `${name}.${(this.#downloads += 1)}.repair`);
-    try {
-      const answer = await peers.fetch(file, { database, destination }, signal);
-      if (answer !== 'fetched') return answer;
-      if ((await store.put(file, destination)) === 'stored') {
-        log.info('Fetched a missing WAL file from a peer', { file: name });
+    const { peers, spoolDirectory } = this.#options;
+    const { store, database } = target;
+    const segment = parseWalSegmentName(formatWalFileName(file), database.segmentBytes);
+    const answers = new Set<PeerFetchResult>();
+    for (const peer of peers.walInventoriesByPeer.keys()) {
+      const paths: string[] = [];
+      const download: Download = async (each) => {
+        // Two passes can run at the same time, so each download needs its own file.
+        const path = join(
+          spoolDirectory,
+          `${formatWalFileName(each)}.${(this.#downloads += 1)}.repair`,
+        );
+        paths.push(path);
+        const answer = await peers.fetch(each, { database, destination: path }, signal, [peer]);
+        answers.add(answer);
+        return answer === 'fetched' ? { file: each, path } : null;
+      };
+      try {
+        const source = await download(file);
+        if (source === null) continue;
+        if (await this.#store(source, store, download)) return 'fetched';
+        if (segment !== null && !answers.has('unreachable')) peers.ignoreDamaged(peer, segment);
+      } finally {
+        for (const path of paths) await rm(path, { force: true });
       }
-      await histories.load(store, file, destination);
-      return answer;
-    } finally {
-      await rm(destination, { force: true });
     }
+    return answers.has('unreachable') ? 'unreachable' : 'absent';
   }
+
+  /** Returns false if the file is damaged. */
+  async #store(source: WalSource, store: ArchiveStore, download: Download): Promise<boolean> {
+    const { histories, log } = this.#options;
+    const { file, path } = source;
+    let result = await store.put(file, path);
+    if (result === 'damaged' && (await replaceNeighbours(source, store, download))) {
+      result = await store.put(file, path);
+    }
+    if (result === 'stored') {
+      log.info('Fetched a missing WAL file from a peer', { file: formatWalFileName(file) });
+    }
+    await histories.load(store, file, path);
+    return result !== 'damaged';
+  }
+}
+
+type Download = (file: WalFile) => Promise<WalSource | null>;
+
+/**
+ * If a record that spans segments is invalid, the damage can be in a segment that is already
+ * archived. That is proved if the record is valid with the peer's version of that segment.
+ */
+async function replaceNeighbours(
+  source: WalSource,
+  store: ArchiveStore,
+  download: Download,
+): Promise<boolean> {
+  const neighbours: WalSource[] = [];
+  for (const file of (await store.checker?.checkFiles([source]))?.suspects ?? []) {
+    const neighbour = await download(file);
+    if (neighbour !== null) neighbours.push(neighbour);
+  }
+  if ((await store.checker?.checkFiles([source, ...neighbours])) !== null) return false;
+  for (const { file, path } of neighbours) {
+    const own = store.locate(file)?.stored;
+    const handle = await open(path, 'r');
+    const { sha256 } = await computeFileDigest(handle).finally(async () => await handle.close());
+    if (own === undefined || sha256.startsWith(own.hash)) continue;
+    await store.invalidate(own, 'a record that it shares with an adjacent segment is invalid');
+    await store.put(file, path);
+  }
+  return true;
 }

@@ -223,6 +223,11 @@ export class OffSiteLocation {
     }
   }
 
+  /** Records that an upload is useless although it can be decrypted. */
+  markDamaged(run: FileUpload): void {
+    this.#change(run.item, (index) => index.markCorrupt(getUploadPart(run, 0)));
+  }
+
   async put(part: UploadPart, bytes: Buffer, work: TransferRunContext): Promise<void> {
     await this.#throttle(part, bytes.length, work);
     work.signal.throwIfAborted();

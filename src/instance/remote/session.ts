@@ -32,6 +32,7 @@ import {
 import {
   findAbandonedBackupUploads,
   findSupersededOpenSegments,
+  findReplacedInvalidUploads,
   findSupersededUploads,
   findUnusedReplacementMarkers,
 } from '../../core/remote/obsolete';
@@ -439,6 +440,14 @@ export class OffSiteSession {
         : findSupersededUploads(this.location.index, entry);
       await this.#cleanup.remove(obsolete, work);
       await yieldPeriodically(++visited, work);
+    }
+    const { invalidVersions, locate } = await this.#currentArchive();
+    for (const invalid of invalidVersions) {
+      const intact = locate(invalid.file)?.stored;
+      await this.#cleanup.remove(
+        findReplacedInvalidUploads(this.location.index, invalid, intact),
+        work,
+      );
     }
     await this.#cleanup.remove(findUnusedReplacementMarkers(this.location.index), work);
     if (!isNew) await this.#open.markOldKeyUploads(this.#open.newestEntry ?? '', work);

@@ -25,6 +25,7 @@ import { type StoreListingStats, type OffSiteLocation } from './location';
 import { forEachWithYield, type TransferRunContext } from './pacing';
 import { WalUploadQueue, type QueuedWal } from './wal-queue';
 import { isDeepStrictEqual } from 'node:util';
+import { listUploadsOfVersion } from '../../core/remote/obsolete';
 
 export interface WalUploaderOptions {
   readonly location: OffSiteLocation;
@@ -201,7 +202,20 @@ export class WalUploader {
         if (!this.#isStored(stored)) this.#queue.add({ file: archive.locationOf(stored) });
       });
     }
+    this.#withdrawInvalid(archive);
     this.#snapshot = { revision, inventory, otherFiles, listing };
+  }
+
+  /** A segment can have been uploaded before its damage was found. */
+  #withdrawInvalid({ invalidVersions, locate }: WalArchiveReader): void {
+    const { location } = this.#options;
+    for (const invalid of invalidVersions) {
+      for (const run of listUploadsOfVersion(location.index, invalid).filter(isUploadReadable)) {
+        location.markDamaged(run);
+        const file = locate(invalid.file);
+        if (file !== null) this.#queue.add({ file });
+      }
+    }
   }
 
   async #findMissing(archive: WalArchiveReader, work: WorkerRunContext): Promise<WalUploadQueue> {

@@ -45,16 +45,22 @@ export class WalSegmentSwitcher {
    */
   async archive(): Promise<number | null> {
     const { archive, log } = this.#options;
-    try {
-      const closed = await this.#closeSegment();
-      if (closed === null) return null;
-      const { file, atMs } = closed;
-      if (await archive.untilArchived(file, ARCHIVE_WAIT_TIMEOUT_MS)) return atMs;
-      log.warn('Timed out waiting for the latest WAL segment to be archived', { file });
-    } catch (error) {
-      log.warn('Could not switch to a new WAL segment', { error: errorMessage(error) });
-    }
+    const closed = await this.trySwitch();
+    if (closed === null) return null;
+    const { file, atMs } = closed;
+    if (await archive.untilArchived(file, ARCHIVE_WAIT_TIMEOUT_MS)) return atMs;
+    log.warn('Timed out waiting for the latest WAL segment to be archived', { file });
     return null;
+  }
+
+  /** Switches the primary to a new segment. Returns null on failure. */
+  async trySwitch(): Promise<WalSwitchRow | null> {
+    return await this.#closeSegment().catch((error: unknown) => {
+      this.#options.log.warn('Could not switch to a new WAL segment', {
+        error: errorMessage(error),
+      });
+      return null;
+    });
   }
 
   /**

@@ -124,6 +124,7 @@ export function connectArchives(
   const password = (): string => keys.replication;
   const present = new WalSegmentSwitcher({ archive, postgres, upstream, password, log });
   scratchRestores.setWalSwitcher(present);
+  archive.switchWal = async () => await present.trySwitch();
   return new RestoreMonitor({
     archive,
     present,

@@ -116,6 +116,7 @@ const archive = new Archive({
     resolve: async () => await Promise.resolve(['127.0.0.1']),
   }),
   backups: () => selectBaseBackups(listed),
+  checksRecords: false,
 });
 const s3 = { bucket: 'bench', region: 'local', endpoint: `http://127.0.0.1:${scenario.storePort}` };
 const store = new S3Store(s3, {

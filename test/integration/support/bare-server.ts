@@ -31,18 +31,21 @@ export class BareServer {
   readonly #helpers: ChildProcess[] = [];
 
   /** Initialises a data directory without starting PostgreSQL. */
-  static async create(binDirectory: string): Promise<BareServer> {
-    return new BareServer(binDirectory, await freePort());
+  static async create(
+    binDirectory: string,
+    initdbOptions: readonly string[] = [],
+  ): Promise<BareServer> {
+    return new BareServer(binDirectory, await freePort(), initdbOptions);
   }
 
-  private constructor(binDirectory: string, port: number) {
+  private constructor(binDirectory: string, port: number, initdbOptions: readonly string[]) {
     this.#binDirectory = binDirectory;
     this.#port = port;
     this.#root = mkdtempSync(join(tmpdir(), 'pgswarm-bare-'));
     this.#own(this.#root);
     chmodSync(this.#root, 0o755);
     this.directory = join(this.#root, 'pgdata');
-    const options = ['-U', 'postgres', '--auth=trust', '--no-instructions'];
+    const options = ['-U', 'postgres', '--auth=trust', '--no-instructions', ...initdbOptions];
     this.#run('initdb', ['-D', this.directory, ...options]);
     const settings = [
       `port = ${port}`,
