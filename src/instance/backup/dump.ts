@@ -25,20 +25,11 @@ import { type ServerEnvironment } from '../../core/postgres/settings';
 import { BACKUP_DATA_DIRECTORY } from './catalogue';
 import { type BackupOutput, type BackupContext } from './backup-context';
 import { describeStandbyPosition, findUnloggedRelations } from './standby-dump';
+import { dumpEachDatabase, type DatabaseRow } from './dump-databases';
 
 export const DUMP_GLOBALS_FILE = 'globals.sql';
 export const DUMP_DATABASE_LIST_FILE = 'databases.json';
 const TIMEOUT_MS = 10_000;
-
-export interface DumpedDatabase {
-  readonly folder: string;
-  readonly name: string;
-}
-
-interface DatabaseRow extends DumpedDatabase {
-  /** Why the database cannot be dumped, or null if it can. */
-  readonly lacking: string | null;
-}
 
 /**
  * Writes a dump. Each database is dumped from its own snapshot, so the dumps are not consistent
@@ -55,36 +46,31 @@ export async function writeDump(directory: string, context: BackupContext): Prom
     ...superuserConnectionArguments(machine),
   ];
   await runPostgresClient('pg_dumpall', globals, { binDirectory, signal });
-  const listDatabases = async (): Promise<readonly DatabaseRow[]> =>
-    await source.connection.query<DatabaseRow>(DATABASES_TO_DUMP_SQL, { timeoutMs: TIMEOUT_MS });
-  const seen = await listDatabases();
   const { majorVersion } = machine;
   const compression = chooseDumpCompression(order.compression, majorVersion);
-  const dumped: DumpedDatabase[] = [];
   const standby = await describeStandbyPosition(source);
-  const omittedUnlogged: OmittedUnloggedRelations[] = [];
-  for (const [index, { folder, name, lacking }] of seen.entries()) {
-    signal.throwIfAborted();
-    if (lacking !== null) continue;
-    const plan = {
-      directory: join(data, folder),
-      database: name,
-      jobs: DUMP_PARALLEL_JOBS,
-      compression,
-    };
-    try {
-      await dumpDatabase({ ...plan, majorVersion }, context);
-      if (standby !== null) omittedUnlogged.push(...(await findUnloggedRelations(source, name)));
-      dumped.push({ folder, name });
-    } catch (error) {
+  const unlogged = new Map<string, readonly OmittedUnloggedRelations[]>();
+  const seen = await dumpEachDatabase({
+    list: async () => {
       signal.throwIfAborted();
-      const stillExists = (await listDatabases()).some((each) => isSame(each, { folder, name }));
-      if (stillExists) throw error;
-      // The database was dropped or renamed concurrently. Continue with the others.
-      await removeLargeTree(join(data, folder));
-    }
-    onProgress({ percent: Math.floor(((index + 1) / seen.length) * 100), bytes: 0 });
-  }
+      return await source.connection.query<DatabaseRow>(DATABASES_TO_DUMP_SQL, {
+        timeoutMs: TIMEOUT_MS,
+      });
+    },
+    dump: async ({ folder, name }) => {
+      const plan = { directory: join(data, folder), database: name, jobs: DUMP_PARALLEL_JOBS };
+      await dumpDatabase({ ...plan, compression, majorVersion }, context).finally(() =>
+        signal.throwIfAborted(),
+      );
+      if (standby !== null) unlogged.set(folder, await findUnloggedRelations(source, name));
+    },
+    discard: async ({ folder }) => await removeLargeTree(join(data, folder)),
+    onProgress: (share) => onProgress({ percent: Math.floor(share * 100), bytes: 0 }),
+  });
+  const dumped = seen.flatMap(({ folder, name, lacking }) =>
+    lacking === null ? { folder, name } : [],
+  );
+  const omittedUnlogged = dumped.flatMap(({ folder }) => unlogged.get(folder) ?? []);
   await writeFileDurably(
     join(data, DUMP_DATABASE_LIST_FILE),
     `${JSON.stringify(dumped, null, 2)}\n`,
@@ -133,9 +119,6 @@ function describeOmissions(
   ];
   return remarks.length === 0 ? {} : { remark: remarks.join('; ') };
 }
-
-const isSame = (seen: DatabaseRow, { folder, name }: DumpedDatabase): boolean =>
-  seen.folder === folder && seen.name === name && seen.lacking === null;
 
 /** Arguments for connecting as the superuser over the Unix socket. */
 export const superuserConnectionArguments = ({
