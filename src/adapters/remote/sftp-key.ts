@@ -21,7 +21,24 @@ interface DecryptedKey {
 
 const THREAD_SOURCE = `
 const { parentPort, workerData: [library, text, passphrase] } = require('node:worker_threads');
-const [key] = [require(library).utils.parseKey(text, passphrase)].flat();
+// ssh2 cannot read PKCS #8, so such a key is converted.
+function readKey() {
+  const { parseKey } = require(library).utils;
+  if (!/BEGIN (ENCRYPTED )?PRIVATE KEY/.test(text)) return parseKey(text, passphrase);
+  try {
+    const key = require('node:crypto').createPrivateKey({ key: text, passphrase });
+    const toPem = (type) => key.export({ format: 'pem', type });
+    const kind = key.asymmetricKeyType;
+    if (kind !== 'ed25519') return parseKey(toPem(kind === 'rsa' ? 'pkcs1' : 'sec1'));
+    const type = 'ssh-ed25519';
+    const fields = [Buffer.from(type), Buffer.from(key.export({ format: 'jwk' }).x, 'base64url')];
+    const blob = Buffer.concat(fields.flatMap((each) => [Buffer.of(0, 0, 0, each.length), each]));
+    return { type, isPrivateKey: () => true, getPublicSSH: () => blob, getPrivatePEM: () => toPem('pkcs8') };
+  } catch (error) {
+    return error;
+  }
+}
+const [key] = [readKey()].flat();
 parentPort.postMessage(
   key instanceof Error ? key.message : !key?.isPrivateKey() ? 'it is not a private key'
     : { type: key.type, publicKey: key.getPublicSSH().toString('base64'), pem: key.getPrivatePEM() });`;
