@@ -162,13 +162,23 @@ describe('base backups', function () {
     { method: 'base', format: 'tar', compression: 'gzip', roles: ['standby'] },
     { method: 'base', format: 'tar', compression: 'lz4', roles: ['primary'] },
     { method: 'base', format: 'tar', compression: 'zstd', roles: ['standby'] },
+    ...(['gzip', 'lz4', 'zstd'] as const).map(
+      (compression) =>
+        ({
+          method: 'base',
+          format: 'tar',
+          compression,
+          bytesPerSecondMax: 400 * SLOW,
+          roles: ['primary'],
+        }) as const,
+    ),
     { method: 'snapshot', format: 'plain', compression: 'none', roles: both },
   ] as const;
   const copying = ['base', 'snapshot'] as const;
 
   for (const { roles, ...kind } of kinds) {
     for (const role of roles) {
-      it(`restore the original data: ${kind.method}, ${kind.format}, ${kind.compression}, from a ${role}`, async () => {
+      it(`restore the original data: ${kind.method}, ${kind.format}, ${kind.compression}${'bytesPerSecondMax' in kind ? ', rate-limited' : ''}, from a ${role}`, async () => {
         const server = role === 'primary' ? primary : standby;
         const backups = await manager(server);
         const before = written(server);

@@ -100,6 +100,9 @@ describe('pg_basebackup invocation', () => {
 
   it('clamps the rate to the supported range', () => {
     expect(ask({ bytesPerSecondMax: 10 * MEGABYTE })).to.include('--max-rate=10240');
+    expect(ask({ bytesPerSecondMax: 1, format: 'tar', compression: 'lz4' })).to.include(
+      '--compress=client-lz4',
+    );
     expect(ask({ bytesPerSecondMax: 1 })).to.include('--max-rate=32');
     expect(ask({ bytesPerSecondMax: 1e13 })).to.include('--max-rate=1048576');
   });

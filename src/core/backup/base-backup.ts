@@ -24,15 +24,20 @@ const MIN_RATE_KB_PER_SECOND = 32;
 const MAX_RATE_KB_PER_SECOND = 1024 * 1024;
 
 /**
- * Server-side compression options. For zstd, worker threads compress while the server reads, which
+ * Compression options. For zstd, worker threads compress while the server reads, which
  * doubles the throughput.
  */
-const SERVER_COMPRESSION = {
-  zstd: 'server-zstd:level=1,workers=2',
-  lz4: 'server-lz4',
-  gzip: 'server-gzip:level=1',
-  none: 'none',
+const COMPRESSION = {
+  zstd: 'zstd:level=1,workers=2',
+  lz4: 'lz4',
+  gzip: 'gzip:level=1',
 } as const;
+
+/** The server limits the rate of the data that it sends, which therefore has to be uncompressed. */
+const compressionOption = ({ compression, bytesPerSecondMax }: BackupInstruction): string =>
+  compression === 'none'
+    ? 'none'
+    : `${bytesPerSecondMax === null ? 'server' : 'client'}-${COMPRESSION[compression]}`;
 
 /**
  * Builds the pg_basebackup arguments. The backup includes the WAL needed for consistency, so that
@@ -51,7 +56,7 @@ export function buildPgBasebackupArguments(plan: BaseBackupPlan): readonly strin
     '--manifest-checksums=SHA256',
     '--progress',
     `--format=${format}`,
-    ...(format === 'tar' ? [`--compress=${SERVER_COMPRESSION[order.compression]}`] : []),
+    ...(format === 'tar' ? [`--compress=${compressionOption(order)}`] : []),
     ...(rate === null ? [] : [`--max-rate=${kilobytes(rate)}`]),
     ...(parentManifest === null ? [] : [`--incremental=${parentManifest}`]),
   ];

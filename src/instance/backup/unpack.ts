@@ -191,7 +191,7 @@ async function extractArchives(
   }
 }
 
-/** Estimates the unpacked size. The WAL is never compressed and is not listed in the manifest. */
+/** Estimates the unpacked size. The WAL is not listed in the manifest, and is rarely compressed. */
 async function estimateUnpackedBytes({ backup, directory }: StoredBackup): Promise<number> {
   if ((await findExtractedFiles(directory)) !== null) return 0;
   if (backup.format === 'plain') return backup.bytes;
