@@ -199,6 +199,7 @@ type ConditionReason =
   | 'RecoveryFailed'
   | 'RecoveryImpossible'
   | 'RecoveryPointLost'
+  | 'RemoteArchived'
   | 'RemoteBusy'
   | 'RemoteDamaged'
   | 'RemoteDenied'

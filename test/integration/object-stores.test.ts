@@ -169,6 +169,19 @@ describe('object store: Azure', () => {
   });
   conforms(open);
 
+  it('recognizes a blob in the archive tier', async () => {
+    await open().put('cold', DATA, signal);
+    for await (const { name } of server.container.listBlobsFlat()) {
+      if (name.endsWith('cold')) {
+        await server.container.getBlobClient(name).setAccessTier('Archive');
+      }
+    }
+    expect((await failureOf(open().get('cold', signal))).code).to.equal('RemoteArchived');
+    for await (const [entry] of open().listPages('cold', signal)) {
+      expect(entry?.mayBeArchived).to.be.true;
+    }
+  });
+
   it('accepts a shared access signature', async () => {
     await open({}, server.sasSecret).put('signed', DATA, signal);
     expect(await open().get('signed', signal)).to.deep.equal(DATA);

@@ -40,6 +40,9 @@ type Operation = 'list' | 'get' | 'put' | 'stored' | 'remove';
 
 export class MemoryObjects implements ObjectStore {
   readonly objects = new Map<string, Buffer>();
+  /** The objects in an archive tier. */
+  archived: readonly string[] = [];
+  listsTier = true;
   readonly requests: { operation: Operation; name: string }[] = [];
   intercept: (operation: Operation, name: string) => unknown = () => undefined;
 
@@ -77,6 +80,7 @@ export class MemoryObjects implements ObjectStore {
     yield (await this.list(prefix)).map((name) => ({
       name,
       bytes: this.objects.get(name)?.length,
+      ...(this.listsTier && this.archived.includes(name) ? { mayBeArchived: true as const } : {}),
     }));
   }
 
@@ -84,6 +88,9 @@ export class MemoryObjects implements ObjectStore {
     await this.#request('get', name);
     const content = this.objects.get(name);
     if (content === undefined) throw new OperatingError('transient', 'RemoteGone', name);
+    if (this.archived.includes(name)) {
+      throw new OperatingError('refused', 'RemoteArchived', `${name} is archived`);
+    }
     return content;
   }
 
@@ -137,7 +144,7 @@ export class Uploader {
         ...DATABASE,
         revision: this.archive.revision,
         inventory: this.archive.inventory,
-invalidVersions: this.archive.invalidVersions,
+        invalidVersions: this.archive.invalidVersions,
         otherFiles: this.archive.otherFiles,
         locationOf: this.archive.locationOf.bind(this.archive),
         locate: this.archive.locate.bind(this.archive),

@@ -90,6 +90,37 @@ describe('off-site uploads', () => {
     other.dispose();
   });
 
+  for (const listsTier of [true, false]) {
+    for (const pattern of [/backups\//, /(backups|about)\//]) {
+      it(`continue and delete nothing if ${pattern.source} is in ${listsTier ? 'a listed' : 'an unlisted'} archive tier`, async () => {
+        server.stop();
+        Object.assign(store, { listsTier, archived: store.names(pattern) });
+        server.offSiteKeep = 2;
+        server.backups.clear();
+        const id = server.backUp(2);
+        await server.completeSegment(2);
+        server.start(store, [KEY]);
+        await server.untilCurrent();
+        await server.untilListed();
+        const report = await server.untilListed();
+        expect(report.backups).to.equal(1);
+        expect(report.store?.warnings.join()).to.include('archive tier');
+        expect(report.store?.damagedParts).to.be.empty;
+        const remote = new OffSiteRepository(store, [KEY]);
+        const [reader] = await OffSiteStoreReader.openAll({
+          remote,
+          cluster: 'orders',
+          directory: other.directory,
+          signal,
+        });
+        expect(reader?.backups.at(-1)?.id).to.equal(id);
+        expect(reader?.damagedObjects()).to.be.empty;
+        store.archived = [];
+        await server.until(({ backups }) => backups === 2);
+      });
+    }
+  }
+
   it('skip a damaged local segment and upload its replacement', async () => {
     server.stop();
     await server.completeSegment(2);

@@ -86,6 +86,7 @@ export class AzureStore implements ObjectStore {
           // A substring would keep the entire response in memory.
           name: Buffer.from(name.slice(this.#prefix.length)).toString(),
           bytes: properties.contentLength,
+          ...(properties.accessTier === 'Archive' ? { mayBeArchived: true as const } : {}),
         }));
       });
     } while (cursor.continuationToken !== '');
@@ -168,6 +169,9 @@ export class AzureStore implements ObjectStore {
 function diagnose({ statusCode, code }: RestError): readonly [ErrorKind, Reason, string] {
   if (code === 'BlobNotFound') {
     return ['refused', 'RemoteGone', 'Check that no lifecycle rule or other client deletes blobs'];
+  }
+  if (code === 'BlobArchived' || code === 'BlobBeingRehydrated') {
+    return ['refused', 'RemoteArchived', 'Rehydrate the blob from the archive tier'];
   }
   if (code === 'ContainerNotFound') {
     return ['refused', 'RemoteMissing', 'Create the container or correct its name'];

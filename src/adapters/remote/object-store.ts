@@ -4,6 +4,8 @@ export interface ObjectListingEntry {
   readonly name: string;
   /** The object's size, or undefined if the store does not report it. */
   readonly bytes: number | undefined;
+  /** Whether the object is in a tier from which it may have to be restored before it can be read. */
+  readonly mayBeArchived?: true;
 }
 
 /**

@@ -102,9 +102,10 @@ export class OffSiteRepository {
     signal: AbortSignal,
   ): AsyncGenerator<readonly UploadPartListEntry[]> {
     for await (const objects of this.#store.listPages(`${base}/${prefix}`, signal)) {
-      yield objects.flatMap(({ name, bytes }) => {
-        const part = parsePartName(name.slice(base.length + 1));
-        if (part === null) return [];
+      yield objects.flatMap(({ name, bytes, mayBeArchived }) => {
+        const parsed = parsePartName(name.slice(base.length + 1));
+        if (parsed === null) return [];
+        const part = mayBeArchived === true ? { ...parsed, mayBeArchived } : parsed;
         return bytes === undefined ? part : { ...part, bytes: bytes - ENCRYPTION_OVERHEAD_BYTES };
       });
     }

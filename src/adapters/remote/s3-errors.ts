@@ -79,7 +79,7 @@ const BY_CODE: Readonly<Record<string, Diagnosis>> = {
   ],
   InvalidObjectState: [
     'refused',
-    'RemoteDenied',
+    'RemoteArchived',
     'Restore the object from its archival storage class',
   ],
   RequestTimeTooSkewed: ['refused', 'ClockWrong', 'Correct the system clock on this node'],

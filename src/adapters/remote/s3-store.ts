@@ -22,6 +22,8 @@ import { loadS3Client } from './client-loader';
 import type { S3Timeouts } from './s3-transport';
 import { computeDigest } from '../thread-hash';
 
+const ARCHIVAL_CLASSES: ReadonlySet<unknown> = new Set(['GLACIER', 'DEEP_ARCHIVE']);
+
 export interface S3TimingOptions extends S3Timeouts {
   /** The maximum delay before the first retry. It doubles with each subsequent retry. */
   readonly backoffMs: number;
@@ -98,6 +100,9 @@ export class S3Store implements ObjectStore {
           objects: keys.map((key, at) => ({
             name: detach(key.slice(this.#prefix.length)),
             bytes: page.Contents?.[at]?.Size,
+            ...(ARCHIVAL_CLASSES.has(page.Contents?.[at]?.StorageClass)
+              ? { mayBeArchived: true as const }
+              : {}),
           })),
           next: nextCursor(page, visited),
         };

@@ -24,6 +24,7 @@ export interface UploadPart {
 export interface UploadPartListEntry extends UploadPart {
   /** The object's size minus the encryption overhead; undefined if the store does not report it. */
   readonly bytes?: number | undefined;
+  readonly mayBeArchived?: true;
 }
 
 /** The uploads of one item, as found in a store listing. */

@@ -57,6 +57,7 @@ export class CorruptObjectDetector {
       } catch (error) {
         if (this.#isOnlyKeyMissing(part, run, error)) continue;
         if (hasErrorCode(error, 'RemoteGone')) index.remove(part);
+        else if (hasErrorCode(error, 'RemoteArchived')) index.setKey(run, 'unreadable');
         else if (isUnreadableObjectError(error)) index.markCorrupt(part);
         else throw error;
       }

@@ -2,8 +2,8 @@
 import { hasErrorCode } from '../../core/errors';
 
 /**
- * Whether the error means that an object exists but cannot be decrypted. Retrying does not help in
- * that case.
+ * Whether the error means that an object exists but cannot be read or decrypted. Retrying does not
+ * help in that case.
  */
 export const isUnreadableObjectError = (error: unknown): boolean =>
-  hasErrorCode(error, 'RemoteKeyMissing', 'RemoteDamaged');
+  hasErrorCode(error, 'RemoteKeyMissing', 'RemoteDamaged', 'RemoteArchived');

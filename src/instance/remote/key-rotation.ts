@@ -25,7 +25,9 @@ interface OtherSystem extends StoredSystem {
 }
 
 const countOldKeyItems = ({ location, open }: StoredSystem): number =>
-  location.index.oldKey.size + open.oldKeyEntries.length;
+  location.index.oldKey.size +
+  open.oldKeyEntries.length +
+  location.archivedParts.filter(({ run }) => location.remote.keyOfRun(run) !== 'current').length;
 
 export class KeyRotation {
   readonly #current: StoredSystem;

@@ -32,6 +32,7 @@ import { isUnreadableObjectError } from './failures';
 import { detectEncryptionKeys } from './key-probe';
 import { forEachWithYield, type TransferRunContext } from './pacing';
 import { verifyDownloadedWalChecksum } from './wal-checksum';
+import { ArchivedUploads } from './archived-uploads';
 
 export interface OffSiteLocationOptions {
   readonly remote: OffSiteRepository;
@@ -59,6 +60,9 @@ export class OffSiteLocation {
   readonly #spoolDirectory: string;
   readonly #throttle: OffSiteLocationOptions['throttle'];
   readonly #descriptions = new Map<string, CataloguedBackup>();
+  #archived = new ArchivedUploads();
+  /** Differs from `#archived` while a listing is in progress. */
+  #nextArchived = this.#archived;
   #index: OffSiteStoreIndex;
   #listing: StoreListingStats | null = null;
   /**
@@ -93,6 +97,19 @@ export class OffSiteLocation {
   get backups(): readonly CataloguedBackup[] {
     return this.described.filter(
       ({ id }) => this.#index.readable(BACKUPS_PREFIX + id) !== undefined,
+    );
+  }
+
+  /** Examples of the objects in an archive tier that have no readable replacement. */
+  get archivedParts(): readonly UploadPart[] {
+    return this.#archived.parts.filter(({ item }) =>
+      this.#index.unreadable.has(getRemoteFileIndexKey(item)),
+    );
+  }
+
+  isBackupArchived(id: string): boolean {
+    return this.archivedParts.some(
+      ({ item }) => item === BACKUPS_PREFIX + id || item === BACKUP_METADATA_PREFIX + id,
     );
   }
 
@@ -132,6 +149,8 @@ export class OffSiteLocation {
       drill?.id === this.#listing?.checkedDrill ? undefined : drill,
     );
     let objects = 0;
+    const mayBeRestored = this.#archived.parts.length > 0;
+    this.#nextArchived = new ArchivedUploads();
     this.#journal = [];
     try {
       for await (const parts of this.remote.parts(this.base, prefix, work.signal)) {
@@ -139,15 +158,17 @@ export class OffSiteLocation {
         objects += parts.length;
         await forEachWithYield(parts, work, (part) => {
           const known = this.#index.find(part.item, part.run);
-          const key = known?.damagedPart === null ? known.key : null;
+          const isOutdated = mayBeRestored && known?.key === 'unreadable';
+          const key = known?.damagedPart === null && !isOutdated ? known.key : null;
           index.add(part, key ?? this.remote.keyOfRun(part.run));
           if (known !== undefined) index.shareWith(this.#index, part);
           check.queueIfSuspect(part, known);
         });
+        await this.#markArchived(index, parts, work);
       }
       await check.mark(index, async (part, run) => {
         work.progress();
-        await this.remote.getPart(this.base, part, work.signal);
+        await this.#download(part, work.signal);
         if (run.item.startsWith(WAL_PREFIX) && isUploadComplete(run)) {
           await this.#verifyWal(run, work);
         }
@@ -163,6 +184,7 @@ export class OffSiteLocation {
       if (!index.metadata.has(BACKUP_METADATA_PREFIX + id)) this.#descriptions.delete(id);
     }
     this.#index = index;
+    this.#archived = this.#nextArchived;
     this.#listing = {
       startedAtMs,
       durationMs: performance.now() - startedAtMs,
@@ -196,7 +218,7 @@ export class OffSiteLocation {
     let at = 0;
     try {
       for (; at < parts; at += 1) {
-        yield await this.remote.getPart(this.base, getUploadPart(run, at), signal);
+        yield await this.#download(getUploadPart(run, at), signal);
         progress();
       }
     } catch (error) {
@@ -213,10 +235,12 @@ export class OffSiteLocation {
   /** Downloads a part of a readable upload, and updates the index if it is damaged or missing. */
   async verifyPart(part: UploadPart, { signal }: WorkerRunContext): Promise<void> {
     try {
-      await this.remote.getPart(this.base, part, signal);
+      await this.#download(part, signal);
     } catch (error) {
       if (hasErrorCode(error, 'RemoteGone')) {
         this.#change(part.item, (index) => index.remove(part));
+      } else if (hasErrorCode(error, 'RemoteArchived')) {
+        this.#change(part.item, (index) => index.setKey({ ...part, id: part.run }, 'unreadable'));
       } else if (isUnreadableObjectError(error)) {
         this.#change(part.item, (index) => index.markCorrupt(part));
       } else throw error;
@@ -270,6 +294,31 @@ export class OffSiteLocation {
     return missing.size === 0 && !isSuspect;
   }
 
+  async #markArchived(
+    index: OffSiteStoreIndex,
+    parts: readonly UploadPart[],
+    work: WorkerRunContext,
+  ): Promise<void> {
+    for (const part of parts.filter((each) => this.#archived.isCandidate(each))) {
+      work.progress();
+      if (await this.#nextArchived.confirm(part, () => this.#download(part, work.signal))) {
+        index.setKey({ ...part, id: part.run }, 'unreadable');
+      }
+    }
+  }
+
+  async #download(part: UploadPart, signal: AbortSignal): Promise<Buffer> {
+    return await this.remote.getPart(this.base, part, signal).catch((error: unknown) => {
+      this.#noteIfArchived(part, error);
+      throw error;
+    });
+  }
+
+  #noteIfArchived(part: UploadPart, error: unknown): void {
+    if (!hasErrorCode(error, 'RemoteArchived')) return;
+    for (const each of [this.#archived, this.#nextArchived]) each.add(part);
+  }
+
   #change(item: string, apply: (index: OffSiteStoreIndex) => void): void {
     const change = (index: OffSiteStoreIndex): void => {
       apply(index);
@@ -298,6 +347,7 @@ export class OffSiteLocation {
     try {
       return await this.remote.keyOfPart(this.base, part, signal);
     } catch (error) {
+      this.#noteIfArchived(part, error);
       if (isUnreadableObjectError(error)) return 'unreadable';
       throw error;
     }

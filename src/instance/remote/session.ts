@@ -289,7 +289,7 @@ export class OffSiteSession {
           this.#intervalMs(listing) + 3 * listing.durationMs + LISTING_GRACE_MS,
         ),
         restorableUntil: this.#covered()?.at ?? null,
-        obstacle: this.#coverage()?.obstacle ?? null,
+        obstacle: this.#obstacle(),
         oldKeyItems: this.#rotation.oldKeyItems,
         countsAllSystems: true,
         keyTags: this.location.remote.keyTags,
@@ -351,9 +351,22 @@ export class OffSiteSession {
     if (ids[0] === undefined) return gap === null ? {} : { loss: gap };
     const lost = this.location.described.filter(({ id }) => ids.includes(id));
     return {
-      loss: `backup ${ids[0]} is damaged or cannot be decrypted`,
+      loss: `backup ${ids[0]} ${this.location.isBackupArchived(ids[0]) ? 'is in an archive tier' : 'is damaged or cannot be decrypted'}`,
       lostBackups: lost.map((each) => summarizeBackup(each)),
     };
+  }
+
+  #obstacle(): OffSiteStoreReport['obstacle'] {
+    const obstacle = this.#coverage()?.obstacle ?? null;
+    const message = obstacle?.reason === 'RemoteKeyMissing' ? this.#describeArchived() : null;
+    return message === null ? obstacle : { reason: 'NoBackup', message };
+  }
+
+  #describeArchived(): string | null {
+    const [part] = this.location.archivedParts;
+    return part === undefined
+      ? null
+      : `some files cannot be read because they are in an archive tier, such as ${part.item}`;
   }
 
   #warnings(): readonly string[] {
@@ -361,10 +374,12 @@ export class OffSiteSession {
     const { unreadable } = this.location.index;
     const [example] = unreadable;
     const damaged = findCorruptObjects(this.#contents());
-    if (damaged.length > 0 && this.#coverage()?.obstacle?.reason !== 'RemoteDamaged') {
+    if (damaged.length > 0 && this.#obstacle()?.reason !== 'RemoteDamaged') {
       warnings.push(describeCorruptObjects(damaged));
     }
-    if (example !== undefined && unreadable.size > damaged.length) {
+    const archived = this.#describeArchived();
+    if (archived !== null) warnings.push(archived);
+    else if (example !== undefined && unreadable.size > damaged.length) {
       warnings.push(
         `some files cannot be decrypted, such as ${example} (${unreadable.size} in total)`,
       );

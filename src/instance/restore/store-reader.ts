@@ -3,8 +3,8 @@
  * directory layout as an archive volume.
  *
  * An item is one stored file or backup, which may have been uploaded more than once. Items that are
- * damaged or encrypted with an unknown key are marked unreadable, and the planner decides whether
- * the restore needs them.
+ * damaged, in an archive tier or encrypted with an unknown key are marked unreadable, and the planner
+ * decides whether the restore needs them.
  */
 import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -38,6 +38,7 @@ import { parseTimelineHistory, type TimelineHistoryFiles } from '../../core/repl
 import { extractWalFile } from '../archive/extract';
 import { verifyDownloadedWalChecksum } from '../remote/wal-checksum';
 import { forEachConcurrently } from '../../adapters/concurrently';
+import { isUnreadableObjectError } from '../remote/failures';
 
 export interface StoreLocation {
   readonly remote: OffSiteRepository;
@@ -54,9 +55,6 @@ type Run = NonNullable<RemoteFile['completeUpload']>;
  * are listed but before they are downloaded.
  */
 export const MAX_STORE_LISTINGS = 10;
-
-const isUnreadable = (error: unknown): boolean =>
-  hasErrorCode(error, 'RemoteKeyMissing', 'RemoteDamaged');
 
 const damaged = (item: string, cause: string): OperatingError =>
   new OperatingError('refused', 'RemoteDamaged', `${item} is damaged: ${cause}`);
@@ -132,7 +130,7 @@ export class OffSiteStoreReader implements RemoteDatabaseArchive {
         await read(run);
         return;
       } catch (error) {
-        if (!isUnreadable(error)) throw error;
+        if (!isUnreadableObjectError(error)) throw error;
         problem = errorMessage(error);
         // If every part decrypts but the content is invalid, report the first part as the damaged
         // object.
@@ -158,7 +156,10 @@ export class OffSiteStoreReader implements RemoteDatabaseArchive {
       // If the upload's ID identifies a configured key, an unknown-key error means that the
       // object's header is corrupt.
       const hasKey = remote.keyOfRun(part.run) !== null;
-      if (hasKey ? isUnreadable(error) : hasErrorCode(error, 'RemoteDamaged')) {
+      if (
+        hasErrorCode(error, 'RemoteDamaged') ||
+        (hasKey && hasErrorCode(error, 'RemoteKeyMissing'))
+      ) {
         this.#damaged.set(`${part.item}/${part.run}`, part);
       }
       throw error;
@@ -240,7 +241,7 @@ export class OffSiteStoreReader implements RemoteDatabaseArchive {
         await this.readPart({ item, run, index, isLast: true });
       } catch (error) {
         if (hasErrorCode(error, 'RemoteGone')) continue;
-        if (!isUnreadable(error)) throw error;
+        if (!isUnreadableObjectError(error)) throw error;
       }
       this.unreadable.set(
         item,
@@ -296,7 +297,7 @@ export class OffSiteStoreReader implements RemoteDatabaseArchive {
       const error = new Error(`part ${pieces.length} of ${item} is missing`);
       return { content, error, tail: await read(Math.max(...indexes)) };
     } catch (error) {
-      if (!isUnreadable(error)) throw error;
+      if (!isUnreadableObjectError(error)) throw error;
       return { content: Buffer.concat(pieces), error };
     }
   }
