@@ -70,7 +70,7 @@ export default defineConfig(
   },
   {
     files: ['src/**/*.ts'],
-    ignores: ['src/core/rules/**', 'src/core/decide.ts'],
+    ignores: ['src/core/rules/**', 'src/core/decide.ts', 'src/core/retention/gate.ts'],
     rules: {
       // A separate rule name, so that these options do not replace the restrictions on src/core.
       '@typescript-eslint/no-restricted-imports': [
@@ -81,6 +81,11 @@ export default defineConfig(
               regex: '/rules/',
               allowTypeImports: true,
               message: 'Only decide.ts imports rules. Move shared code out of src/core/rules.',
+            },
+            {
+              regex: '/permit$',
+              importNames: ['permit'],
+              message: 'Only src/core/retention/gate.ts may permit a deletion.',
             },
           ],
         },

@@ -335,6 +335,7 @@ type WarningReason =
   | 'BackupsUnknown'
   | 'ClientsWaiting'
   | 'DataInMemory'
+  | 'DeletionsPostponed'
   | 'DatabaseClosed'
   | 'LoginBlocked'
   | 'Md5PasswordsAllowed'

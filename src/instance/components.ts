@@ -1,17 +1,11 @@
 /** Adapts the background components to the `InstanceComponent` interface. */
-import {
-  HEARTBEAT_INTERVAL_MS,
-  type Assignment,
-  type InstanceSettings,
-  type PostgresReport,
-} from '../core/protocol';
+import { HEARTBEAT_INTERVAL_MS, type Assignment, type PostgresReport } from '../core/protocol';
 import { type Archive } from './archive/archive';
 import { type ClusterKeys } from './cluster-keys';
 import { type EndpointCoordinator } from './endpoint-coordinator';
 import { type BackupManager } from './backup/backups';
 import { type LocalPostgres } from './postgres/local-postgres';
 import { isStreaming } from './postgres/stream-failures';
-import { type RetentionContext } from './retention/retention';
 import { type InstanceComponent } from './instance-component';
 import { type OffSiteUploader } from './remote/off-site-uploader';
 import { type ServerCertificate } from './server-certificate';
@@ -22,7 +16,6 @@ import { type DiskSpaceMonitor } from './volume/disk-space-monitor';
 import { type WorkerSupervisor } from './workers/supervisor';
 import { type DiskHealthMonitor } from './volume/disk-health-monitor';
 import { isTimelineForkRequested } from './rollback/timeline-fork';
-import { mergeOffSiteRetention } from '../core/retention/off-site';
 import { type OffSiteRecall } from './remote/recall';
 
 export interface BackgroundComponents {
@@ -38,6 +31,7 @@ export interface BackgroundComponents {
   readonly restoreMonitor: RestoreMonitor;
   readonly endpoints: EndpointCoordinator;
   readonly importer: InstanceComponent;
+  readonly retention: InstanceComponent;
   readonly upgrades: InstanceComponent;
   /** The workers that check PostgreSQL as a client would. */
   readonly probes: readonly InstanceComponent[];
@@ -105,29 +99,18 @@ export const createInstanceComponents = (
     },
     {
       report: () => ({ ...backups.report(), ...components.recall.report() }),
-      follow: ({ assignment, leaderMs, postgres, storedOffSite }) => {
+      follow: ({ assignment, postgres }) => {
         const { others, settings, backup, load } = assignment;
         components.recall.spec = settings.archive.remote;
         components.recall.continuesOffSiteCopy = settings.continuesOffSiteCopy === true;
         backups.setPeers(isTimelineForkRequested(assignment) ? [] : others);
-        backups.setRetentionContext({
-          ...buildRetentionContext(settings, postgres),
-          leaderMs,
-          storedOffSite,
-        });
         backups.applyOrder(backup);
         backups.followRole(postgres.state === 'primary');
         backups.load(load ?? null);
       },
     },
-    {
-      report: () => remote.report(),
-      follow: ({ assignment: { settings, copiesOffSite }, leaderMs, offSite, postgres }) => {
-        const spec = copiesOffSite === true ? (settings.archive.remote ?? null) : null;
-        const retentionContext = { ...buildRetentionContext(settings, postgres), leaderMs };
-        remote.follow({ spec, context: offSite, retentionContext, postgres });
-      },
-    },
+    components.retention,
+    { report: () => remote.report() },
     {
       report: () => scratchRestores.report(),
       follow: ({ assignment: { rehearsal, settings } }) =>
@@ -140,30 +123,6 @@ export const createInstanceComponents = (
     },
   ];
 };
-
-/**
- * Collects the inputs for the retention policy. A standby's timeline is used only if the standby is
- * replicating from the cluster, because a server that is restoring a backup may be recovering to
- * any timeline.
- */
-function buildRetentionContext(
-  { retention, late, archive }: InstanceSettings,
-  report: PostgresReport,
-): Omit<RetentionContext, 'leaderMs'> {
-  const standby = report.state === 'standby' ? report : null;
-  const isFollowing = standby?.receiver?.status === 'streaming' || late?.replication === 'archive';
-  return {
-    rules: retention,
-    offSiteRules: mergeOffSiteRetention(retention, archive.remote?.retention),
-    timeline:
-      report.state === 'primary'
-        ? report.timeline
-        : isFollowing
-          ? (standby?.timeline ?? null)
-          : null,
-    replayedLsn: standby?.replayedLsn ?? null,
-  };
-}
 
 function deferArchiveWork(
   archive: Archive,

@@ -30,6 +30,7 @@ export type ComponentReportFields = Pick<
   | 'load'
   | 'import'
   | 'closedDatabases'
+  | 'postponedDeletions'
   | 'majorUpgrade'
   | 'rehearsal'
   | 'prospect'

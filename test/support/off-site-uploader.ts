@@ -130,6 +130,7 @@ export class Uploader {
   scrubIntervalMs = Infinity;
   keep: number | null = null;
   offSiteKeep: number | null = null;
+  tiers: { monthly?: number } = {};
   primary: WalPositionAtTimestamp = { timeline: 1, lsn: lsnAt(1), at: new Date(0).toISOString() };
   #histories: TimelineHistoryFiles = {};
   #copies: OffSiteUploader | null = null;
@@ -265,7 +266,7 @@ export class Uploader {
           rules: { keep, maxAgeMs: null },
           ...(this.offSiteKeep === null
             ? {}
-            : { offSiteRules: { keep: this.offSiteKeep, maxAgeMs: null } }),
+            : { offSiteRules: { keep: this.offSiteKeep, maxAgeMs: null, ...this.tiers } }),
           timeline: primary.timeline,
           replayedLsn: null,
           leaderMs: null,

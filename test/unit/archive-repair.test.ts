@@ -17,6 +17,7 @@ import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 import { eventually } from '../support/eventually';
 import { archive as ranges } from './archive-world';
 import { buildWal } from '../support/wal-segments';
+import { permit } from '../../src/core/retention/permit';
 
 const DATABASE = { systemIdentifier: '7575', segmentBytes: 1024 ** 2 };
 const LAST = 9;
@@ -171,8 +172,8 @@ describe('archive repair', () => {
     if (here === null) throw new Error('the archive inventory is unavailable');
     const { signal } = new AbortController();
     const foreign = { ...here, systemIdentifier: '1' };
-    expect(await archive.discard(foreign, floors, signal)).to.equal(0);
-    expect(await archive.discard(here, floors, signal)).to.equal(6);
+    expect(await archive.discard(foreign, permit(floors), signal)).to.equal(0);
+    expect(await archive.discard(here, permit(floors), signal)).to.equal(6);
     expect(stored()).to.deep.equal(from(6));
     fetched.splice(0);
     const lost = join(root, 'volume', DATABASE.systemIdentifier, 'wal');

@@ -26,6 +26,7 @@ import { archive } from './archive-world';
 import { spy } from 'sinon';
 import { createLogger } from 'winston';
 import { ScrubPosition } from '../../src/instance/archive/scrub-position';
+import { permit } from '../../src/core/retention/permit';
 
 const segmentBytes = 1024 ** 2;
 const CONTENT = randomBytes(segmentBytes);
@@ -137,7 +138,7 @@ describe('the archive scrub', () => {
   it('does not count a file that retention deleted as lost', async () => {
     await prepare();
     const { stored } = store.locate(segment(1))!;
-    await Promise.all([store.remove(stored.file), store.verify(stored)]);
+    await Promise.all([store.remove(permit(stored.file)), store.verify(stored)]);
     expect(store.losses.segments()).to.deep.equal([]);
   });
 

@@ -16,6 +16,7 @@ import { Archive } from '../../src/instance/archive/archive';
 import { WalCatalogue } from '../../src/instance/archive/catalogue';
 import { archive as ranges } from './archive-world';
 import fc from '../support/properties';
+import { permit } from '../../src/core/retention/permit';
 
 const DATABASE = { systemIdentifier: '7575', segmentBytes: 16 * 1024 ** 2 };
 const { segmentBytes } = DATABASE;
@@ -120,7 +121,9 @@ describe('a large archive', () => {
   it('deletes expired WAL without visiting the other files', async () => {
     const below = SEGMENTS_PER_FOLDER + 3;
     const cutoff = { timeline: 1, below, because: 'expired' };
-    expect(await archive.discard((await archive.retained())!, [cutoff], signal)).to.equal(below);
+    expect(await archive.discard((await archive.retained())!, permit([cutoff]), signal)).to.equal(
+      below,
+    );
     expect(archive.walInventory()?.ranges).to.deep.equal(ranges([1, below, SEGMENTS - 1]));
     expect(visited).to.equal(0);
   });

@@ -18,6 +18,7 @@ import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { listAvailableCompressionMethods } from '../../src/instance/archive/filters';
 import { failureOf } from '../support/failure';
 import { FileSteps } from '../support/file-steps';
+import { permit } from '../../src/core/retention/permit';
 
 const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 const SEGMENT_BYTES = 64 * 1024;
@@ -177,8 +178,8 @@ describe('the archive store', () => {
   it('removes files idempotently', async () => {
     const store = newStore();
     await store.put(file(NAME), await handOver(NAME, segment()));
-    await store.remove(file(NAME));
-    await store.remove(file(NAME));
+    await store.remove(permit(file(NAME)));
+    await store.remove(permit(file(NAME)));
     expect(store.has(file(NAME))).to.equal(false);
     expect(await storedNames()).to.be.empty;
     await newStore().open();

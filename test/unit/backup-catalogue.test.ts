@@ -23,6 +23,7 @@ import { BackupCopier, type BackupPeers } from '../../src/instance/backup/copies
 import { listFilesWithChecksums } from '../../src/instance/backup/list-files';
 import { eventually } from '../support/eventually';
 import { failureOf } from '../support/failure';
+import { permit } from '../../src/core/retention/permit';
 
 const SYSTEM = '7575';
 
@@ -149,7 +150,7 @@ describe('the backup catalogue', () => {
       },
     ]);
     expect((await failureOf(catalogue.get('b'))).code).to.equal('BackupBroken');
-    await catalogue.remove('b');
+    await catalogue.remove(permit('b'));
     expect((await catalogue.list()).broken).to.have.length(3);
   });
 
@@ -167,7 +168,7 @@ describe('the backup catalogue', () => {
   it('refuses to remove a backup that is in use or has dependent backups', async () => {
     await put('a');
     await put('b', 'a');
-    expect((await failureOf(catalogue.remove('a'))).message).to.contain(
+    expect((await failureOf(catalogue.remove(permit('a')))).message).to.contain(
       'incremental backups depend on it (b)',
     );
     const { chain, release } = await catalogue.leaseChain('b');
@@ -175,18 +176,18 @@ describe('the backup catalogue', () => {
     const second = await catalogue.lease('b');
     release();
     release();
-    expect((await failureOf(catalogue.remove('b'))).code).to.equal('BackupInUse');
+    expect((await failureOf(catalogue.remove(permit('b')))).code).to.equal('BackupInUse');
     second.release();
-    await catalogue.remove('b');
-    await catalogue.remove('a');
-    await catalogue.remove('a');
+    await catalogue.remove(permit('b'));
+    await catalogue.remove(permit('a'));
+    await catalogue.remove(permit('a'));
     expect(await listed()).to.deep.equal([]);
     expect(readdirSync(at('incoming'))).to.deep.equal([]);
   });
 
   it('does not remove a backup that is leased just after the removal began', async () => {
     await put('a');
-    const refusal = failureOf(catalogue.remove('a'));
+    const refusal = failureOf(catalogue.remove(permit('a')));
     await catalogue.lease('a');
     expect((await refusal).code).to.equal('BackupInUse');
     expect(await listed()).to.deep.equal(['a']);
@@ -201,7 +202,7 @@ describe('the backup catalogue', () => {
       outcome = await catalogue.lease('a').catch((error: unknown) => error);
       await files.rename(from, to);
     });
-    await catalogue.remove('a').finally(() => renaming.restore());
+    await catalogue.remove(permit('a')).finally(() => renaming.restore());
     expect(outcome).to.have.property('code', 'BackupUnknown');
     expect(await listed()).to.deep.equal([]);
   });
@@ -219,7 +220,7 @@ describe('the backup catalogue', () => {
   it('rejects path traversal in backup IDs', async () => {
     for (const id of ['..', '../wal', 'a/b', '']) {
       expect((await failureOf(catalogue.get(id))).code, id).to.equal('BackupUnknown');
-      expect((await failureOf(catalogue.remove(id))).code, id).to.equal('BackupUnknown');
+      expect((await failureOf(catalogue.remove(permit(id)))).code, id).to.equal('BackupUnknown');
     }
   });
 
@@ -282,7 +283,7 @@ describe('the backup catalogue', () => {
       asked.length = 0;
       await copies.pull({ peer: 'pg1', id: 'a', signal });
       expect(asked).to.deep.equal([]);
-      await catalogue.remove('a');
+      await catalogue.remove(permit('a'));
     });
 
     it('read the file list only once', async () => {
@@ -307,7 +308,7 @@ describe('the backup catalogue', () => {
       spoil = (path, bytes) =>
         path.endsWith('PG_VERSION') && failures-- > 0 ? new Error('reset') : bytes;
       await copies.pull({ peer: 'pg1', id: 'a', signal });
-      await own.remove('a');
+      await own.remove(permit('a'));
       failures = 3;
       await failureOf(copies.pull({ peer: 'pg1', id: 'a', signal }));
       await nothingIsLeft();
@@ -419,9 +420,9 @@ describe('the backup catalogue', () => {
       }
       expect(await served.open('a', 'data/PG_VERSION')).to.equal(null);
       const opened = await served.open('a', 'backup.json');
-      expect((await failureOf(catalogue.remove('a'))).code).to.equal('BackupInUse');
+      expect((await failureOf(catalogue.remove(permit('a')))).code).to.equal('BackupInUse');
       expect(await text(opened!.stream)).to.contain('"orders"');
-      await catalogue.remove('a');
+      await catalogue.remove(permit('a'));
     });
   });
 });

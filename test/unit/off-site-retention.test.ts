@@ -1,77 +1,19 @@
 /** Runs both retention policies over months of backups, with outages of the store. */
 import { expect } from 'chai';
 import fc from '../support/properties';
-import { createLogger } from 'winston';
-import {
-  containsSegment,
-  filterSegmentsFrom,
-  mergeSegmentInventories,
-} from '../../src/core/archive/inventory';
-import { type SegmentInventory } from '../../src/core/archive/types';
+import { containsSegment, mergeSegmentInventories } from '../../src/core/archive/inventory';
 import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/archive/wal-files';
 import { summarizeBackup } from '../../src/core/backup/backup';
-import { type CataloguedBackup } from '../../src/core/backup/types';
 import { type OffSiteRetentionSpec } from '../../src/core/remote/types';
 import { mergeOffSiteRetention, withTiersAsWindow } from '../../src/core/retention/off-site';
 import { DAY_MS } from '../../src/core/retention/tiers';
-import { RetentionEnforcer, type RetentionContext } from '../../src/instance/retention/retention';
+import { Copy, type Taken } from '../support/retained-copy';
 import { position } from './archive-world';
 import { decideBackupRetention } from '../../src/core/retention/pruning';
 
 /** A Monday. */
 const START_MS = Date.parse('2024-01-01T01:00:00Z');
 const LOCAL = { keep: 1, maxAgeMs: null };
-
-/** Each backup lies within the segment that has its number. Two segments follow it. */
-type Taken = CataloguedBackup & { readonly segment: number };
-
-class Copy {
-  backups: readonly Taken[] = [];
-  inventory: SegmentInventory = [];
-
-  get ids(): readonly string[] {
-    return this.backups.map(({ id }) => id);
-  }
-
-  async prune(
-    context: Omit<RetentionContext, 'timeline' | 'replayedLsn'>,
-    inUse: readonly string[] = [],
-  ): Promise<void> {
-    const { inventory } = this;
-    const enforcer = new RetentionEnforcer({
-      log: createLogger({ silent: true }),
-      signal: new AbortController().signal,
-      wal: {
-        isPaused: false,
-        retained: () =>
-          Promise.resolve({
-            systemIdentifier: '7',
-            segmentBytes,
-            inventory,
-            clusterInventory: inventory,
-            histories: {},
-          }),
-        setRetentionCutoffs: () => undefined,
-        discard: (_, [floor]) =>
-          Promise.resolve(
-            (this.inventory = filterSegmentsFrom(inventory, floor?.below ?? 0)).length,
-          ),
-      },
-    });
-    enforcer.setContext({ ...context, timeline: 1, replayedLsn: null });
-    const remove = (id: string) =>
-      Promise.resolve(void (this.backups = this.backups.filter((each) => each.id !== id)));
-    await enforcer.apply(
-      {
-        systemIdentifier: '7',
-        inUse,
-        remove,
-        list: () => Promise.resolve({ backups: this.backups, broken: [] }),
-      },
-      [],
-    );
-  }
-}
 
 interface Step {
   readonly hours: number;

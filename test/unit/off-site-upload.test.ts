@@ -18,6 +18,7 @@ import { MAX_CONCURRENT_PART_UPLOADS } from '../../src/instance/remote/item-writ
 import { LongRunningTransfer } from '../../src/instance/remote/pacing';
 import { listUploadParts, OffSiteStoreReader } from '../../src/instance/restore/store-reader';
 import { BASE, lsnAt, MemoryObjects, Uploader } from '../support/off-site-uploader';
+import { permit } from '../../src/core/retention/permit';
 
 const KEY = randomBytes(32);
 const NEW_KEY = randomBytes(32);
@@ -56,7 +57,7 @@ describe('off-site uploads', () => {
     (await contents(KEY))[`backups/${id}`]?.includes(data.toString('latin1')) === true;
   const forgetLocalWal = async (): Promise<void> => {
     for (const { file } of [...server.archive.files()]) {
-      if (file.kind === 'segment') await server.archive.remove(file);
+      if (file.kind === 'segment') await server.archive.remove(permit(file));
     }
   };
   /** Version 0.2.0 wrote no owner marker, and its run ids do not identify the key. */
@@ -576,7 +577,7 @@ describe('off-site uploads', () => {
       await server.until(({ backups, waiting }) => backups === 3 && waiting === 0);
       for (const { file } of [...server.archive.files()]) {
         if (file.kind === 'segment' && !file.segment.endsWith('4')) {
-          await server.archive.remove(file);
+          await server.archive.remove(permit(file));
         }
       }
     });

@@ -28,6 +28,7 @@ import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { discardWal } from '../../src/instance/retention/discard-wal';
 import { FileSteps, type Ending } from '../support/file-steps';
 import { HOUR_MS, MORNING_MS, position } from './archive-world';
+import { type Permitted } from '../../src/core/retention/permit';
 
 const SYSTEM = '7575';
 const segmentBytes = 16 * 1024 ** 2;
@@ -118,7 +119,7 @@ class Volume implements WalRetentionPort {
 
   async discard(
     _: unknown,
-    verdicts: readonly WalRetentionDecision[],
+    verdicts: Permitted<readonly WalRetentionDecision[]>,
     signal: AbortSignal,
   ): Promise<number> {
     return await discardWal(this.store, { segmentBytes, verdicts, signal });
@@ -409,6 +410,19 @@ describe('retention on an archive volume', () => {
       await backups.runWorkersOnce();
       expect(own.folders).to.deep.equal(['c', 'd']);
       expect(asked).to.deep.equal(['a/backup.json', 'b/backup.json']);
+      backups.close();
+    });
+
+    it('stops reporting a backup before it deletes its WAL', async () => {
+      const own = await four();
+      const backups = backupsOf(own, await volume());
+      const reported = new Set<string>();
+      own.discard = () => {
+        for (const { id } of backups.listed) reported.add(id);
+        return Promise.resolve(0);
+      };
+      await backups.runWorkersOnce();
+      expect([...reported]).to.deep.equal(['c', 'd']);
       backups.close();
     });
 

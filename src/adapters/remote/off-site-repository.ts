@@ -29,6 +29,7 @@ import {
   decryptPart,
 } from './encryption';
 import { loadAzureStore, loadSftpStore } from './client-loader';
+import { type Permitted } from '../../core/retention/permit';
 
 export interface OffSiteRepositoryOptions {
   readonly spec: RemoteArchiveSpec;
@@ -111,7 +112,7 @@ export class OffSiteRepository {
     }
   }
 
-  async removePart(base: string, part: UploadPart, signal: AbortSignal): Promise<void> {
+  async removePart(base: string, part: Permitted<UploadPart>, signal: AbortSignal): Promise<void> {
     await this.#store.remove(`${base}/${formatPartName(part)}`, signal);
   }
 

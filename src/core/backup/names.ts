@@ -23,3 +23,9 @@ export function nextBackupId(now: Date, taken: readonly string[]): string {
     if (!taken.includes(id)) return id;
   }
 }
+
+/** Returns the time in an ID from `nextBackupId`, in Unix milliseconds, or NaN for any other ID. */
+export function parseBackupIdTime(id: string): number {
+  const stamp = /^(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\dZ)(-\d+)?$/;
+  return stamp.test(id) ? Date.parse(id.replace(stamp, '$1-$2-$3:$4:$5')) : NaN;
+}

@@ -44,6 +44,7 @@ export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
     ...view.servers.flatMap((server) => listServerWarnings(server, view)),
     ...checkSubscriptions(view),
     ...checkBackups(view),
+    ...checkDeletions(view),
     ...checkDataDisks(view),
     ...(outdated === null ? [] : [{ reason: 'RecoveryFileOutdated' as const, message: outdated }]),
     ...listEndpointWarnings(view),
@@ -86,6 +87,14 @@ const checkDataDisks = ({ servers }: ClusterView): readonly ClusterWarning[] =>
       reason: 'DataInMemory',
       message: `The data of ${name} is on a tmpfs, and will be lost when its node restarts. Set storage.data to a disk, and reclone the server.`,
     }));
+
+const checkDeletions = ({ servers }: ClusterView): readonly ClusterWarning[] =>
+  servers.flatMap(({ name, report }) =>
+    (report?.postponedDeletions ?? []).map((because) => ({
+      reason: 'DeletionsPostponed' as const,
+      message: `${name} may keep backups longer than the retention policy requires: ${because}.`,
+    })),
+  );
 
 function checkBackups(view: ClusterView): readonly ClusterWarning[] {
   const { spec } = view;

@@ -13,6 +13,7 @@ import { type RetentionSpec } from '../spec/spec';
 import { findOffSiteCatalogue } from '../remote/status';
 import { type Upstream } from '../replication/types';
 import { effectiveOffSiteRetention, withTiersAsWindow } from '../retention/off-site';
+import { hasEarlierDump } from './earlier-backups';
 
 /** `upstream` returns the primary's connection details. */
 export function withMajorUpgrade(
@@ -164,18 +165,19 @@ function listExpiredArchives(view: ClusterView, includesOffSite: boolean): Upgra
   // While an upgrade can be undone, the current system's backups may yet become obsolete.
   if (state.retiredSystems === undefined || state.majorUpgrade?.original !== undefined) return {};
   const backups = listUsableBackups(view);
-  const retiredSystems = state.retiredSystems.map((each) => ({
+  const retired = state.retiredSystems.map((each) => ({
     ...each,
+    hasDumps: each.hasDumps || hasEarlierDump(view, each.systemIdentifier),
     isUndone: isUndoneSystem(each.systemIdentifier, state.systemIdentifier),
   }));
   const listExpired = (current: typeof backups, rules: RetentionSpec): readonly string[] =>
-    retiredSystems
+    retired
       .filter((each) => hasRetiredArchiveExpired(each, current, rules, situation.now))
       .map(({ systemIdentifier }) => systemIdentifier);
   const expired = listExpired(backups, spec.backup.retention);
   if (expired.length === 0) return {};
   if (spec.archive.remote?.retention === undefined) {
-    return { expired, ...(includesOffSite ? { expiredOffSite: expired } : {}) };
+    return { expired, retired, ...(includesOffSite ? { expiredOffSite: expired } : {}) };
   }
   // The last WAL of a replaced system is uploaded from its local archive.
   if (!view.servers.some(({ report }) => report !== null && isOffSiteCopyComplete(report))) {
@@ -185,5 +187,5 @@ function listExpiredArchives(view: ClusterView, includesOffSite: boolean): Upgra
     findOffSiteCatalogue(view)?.backups ?? [],
     withTiersAsWindow(effectiveOffSiteRetention(spec)),
   );
-  return { expired, ...(includesOffSite ? { expiredOffSite } : {}) };
+  return { expired, retired, ...(includesOffSite ? { expiredOffSite } : {}) };
 }

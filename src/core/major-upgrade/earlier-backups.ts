@@ -5,6 +5,7 @@ import { effectiveOffSiteRetention, withTiersAsWindow } from '../retention/off-s
 import { type ClusterView } from '../situation';
 import { type EarlierBackup } from './protocol';
 import { formatCount } from '../plural';
+import { type RetiredSystem } from './types';
 
 export interface EarlierBackupStatus extends EarlierBackup {
   readonly on: readonly string[];
@@ -34,12 +35,20 @@ export function listEarlierBackups(view: ClusterView): readonly EarlierBackupSta
   return [...found.values()].toSorted((a, b) => a.id.localeCompare(b.id));
 }
 
+/** The record can lack a dump, because it is made when the primary already reports the new system. */
+export const hasEarlierDump = (view: ClusterView, system: string): boolean =>
+  view.servers
+    .flatMap(({ lastReport }) => lastReport?.majorUpgrade?.earlierBackups ?? [])
+    .concat(findOffSiteStore(view)?.earlier?.backups ?? [])
+    .some(({ systemIdentifier, method }) => systemIdentifier === system && method === 'dump');
+
 /** See `hasRetiredArchiveExpired`. */
 function describeExpiry(
   { systemIdentifier }: EarlierBackup,
-  { state }: ClusterView,
+  view: ClusterView,
   rules: OffSiteRetentionSpec,
 ): string {
+  const { state } = view;
   const { keep, maxAgeMs } = withTiersAsWindow(rules);
   const retired = state.retiredSystems?.find((each) => each.systemIdentifier === systemIdentifier);
   if (keep === null && maxAgeMs === null) return 'never';
@@ -50,5 +59,13 @@ function describeExpiry(
       ? []
       : [new Date(Date.parse(retired.at) + maxAgeMs).toISOString().slice(0, 10)];
   const count = keep === null ? [] : [formatCount(keep, 'new backup')];
-  return `after ${[...date, ...count].join(' and ')}`;
+  const dumps = listDumpCondition(view, retired, keep);
+  return `after ${[...date, ...count, ...dumps].join(' and ')}`;
 }
+
+const listDumpCondition = (
+  view: ClusterView,
+  { hasDumps, systemIdentifier }: RetiredSystem,
+  keep: number | null,
+): readonly string[] =>
+  hasDumps || hasEarlierDump(view, systemIdentifier) ? [formatCount(keep ?? 1, 'new dump')] : [];

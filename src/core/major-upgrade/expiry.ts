@@ -7,6 +7,8 @@ import { type RetiredSystem } from './types';
 export const isUndoneSystem = (system: string, current: string | null): boolean =>
   current !== null && BigInt(system) > BigInt(current);
 
+export const systemCreationMs = (system: string): number => Number(BigInt(system) >> 32n) * 1000;
+
 /**
  * A retired archive expires as a whole, once the current system's backups satisfy every retention
  * rule without it. Without a rule, it never expires. After an undo, the backups from before the

@@ -1,6 +1,6 @@
 /** The parts of reports and assignments that concern major upgrades. */
 import { type Lsn } from '../postgres/lsn';
-import { type SystemChange, type UpgradeTarget } from './types';
+import { type SystemChange, type UpgradeTarget, type RetiredSystem } from './types';
 import { type Upstream, type WalPosition } from '../replication/types';
 import { type BackupSummary } from '../backup/types';
 
@@ -39,6 +39,8 @@ export interface UpgradeFollowUp {
   /** Delete the local archives of these systems. */
   readonly expired?: readonly string[];
   readonly expiredOffSite?: readonly string[];
+  /** Their records, with which the server checks the expiry. Absent before 0.5.0. */
+  readonly retired?: readonly RetiredSystem[];
 }
 
 /** Describes the data directory that a server keeps next to its current one. */

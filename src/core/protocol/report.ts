@@ -180,6 +180,8 @@ export interface Report {
   readonly isClosedToClients?: true;
   /** The first 100 databases that do not allow connections, as in the source of a cutover. */
   readonly closedDatabases?: readonly string[];
+  /** Why the server may keep more than the retention policy requires. Absent before 0.5.0. */
+  readonly postponedDeletions?: readonly string[];
   /** The major versions and the progress of an upgrade. Older versions omit this field. */
   readonly majorUpgrade?: MajorUpgradeReport;
   /** The backups in the archive volume, oldest first. */

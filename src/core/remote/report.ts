@@ -95,9 +95,16 @@ export interface OffSiteCatalogue {
   /** The IDs of many more backups, if the store has its own retention policy. */
   readonly ids?: readonly string[];
   readonly inventory: SegmentInventory;
+  /** The backups that the tiers keep, and their ancestors. Absent before 0.5.0. */
+  readonly tierBackups?: readonly DatedBackup[] | undefined;
 }
 
+export type DatedBackup = Pick<
+  BackupSummary,
+  'id' | 'method' | 'parent' | 'startedAt' | 'stoppedAt'
+>;
+
 /** What a server must know about the store before it deletes a backup. */
-export interface StoredOffSite extends Pick<OffSiteCatalogue, 'inventory'> {
+export interface StoredOffSite extends Pick<OffSiteCatalogue, 'inventory' | 'tierBackups'> {
   readonly ids: readonly string[];
 }

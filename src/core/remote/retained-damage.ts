@@ -2,8 +2,8 @@
 import { computeReplayRanges, isUsableBackup, selectBaseBackups } from '../archive/backups';
 import { describeSegmentRange } from '../archive/inventory';
 import { newestTimelineHistory } from '../replication/timelines';
-import { decideBackupRetention, type PrunableArchive } from '../retention/pruning';
-import { type OffSiteRetentionSpec } from './types';
+import { type PrunableArchive } from '../retention/pruning';
+import { decideByAnyClock, type ClockedPolicy } from '../retention/any-clock';
 
 export interface RetainedDamage {
   /** Backups that lack a part, and that this server cannot upload again. They must not be deleted. */
@@ -20,9 +20,9 @@ export const NO_RETAINED_DAMAGE: RetainedDamage = { incompleteIds: [], damagedId
 export function findRetainedDamage(
   store: PrunableArchive,
   incomplete: readonly { readonly id: string; readonly hasFinalPart: boolean }[],
-  policy: { readonly rules: OffSiteRetentionSpec; readonly nowMs: number },
+  policy: ClockedPolicy,
 ): RetainedDamage {
-  const kept = decideBackupRetention(store, [], policy).filter(({ verdict }) => verdict === 'keep');
+  const kept = decideByAnyClock(store, [], policy).filter(({ verdict }) => verdict === 'keep');
   const withWal = kept.flatMap(({ id, isWithoutWal }) => (isWithoutWal === true ? [] : id));
   const contents = { ...store, backups: selectBaseBackups(store.backups) };
   const [gap = null] = computeReplayRanges(contents, newestTimelineHistory(store.histories))

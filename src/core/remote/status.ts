@@ -289,6 +289,7 @@ export function describeStoredOffSite(view: ClusterView): {
         storedOffSite: {
           ids: catalogue.ids ?? [],
           inventory: catalogue.inventory,
+          ...(catalogue.tierBackups && { tierBackups: catalogue.tierBackups }),
         },
       };
 }

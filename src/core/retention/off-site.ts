@@ -5,19 +5,21 @@ import { type SegmentInventory } from '../archive/types';
 import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import { segmentNumberAtLsn } from '../archive/wal-files';
 import { type BackupSummary } from '../backup/types';
-import { type StoredOffSite } from '../remote/report';
+import { type StoredOffSite, type DatedBackup } from '../remote/report';
 import { type OffSiteRetentionSpec } from '../remote/types';
 import { newestTimelineHistory } from '../replication/timelines';
 import { type RetentionSpec, type Spec } from '../spec/spec';
 import {
   countsTowardRetention,
-  decideBackupRetention,
   hasRetentionRules,
   type PrunableArchive,
+  listTierCandidates,
 } from './pruning';
-import { DAY_MS } from './tiers';
+import { DAY_MS, selectTierBackups } from './tiers';
 import { type BackupRetentionDecision } from './backups';
 import { type WalRetentionDecision } from './wal';
+import { decideByAnyClock, type ClockedPolicy } from './any-clock';
+import { type Clocks } from './clocks';
 
 /** The store keeps at least what the volumes keep. Returns undefined if it has no policy of its own. */
 export function mergeOffSiteRetention(
@@ -54,7 +56,7 @@ export function withTiersAsWindow({
  */
 export function listBackupsOwedToStore(
   archive: PrunableArchive,
-  policy: { readonly rules: OffSiteRetentionSpec; readonly nowMs: number },
+  policy: ClockedPolicy,
   stored: StoredOffSite = { ids: [], inventory: [] },
 ): readonly BackupRetentionDecision[] {
   const { segmentBytes, backups } = archive;
@@ -69,7 +71,7 @@ export function listBackupsOwedToStore(
     unsent.some(
       ({ from, to }) => from < end && to >= segmentNumberAtLsn(wal.startLsn, segmentBytes),
     );
-  return decideBackupRetention(archive, [], policy)
+  return decideByAnyClock({ ...archive, tierBackups: stored.tierBackups }, [], policy)
     .filter(({ id, verdict, isWithoutWal }, index) => {
       const backup = backups[index];
       if (verdict !== 'keep' || backup === undefined) return false;
@@ -78,7 +80,10 @@ export function listBackupsOwedToStore(
         (isWithoutWal !== true && lacksWal(backup))
       );
     })
-    .map((each) => ({ ...each, because: 'until the off-site store has the backup and its WAL' }));
+    .map((each) => ({
+      ...each,
+      because: `until the off-site store has the backup${each.isWithoutWal === true ? ', without later WAL' : ' and its WAL'}`,
+    }));
 }
 
 /** WAL of an abandoned timeline is not copied to the uploader, so waiting for it would never end. */
@@ -112,17 +117,35 @@ export function withWalOwedToStore(
   });
 }
 
+/** Without this list, a volume would take its own oldest backup for the first one of the period. */
+export function listStoredTierBackups(
+  store: PrunableArchive,
+  rules: OffSiteRetentionSpec,
+): readonly DatedBackup[] {
+  const selected = selectTierBackups(listTierCandidates(store), rules);
+  return store.backups
+    .filter(({ id }) => selected.has(id))
+    .map(({ id, method, parent, startedAt, stoppedAt }) => ({
+      id,
+      method,
+      parent,
+      startedAt,
+      stoppedAt,
+    }))
+    .slice(-MAX_REPORTED_BACKUPS.ownPolicy);
+}
+
 const MAX_REPORTED_BACKUPS = { ownPolicy: 500, localPolicy: 50 };
 
 /** Lists the store's backups for a report. The oldest incremental backups are omitted first. */
 export function summarizeStoredBackups(
   store: PrunableArchive,
   rules: OffSiteRetentionSpec | undefined,
-  nowMs: number,
+  clocks: Clocks,
 ): readonly BackupSummary[] {
   const backups = store.backups.toSorted((a, b) => a.id.localeCompare(b.id, 'en'));
   if (rules === undefined) return backups.slice(-MAX_REPORTED_BACKUPS.localPolicy);
-  const decisions = decideBackupRetention({ ...store, backups }, [], { rules, nowMs });
+  const decisions = decideByAnyClock({ ...store, backups }, [], { rules, clocks });
   const recent = backups.length - MAX_REPORTED_BACKUPS.ownPolicy / 2;
   return backups
     .map((backup, index) => {

@@ -8,6 +8,7 @@ import {
   isUsableBackup,
   computeReplayRanges,
   type ArchiveContents,
+  describeTimelineMismatch,
 } from '../archive/backups';
 import { planRetention, type BackupRetentionDecision } from './backups';
 import { segmentNumberAtLsn } from '../archive/wal-files';
@@ -15,18 +16,25 @@ import { decideWalRetention, type WalRetentionDecision } from './wal';
 import { type Lsn } from '../postgres/lsn';
 import { formatDuration } from '../spec/quantities';
 import { type RetentionSpec } from '../spec/spec';
-import { newestTimelineHistory, type TimelineHistoryFiles } from '../replication/timelines';
+import {
+  newestTimelineHistory,
+  type TimelineHistoryFiles,
+  findTimelineHistory,
+} from '../replication/timelines';
 import { isPhysicalBackup } from '../backup/backup';
 import { clearBackupCorruptionFlags, isBackupCorrupt } from '../backup/damage';
 import { type BackupSummary } from '../backup/types';
 import { selectTierBackups } from './tiers';
 import { type OffSiteRetentionSpec } from '../remote/types';
+import { type DatedBackup } from '../remote/report';
 
 export interface PrunableArchive extends Omit<ArchiveContents, 'backups'> {
   readonly histories: TimelineHistoryFiles;
   readonly backups: readonly BackupSummary[];
   /** The IDs of the backups whose later WAL has expired. A longer policy does not bring it back. */
   readonly withoutWal?: readonly string[];
+  /** The off-site backups that already fill periods of the tiers. */
+  readonly tierBackups?: readonly DatedBackup[] | undefined;
 }
 
 export const hasRetentionRules = ({ keep, maxAgeMs }: RetentionSpec): boolean =>
@@ -75,7 +83,7 @@ function judgeAll(
   ).backups;
   const dumps = dumpVerdicts(counted, rules, nowMs);
   const decisions = [...base, ...dumps];
-  const tiers = selectTierBackups(counted, rules, nowMs);
+  const tiers = selectTierBackups(listTierCandidates(archive), rules);
   return archive.backups.map((backup): BackupRetentionDecision => {
     const { id } = backup;
     const verdict =
@@ -90,6 +98,22 @@ function judgeAll(
       ? verdict
       : { id, verdict: 'keep', because: tier, isWithoutWal: true };
   });
+}
+
+/** An incremental backup cannot be restored on any timeline if its parent is outside its own history. */
+export function listTierCandidates({
+  backups,
+  histories,
+  tierBackups = [],
+}: PrunableArchive): readonly DatedBackup[] {
+  const physical = new Map(selectBaseBackups(backups).map((each) => [each.id, each]));
+  const own = backups.filter(countsTowardRetention).filter(({ parent, wal }) => {
+    const base = physical.get(parent ?? '');
+    if (base === undefined || wal === null || base.timeline === wal.timeline) return true;
+    const lineage = findTimelineHistory(wal.timeline, histories);
+    return lineage === null || describeTimelineMismatch(base, lineage) === null;
+  });
+  return [...own, ...tierBackups];
 }
 
 /**

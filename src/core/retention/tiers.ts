@@ -2,7 +2,7 @@
  * Daily, weekly and monthly retention. A tier keeps the first backup of a period, so its choice is final
  * as soon as that backup exists. Periods without a backup do not count, so that an outage expires nothing.
  */
-import { type BackupSummary } from '../backup/types';
+import { type DatedBackup } from '../remote/report';
 import { type OffSiteRetentionSpec } from '../remote/types';
 
 export const DAY_MS = 86_400_000;
@@ -18,22 +18,20 @@ const PERIODS = {
 
 export const TIERS = ['monthly', 'weekly', 'daily'] as const;
 
-/**
- * Returns the reason for each backup that a tier needs, by ID. `backups` must be intact.
- *
- * If a backup is dated after `nowMs`, either its date or the clock is wrong. The tiers are then filled
- * both with and without such backups, so that neither error deletes a backup that they need.
- */
+export const hasTiers = (rules: OffSiteRetentionSpec): boolean =>
+  TIERS.some((tier) => rules[tier] !== undefined);
+
+/** Returns the reason for each backup that a tier needs, by ID. `backups` must be restorable. */
 export function selectTierBackups(
-  backups: readonly BackupSummary[],
+  backups: readonly DatedBackup[],
   rules: OffSiteRetentionSpec,
-  nowMs: number,
 ): ReadonlyMap<string, string> {
-  if (TIERS.every((tier) => rules[tier] === undefined)) return new Map();
+  if (!hasTiers(rules)) return new Map();
   const chains = listCompleteChains(backups);
-  const complete = backups.filter(({ id }) => chains.has(id));
-  const past = complete.filter(({ startedAt }) => Date.parse(startedAt) <= nowMs);
-  const reasons = new Map([...fillTiers(complete, rules), ...fillTiers(past, rules)]);
+  const reasons = fillTiers(
+    backups.filter(({ id }) => chains.has(id)),
+    rules,
+  );
   const ancestors = [...reasons.keys()].flatMap((id) =>
     (chains.get(id) ?? []).map((each) => [each, `required by incremental backup ${id}`] as const),
   );
@@ -41,7 +39,7 @@ export function selectTierBackups(
 }
 
 function fillTiers(
-  backups: readonly BackupSummary[],
+  backups: readonly DatedBackup[],
   rules: OffSiteRetentionSpec,
 ): ReadonlyMap<string, string> {
   const reasons = new Map<string, string>();
@@ -62,8 +60,8 @@ function fillTiers(
 }
 
 /** Returns the ancestors of each backup that has all of them. */
-function listCompleteChains(
-  backups: readonly BackupSummary[],
+export function listCompleteChains(
+  backups: readonly DatedBackup[],
 ): ReadonlyMap<string, readonly string[]> {
   const parents = new Map(backups.map(({ id, parent }) => [id, parent]));
   return new Map(

@@ -52,6 +52,7 @@ import {
 import { damageNoteFile } from '../../core/archive/damaged-wal';
 import { moveDurably, salvageSegment } from './salvage';
 import { SegmentChecker, type SegmentCheckerOptions } from './segment-checker';
+import { type Permitted } from '../../core/retention/permit';
 
 export interface ArchiveStoreOptions {
   /** Mount point of the archive volume. */
@@ -281,7 +282,7 @@ export class ArchiveStore {
    * Deletes an archived file. The deletion is not synced, because a file that reappears after a
    * crash is harmless.
    */
-  async remove(file: WalFile): Promise<void> {
+  async remove(file: Permitted<WalFile>): Promise<void> {
     const name = formatWalFileName(file);
     await this.#withFileLock(name, async () => {
       await this.#withVolumeErrors(`could not delete ${name}`, async () => {

@@ -84,6 +84,7 @@ import {
 import { type VolumeSpace } from '../../core/storage/types';
 import { ScrubPosition } from './scrub-position';
 import { findBlockingDamage, mayBeUnfinished } from '../../core/archive/damaged-wal';
+import { type Permitted } from '../../core/retention/permit';
 
 export interface ArchiveOptions {
   /** Mount point of the archive volume. */
@@ -641,11 +642,13 @@ export class Archive implements WalRetentionPort {
 
   async discard(
     { systemIdentifier, segmentBytes }: LocalWalInventory,
-    verdicts: readonly WalRetentionDecision[],
+    verdicts: Permitted<readonly WalRetentionDecision[]>,
     signal: AbortSignal,
     progress?: () => void,
   ): Promise<number> {
     if (this.#components?.database.systemIdentifier !== systemIdentifier) return 0;
+    // The window must stop offering this WAL before it disappears.
+    this.#window = this.#computeRecoveryWindow(this.#components);
     return await discardWal(this.#components.store, { segmentBytes, verdicts, signal, progress });
   }
 

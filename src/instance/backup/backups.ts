@@ -119,6 +119,7 @@ export class BackupManager {
       wal,
       log,
       signal: this.#closed.signal,
+      onBackupsDeleted: () => this.#refreshListing(),
       checkNextSuccessor: async (expired, run) =>
         await (await this.#open()).integrity.checkNextSuccessor(expired, run),
     });

@@ -40,6 +40,7 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { withFormatVersion } from '../../core/format-version';
 import { type Reason } from '../../core/reasons';
 import { parseFileList, renderFileList } from './file-list-json';
+import { type Permitted } from '../../core/retention/permit';
 
 export const BACKUP_DATA_DIRECTORY = 'data';
 export const BACKUP_CONFIG_DIRECTORY = 'configuration';
@@ -209,9 +210,18 @@ export class BackupCatalogue {
 
   /**
    * Removes a backup, even if it is invalid. Throws if the backup is leased or an incremental
-   * backup depends on it and no other copy replaces it.
+   * backup depends on it.
    */
-  async remove(id: string, isReplaced = false): Promise<void> {
+  async remove(id: Permitted<string>): Promise<void> {
+    await this.#remove(id);
+  }
+
+  /** Removes a backup only if it is a temporary copy from the off-site store. */
+  async removeRecalled(id: string): Promise<void> {
+    if (this.#recalled.has(id)) await this.#remove(id);
+  }
+
+  async #remove(id: string, isReplaced = false): Promise<void> {
     if (!(await this.#has(id))) return;
     const children = (await this.list()).backups.filter(({ parent }) => parent === id);
     const refuse = (code: Reason, because: string): never => {
@@ -302,7 +312,7 @@ export class BackupCatalogue {
    */
   async addRecalled(directory: string, id: string): Promise<BackupPin | null> {
     if (await this.#has(id)) {
-      await this.remove(id, true);
+      await this.#remove(id, true);
       await rename(directory, this.folderOf(id));
       await this.#syncDirectories();
       return null;

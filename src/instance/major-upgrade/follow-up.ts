@@ -1,8 +1,4 @@
 /** Reports the server's major versions, and runs the background work that follows an upgrade. */
-import { readdir, rename } from 'node:fs/promises';
-import { join } from 'node:path';
-import { removeLargeTree } from '../../adapters/files/remove-tree';
-import { openOffSiteRepository } from '../../adapters/remote/off-site-repository';
 import {
   type MajorUpgradeReport,
   type UpgradeFollowUp,
@@ -12,7 +8,6 @@ import { type Report } from '../../core/protocol';
 import { type ActionDependencies } from '../action-context';
 import { type AssignmentUpdate, type InstanceComponent } from '../instance-component';
 import { getAssignedSettings } from '../postgres/configuration';
-import { deleteRetiredCopy } from '../remote/retired-copy';
 import { readVolumeMarkers, dataDirectory } from '../volume/volume';
 import { type WorkerSupervisor } from '../workers/supervisor';
 import { type Worker, type WorkerRunContext } from '../workers/worker';
@@ -24,6 +19,7 @@ import { readCarriedRelations } from './carried-relations';
 import { listEarlierBackups, storeSystemChanges } from './earlier-archives';
 import { KeptDataMonitor } from './kept-data-monitor';
 import { checkpointOnce } from '../postgres/checkpoint';
+import { type EarlierArchiveExpiry } from '../retention/earlier-archive-expiry';
 
 type Dependencies = ActionDependencies<
   'archive' | 'environment' | 'log' | 'machine' | 'postgres' | 'programs' | 'state'
@@ -46,10 +42,14 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     readonly backups: readonly EarlierBackup[];
   } | null = null;
   #finished: MajorUpgradeReport['finished'];
-  /** The retired systems whose archives this process has already handled. */
-  readonly #handled = { local: new Set<string>(), offSite: new Set<string>() };
+  readonly #expiry: Pick<EarlierArchiveExpiry, 'deletedCount'>;
 
-  constructor(dependencies: Dependencies, supervisor: Pick<WorkerSupervisor, 'start'>) {
+  constructor(
+    dependencies: Dependencies,
+    supervisor: Pick<WorkerSupervisor, 'start'>,
+    expiry: Pick<EarlierArchiveExpiry, 'deletedCount'>,
+  ) {
+    this.#expiry = expiry;
     this.#dependencies = dependencies;
     this.#undoCopier = new UndoCopier(dependencies);
     this.#keptData = new KeptDataMonitor(dependencies);
@@ -82,13 +82,8 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     });
     start({
       name: 'upgrade-cleanup',
-      isEnabled: () => this.#isReleaseDue || this.#expired('local').length > 0,
+      isEnabled: () => this.#isReleaseDue,
       run: async () => await this.#cleanUp(),
-    });
-    start({
-      name: 'upgrade-off-site-cleanup',
-      isEnabled: () => this.#expired('offSite').length > 0,
-      run: async (work) => await this.#cleanUpOffSite(work),
     });
   }
 
@@ -136,16 +131,6 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     return keptData !== undefined && keptData.systemIdentifier === this.#order.release;
   }
 
-  #expired(place: 'local' | 'offSite'): readonly string[] {
-    const { volume } = this.#dependencies.state.values;
-    if (volume.kind !== 'tagged') return [];
-    const ids = (place === 'local' ? this.#order.expired : this.#order.expiredOffSite) ?? [];
-    return ids.filter(
-      (id) =>
-        /^\d+$/.test(id) && id !== volume.tag.systemIdentifier && !this.#handled[place].has(id),
-    );
-  }
-
   async #finish({ signal }: WorkerRunContext): Promise<void> {
     const { environment, machine, state } = this.#dependencies;
     const systemIdentifier = this.#unfinishedSystem;
@@ -165,7 +150,7 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
     return [
       database?.systemIdentifier,
       this.#order.changes?.at(-1)?.atMs,
-      this.#handled.local.size,
+      this.#expiry.deletedCount,
     ].join();
   }
 
@@ -185,40 +170,9 @@ export class UpgradeFollowUpRunner implements InstanceComponent {
   }
 
   async #cleanUp(): Promise<void> {
-    const { environment, state, log } = this.#dependencies;
-    const { dataVolume, archiveVolume } = environment;
-    if (this.#isReleaseDue) {
-      await releaseKeptData(dataVolume);
-      state.set({ markers: await readVolumeMarkers(dataVolume) });
-    }
-    for (const systemIdentifier of this.#expired('local')) {
-      // After the rename, a partly deleted archive is never mistaken for a restorable one.
-      const expired = join(archiveVolume, `${systemIdentifier}.expired`);
-      await removeLargeTree(expired);
-      if ((await readdir(archiveVolume)).includes(systemIdentifier)) {
-        await rename(join(archiveVolume, systemIdentifier), expired);
-        await removeLargeTree(expired);
-        log.info('Deleted the expired archive of a different major version', { systemIdentifier });
-      }
-      this.#handled.local.add(systemIdentifier);
-    }
-  }
-
-  async #cleanUpOffSite(work: WorkerRunContext): Promise<void> {
-    const { environment, state, log } = this.#dependencies;
-    const { cluster, secretsDirectory, remoteVolume: volume } = environment;
-    const spec = getAssignedSettings(state).archive.remote;
-    const { database } = this.#dependencies.archive;
-    if (spec === undefined || database === null) return;
-    const remote = await openOffSiteRepository({ spec, secretsDirectory, volume });
-    const current = `${cluster}/${database.systemIdentifier}`;
-    for (const systemIdentifier of this.#expired('offSite')) {
-      const base = `${cluster}/${systemIdentifier}`;
-      const because = await deleteRetiredCopy(remote, { base, current }, work);
-      if (because !== null) {
-        log.warn('Could not delete an expired off-site copy', { base, because });
-      }
-      this.#handled.offSite.add(systemIdentifier);
-    }
+    const { environment, state } = this.#dependencies;
+    if (!this.#isReleaseDue) return;
+    await releaseKeptData(environment.dataVolume);
+    state.set({ markers: await readVolumeMarkers(environment.dataVolume) });
   }
 }

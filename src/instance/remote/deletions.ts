@@ -6,6 +6,7 @@ import { errorMessage, hasErrorCode } from '../../core/errors';
 import { type ObsoleteUploads } from '../../core/remote/obsolete';
 import { type StoreListingStats, type OffSiteLocation } from './location';
 import { type TransferRunContext } from './pacing';
+import { partOf, type Permitted } from '../../core/retention/permit';
 
 /**
  * The number of rejected delete requests after which deletion is suspended. It resumes after the
@@ -37,13 +38,14 @@ export class OffSiteObjectDeleter {
   }
 
   /** Deletes obsolete uploads, and returns whether all of them were deleted. */
-  async remove({ runs, replacement }: ObsoleteUploads, work: TransferRunContext): Promise<boolean> {
+  async remove(uploads: Permitted<ObsoleteUploads>, work: TransferRunContext): Promise<boolean> {
+    const { runs, replacement } = uploads;
     if (runs.length === 0) return true;
     if (this.isSuspended) return false;
     const location = this.#location;
     if (replacement !== undefined && !(await location.confirm(replacement, work))) return false;
     try {
-      for (const run of runs) await location.remove(run, work);
+      for (const run of runs) await location.remove(partOf(uploads, run), work);
     } catch (error) {
       if (!hasErrorCode(error, 'RemoteDenied')) throw error;
       const count = this.#refusals + 1;

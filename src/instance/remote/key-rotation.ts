@@ -4,8 +4,7 @@
  * found by listing the store, because the state record forgets them when the cluster is deleted and
  * applied again.
  */
-import { OPEN_SEGMENT_PREFIX, OWNER_MARKER_PREFIX } from '../../core/remote/items';
-import { findSupersededOpenSegments, findSupersededUploads } from '../../core/remote/obsolete';
+import { OWNER_MARKER_PREFIX } from '../../core/remote/items';
 import { type FileUpload } from '../../core/remote/store-index';
 import { OffSiteObjectDeleter } from './deletions';
 import { MultipartUploader } from './item-writer';
@@ -13,6 +12,7 @@ import { type OffSiteLocation, type StoreListingStats } from './location';
 import { OpenSegmentUploader } from './open-upload';
 import { yieldPeriodically, type TransferRunContext } from './pacing';
 import { reencryptWithCurrentKey } from './reencryption';
+import { permitSupersededUploads } from '../../core/retention/gate';
 
 interface StoredSystem {
   readonly location: OffSiteLocation;
@@ -127,12 +127,10 @@ async function removeSupersededUploads(
   let visited = 0;
   for (const entry of index.redundant) {
     if (deleter.isSuspended) return;
-    const obsolete = entry.startsWith(OPEN_SEGMENT_PREFIX)
-      ? findSupersededOpenSegments({ index, segmentBytes, openBytes }, entry, {
-          own: open.longestUpload(entry, 'current'),
-          coverage: null,
-        })
-      : findSupersededUploads(index, entry);
+    const obsolete = permitSupersededUploads({ index, segmentBytes, openBytes }, entry, {
+      own: open.longestUpload(entry, 'current'),
+      coverage: null,
+    });
     await deleter.remove(obsolete, work);
     await yieldPeriodically(++visited, work);
   }

@@ -33,6 +33,7 @@ import { detectEncryptionKeys } from './key-probe';
 import { forEachWithYield, type TransferRunContext } from './pacing';
 import { verifyDownloadedWalChecksum } from './wal-checksum';
 import { ArchivedUploads } from './archived-uploads';
+import { partOf, type Permitted } from '../../core/retention/permit';
 
 export interface OffSiteLocationOptions {
   readonly remote: OffSiteRepository;
@@ -266,10 +267,10 @@ export class OffSiteLocation {
    * Deletes an upload's parts in reverse order, so that a partially deleted upload never appears
    * complete.
    */
-  async remove(run: FileUpload, work: TransferRunContext): Promise<void> {
+  async remove(run: Permitted<FileUpload>, work: TransferRunContext): Promise<void> {
     for (const part of listUploadParts(run).toReversed()) {
       work.signal.throwIfAborted();
-      await this.remote.removePart(this.base, part, work.signal);
+      await this.remote.removePart(this.base, partOf(run, part), work.signal);
       this.#change(part.item, (index) => index.remove(part));
       work.progress();
       work.stored?.();

@@ -174,7 +174,7 @@ export class RecalledFiles {
       this.#pins.delete(id);
       pin.release();
       try {
-        await (await catalogue()).remove(id);
+        await (await catalogue()).removeRecalled(id);
       } catch (error) {
         log.info('Left a downloaded backup for retention to delete', {
           id,
@@ -237,7 +237,8 @@ export class RecalledFiles {
       }
       await this.#options.archive.put(file, path);
       await rm(path);
-      await source.remove(file);
+      const downloaded = source.locate(file);
+      if (downloaded !== null) await rm(downloaded.path);
     };
     // A recovered cluster lacks the history files of abandoned timelines. A later timeline belongs to
     // a different cluster.

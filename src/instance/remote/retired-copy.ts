@@ -7,6 +7,7 @@ import {
 } from '../../core/remote/items';
 import { type WorkerRunContext } from '../workers/worker';
 import { errorMessage, hasErrorCode } from '../../core/errors';
+import { partOf, type Permitted } from '../../core/retention/permit';
 
 async function listOwners(
   remote: OffSiteRepository,
@@ -26,7 +27,7 @@ async function listOwners(
  */
 export async function deleteRetiredCopy(
   remote: OffSiteRepository,
-  { base, current }: { readonly base: string; readonly current: string },
+  { base, current }: { readonly base: Permitted<string>; readonly current: string },
   { signal, progress }: WorkerRunContext,
 ): Promise<string | null> {
   const own = await listOwners(remote, current, signal);
@@ -38,7 +39,7 @@ export async function deleteRetiredCopy(
     for (const prefix of [BACKUP_METADATA_PREFIX, BACKUPS_PREFIX, '']) {
       for await (const parts of remote.parts(base, prefix, signal)) {
         for (const part of parts) {
-          await remote.removePart(base, part, signal);
+          await remote.removePart(base, partOf(base, part), signal);
           progress();
         }
       }

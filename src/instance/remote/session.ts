@@ -29,13 +29,6 @@ import {
   OWNER_MARKER_PREFIX,
   WITHOUT_WAL_MARKER_PREFIX,
 } from '../../core/remote/items';
-import {
-  findAbandonedBackupUploads,
-  findSupersededOpenSegments,
-  findReplacedInvalidUploads,
-  findSupersededUploads,
-  findUnusedReplacementMarkers,
-} from '../../core/remote/obsolete';
 import { newestRecoverablePosition, addWalPositionSample } from '../../core/remote/positions';
 import {
   type DrillCorruptionReport,
@@ -47,7 +40,7 @@ import {
 import { newestTimelineHistory, findTimelineHistory } from '../../core/replication/timelines';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
-import { type RetentionContext } from '../retention/retention';
+import { type RetentionContext, readClocks } from '../retention/retention';
 import { type WorkerRunContext } from '../workers/worker';
 import { BackupUploader } from './backup-upload';
 import { OffSiteObjectDeleter } from './deletions';
@@ -67,8 +60,15 @@ import {
 } from './store-retention';
 import { WalUploader } from './wal-upload';
 import { summarizeBackup } from '../../core/backup/backup';
-import { summarizeStoredBackups } from '../../core/retention/off-site';
+import { summarizeStoredBackups, listStoredTierBackups } from '../../core/retention/off-site';
 import { ScrubPosition } from '../archive/scrub-position';
+import {
+  permitAbandonedUploads,
+  permitSupersededUploads,
+  permitUnusedMarkers,
+  permitReplacedInvalidUploads,
+} from '../../core/retention/gate';
+import { findOverlookedBackups } from './second-listing';
 
 export interface OffSiteSessionOptions {
   readonly archive: Pick<Archive, 'database' | 'isQuiet' | 'stored' | 'segmentInUse' | 'fetchFile'>;
@@ -140,7 +140,10 @@ export class OffSiteSession {
   #timeline: number | null = null;
   #samples: readonly WalPositionAtTimestamp[] = [];
   #inspected = { listing: null as StoreListingStats | null, damage: NO_RETAINED_DAMAGE };
-  #summaries = { key: '', backups: [] as OffSiteCatalogue['backups'] };
+  #summaries: Pick<OffSiteCatalogue, 'backups' | 'tierBackups'> & { key: string } = {
+    key: '',
+    backups: [],
+  };
   readonly #beganAtMs = performance.now();
   #isOwner = false;
   #retained: StoreListingStats | null = null;
@@ -323,12 +326,18 @@ export class OffSiteSession {
           (timeline) => findTimelineHistory(timeline, histories),
         ),
       };
-      this.#summaries = { key, backups: summarizeStoredBackups(store, offSiteRules, Date.now()) };
+      const clocks = readClocks(this.#facts.retentionContext);
+      this.#summaries = {
+        key,
+        backups: summarizeStoredBackups(store, offSiteRules, clocks),
+        tierBackups: offSiteRules && listStoredTierBackups(store, offSiteRules),
+      };
     }
     const ids =
       offSiteRules === undefined
         ? {}
         : {
+            tierBackups: this.#summaries.tierBackups,
             ids: backups
               .map(({ id }) => id)
               .toSorted()
@@ -447,12 +456,10 @@ export class OffSiteSession {
     for (const entry of this.location.index.redundant) {
       if (this.#cleanup.isSuspended) break;
       if (isNew && entry.startsWith(OPEN_SEGMENT_PREFIX)) continue;
-      const obsolete = entry.startsWith(OPEN_SEGMENT_PREFIX)
-        ? findSupersededOpenSegments(this.#contents(), entry, {
-            own: this.#open.replacementFor(entry),
-            coverage: this.#coverage(),
-          })
-        : findSupersededUploads(this.location.index, entry);
+      const obsolete = permitSupersededUploads(this.#contents(), entry, {
+        own: this.#open.replacementFor(entry),
+        coverage: this.#coverage(),
+      });
       await this.#cleanup.remove(obsolete, work);
       await yieldPeriodically(++visited, work);
     }
@@ -460,11 +467,11 @@ export class OffSiteSession {
     for (const invalid of invalidVersions) {
       const intact = locate(invalid.file)?.stored;
       await this.#cleanup.remove(
-        findReplacedInvalidUploads(this.location.index, invalid, intact),
+        permitReplacedInvalidUploads(this.location.index, invalid, intact),
         work,
       );
     }
-    await this.#cleanup.remove(findUnusedReplacementMarkers(this.location.index), work);
+    await this.#cleanup.remove(permitUnusedMarkers(this.location.index), work);
     if (!isNew) await this.#open.markOldKeyUploads(this.#open.newestEntry ?? '', work);
   }
 
@@ -496,8 +503,16 @@ export class OffSiteSession {
       log: this.#options.log,
       work,
     });
-    const wanted = this.#localIds.concat(this.#options.backups.growing?.id ?? [], incompleteIds);
-    await deletions.remove(findAbandonedBackupUploads(this.#contents(), wanted), work);
+    const contents = this.#contents();
+    const overlooked = await findOverlookedBackups(location, localIds, work);
+    // A newer listing has not been inspected for damage yet.
+    if (location.listing !== listing) return;
+    const wanted = this.#localIds.concat(
+      this.#options.backups.growing?.id ?? [],
+      incompleteIds,
+      overlooked,
+    );
+    await deletions.remove(permitAbandonedUploads(contents, wanted), work);
     this.#retained = listing;
   }
 

@@ -9,7 +9,7 @@ import {
 import { mergeSegmentInventories } from '../../core/archive/inventory';
 import { summarizeBackup } from '../../core/backup/backup';
 import { type CataloguedBackup } from '../../core/backup/types';
-import { OperatingError } from '../../core/errors';
+import { OperatingError, errorMessage } from '../../core/errors';
 import {
   BACKUP_METADATA_PREFIX,
   BACKUPS_PREFIX,
@@ -29,10 +29,13 @@ import {
   type RetentionContext,
   type RetentionCatalogue,
   type WalRetentionPort,
+  readClocks,
 } from '../retention/retention';
 import { type OffSiteObjectDeleter } from './deletions';
 import { type OffSiteLocation } from './location';
 import { yieldPeriodically, type TransferRunContext } from './pacing';
+import { partOf, type Permitted } from '../../core/retention/permit';
+import { findOverlookedBackups } from './second-listing';
 
 export interface OffSiteRetentionContext {
   readonly location: OffSiteLocation;
@@ -80,11 +83,12 @@ export function inspectRetainedObjects({
   location: { index, described, segmentBytes },
   archive,
   localIds,
-  retentionContext: { offSiteRules: rules },
+  retentionContext,
 }: Pick<
   OffSiteRetentionContext,
   'location' | 'archive' | 'localIds' | 'retentionContext'
 >): RetainedDamage {
+  const { offSiteRules: rules } = retentionContext;
   if (rules === undefined) return NO_RETAINED_DAMAGE;
   const runsOf = (id: string): readonly FileUpload[] => index.runs(BACKUPS_PREFIX + id);
   const backups = described
@@ -97,7 +101,10 @@ export function inspectRetainedObjects({
   const inventory = mergeSegmentInventories(index.inventory, archive.inventory);
   const store = { segmentBytes, inventory, backups, histories: archive.histories() };
   const withoutWal = index.listIds(WITHOUT_WAL_MARKER_PREFIX);
-  return findRetainedDamage({ ...store, withoutWal }, incomplete, { rules, nowMs: Date.now() });
+  return findRetainedDamage({ ...store, withoutWal }, incomplete, {
+    rules,
+    clocks: readClocks(retentionContext),
+  });
 }
 
 /** Includes the damaged backups, which the policy keeps or deletes without counting them. */
@@ -131,6 +138,10 @@ function createRetentionCatalogue(pass: OffSiteRetentionContext): RetentionCatal
         backups: listBackups(pass),
         broken: listUndescribedBackups(location).map((id) => ({ id, problem })),
       }),
+    ids: async () => [
+      ...location.backups.map(({ id }) => id),
+      ...(await findOverlookedBackups(location, localIds, work)),
+    ],
     remove: async (id) => {
       if (location.backups.some(({ parent }) => parent === id)) {
         throw new OperatingError(
@@ -142,7 +153,7 @@ function createRetentionCatalogue(pass: OffSiteRetentionContext): RetentionCatal
       const runs = [BACKUPS_PREFIX, BACKUP_METADATA_PREFIX, WITHOUT_WAL_MARKER_PREFIX].flatMap(
         (folder) => location.index.runs(folder + id),
       );
-      if (await deletions.remove({ runs }, work)) return;
+      if (await deletions.remove(partOf(id, { runs }), work)) return;
       throw new OperatingError(
         'refused',
         'RemoteDenied',
@@ -186,7 +197,7 @@ async function markBackupsWithoutWal(
 
 async function discard(
   pass: OffSiteRetentionContext,
-  verdicts: readonly WalRetentionDecision[],
+  verdicts: Permitted<readonly WalRetentionDecision[]>,
 ): Promise<number> {
   const { location, deletions, archive, work } = pass;
   const floors = new Map(verdicts.map(({ timeline, below }) => [timeline, below]));
@@ -197,14 +208,22 @@ async function discard(
     const isBelow = segment !== null && segment.number < (floors.get(segment.timeline) ?? 0);
     return isBelow && archive.locate(file) === null;
   };
-  await markBackupsWithoutWal(pass, floors);
+  // A full store has no space for the markers until the WAL is deleted.
+  await markBackupsWithoutWal(pass, floors).catch((error: unknown) => {
+    work.signal.throwIfAborted();
+    pass.log.warn('Could not mark the backups whose WAL has expired; deleting the WAL first', {
+      error: errorMessage(error),
+    });
+  });
   let [steps, count] = [0, 0];
   // The oldest files are deleted first, because their object locks expire first.
   for (const entry of location.index.entries()) {
     await yieldPeriodically(++steps, work);
     if (!isExpired(entry)) continue;
     if (deletions.isSuspended) break;
-    if (await deletions.remove({ runs: location.index.runs(entry) }, work)) count += 1;
+    const uploads = partOf(verdicts, { runs: location.index.runs(entry) });
+    if (await deletions.remove(uploads, work)) count += 1;
   }
+  await markBackupsWithoutWal(pass, floors);
   return count;
 }

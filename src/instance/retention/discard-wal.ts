@@ -3,10 +3,11 @@ import { iterateSegments } from '../../core/archive/inventory';
 import { formatSegmentName, parseWalSegmentName, type WalFile } from '../../core/archive/wal-files';
 import { type WalRetentionDecision } from '../../core/retention/wal';
 import { type ArchiveStore } from '../archive/archive-store';
+import { partOf, type Permitted } from '../../core/retention/permit';
 
 export interface DiscardWalOptions {
   readonly segmentBytes: number;
-  readonly verdicts: readonly WalRetentionDecision[];
+  readonly verdicts: Permitted<readonly WalRetentionDecision[]>;
   readonly signal: AbortSignal;
   readonly progress?: (() => void) | undefined;
 }
@@ -23,7 +24,7 @@ export async function discardWal(
   let count = 0;
   for (const file of iterateExpiredFiles(store, verdicts, segmentBytes)) {
     if (signal.aborted) break;
-    await store.remove(file);
+    await store.remove(partOf(verdicts, file));
     progress?.();
     count += 1;
   }

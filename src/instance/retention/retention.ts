@@ -5,46 +5,42 @@
  * timeline for the current one.
  */
 import { type Log } from '../../adapters/log';
-import { selectVerifiedBackups } from '../../core/archive/backups';
 import { type SegmentInventory } from '../../core/archive/types';
 import { type BackupRetentionDecision } from '../../core/retention/backups';
 import { type WalRetentionDecision } from '../../core/retention/wal';
-import {
-  decideBackupRetention,
-  hasRetentionRules,
-  computeWalCutoffs,
-  type PrunableArchive,
-} from '../../core/retention/pruning';
+import { hasRetentionRules } from '../../core/retention/pruning';
 import { summarizeBackup } from '../../core/backup/backup';
 import { type BackupSummary } from '../../core/backup/types';
 import { OperatingError } from '../../core/errors';
-import { type Lsn } from '../../core/postgres/lsn';
-import { newestTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';
-import { type BackupCatalogue, type BackupListing } from '../backup/catalogue';
+import { type TimelineHistoryFiles } from '../../core/replication/timelines';
+import { type BackupCatalogue } from '../backup/catalogue';
 import { type WorkerRunContext } from '../workers/worker';
-import { type OffSiteRetentionSpec } from '../../core/remote/types';
-import { type StoredOffSite } from '../../core/remote/report';
-import { listBackupsOwedToStore, withWalOwedToStore } from '../../core/retention/off-site';
+import {
+  ruleOnRetention,
+  type RetentionEvidence,
+  type RetentionRuling,
+} from '../../core/retention/gate';
+import { partOf, type Permitted } from '../../core/retention/permit';
+import { type Clocks } from '../../core/retention/clocks';
 
 /**
  * The latest retention policy from the operator leader, together with the state of the local
  * PostgreSQL server.
  */
-export interface RetentionContext {
-  readonly rules: OffSiteRetentionSpec;
-  /** Set if the off-site store has a policy of its own. */
-  readonly offSiteRules?: OffSiteRetentionSpec | undefined;
-  readonly storedOffSite?: StoredOffSite | undefined;
-  /**
-   * The timeline on which PostgreSQL accepts writes or follows the primary. Null if it does
-   * neither.
-   */
-  readonly timeline: number | null;
-  /** A standby's replay position, or null on a primary. */
-  readonly replayedLsn: Lsn | null;
+export interface RetentionContext extends Pick<
+  RetentionEvidence,
+  'rules' | 'offSiteRules' | 'storedOffSite' | 'timeline' | 'replayedLsn'
+> {
   /** The operator leader's time in Unix milliseconds, or null if it did not send one. */
   readonly leaderMs: number | null;
+  readonly clockHistory?: Clocks['history'];
 }
+
+export const readClocks = ({ leaderMs, clockHistory = [] }: RetentionContext): Clocks => ({
+  serverMs: Date.now(),
+  leaderMs,
+  history: clockHistory,
+});
 
 /** The WAL archive that shares a volume with the backups. */
 export interface WalRetentionPort {
@@ -60,7 +56,7 @@ export interface WalRetentionPort {
   /** Deletes WAL older than the per-timeline cutoffs, and returns the number of deleted files. */
   discard(
     here: LocalWalInventory,
-    floors: readonly WalRetentionDecision[],
+    floors: Permitted<readonly WalRetentionDecision[]>,
     signal: AbortSignal,
     progress?: () => void,
   ): Promise<number>;
@@ -78,7 +74,7 @@ export interface LocalWalInventory {
 /** The catalogue operations that retention needs. */
 export type RetentionCatalogue = Pick<
   BackupCatalogue,
-  'systemIdentifier' | 'inUse' | 'list' | 'remove'
+  'systemIdentifier' | 'inUse' | 'list' | 'ids' | 'remove'
 >;
 
 export interface RetentionResult {
@@ -88,11 +84,9 @@ export interface RetentionResult {
   readonly reasons: ReadonlyMap<string, string>;
 }
 
-interface Verdicts {
+interface Verdicts extends RetentionRuling {
   readonly localWal: LocalWalInventory;
-  readonly listing: BackupListing;
-  readonly retained: readonly BackupRetentionDecision[];
-  readonly expired: readonly BackupRetentionDecision[];
+  readonly listed: readonly BackupSummary[];
 }
 
 export interface RetentionOptions {
@@ -104,16 +98,12 @@ export interface RetentionOptions {
     expired: readonly string[],
     run: WorkerRunContext,
   ) => Promise<boolean>;
+  /** Called before the WAL of deleted backups is removed, so that the status stops offering them. */
+  readonly onBackupsDeleted?: () => Promise<unknown>;
   readonly wal: WalRetentionPort;
   readonly signal: AbortSignal;
   readonly log: Pick<Log, 'info' | 'warn'>;
 }
-
-/**
- * The maximum age of the last operator response. An older response is not trusted, because the
- * leader or the primary may have changed.
- */
-const CONTEXT_MAX_AGE_MS = 60_000;
 
 export class RetentionEnforcer {
   readonly #options: RetentionOptions;
@@ -138,16 +128,6 @@ export class RetentionEnforcer {
     return this.#context !== null && hasRetentionRules(this.#context.rules);
   }
 
-  /**
-   * Returns the earlier of the local time and the operator's time, so that a clock jump cannot
-   * expire backups prematurely.
-   */
-  get #nowMs(): number {
-    const { leaderMs = null, atMs = 0 } = this.#context ?? {};
-    const nowMs = Date.now();
-    return leaderMs === null ? nowMs : Math.min(nowMs, leaderMs + performance.now() - atMs);
-  }
-
   /** Deletes expired backups and WAL. `offered` lists the backups that only peers have. */
   async apply(
     catalogue: RetentionCatalogue,
@@ -155,18 +135,23 @@ export class RetentionEnforcer {
     run: WorkerRunContext = { signal: this.#options.signal, progress: () => undefined },
   ): Promise<RetentionResult> {
     const verdicts = await this.#evaluate(catalogue, offered);
-    const { localWal, listing, retained, expired } = verdicts;
-    const obstacle = this.#logSuspension(this.#findSuspensionReason(localWal, listing));
-    const expiredIds = obstacle === null ? expired.map(({ id }) => id) : [];
+    const { retained, expired, backups } = verdicts;
+    const obstacle = this.#logSuspension(verdicts.suspension);
+    const expiredIds = backups.map(({ id }) => id);
     // Publish the WAL cutoffs first, because WAL repair needs them and must not wait for backup
     // verification.
-    if (expiredIds.length > 0) await this.#pruneWal(catalogue, verdicts, false, run);
+    this.#options.wal.setRetentionCutoffs(verdicts.fetchCutoffs);
     if ((await this.#options.checkNextSuccessor?.(expiredIds, run)) === true) {
       // Evaluate the policy again, because the verification may have taken hours or found damage.
       return await this.apply(catalogue, offered, run);
     }
-    if (obstacle === null) await this.#remove(catalogue, expired, run);
-    await this.#pruneWal(catalogue, verdicts, obstacle === null && !this.#mayOweWal(verdicts), run);
+    await this.#remove(catalogue, backups, run);
+    const deleted = verdicts.listed.filter(({ id }) => expiredIds.includes(id));
+    if (deleted.length > 0) await this.#options.onBackupsDeleted?.();
+    await this.#pruneWal(
+      deleted.length === 0 ? verdicts : await this.#evaluate(catalogue, offered, deleted),
+      run,
+    );
     return {
       wouldRetain: (id) => retained.some((each) => each.id === id),
       reasons: new Map([
@@ -191,6 +176,7 @@ export class RetentionEnforcer {
   async #evaluate(
     catalogue: RetentionCatalogue,
     offered: readonly BackupSummary[],
+    deleted: readonly BackupSummary[] = [],
   ): Promise<Verdicts> {
     const { wal } = this.#options;
     const localWal = await wal.retained();
@@ -201,68 +187,22 @@ export class RetentionEnforcer {
         'could not remove expired backups and WAL: the WAL archive or the retention policy is not available yet',
       );
     }
-    const { rules, offSiteRules, storedOffSite } = this.#context;
-    const listing = await catalogue.list();
-    const archive = { ...localWal, backups: listing.backups.map((each) => summarizeBackup(each)) };
-    const policy = { rules, nowMs: this.#nowMs };
-    // A peer's backup may have been copied to this server since it was discovered, and must not be
-    // counted twice.
-    const missing = offered.filter(({ id }) => listing.backups.every((each) => each.id !== id));
-    const all = { ...archive, backups: [...archive.backups, ...missing] };
-    const owed =
-      offSiteRules === undefined
-        ? []
-        : listBackupsOwedToStore(
-            { ...all, inventory: localWal.clusterInventory },
-            { ...policy, rules: offSiteRules },
-            storedOffSite,
-          );
-    const pinned = [...catalogue.inUse, ...owed.map(({ id }) => id)];
-    const own = decideBackupRetention(archive, pinned, policy);
-    const retained = decideBackupRetention(all, pinned, policy)
-      .filter(isKept)
-      .map(
-        (each) => owed.find(({ id }) => id === each.id && !catalogue.inUse.includes(id)) ?? each,
-      );
-    // Keep an expired backup if a backup that is about to be copied from a peer depends on it.
-    const expired = own.filter(
-      (each) => !isKept(each) && !retained.some(({ id }) => id === each.id),
-    );
-    return { localWal, listing, retained, expired };
-  }
-
-  /**
-   * While the store's contents are unknown, it may lack WAL that precedes every local backup. That WAL
-   * has left the store's recovery window once a backup expires.
-   */
-  #mayOweWal({ listing, expired }: Verdicts): boolean {
-    const { offSiteRules, storedOffSite } = this.#context ?? {};
-    if (offSiteRules === undefined || storedOffSite !== undefined) return false;
-    const counted = selectVerifiedBackups(listing.backups);
-    return !expired.some(({ id }) => counted.some((each) => each.id === id));
-  }
-
-  /** Why deletion is currently suspended, or null if it is allowed. */
-  #findSuspensionReason(
-    { histories }: LocalWalInventory,
-    { broken }: BackupListing,
-  ): string | null {
-    const { timeline = null, atMs = 0 } = this.#context ?? {};
-    if (this.#options.wal.isPaused) return 'archiving is paused';
-    const [unread] = broken;
-    if (unread !== undefined) {
-      return `backup ${unread.id} is unreadable (${unread.problem}). Remove its directory if the backup is no longer needed`;
-    }
-    if (performance.now() - atMs > CONTEXT_MAX_AGE_MS) {
-      return 'the operator leader has not responded for over a minute';
-    }
-    if (timeline === null) {
-      return 'this server is neither the primary nor replicating from the primary';
-    }
-    const newest = newestTimelineHistory(histories).timeline;
-    return newest === timeline
-      ? null
-      : `PostgreSQL is on timeline ${timeline}, but the latest timeline in the archive is ${newest}`;
+    const { backups, broken } = await catalogue.list();
+    const relistedIds = await catalogue.ids();
+    const listed = backups.map((each) => summarizeBackup(each));
+    const evidence = {
+      ...this.#context,
+      archive: { ...localWal, backups: listed },
+      clusterInventory: localWal.clusterInventory,
+      unreadable: broken,
+      relistedIds,
+      offered,
+      inUse: catalogue.inUse,
+      isPaused: wal.isPaused,
+      clocks: readClocks(this.#context),
+      policyAgeMs: performance.now() - this.#context.atMs,
+    };
+    return { ...ruleOnRetention(evidence, deleted), localWal, listed };
   }
 
   /**
@@ -271,16 +211,17 @@ export class RetentionEnforcer {
    */
   async #remove(
     catalogue: RetentionCatalogue,
-    expired: readonly BackupRetentionDecision[],
+    expired: RetentionRuling['backups'],
     { signal, progress }: WorkerRunContext,
   ): Promise<void> {
     const { log } = this.#options;
-    for (const { id, because } of expired.toSorted((a, b) => (a.id < b.id ? 1 : -1))) {
+    for (const backup of expired.toSorted((a, b) => (a.id < b.id ? 1 : -1))) {
+      const { id, because } = backup;
       // Stop if the run was aborted after a stall, because the retention decisions may be out of
       // date.
       if (signal.aborted) return;
       try {
-        await catalogue.remove(id);
+        await catalogue.remove(partOf(backup, id));
         progress();
         log.info('Deleted an expired backup', { id, because });
       } catch (error) {
@@ -290,33 +231,13 @@ export class RetentionEnforcer {
     }
   }
 
-  /**
-   * Applies the retention policy to archived WAL. Expired backups must be deleted before their WAL,
-   * so that a crash never leaves a backup without its WAL.
-   */
   async #pruneWal(
-    catalogue: RetentionCatalogue,
-    { localWal: here, retained }: Verdicts,
-    mayDelete: boolean,
+    { localWal: here, wal: floors, fetchCutoffs }: Verdicts,
     { signal, progress }: WorkerRunContext,
   ): Promise<void> {
     const { wal, log } = this.#options;
-    const { backups, broken } = await catalogue.list();
-    const withoutWal = new Set(
-      retained.flatMap(({ id, isWithoutWal }) => (isWithoutWal === true ? id : [])),
-    );
-    const left: PrunableArchive = {
-      ...here,
-      backups: backups.filter(({ id }) => !withoutWal.has(id)).map((each) => summarizeBackup(each)),
-    };
-    const { replayedLsn = null, offSiteRules, storedOffSite } = this.#context ?? {};
-    const stored = offSiteRules === undefined ? undefined : storedOffSite;
-    const cutoffsOf = (archive: PrunableArchive): readonly WalRetentionDecision[] =>
-      withWalOwedToStore(computeWalCutoffs(archive, replayedLsn), archive, stored);
-    const everywhere = { ...left, inventory: here.clusterInventory };
-    wal.setRetentionCutoffs(this.hasRules ? cutoffsOf(everywhere) : []);
-    if (!mayDelete || !this.hasRules || broken.length > 0) return;
-    const floors = cutoffsOf(left);
+    wal.setRetentionCutoffs(fetchCutoffs);
+    if (floors === null) return;
     const files = await wal.discard(here, floors, signal, progress);
     if (files === 0) return;
     const because = floors.map((each) => each.because);
@@ -338,8 +259,6 @@ export class RetentionEnforcer {
     return obstacle;
   }
 }
-
-const isKept = ({ verdict }: BackupRetentionDecision): boolean => verdict === 'keep';
 
 const describeRetained = ({ id, because }: BackupRetentionDecision): readonly [string, string] => [
   id,

@@ -5,12 +5,13 @@ import { UpgradeFollowUpRunner } from '../major-upgrade/follow-up';
 import { LoadCleaner } from '../backup/load-cleaner';
 import { type Dependencies } from './archives';
 import { type MonitoredPostgres } from './postgres';
+import { type EarlierArchiveExpiry } from '../retention/earlier-archive-expiry';
 
 export interface Migration {
   readonly importer: Importer;
   /** Not yet started. */
   readonly loads: LoadCleaner;
-  readonly startUpgradeFollowUp: () => UpgradeFollowUpRunner;
+  readonly startUpgradeFollowUp: (expiry: EarlierArchiveExpiry) => UpgradeFollowUpRunner;
 }
 
 export function wireMigration(
@@ -23,7 +24,7 @@ export function wireMigration(
   return {
     importer: new Importer({ environment, machine, postgres, supervisor, log, onChange }),
     loads: new LoadCleaner({ state, postgres, machine, log, space: () => diskSpace.report() }),
-    startUpgradeFollowUp: () =>
-      new UpgradeFollowUpRunner({ ...dependencies, postgres, state }, supervisor),
+    startUpgradeFollowUp: (expiry) =>
+      new UpgradeFollowUpRunner({ ...dependencies, postgres, state }, supervisor, expiry),
   };
 }

@@ -11,6 +11,7 @@ import { connectArchives, type Dependencies } from './archives';
 import { type BaseDependencies } from './dependencies';
 import { wireMigration } from './migration';
 import { createDatabaseWorkers, startPostgresWatchdog, wirePostgres } from './postgres';
+import { RetentionComponent } from '../retention/retention-component';
 
 /** Starts the workers and the watchdog, and provides the components and the action handlers. */
 export function assembleRuntime(
@@ -70,6 +71,7 @@ export function assembleRuntime(
     state,
     log,
   };
+  const retention = new RetentionComponent({ ...dependencies, ...monitored, state });
   return {
     postgres,
     others: createInstanceComponents({
@@ -79,7 +81,8 @@ export function assembleRuntime(
       restoreMonitor,
       importer,
       probes,
-      upgrades: startUpgradeFollowUp(),
+      retention,
+      upgrades: startUpgradeFollowUp(retention.earlierArchives),
     }),
     watchdog: startPostgresWatchdog(dependencies, diskHealth, state, onChange),
     perform: async (action, signal) => await performAction(context, action, signal),

@@ -198,7 +198,7 @@ async function main(): Promise<ArchiveMeasurement> {
   archive.startWorkers(supervisor, () => null);
   heartbeat();
   const catalogue = {
-    ...{ systemIdentifier, inUse: [] },
+    ...{ systemIdentifier, inUse: [], ids: () => Promise.resolve([]) },
     list: async () => await sleep(1, { backups, broken: [] }),
     remove: async () => await Promise.reject(new Error('no backup should expire')),
   };

@@ -10,6 +10,7 @@ import { createDataDirectoryFromBackup } from '../../../src/instance/backup/unpa
 import { verifyBackup } from '../../../src/instance/backup/verify';
 import { errorMessage, OperatingError } from '../../../src/core/errors';
 import { type BackupProcessOptions, type CommitPhase, type Order } from './backup-process';
+import { permit } from '../../../src/core/retention/permit';
 
 const { archive, systemIdentifier, machine, dataDirectory, binDirectory } = JSON.parse(
   process.argv[2] ?? '',
@@ -40,7 +41,7 @@ async function carryOut(
     case 'list':
       return await catalogue.list();
     case 'remove':
-      await catalogue.remove(order.id);
+      await catalogue.remove(permit(order.id));
       return null;
     case 'verify':
       return await verifyBackup(order.id, { catalogue, binDirectory, machine, signal });
