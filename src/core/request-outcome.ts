@@ -41,8 +41,10 @@ function listLaterEvents(
 /** Returns the result of the backup that was pending, or null if the state does not contain it. */
 export function findBackupResult(states: RequestStates): BackupResult | null {
   const result = states.current.lastBackup;
-  if (result === null) return null;
-  const begun = states.pending.backup?.begun ?? null;
+  const { backup } = states.pending;
+  if (result === null || backup === null) return null;
+  const { request, begun } = backup;
+  if (result.requestedAt === request.at) return result;
   if (begun !== null) return result.id === begun.order.id ? result : null;
   const [first, ...others] = listLaterEvents(states, ['backup', 'backup-end']);
   const isOwn =

@@ -1092,6 +1092,18 @@ const CASES: readonly Case[] = [
     because: /loaded database app from backup d1 on pg1/,
   },
   {
+    name: 'a role change has interrupted a backup',
+    situation: withReport(
+      withState(pair, { backup: { ...TAKING, begun: { ...TAKING.begun!, term: 0 } } }),
+      'pg2',
+      {
+        backup: { id: 'b1', state: 'failed', words: 'disconnected' },
+      },
+    ),
+    rule: 'backup-again',
+    because: /backup b1 on pg2 was interrupted and will be repeated: the primary changed/,
+  },
+  {
     name: 'a backup has failed',
     situation: withReport(withState(pair, { backup: TAKING }), 'pg2', {
       backup: { id: 'b1', state: 'failed', words: 'disk full' },
@@ -1710,7 +1722,8 @@ describe('decide', () => {
   }
 
   it('does not claim that a backup has not started if its server is not reporting', () => {
-    const { findings } = decide(withReport(withState(pair, { backup: TAKING }), 'pg2', null));
+    const later = { ...withState(pair, { backup: TAKING }), nowMs: pair.nowMs + 60_000 };
+    const { findings } = decide(withReport(later, 'pg1', {}));
     expect(findings.find(({ rule }) => rule === 'backup-waits')?.because).to.include(
       'progress is unknown because the server is not reporting',
     );

@@ -33,6 +33,7 @@ import {
 } from '../wait';
 import { findCancellation } from '../../core/transitions/cancellation';
 import { describeCorruption } from '../../core/activity/corruption';
+import { buildBackupWarnings } from '../../core/backup/interruptions';
 
 export interface PromoteOptions {
   readonly acceptDataLoss?: boolean;
@@ -57,7 +58,7 @@ export async function run(
   if (warning !== null && options.yes !== true) {
     await requireConfirmation(ports, { warning, expectedInput: server });
   } else if (warning !== null) ports.output.note(warning);
-  for (const build of [buildSwitchoverWarnings, buildArchiveWarnings]) {
+  for (const build of [buildSwitchoverWarnings, buildArchiveWarnings, buildBackupWarnings]) {
     for (const sentence of build(loaded.view, server)) ports.output.note(wrapText(sentence, 0));
   }
   const request: PromotionRequest = {

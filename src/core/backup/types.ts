@@ -148,6 +148,8 @@ export interface BackupRequest extends Pick<BackupInstruction, 'delayMs'> {
   readonly schedule?: string;
   /** How many more times to start the backup if it fails. Absent if it is not retried. */
   readonly retries?: number;
+  /** The IDs of the attempts that were interrupted. */
+  readonly interrupted?: readonly string[];
   /** Set if the operator requested the backup because none was restorable. A user's request replaces it. */
   readonly isAutomatic?: true;
   /** When the backup was requested, in ISO 8601. */
@@ -161,7 +163,13 @@ export interface BackupTask {
    * The server that takes the backup and the backup's parameters (`order`), or null until the
    * backup starts.
    */
-  readonly begun: { readonly server: string; readonly order: BackupInstruction } | null;
+  readonly begun: {
+    readonly server: string;
+    readonly order: BackupInstruction;
+    /** The term in which it started. Absent before 0.5.0, as is `isOnStandby`. */
+    readonly term?: number;
+    readonly isOnStandby?: boolean;
+  } | null;
 }
 
 /** The outcome of the last backup. */
@@ -172,6 +180,8 @@ export interface BackupResult extends Pick<BackupRequest, 'isAutomatic'> {
   readonly at: string;
   /** The error message, or null if the backup was stored and verified. */
   readonly problem: string | null;
+  /** The time of the request, if the backup was repeated under a new ID. */
+  readonly requestedAt?: string;
   /** Set if a user cancelled the backup. */
   readonly isCalledOff?: true;
   /** The schedule that triggered the backup, if any. */

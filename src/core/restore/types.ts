@@ -211,6 +211,8 @@ export interface ScratchRestoreTask {
   readonly begun: {
     readonly server: string;
     readonly order: ScratchRestoreInstruction;
+    /** The term in which it started. Absent before 0.5.0. */
+    readonly term?: number;
     /** When the task started, in ISO 8601. */
     readonly at: string;
   } | null;

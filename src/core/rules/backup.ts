@@ -10,13 +10,19 @@ import { nextBackupId } from '../backup/names';
 import { describeScheduleFailure, findBackupProblem, type BackupProblem } from '../backup/health';
 import { hasDelayedReplay } from '../replication/delayed';
 import { type ServerView, type ClusterView } from '../situation';
-import { recordBackupStart, recordBackupResult, recordBackupRequest } from '../transitions/backups';
+import {
+  recordBackupStart,
+  recordBackupResult,
+  recordBackupRequest,
+  recordBackupInterruption,
+} from '../transitions/backups';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { describeMissingProgress } from './task-progress';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { findOperationBlocker } from '../operations/active';
 import { hasIncrementalDefect } from '../backup/incremental-defect';
 import { findAutomaticBackup } from '../backup/automatic';
+import { describeFutileWait, findBackupInterruption } from '../backup/interruptions';
 
 /**
  * The request fields used to choose a server. `method` is optional because restore drills and
@@ -30,6 +36,24 @@ interface Choice {
 }
 
 export const backupRules: readonly Rule[] = [
+  rule<string>({
+    id: 'backup-again',
+    section: 'backup',
+    about:
+      'Repeats a backup that was interrupted by a role change or by the failure of its server.',
+    when: (view) => {
+      const [begun, found] = [view.state.backup?.begun, findBackupInterruption(view)];
+      return begun != null && found?.isRepeated === true
+        ? `backup ${begun.order.id} on ${begun.server} was interrupted and will be repeated: ${found.because}`
+        : null;
+    },
+    because: (message) => message,
+    steps: (message, view) =>
+      buildStateUpdateSteps(recordBackupInterruption(view.state), {
+        summary: 'repeat the interrupted backup',
+        message,
+      }),
+  }),
   rule<BackupResult>({
     id: 'backup-end',
     section: 'backup',
@@ -37,13 +61,15 @@ export const backupRules: readonly Rule[] = [
     when: (view) => {
       const begun = view.state.backup?.begun ?? null;
       const server = view.servers.find(({ name }) => name === begun?.server);
-      if (begun === null) return null;
+      if (begun === null) return findUnstartableBackup(view);
       const { id } = begun.order;
       const result = { id, server: begun.server, at: view.situation.now };
       if (server === undefined) {
         return { ...result, problem: 'the server is no longer in the spec' };
       }
-      const work = server.report?.backup ?? null;
+      const interruption = findBackupInterruption(view);
+      if (interruption !== null) return { ...result, problem: interruption.because };
+      const work = server.report?.backup;
       if (work?.id !== id || work.state === 'running') return null;
       return { ...result, problem: work.state === 'done' ? null : work.words };
     },
@@ -84,11 +110,19 @@ export const backupRules: readonly Rule[] = [
       return server === null ? null : { server, order: orderFor(view, backup, server) };
     },
     because: ({ server, order }) => `${server.name} is available to take backup ${order.id}`,
-    steps: ({ server: { name }, order }, view) =>
-      buildStateUpdateSteps(recordBackupStart(view.state, { server: name, order }), {
-        summary: `take backup ${order.id} on ${name}`,
-        message: `${name} started ${describe(order)}: ${order.because}`,
-      }),
+    steps: ({ server: { name, asStandby }, order }, view) =>
+      buildStateUpdateSteps(
+        recordBackupStart(view.state, {
+          server: name,
+          order,
+          term: view.state.term,
+          isOnStandby: asStandby !== null,
+        }),
+        {
+          summary: `take backup ${order.id} on ${name}`,
+          message: `${name} started ${describe(order)}: ${order.because}`,
+        },
+      ),
   }),
   rule<BackupTask>({
     id: 'backup-waits',
@@ -159,6 +193,31 @@ export function chooseBackupServer(
   return candidates.find(({ asStandby }) => asStandby !== null) ?? candidates[0] ?? null;
 }
 
+function findUnstartableBackup(view: ClusterView): BackupResult | null {
+  const request = view.state.backup?.request;
+  const found = request === undefined ? null : findUnavailableServer(view, 'backup', request);
+  return (
+    found && { ...found, id: request?.interrupted?.at(-1) ?? 'not begun', at: view.situation.now }
+  );
+}
+
+/** Only one request can be pending, so it must not wait indefinitely for the server that it names. */
+export function findUnavailableServer(
+  view: ClusterView,
+  kind: 'backup' | 'drill',
+  { server }: ServerRequest,
+): { readonly server: string; readonly problem: string } | null {
+  if (server === null || chooseBackupServer(view, { server }) !== null) return null;
+  if (findOperationBlocker(view, kind) !== null) return null;
+  const { schedules, drillSchedule } = view.state;
+  const problem = describeFutileWait(
+    view,
+    server,
+    kind === 'drill' ? [drillSchedule] : Object.values(schedules),
+  );
+  return problem === null ? null : { server, problem };
+}
+
 /** Completes the phrase "is waiting" for a backup or a restore drill that has not begun. */
 export function describeTaskWait(
   view: ClusterView,
@@ -198,6 +257,7 @@ function orderFor(
     id: nextBackupId(new Date(Date.parse(view.situation.now)), [
       ...everywhere.map(({ id }) => id),
       view.state.lastBackup?.id ?? '',
+      ...(request.interrupted ?? []),
     ]),
     method,
     format: method === 'snapshot' ? 'plain' : format,

@@ -23,10 +23,11 @@ import {
   recordScratchRestoreResult,
   recordScratchRestoreRequest,
 } from '../transitions/backups';
-import { chooseBackupServer, describeTaskWait } from './backup';
+import { chooseBackupServer, describeTaskWait, findUnavailableServer } from './backup';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { describeMissingProgress } from './task-progress';
 import { findOperationBlocker } from '../operations/active';
+import { findScratchRestoreInterruption } from '../backup/interruptions';
 
 type StartedRestore = NonNullable<ScratchRestoreTask['begun']>;
 
@@ -42,8 +43,9 @@ export const scratchRestoreRules: readonly Rule[] = [
     about: 'Records the result when a restore drill finishes, or when a preview fails or expires.',
     when: (view) => {
       const begun = view.state.rehearsal?.begun ?? null;
-      const outcome = begun === null ? null : outcomeOf(view, begun);
-      if (begun === null || outcome === null) return null;
+      if (begun === null) return findUnstartableRestore(view);
+      const outcome = outcomeOf(view, begun);
+      if (outcome === null) return null;
       const { id, isRemote } = begun.order;
       const from = isRemote === true ? { isRemote } : {};
       return { id, server: begun.server, ...from, at: view.situation.now, ...outcome };
@@ -59,12 +61,8 @@ export const scratchRestoreRules: readonly Rule[] = [
     id: 'rehearsal-again',
     section: 'backup',
     about:
-      'Retries a restore drill or preview that was aborted because its server was needed for higher-priority work.',
-    when: (view) => {
-      const { rehearsal } = view.state;
-      const begun = rehearsal?.begun ?? null;
-      return begun !== null && workOf(view, begun)?.state === 'given up' ? rehearsal : null;
-    },
+      'Retries a restore drill or preview that was interrupted by a role change, by the failure of its server or by higher-priority work.',
+    when: (view) => (findScratchRestoreInterruption(view) === null ? null : view.state.rehearsal),
     because: (task, view) => describeAbort(task, view),
     steps: (task, view) =>
       buildStateUpdateSteps(recordScratchRestoreRequest(view.state, task.request), {
@@ -92,7 +90,12 @@ export const scratchRestoreRules: readonly Rule[] = [
       `${server.name} is available to run ${describeScratchRestore(order)}`,
     steps: ({ server: { name: server }, order }, view) =>
       buildStateUpdateSteps(
-        recordScratchRestoreStart(view.state, { server, order, at: view.situation.now }),
+        recordScratchRestoreStart(view.state, {
+          server,
+          order,
+          term: view.state.term,
+          at: view.situation.now,
+        }),
         {
           summary: `start ${describeScratchRestore(order)} on ${server}`,
           message: `${server} started ${describeScratchRestore(order)}, requested by ${view.state.rehearsal?.request.by ?? ''}`,
@@ -153,16 +156,33 @@ function isBefore({ wal, stoppedAt }: BackupSummary, point: RestorePoint): boole
   return point.kind !== 'lsn' || wal === null || compareLsn(wal.stopLsn, point.lsn) <= 0;
 }
 
+const NOTHING_RESTORED = { backup: null, restoredTo: null, durations: ZERO_RESTORE_DURATIONS };
+
+function findUnstartableRestore(view: ClusterView): ScratchRestoreResult | null {
+  const { rehearsal } = view.state;
+  const found = rehearsal && findUnavailableServer(view, 'drill', rehearsal.request);
+  if (found === null) return null;
+  const problem = { reason: 'ServerGone', message: found.problem } as const;
+  return {
+    ...NOTHING_RESTORED,
+    id: 'not begun',
+    server: found.server,
+    at: view.situation.now,
+    problem,
+  };
+}
+
 function outcomeOf(view: ClusterView, begun: StartedRestore): ScratchRestoreOutcome | null {
   const { server, order } = begun;
-  const nothing = { backup: null, restoredTo: null, durations: ZERO_RESTORE_DURATIONS };
   if (!view.servers.some(({ name }) => name === server)) {
     const message = `server ${server} is no longer in the spec`;
-    return { ...nothing, problem: { reason: 'ServerGone', message } };
+    return { ...NOTHING_RESTORED, problem: { reason: 'ServerGone', message } };
   }
   const work = workOf(view, begun);
-  const outcome = work?.outcome ?? { ...nothing, problem: null };
-  if (work?.state === 'ended') return outcome;
+  const outcome = work?.outcome ?? { ...NOTHING_RESTORED, problem: null };
+  if (work?.state === 'ended') {
+    return findScratchRestoreInterruption(view) === null ? outcome : null;
+  }
   return order.kind === 'preview' && isPreviewExpired(view, begun, work) ? outcome : null;
 }
 
@@ -221,7 +241,7 @@ function orderFor(view: ClusterView, { request }: ScratchRestoreTask): ScratchRe
 }
 
 const describeAbort = ({ request, begun }: ScratchRestoreTask, view: ClusterView): string =>
-  `${describeScratchRestore(request)} on ${begun?.server ?? ''} was aborted: ${describeProgress(view)}`;
+  `${describeScratchRestore(request)} on ${begun?.server ?? ''} was aborted: ${findScratchRestoreInterruption(view) ?? ''}`;
 
 const describeTask = (task: ScratchRestoreTask | null): string =>
   task === null ? 'a restore drill or preview' : describeScratchRestore(task.request);

@@ -30,6 +30,13 @@ export function recordBackupStart(
   return state.backup === null ? state : { ...state, backup: { ...state.backup, begun } };
 }
 
+export function recordBackupInterruption(state: ClusterState): ClusterState {
+  if (state.backup?.begun == null) return state;
+  const { request, begun } = state.backup;
+  const interrupted = [...(request.interrupted ?? []), begun.order.id];
+  return recordBackupRequest(state, { ...request, interrupted });
+}
+
 export function recordBackupResult(state: ClusterState, result: BackupResult): ClusterState {
   if (state.backup === null) return { ...state, lastBackup: result };
   const { request } = state.backup;
@@ -41,6 +48,7 @@ export function recordBackupResult(state: ClusterState, result: BackupResult): C
       backup: isRetried ? { request: { ...request, retries: retries - 1 }, begun: null } : null,
       lastBackup: {
         ...result,
+        ...(request.interrupted && { requestedAt: request.at }),
         ...(isAutomatic && { isAutomatic }),
         ...(schedule !== undefined && { schedule }),
         ...(result.problem !== null && { method }),
