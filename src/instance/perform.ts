@@ -46,7 +46,7 @@ import {
 } from './restore/restore-copy';
 import { reconcileRoles } from './postgres/roles';
 import { discardOutdatedData, takeOverSharedData } from './shared-storage/take-over';
-import { openArchive, startPostgres, startStandby } from './postgres/starting';
+import { openArchive, startPostgres, startStandby, ensureArchiveOpen } from './postgres/starting';
 import { configureUpstream, detachFromUpstream } from './postgres/upstream';
 import { dataDirectory, recordPrimaryTerm, readVolumeMarkers } from './volume/volume';
 import {
@@ -217,7 +217,8 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   restore: async (context, action, signal) => {
     const { environment, machine, state } = context;
     const settings = getAssignedSettings(state);
-    await openArchive(context);
+    await ensureArchiveOpen(context);
+    await context.archive.prepare();
     await restoreDataDirectory(context, action, signal, async (directory) => {
       await validateAndWriteSettings({ environment }, directory, renderSettings(settings, machine));
       await writeHbaFile(
@@ -227,8 +228,9 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
       );
     });
   },
-  'start-restored': async (context, action, signal) => {
-    await startRestoredServer(context, action, signal, async () => {
+  'start-restored': async (context, _, signal) => {
+    await ensureArchiveOpen(context);
+    await startRestoredServer(context, signal, async () => {
       await startPostgres(context, signal, { isClientAccessDisabled: true });
     });
   },

@@ -15,6 +15,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { replicationOriginLimit } from '../../src/core/postgres/limits';
+import { type ExpectedReplayEnd } from '../../src/core/restore/replay-range';
 import { expect } from 'chai';
 import { findServerProcesses } from '../../src/adapters/postgres/processes';
 import { lagBytes } from '../../src/core/postgres/lsn';
@@ -168,6 +169,8 @@ class Original {
   }
 }
 
+const reaching = (lsn: string): ExpectedReplayEnd => ({ timeline: 1, lsn, isExact: false });
+
 describe('recovery on a temporary server', () => {
   const binDirectory = findBinDirectory() ?? '';
   let original: Original;
@@ -207,12 +210,12 @@ describe('recovery on a temporary server', () => {
 
   async function recover(
     document: RecoveryTargetDocument,
-    changes: { readonly archive?: string; readonly walEndsAtLsn?: string } = {},
+    changes: { readonly archive?: string; readonly expected?: ExpectedReplayEnd } = {},
   ): Promise<RecoveryResult> {
     const { recovery } = await restorer.recover(copy, {
       target: targetOf(document),
       restoreCommand: from(changes.archive ?? original.archive),
-      walEndsAtLsn: changes.walEndsAtLsn ?? null,
+      expected: changes.expected ?? reaching('0/0'),
     });
     return recovery;
   }
@@ -301,7 +304,7 @@ describe('recovery on a temporary server', () => {
     ];
     for (const { name, target, end, numbers: expected } of rows) {
       it(name, async () => {
-        const recovery = await recover(target(), { walEndsAtLsn: story.endLsn });
+        const recovery = await recover(target(), { expected: reaching(story.endLsn) });
         expect(recovery).to.deep.include({ end, problem: null });
         expect(await numbers()).to.equal(expected);
         expect(recovery.restoredTo.timeline).to.equal(end === 'promoted' ? 2 : 1);
@@ -320,7 +323,7 @@ describe('recovery on a temporary server', () => {
       const order = {
         target: targetOf({ xid: story.third.xid }),
         restoreCommand: from(original.archive),
-        walEndsAtLsn: null,
+        expected: reaching('0/0'),
       };
       const { recovery, progress } = await restorer.recover(copy, order);
       const { lsn, at } = recovery.restoredTo;
@@ -492,7 +495,7 @@ describe('recovery on a temporary server', () => {
             ? undefined
             : original.archiveWith(name.replaceAll(/\W/g, '-'), archive);
         const recovery = await recover(target(), {
-          walEndsAtLsn: story.endLsn,
+          expected: reaching(story.endLsn),
           ...(path === undefined ? {} : { archive: path }),
         });
         expect(recovery.problem?.reason, recovery.message).to.equal(reason);
@@ -505,7 +508,7 @@ describe('recovery on a temporary server', () => {
       const { recovery } = await restorer.recover(copy, {
         target: targetOf({ latest: true }),
         restoreCommand: `test %f != ${story.segments[1]!} || { echo "no peer answers" >&2; exit 126; }; ${from(original.archive)}`,
-        walEndsAtLsn: null,
+        expected: reaching('0/0'),
       });
       expect(recovery).to.deep.include({ end: 'failed' });
       expect(recovery.problem?.reason).to.equal('ArchiveUnavailable');
@@ -519,7 +522,7 @@ describe('recovery on a temporary server', () => {
       const order = {
         target: targetOf({ latest: true }),
         restoreCommand: from(original.archive),
-        walEndsAtLsn: null,
+        expected: reaching('0/0'),
       };
       const { code, message } = await failureOf(restorer.recover({ ...copy, backup }, order));
       expect(code).to.equal('ForeignFiles');
@@ -534,7 +537,7 @@ describe('recovery on a temporary server', () => {
     const hanging = () => ({
       target: targetOf({ latest: true }),
       restoreCommand: hangs(),
-      walEndsAtLsn: null,
+      expected: reaching('0/0'),
     });
 
     it('leaves nothing behind when cancelled', async () => {
@@ -598,7 +601,7 @@ describe('recovery on a temporary server', () => {
     ) => ({
       target: targetOf({ latest: true }),
       restoreCommand: from(changes.archive ?? original.archive),
-      walEndsAtLsn: story.endLsn,
+      expected: reaching(story.endLsn),
       queries: [
         {
           name: 'databases',

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { buildCurrentWindowReport } from '../../src/core/archive/window-report';
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { LocalConnection } from '../../src/adapters/postgres/local-connection';
@@ -14,8 +15,6 @@ import {
 } from '../../src/core/archive/archive-lag';
 import { chooseBackup } from '../../src/core/archive/choose-backup';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
-import { extendWindowWithPartialWal } from '../../src/core/archive/window-report';
-import { type RecoveryWindowReport } from '../../src/core/archive/types';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { type StandbyReport } from '../../src/core/protocol';
 import {
@@ -281,45 +280,24 @@ describe('a restore from an archive with an open segment', () => {
   });
 
   it('includes the open segment in the recovery window only if no earlier WAL is missing', () => {
-    const report: RecoveryWindowReport = {
-      timeline: 1,
-      points: {
-        earliest: { lsn: '0/100', at: null },
-        latest: { lsn: '0/200', at: null },
-      },
-      because: null,
-      isDisturbed: false,
-    };
     const at = '2026-11-21T07:00:00.000Z';
-    const copied = { timeline: 1, lsn: '0/250', at };
-    const holding = (
-      ...names: readonly string[]
-    ): Parameters<typeof extendWindowWithPartialWal>[2] => ({
-      segmentBytes: 16 * 1024 ** 2,
-      has: (file) => file.kind === 'segment' && names.includes(file.segment),
-    });
-    const [first, second] = ['000000010000000000000000', '000000010000000000000001'];
-    const endWith = (...names: readonly string[]): string | undefined =>
-      extendWindowWithPartialWal(report, { ...copied, lsn: '0/2000250' }, holding(...names))?.points
-        ?.latest.lsn;
-    expect([endWith(first), endWith(second), endWith(first, second)]).to.deep.equal([
-      '0/200',
-      '0/200',
-      '0/2000250',
+    const backups = [backup('a', 1)];
+    const latestWith = (last: number, end: number, timeline = 1): unknown =>
+      buildCurrentWindowReport(
+        { segmentBytes: 16 * 1024 ** 2, backups, inventory: archive([1, 1, last]) },
+        {},
+        { timeline, lsn: position(end), at },
+      ).points?.latest;
+    expect([
+      latestWith(4, 5.5),
+      latestWith(5, 5.5),
+      latestWith(3, 5.5),
+      latestWith(4, 5.5, 2),
+    ]).to.deep.equal([
+      { lsn: position(5.5), at },
+      { lsn: position(6), at },
+      { lsn: position(4), at: null },
+      { lsn: position(5), at: null },
     ]);
-    expect(extendWindowWithPartialWal(report, copied, holding())?.points?.latest).to.deep.equal({
-      lsn: '0/250',
-      at,
-    });
-    expect(
-      extendWindowWithPartialWal(report, { ...copied, lsn: '0/180' }, holding())?.points?.latest,
-    ).to.deep.equal({ lsn: '0/200', at });
-    expect(
-      extendWindowWithPartialWal({ ...report, isDisturbed: true }, copied, holding())?.points
-        ?.latest.lsn,
-    ).to.equal('0/200');
-    expect(
-      extendWindowWithPartialWal(report, { ...copied, timeline: 2 }, holding())?.points?.latest.lsn,
-    ).to.equal('0/200');
   });
 });

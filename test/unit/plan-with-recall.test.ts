@@ -25,7 +25,7 @@ async function plan(
     planLocally: () => {
       const outcome = outcomes[extent] ?? 'TargetUnreachable';
       return outcome === 'end' || outcome === 'found'
-        ? Promise.resolve({ backups: ['b1'], isBehindAll: outcome === 'end', extent })
+        ? Promise.resolve({ backup: 'b1', isBehindAll: outcome === 'end', extent })
         : Promise.reject(new OperatingError('refused', outcome, 'no'));
     },
     download: (stopsAtNextBackup) =>

@@ -1,3 +1,4 @@
+import { type WalReader } from '../../src/instance/restore/wal-records';
 import { expect } from 'chai';
 import { summarizeBackup } from '../../src/core/backup/backup';
 import { type CataloguedBackup } from '../../src/core/backup/types';
@@ -53,6 +54,21 @@ const BRANCHED = {
   histories: { 2: [timelineEnd(1, 10.5)], 3: [timelineEnd(1, 5.5)] },
 };
 
+/** The WAL has only a restore point and a commit, both in segment 5. */
+const records: WalReader = {
+  readEvents: (_, { from, to }) =>
+    Promise.resolve(
+      from <= 5 && to >= 5
+        ? [
+            { kind: 'name', name: 'before-migration', lsn: position(5.1) },
+            { kind: 'end', lsn: position(5.2), xid: '9', at: hour(9.5), isCommit: true },
+          ]
+        : [],
+    ),
+  firstFrom: (_, lsn) => Promise.resolve(lsn),
+  findEnd: ({ endLsn }) => Promise.resolve({ lsn: endLsn, damage: null }),
+};
+
 describe('restore planning', () => {
   it('names damaged segments in a refusal, unless they precede all backups', async () => {
     const parsed = parseRecoveryTarget({ latest: true });
@@ -62,6 +78,7 @@ describe('restore planning', () => {
         contents: () => Promise.resolve({ ...WORLD, inventory: archive([1, 1, 15], [1, 17, 20]) }),
         damaged: () => archive([1, 0, 0], [1, 16, 16]),
       },
+      records,
       catalogue: { list: () => Promise.resolve({ backups: BACKUPS, broken: [] }) },
     };
     const { message } = await failureOf(
@@ -96,25 +113,25 @@ describe('restore planning', () => {
     readonly backup?: string;
     readonly contents?: AvailableWal;
     readonly backups?: readonly CataloguedBackup[];
-    /** The expected backups, timeline and end of WAL in segments, or part of the expected error. */
-    readonly plan: readonly [readonly string[], number, number] | string;
+    /** The expected backup, timeline and end of WAL in segments, or part of the expected error. */
+    readonly plan: readonly [string, number, number] | string;
   }[] = [
     {
       name: 'uses the newest backup for the latest target',
       target: { latest: true },
-      plan: [['c'], 1, 21],
+      plan: ['c', 1, 21],
     },
     {
       name: 'prefers a verified backup to a newer one that is unverified',
       target: { latest: true },
       backups: [stored('a', 1), stored('b', 4, { isUnverified: true })],
-      plan: [['a'], 1, 21],
+      plan: ['a', 1, 21],
     },
     {
       name: 'tries an unverified backup if there is no other',
       target: { latest: true },
       backups: [stored('b', 4, { isUnverified: true })],
-      plan: [['b'], 1, 21],
+      plan: ['b', 1, 21],
     },
     {
       name: 'rejects a target before the first backup',
@@ -136,31 +153,31 @@ describe('restore planning', () => {
       name: 'accepts a time that may be after a WAL gap',
       target: { time: hour(9) },
       contents: { ...WORLD, inventory: archive([1, 0, 6], [1, 9, 20]) },
-      plan: [['b'], 1, 21],
+      plan: ['b', 1, 21],
     },
     {
-      name: 'includes older backups for a restore point of unknown position',
+      name: 'uses an older backup for a restore point before the newest one',
       target: { name: 'before-migration' },
-      plan: [['c', 'b', 'a'], 1, 21],
+      plan: ['b', 1, 21],
     },
     {
       name: 'uses the specified backup for a restore point',
       target: { name: 'before-migration' },
-      backup: 'b',
-      plan: [['b'], 1, 21],
+      backup: 'a',
+      plan: ['a', 1, 21],
     },
     {
       name: 'resolves the latest timeline to its number',
       target: { latest: true },
       contents: BRANCHED,
-      plan: [['b'], 3, 9],
+      plan: ['b', 3, 9],
     },
     {
       name: 'restores to an abandoned timeline',
       target: { lsn: position(15), timeline: 2 },
       contents: BRANCHED,
       backups: [...BACKUPS, stored('d', 12, { timeline: 2 })],
-      plan: [['d'], 2, 21],
+      plan: ['d', 2, 21],
     },
     {
       name: "restores along the backup's own timeline",
@@ -168,13 +185,13 @@ describe('restore planning', () => {
       backup: 'a',
       contents: BRANCHED,
       backups: BACKUPS.slice(0, 2),
-      plan: [['a'], 1, 10],
+      plan: ['a', 1, 10],
     },
     {
       name: 'restores a backup without archived WAL to the immediate target',
       target: { immediate: true },
       contents: { ...WORLD, inventory: archive([1, 0, 9]) },
-      plan: [['c'], 1, 10.5],
+      plan: ['c', 1, 10.5],
     },
     {
       name: 'skips dumps and damaged backups',
@@ -184,7 +201,7 @@ describe('restore planning', () => {
         stored('b', 4, { verification: { at: hour(5), problem: 'a file is missing' } }),
         stored('c', 10, { method: 'dump', wal: null }),
       ],
-      plan: [['a'], 1, 21],
+      plan: ['a', 1, 21],
     },
     {
       name: 'fails if there is no backup',
@@ -203,6 +220,7 @@ describe('restore planning', () => {
         { target, backup },
         {
           archive: { contents: async () => await Promise.resolve(contents) },
+          records,
           catalogue: { list: async () => await Promise.resolve({ backups, broken: [] }) },
         },
       );
@@ -213,12 +231,12 @@ describe('restore planning', () => {
         return;
       }
       const plan = await planning;
-      const [ids, timeline, segments] = expected;
+      const [id, timeline, segments] = expected;
       expect(plan).to.deep.include({
-        backups: ids,
+        backup: id,
         target: { ...target, timeline },
-        walEndsAtLsn: position(segments),
       });
+      expect(plan.wal.endLsn).to.equal(position(segments));
     });
   }
 });

@@ -40,6 +40,7 @@ const reader: WalReader = {
     };
     return await Promise.resolve(MARKS.filter(isIn));
   },
+  findEnd: ({ endLsn }) => Promise.resolve({ lsn: endLsn, damage: null }),
   firstFrom: async (_, lsn) =>
     await Promise.resolve(MARKS.find((mark) => compareLsn(mark.lsn, lsn) >= 0)?.lsn ?? null),
 };
@@ -83,7 +84,7 @@ describe('the recovery target search', () => {
     {
       name: 'a time between two transactions',
       target: { time: hour(15) },
-      plan: { backups: ['b'], isBehindAll: false, caveat: null },
+      plan: { backup: 'b', isBehindAll: false, caveat: null },
     },
     {
       name: 'a time after the last commit',
@@ -104,13 +105,13 @@ describe('the recovery target search', () => {
       target: { time: hour(31) },
       plan: /is in the future \(the current server time is .*\)\. The recovery window on timeline 1 starts at/,
     },
-    { name: 'a transaction', target: { xid: '130' }, plan: { backups: ['b'], caveat: null } },
+    { name: 'a transaction', target: { xid: '130' }, plan: { backup: 'b', caveat: null } },
     {
       name: 'a transaction from before the newest backup',
       target: { xid: '110' },
-      plan: { backups: ['a'], caveat: null },
+      plan: { backup: 'a', caveat: null },
     },
-    { name: 'an old restore point', target: { name: 'early' }, plan: { backups: ['a'] } },
+    { name: 'an old restore point', target: { name: 'early' }, plan: { backup: 'a' } },
     {
       name: 'an unknown transaction',
       target: { xid: '999' },
@@ -141,10 +142,10 @@ describe('the recovery target search', () => {
   }
 
   it('stops before a DROP DATABASE in progress, using an older backup if necessary', async () => {
-    const { target, backups, caveat } = await plan({ xid: '124', exclusive: true }, NOW_MS);
+    const { target, backup, caveat } = await plan({ xid: '124', exclusive: true }, NOW_MS);
     expect(target.point).to.deep.equal({ kind: 'lsn', lsn: position(12.05) });
     expect(target.isExclusive).to.equal(true);
-    expect(backups).to.deep.equal(['a']);
+    expect(backup).to.equal('a');
     expect(caveat).to.match(
       /a DROP DATABASE was in progress .* no transactions were committed between that LSN and the recovery target/,
     );

@@ -45,15 +45,15 @@ interface Row {
   readonly end?: 'paused' | 'promoted' | 'exited';
   readonly log: readonly string[];
   readonly replayedLsn?: string;
-  readonly openEndLsn?: string;
-  readonly walEndsAtLsn?: string;
+  readonly isExact?: true;
+  readonly expectedLsn?: string;
   readonly is: RecoveryResult['end'];
   readonly reason?: string;
   readonly says: readonly string[];
 }
 
 function conclude(row: Row): RecoveryResult {
-  const { target, end = 'exited', log, replayedLsn, walEndsAtLsn, openEndLsn = null } = row;
+  const { target, end = 'exited', log, replayedLsn, expectedLsn, isExact = false } = row;
   const parsed = parseRecoveryTarget(target);
   if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
   return evaluateRecovery({
@@ -61,8 +61,7 @@ function conclude(row: Row): RecoveryResult {
     log: logOf(log),
     target: parsed.target,
     replayed: { lsn: replayedLsn ?? null, at: null, timeline: 1 },
-    walEndsAtLsn: walEndsAtLsn ?? null,
-    openEndLsn,
+    expected: { timeline: 1, lsn: expectedLsn ?? '0/3000060', isExact },
     segmentBytes: SEGMENT_BYTES,
   });
 }
@@ -100,7 +99,7 @@ describe('a finished recovery', () => {
       end: 'promoted',
       log: [...RESTORED, ...DONE],
       replayedLsn: '0/4000000',
-      walEndsAtLsn: '0/4000000',
+      expectedLsn: '0/4000000',
       is: 'promoted',
       says: ['restored to the end of the WAL', '2026-11-21T17:14:59.12345Z'],
     },
@@ -122,7 +121,7 @@ describe('a finished recovery', () => {
       end: 'promoted',
       log: [...RESTORED, ...DONE],
       replayedLsn: '0/4000000',
-      walEndsAtLsn: '0/6000000',
+      expectedLsn: '0/6000000',
       is: 'promoted',
       reason: 'WalMissing',
       says: ['000000010000000000000004', '0/4000000'],
@@ -134,6 +133,7 @@ describe('a finished recovery', () => {
       // The last good file is read once more.
       log: [...RESTORED, CHECKSUM, ...DONE, RESTORED[1]!],
       replayedLsn: '0/3000060',
+      expectedLsn: '0/3000100',
       is: 'promoted',
       reason: 'WalDamaged',
       says: ['000000010000000000000003', 'checksum', '2026-11-21T17:14:59.12345Z'],
@@ -150,15 +150,37 @@ describe('a finished recovery', () => {
       name: 'fails at zeros within the copy of an open segment',
       target: { latest: true },
       end: 'promoted',
-      openEndLsn: '0/3000400',
+      replayedLsn: '0/3000100',
+      expectedLsn: '0/3000108',
       log: [...RESTORED, 'invalid record length at 0/3000100: wanted 24, got 0', ...DONE],
       is: 'promoted',
-      reason: 'WalDamaged',
-      says: ['zeros at 0/3000100, but continues to 0/3000400', 'To accept the loss'],
+      reason: 'RestoreIncomplete',
+      says: ['ended at 0/3000100, but should have reached 0/3000108', 'To accept the loss'],
+    },
+    {
+      name: 'fails if the end of replay is unknown',
+      target: { latest: true },
+      end: 'promoted',
+      log: [],
+      is: 'promoted',
+      reason: 'RestoreIncomplete',
+      says: ['an unknown position'],
+    },
+    {
+      name: 'fails if replay passes the planned position',
+      target: { time: '2026-11-21T18:00:00Z' },
+      end: 'promoted',
+      log: [],
+      replayedLsn: '0/3000068',
+      isExact: true,
+      is: 'promoted',
+      reason: 'TargetNotReached',
+      says: ['should have ended at 0/3000060'],
     },
     {
       name: 'treats a partially filled segment as the end of the WAL',
-      openEndLsn: '0/3000100',
+      replayedLsn: '0/3000100',
+      expectedLsn: '0/3000100',
       target: { latest: true },
       end: 'promoted',
       log: [...RESTORED, 'invalid record length at 0/3000100: wanted 24, got 0', ...DONE],
@@ -211,7 +233,7 @@ describe('a finished recovery', () => {
       name: 'lacks a file before the target LSN',
       target: { lsn: '0/5000000' },
       log: [...RESTORED, ...DONE, NOT_REACHED],
-      walEndsAtLsn: '0/6000000',
+      expectedLsn: '0/6000000',
       is: 'failed',
       reason: 'WalMissing',
       says: ['next required file is 000000010000000000000004'],
@@ -220,6 +242,7 @@ describe('a finished recovery', () => {
       name: 'finds damage before the target LSN',
       target: { lsn: '0/5000000' },
       log: [...RESTORED, CHECKSUM, ...DONE, NOT_REACHED],
+      expectedLsn: '0/5000000',
       is: 'failed',
       reason: 'WalDamaged',
       says: ['checksum'],
@@ -388,7 +411,7 @@ describe('recovery that ends before a timeline switch', () => {
         log: logOf(['restored log file "000000020000000000000004" from archive']),
         target: parsed.target,
         replayed: { lsn: '0/4DCD0F8', at: null, timeline: 2 },
-        walEndsAtLsn: '0/A000000',
+        expected: { timeline: 5, lsn: '0/A000000', isExact: false },
         segmentBytes: SEGMENT_BYTES,
         histories: { 5: [timelineEnd(1, 3.5), timelineEnd(2, 5.1), timelineEnd(3, 8.5)] },
         damaged,

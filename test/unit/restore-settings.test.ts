@@ -14,6 +14,7 @@ const render = (parameters: Readonly<Record<string, string>>): string =>
   renderRestoreConfig({
     target: { point: { kind: 'latest' }, isExclusive: false, timeline: 1, action: 'promote' },
     machine,
+    restoreCommand: 'false',
     parameters,
     limits: { max_connections: 300, max_prepared_transactions: 10, max_worker_processes: 32 },
   });

@@ -22,7 +22,7 @@ export async function writeFileDurably(path: string, text: string, mode = 0o600)
 /** Like `writeFileDurably`, for content that should not be held in memory in one piece. */
 export async function writeLargeFileDurably(
   path: string,
-  pieces: Iterable<string> | AsyncIterable<string>,
+  pieces: Iterable<string | Uint8Array> | AsyncIterable<string>,
   mode = 0o600,
 ): Promise<void> {
   const temporary = `${path}.new`;

@@ -9,6 +9,8 @@ import {
   filterSegmentsFrom,
   intersectSegmentInventories,
   subtractSegmentInventory,
+  createSegmentInventory,
+  mergeSegmentInventories,
 } from './inventory';
 import { type SegmentInventory, type SegmentRange } from './types';
 import {
@@ -68,13 +70,27 @@ export interface ArchiveContents {
   readonly partialSegmentEnds?: readonly WalEndPosition[];
 }
 
+/** Adds the copies of open segments, which end at `ends`, unless the complete segments are present. */
+export function withOpenSegments(
+  { segmentBytes, inventory }: Pick<ArchiveContents, 'segmentBytes' | 'inventory'>,
+  ends: readonly WalEndPosition[],
+): Omit<ArchiveContents, 'backups'> {
+  const segmentOf = ({ timeline, lsn }: WalEndPosition): WalSegment => ({
+    timeline,
+    number: segmentNumberBeforeLsn(lsn, segmentBytes),
+  });
+  const partialSegmentEnds = ends.filter((end) => !containsSegment(inventory, segmentOf(end)));
+  const open = createSegmentInventory(partialSegmentEnds.map(segmentOf));
+  return { segmentBytes, inventory: mergeSegmentInventories(inventory, open), partialSegmentEnds };
+}
+
 /**
  * Returns the LSN at which a range of archived segments ends. The last segment may be only
  * partially filled.
  */
 export function segmentRangeEndLsn(
   { timeline, to }: Pick<SegmentRange, 'timeline' | 'to'>,
-  { partialSegmentEnds = [], segmentBytes }: ArchiveContents,
+  { partialSegmentEnds = [], segmentBytes }: Omit<ArchiveContents, 'backups'>,
 ): Lsn {
   const isLast = (end: WalEndPosition): boolean =>
     end.timeline === timeline && segmentNumberBeforeLsn(end.lsn, segmentBytes) === to;

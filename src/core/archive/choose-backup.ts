@@ -9,7 +9,9 @@ import {
   findTimelineHistory,
   isInTimelineHistory,
   type TimelineHistoryFiles,
+  listAbandonedTimelines,
 } from '../replication/timelines';
+import { type AbandonedTimeline } from '../replication/types';
 import { describeRecoveryTarget } from '../restore/target';
 import { type RestoreTarget } from '../restore/types';
 import {
@@ -68,7 +70,7 @@ export type BackupSelection =
       readonly replayRange: Pick<UsableBackup, 'untilLsn' | 'missingSegments'>;
       /** Why recovery might not reach the target, or null if there is no known risk. */
       readonly caveat: string | null;
-      /** Fallback backups, newest first, to try if recovery ends before the target. */
+      /** Fallback backups, newest first, in case the target precedes the chosen one. */
       readonly fallbacks: readonly BaseBackup[];
     }
   | { readonly kind: 'refused'; readonly because: string };
@@ -77,12 +79,9 @@ export type BackupSelection =
  * Chooses the backup to restore.
  *
  * The LSN of a transaction or named restore point is not known in advance, so the newest backup is
- * tried first. If the target precedes the end of that backup, PostgreSQL replays all WAL and fails
- * with "recovery ended before configured recovery target was reached". The next older backup may
- * then succeed. Users can avoid this search by naming a backup.
+ * chosen, and the WAL of the older ones is searched if necessary.
  *
- * `latest` selects the highest timeline. A target on a timeline that an earlier restore abandoned
- * requires an explicit timeline number.
+ * `latest` selects the highest timeline or, for a target time, the one that was current at that time.
  */
 export function chooseBackup(request: RestoreRequest, archive: RestorableArchive): BackupSelection {
   const timeline = resolveTargetTimeline(request, archive);
@@ -153,9 +152,29 @@ export function resolveTargetTimeline(
 ): number {
   if (typeof target.timeline === 'number') return target.timeline;
   const newest = newestTimelineHistory(archive.histories).timeline;
-  if (target.timeline === 'latest') return newest;
+  if (target.timeline === 'latest') {
+    return findAbandonedTimelineAt(target, archive)?.timeline ?? newest;
+  }
   const named = archive.backups.find((backup) => backup.id === id);
   return (named ?? sortByStopLsn(archive.backups).at(-1))?.timeline ?? newest;
+}
+
+/** Returns the timeline that clients used at a target time, if a restore has since abandoned it. */
+export function findAbandonedTimelineAt(
+  { point }: RestoreTarget,
+  { histories, backups, milestones }: RestorableArchive,
+): AbandonedTimeline | undefined {
+  if (point.kind !== 'time') return undefined;
+  const atMs = Date.parse(point.time);
+  // A fast clock during the restore must not assign later times to the abandoned timeline.
+  const inUse = [
+    ...backups.filter(({ stoppedAtMs }) => stoppedAtMs <= atMs),
+    ...milestones.filter((each) => each.atMs <= atMs),
+  ];
+  return listAbandonedTimelines(histories).find(
+    ({ sinceMs, untilMs, successor }) =>
+      sinceMs <= atMs && atMs < untilMs && inUse.every(({ timeline }) => timeline < successor),
+  );
 }
 
 function segmentsTo(to: number, archive: RestorableArchive): SegmentInventory {

@@ -1,16 +1,11 @@
 /** A compact form of the recovery window for server reports, with gaps described as text. */
 import { compareLsn } from '../postgres/lsn';
-import { type TimelineHistoryFiles } from '../replication/timelines';
-import { type ArchiveContents } from './backups';
+import { type TimelineHistoryFiles, newestTimelineHistory } from '../replication/timelines';
+import { type ArchiveContents, withOpenSegments } from './backups';
 import { type WalEndPosition } from './archive-lag';
 import { describeSegmentRange } from './inventory';
 import { type RecoveryWindowReport, type SegmentRange } from './types';
-import {
-  formatSegmentName,
-  segmentNumberAtLsn,
-  segmentNumberBeforeLsn,
-  type WalFile,
-} from './wal-files';
+import { segmentNumberBeforeLsn } from './wal-files';
 import { computeRecoveryWindow, type RecoveryWindow, type RecoveryWindowGap } from './window';
 
 /** Maximum number of gaps to describe individually. Any further gaps are only counted. */
@@ -47,37 +42,36 @@ export function buildRecoveryWindowReport(
   };
 }
 
-export interface ArchivedSegmentLookup {
-  readonly segmentBytes: number;
-  readonly has: (file: WalFile) => boolean;
-}
-
 /**
- * Extends the recovery window into the segment that PostgreSQL is still writing. `copied` is the
- * position up to which that segment has been archived. `report` may predate the segment, so the
- * window is extended only if all intervening segments are in the archive. If the window already
- * includes `copied`, only the window's end time is updated.
+ * Summarizes the window of the newest timeline. `end` is the position up to which the open segment is
+ * archived. That segment is left out while earlier ones are still on their way into the archive.
  */
-export function extendWindowWithPartialWal(
-  report: RecoveryWindowReport | null,
-  copied: (WalEndPosition & { readonly at: string }) | null,
-  { segmentBytes, has }: ArchivedSegmentLookup,
-): RecoveryWindowReport | null {
-  if (report?.points == null || copied === null) return report;
-  const { timeline, lsn, at } = copied;
-  const isFurther = compareLsn(lsn, report.points.latest.lsn) > 0;
-  if (timeline !== report.timeline) return report;
-  if (!isFurther) {
-    return { ...report, points: { ...report.points, latest: { ...report.points.latest, at } } };
+export function buildCurrentWindowReport(
+  contents: ArchiveContents,
+  histories: TimelineHistoryFiles,
+  end: (WalEndPosition & { readonly at?: string }) | null,
+): RecoveryWindowReport {
+  const { timeline } = newestTimelineHistory(histories);
+  if (end?.timeline === timeline) {
+    const report = buildRecoveryWindowReport(
+      { ...contents, ...withOpenSegments(contents, [end]) },
+      histories,
+      timeline,
+    );
+    const { points } = report;
+    const complete = report.isDisturbed
+      ? buildRecoveryWindowReport(contents, histories, timeline)
+      : report;
+    if (points !== null && compareLsn(points.latest.lsn, end.lsn) >= 0) {
+      const latest = { ...points.latest, at: end.at ?? null };
+      return {
+        ...report,
+        isDisturbed: report.isDisturbed && complete.isDisturbed,
+        points: { ...points, latest },
+      };
+    }
   }
-  if (report.isDisturbed) return report;
-  const current = segmentNumberBeforeLsn(lsn, segmentBytes);
-  const first = segmentNumberAtLsn(report.points.latest.lsn, segmentBytes);
-  for (let number = first; number < current; number += 1) {
-    const segment = formatSegmentName({ timeline, number }, segmentBytes);
-    if (!has({ kind: 'segment', timeline, segment })) return report;
-  }
-  return { ...report, points: { ...report.points, latest: { lsn, at } } };
+  return buildRecoveryWindowReport(contents, histories, timeline);
 }
 
 /**

@@ -95,22 +95,22 @@ function findGaps(
   segmentBytes: number,
 ): readonly RecoveryWindowGap[] {
   const lineageSegments = filterSegmentsByTimelineHistory(lineage, segmentBytes);
-  return usable.flatMap(
-    ({ backup: { stopLsn: toLsn, stoppedAtMs: toMs } }, index): RecoveryWindowGap[] => {
-      const before = findFurthestBackup(usable.slice(0, index));
-      if (before === null || compareLsn(before.untilLsn, toLsn) >= 0) return [];
-      const { untilLsn: fromLsn } = before;
-      const between = {
-        from: segmentNumberAtLsn(fromLsn, segmentBytes),
-        to: segmentNumberBeforeLsn(toLsn, segmentBytes),
-      };
-      const missingSegments =
-        before.missingSegments ?? firstTimelineRange(lineageSegments, between);
-      return missingSegments === null
-        ? []
-        : [{ fromLsn, toLsn, toMs, missingSegments, isAtEnd: before.missingSegments === null }];
-    },
-  );
+  let furthest: UsableBackup | null = null;
+  return usable.flatMap((each): RecoveryWindowGap[] => {
+    const { stopLsn: toLsn, stoppedAtMs: toMs } = each.backup;
+    const before = furthest;
+    furthest = findFurthestBackup(before === null ? [each] : [before, each]);
+    if (before === null || compareLsn(before.untilLsn, toLsn) >= 0) return [];
+    const { untilLsn: fromLsn } = before;
+    const between = {
+      from: segmentNumberAtLsn(fromLsn, segmentBytes),
+      to: segmentNumberBeforeLsn(toLsn, segmentBytes),
+    };
+    const missingSegments = before.missingSegments ?? firstTimelineRange(lineageSegments, between);
+    return missingSegments === null
+      ? []
+      : [{ fromLsn, toLsn, toMs, missingSegments, isAtEnd: before.missingSegments === null }];
+  });
 }
 
 /** Truncates an inclusive range of segment numbers at the first timeline switch within it. */

@@ -98,3 +98,16 @@ function isOnlyHistory(
 /** Explains that the chosen system cannot be restored, although others can. */
 export const describeSystemWithoutBackup = (systemIdentifier: string, others: string): string =>
   `the recovery target belongs to database ${systemIdentifier}, which has no usable backup. A major upgrade or its undo replaced the database, and each has its own backups: ${others}. To restore one of those, specify it in spec.bootstrap.restore.backup`;
+
+/** Explains that clients used a different system at the target time, or returns null. */
+export function describeOtherSystemAt(
+  { target: { point, timeline } }: RestoreRequest,
+  system: Pick<ArchivedSystem, 'systemIdentifier' | 'changes'> | undefined,
+): string | null {
+  if (point.kind !== 'time' || timeline !== 'latest' || system === undefined) return null;
+  const changes = system.changes.toSorted((a, b) => a.atMs - b.atMs);
+  const index = changes.findIndex(({ atMs }) => atMs > Date.parse(point.time));
+  const next = changes[index];
+  if (next === undefined || index === 0 || next.from === system.systemIdentifier) return null;
+  return `at that time, the cluster used database ${next.from}, which a major upgrade or its undo replaced at ${new Date(next.atMs).toISOString()}. Restore that time into a new cluster with the PostgreSQL version of that database`;
+}

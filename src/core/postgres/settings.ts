@@ -118,15 +118,12 @@ export const timelineHistoryDirectory = (socket: string): string => `${socket}.h
  * handles these requests directly, because each round trip to the instance manager would add to the
  * write downtime.
  */
-export function buildRestoreCommand(
-  { wal: { command, socket } }: ServerEnvironment,
-  verb: 'restore' | 'recover' = 'restore',
-): string {
+export function buildRestoreCommand({ wal: { command, socket } }: ServerEnvironment): string {
   const history = `${timelineHistoryDirectory(socket)}/%f`;
   return [
     `case %f in *.history) [ -e ${history} ] || exit 1; exec cp ${history} "%p" ;; esac`,
     `[ ! -e ${promotionMarkerPath(socket)} ] || exit 1`,
-    `exec ${command} ${socket} ${verb} "%f" "%p"`,
+    `exec ${command} ${socket} restore "%f" "%p"`,
   ].join('; ');
 }
 

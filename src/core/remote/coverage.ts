@@ -2,23 +2,26 @@
  * Determines the latest point on the cluster's timeline that can be recovered using only the
  * off-site store.
  */
-import { isUsableBackup, computeReplayRanges, type BaseBackup } from '../archive/backups';
+import { type BaseBackup, withOpenSegments } from '../archive/backups';
+import { chooseBackup } from '../archive/choose-backup';
 import { describeSegmentRange } from '../archive/inventory';
-import { type SegmentRange } from '../archive/types';
 import {
   formatSegmentName,
   parseWalSegmentName,
   segmentNumberAtLsn,
   segmentStartLsn,
+  type WalSegment,
 } from '../archive/wal-files';
 import { isSegmentInTimelineHistory } from '../archive/lineage-segments';
-import { compareLsn, formatLsn, maxLsn, lsnToBytes, type Lsn } from '../postgres/lsn';
+import { advanceLsn, type Lsn } from '../postgres/lsn';
 import {
   timelineHistoryFileName,
   findTimelineHistory,
   type TimelineHistoryFiles,
   type TimelineHistory,
 } from '../replication/timelines';
+import { findUnreachableWalPosition } from '../restore/later-wal';
+import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
 import { describeCorruptObjects } from './damage';
 import { BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
 import { type UploadPart, formatPartName } from './parts';
@@ -95,7 +98,7 @@ function intactCoverage(
   timeline: number,
   histories: TimelineHistoryFiles,
 ): OffSiteCoverage {
-  const { index, segmentBytes, backups } = store;
+  const { index, backups } = store;
   if (backups.length === 0) {
     const unreadable = index
       .listIds(BACKUPS_PREFIX)
@@ -119,55 +122,68 @@ function intactCoverage(
     const message = `${foreign} in the store does not match the cluster's timeline ${timeline}. The store may contain commits that this cluster lacks, for example after a rollback of the Swarm, so do not delete it`;
     return blocked('HistoryConflict', message);
   }
-  const contents = { segmentBytes, backups, inventory: index.inventory };
-  const newest = computeReplayRanges(contents, lineage).findLast(isUsableBackup);
-  if (newest === undefined) {
-    return blocked('NoBackup', `no backup in the store can be recovered to timeline ${timeline}`);
-  }
-  return newest.missingSegments === null
-    ? withOpenSegment(store, lineage, newest.untilLsn)
-    : missing(newest.missingSegments, segmentBytes);
+  return planLatestRestore(store, lineage);
 }
 
-const missing = (hole: SegmentRange, segmentBytes: number): OffSiteCoverage =>
-  blocked('WalMissing', `the store is missing ${describeSegmentRange(hole, segmentBytes)}`);
-
-/**
- * Extends the recoverable range into the open segment, provided that it directly follows the last
- * complete segment.
- */
-function withOpenSegment(
-  store: OffSiteStoreContents,
-  lineage: TimelineHistory,
-  endLsn: Lsn,
-): OffSiteCoverage {
-  const { index, segmentBytes, openBytes } = store;
-  const next = segmentNumberAtLsn(endLsn, segmentBytes);
-  let bytes = 0;
-  for (const entry of index.open) {
-    const segment = parseWalSegmentName(entry.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes);
-    if (segment === null || !isSegmentInTimelineHistory(segment, lineage, segmentBytes)) continue;
-    if (segment.number > next) {
-      const name = formatSegmentName(segment, segmentBytes);
-      return blocked(
-        'WalMissing',
-        `the store is missing WAL between ${endLsn} and segment ${name}`,
-      );
-    }
-    if (segment.number === next) bytes = Math.max(...index.runs(entry).map(openBytes));
+/** Plans a restore to `latest` with the functions that such a restore uses. */
+function planLatestRestore(store: OffSiteStoreContents, lineage: TimelineHistory): OffSiteCoverage {
+  const { index, segmentBytes, backups, described } = store;
+  const { timeline } = lineage;
+  const open = listOpenEnds(store, lineage);
+  const archive = {
+    ...withOpenSegments(
+      { segmentBytes, inventory: index.inventory },
+      open.filter(({ bytes }) => bytes > 0),
+    ),
+    backups,
+    histories: { [timeline]: lineage.history },
+    milestones: [],
+    evidence: described.map((each) => ({
+      timeline: each.timeline,
+      lsn: each.stopLsn,
+      description: each.id,
+    })),
+  };
+  const request = { target: { ...DRILL_RECOVERY_TARGET, timeline }, backup: null };
+  const choice = chooseBackup(request, archive);
+  if (choice.kind === 'refused') {
+    return blocked('NoBackup', `no backup in the store can be recovered to timeline ${timeline}`);
   }
-  const openLsn = formatLsn(lsnToBytes(segmentStartLsn(next, segmentBytes)) + BigInt(bytes));
-  const lsn = maxLsn([endLsn, openLsn]) ?? endLsn;
-  const name = formatSegmentName({ timeline: lineage.timeline, number: next }, segmentBytes);
-  if (isDamaged(index, name) || damagedOpenRuns(store, OPEN_SEGMENT_PREFIX + name).length > 0) {
+  const { untilLsn: lsn, missingSegments } = choice.replayRange;
+  if (missingSegments !== null) {
+    return blocked(
+      'WalMissing',
+      `the store is missing ${describeSegmentRange(missingSegments, segmentBytes)}`,
+    );
+  }
+  const next = segmentNumberAtLsn(lsn, segmentBytes);
+  const name = formatSegmentName({ timeline, number: next }, segmentBytes);
+  if (
+    isDamaged(index, name) ||
+    damagedOpenRuns(store, OPEN_SEGMENT_PREFIX + name).length > 0 ||
+    open.some(({ number }) => number > next)
+  ) {
     return blocked('WalMissing', `segment ${name} is incomplete or unreadable`);
   }
-  return hasLaterWal(store, lineage, lsn)
-    ? blocked(
-        'NotVerified',
-        `WAL after ${lsn} on timeline ${lineage.timeline} has not been uploaded yet`,
-      )
-    : { obstacle: null, lineage, lsn };
+  return findUnreachableWalPosition(request, choice, archive) === null
+    ? { obstacle: null, lineage, lsn }
+    : blocked('NotVerified', `WAL after ${lsn} on timeline ${timeline} has not been uploaded yet`);
+}
+
+function listOpenEnds(
+  { index, segmentBytes, openBytes }: OffSiteStoreContents,
+  lineage: TimelineHistory,
+): readonly (WalSegment & { readonly lsn: Lsn; readonly bytes: number })[] {
+  return [...index.open].flatMap((entry) => {
+    const segment = parseWalSegmentName(entry.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes);
+    if (segment === null || !isSegmentInTimelineHistory(segment, lineage, segmentBytes)) return [];
+    const bytes = Math.max(0, ...index.runs(entry).map(openBytes));
+    return {
+      ...segment,
+      bytes,
+      lsn: advanceLsn(segmentStartLsn(segment.number, segmentBytes), bytes),
+    };
+  });
 }
 
 /** Whether the named segment was uploaded but can no longer be read. */
@@ -181,21 +197,4 @@ function isDamaged(index: OffSiteStoreIndex, name: string): boolean {
   const isBroken = ({ key, partsAfterGap }: FileUpload): boolean =>
     key === 'unreadable' || (partsAfterGap?.size ?? 0) > 0;
   return index.hashes(name).size > 1 || (open.length > 0 && open.every(isBroken));
-}
-
-/**
- * Whether a history file or a backup proves that WAL was written after `lsn`. If so, a restore to
- * the latest point would be rejected as incomplete.
- */
-function hasLaterWal(
-  { described }: OffSiteStoreContents,
-  lineage: TimelineHistory,
-  lsn: Lsn,
-): boolean {
-  return (
-    compareLsn(lsn, lineage.history.at(-1)?.endLsn ?? '0/0') <= 0 ||
-    described.some(
-      ({ timeline, stopLsn }) => timeline === lineage.timeline && compareLsn(stopLsn, lsn) > 0,
-    )
-  );
 }

@@ -4,7 +4,8 @@
  * the PostgreSQL manual).
  */
 import { compareLsn, type Lsn, normalizeLsn } from '../postgres/lsn';
-import { type TimelineHistoryEntry } from './types';
+import { parseAbandonedTimeline } from './abandoned-timeline';
+import { type TimelineHistoryEntry, type AbandonedTimeline } from './types';
 
 /** A server's current timeline and its ancestors, oldest first. */
 export interface TimelineHistory {
@@ -35,9 +36,16 @@ const BEGINNING: Lsn = '0/0';
 export function parseTimelineHistory(text: string): readonly TimelineHistoryEntry[] {
   const named = text.split('\n').flatMap((line) => {
     const match = /^\s*(\d+)\s+([0-9A-Fa-f]+\/[0-9A-Fa-f]+)/.exec(line);
+    const abandoned = parseAbandonedTimeline(line);
     return match?.[2] === undefined
       ? []
-      : [{ timeline: Number(match[1]), endLsn: normalizeLsn(match[2]) }];
+      : [
+          {
+            timeline: Number(match[1]),
+            endLsn: normalizeLsn(match[2]),
+            ...(abandoned && { abandoned }),
+          },
+        ];
   });
   let entries: TimelineHistoryEntry[] = [];
   for (const left of named) {
@@ -55,7 +63,18 @@ const truncateHistory = (
 ): readonly TimelineHistoryEntry[] =>
   entries
     .filter((_, index) => compareLsn(entries[index - 1]?.endLsn ?? BEGINNING, endLsn) < 0)
-    .map((each) => ({ ...each, endLsn: earlier(each.endLsn, endLsn) ?? endLsn }));
+    .map((each) =>
+      compareLsn(each.endLsn, endLsn) < 0 ? each : { timeline: each.timeline, endLsn },
+    );
+
+/** Lists the timelines that restores have replaced, in the order of those restores. */
+export const listAbandonedTimelines = (
+  histories: TimelineHistoryFiles,
+): readonly (AbandonedTimeline & { readonly successor: number })[] =>
+  Object.entries(histories).flatMap(([successor, history]) => {
+    const abandoned = history.at(-1)?.abandoned;
+    return abandoned === undefined ? [] : { ...abandoned, successor: Number(successor) };
+  });
 
 /** The name of a timeline's history file. Timeline 1 has none. */
 export const timelineHistoryFileName = (timeline: number): string =>

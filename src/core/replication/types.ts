@@ -5,6 +5,19 @@ import { type Lsn } from '../postgres/lsn';
 export interface TimelineHistoryEntry {
   readonly timeline: number;
   readonly endLsn: Lsn;
+  /** Set if a restore created the next timeline, and discarded commits. */
+  readonly abandoned?: AbandonedTimeline;
+}
+
+/** The timeline that clients used until a restore replaced it. */
+export interface AbandonedTimeline {
+  readonly timeline: number;
+  /** No discarded commit is older than this time. */
+  readonly sinceMs: number;
+  /** When the restore was accepted. */
+  readonly untilMs: number;
+  /** No commit begins after this LSN. Null if the timeline may have continued. */
+  readonly endLsn: Lsn | null;
 }
 
 /** An LSN together with its timeline, without which it cannot be compared with other LSNs. */

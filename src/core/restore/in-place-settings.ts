@@ -10,7 +10,6 @@ import {
 import {
   renderParameterLines,
   GENERATED_FILE_HEADER,
-  buildRestoreCommand,
   type ServerEnvironment,
   userParameters,
 } from '../postgres/settings';
@@ -29,6 +28,7 @@ const LIMIT_PARAMETERS = [
 
 export interface RestoreSettings {
   readonly target: RestoreTarget;
+  readonly restoreCommand: string;
   readonly machine: ServerEnvironment;
   /** The parameters from the spec. */
   readonly parameters: Readonly<Record<string, string>>;
@@ -63,7 +63,7 @@ export function renderRestoreConfig(settings: RestoreSettings): string {
     primary_conninfo: '',
     recovery_end_command: '',
     recovery_min_apply_delay: '0',
-    restore_command: buildRestoreCommand(machine, 'recover'),
+    restore_command: settings.restoreCommand,
     // Disable the WAL summarizer, because it needs the corrected timeline history file, which is
     // not written until the restore is accepted. The summarizer then catches up from the retained
     // WAL.

@@ -15,6 +15,7 @@
  * journal records that the restore was accepted.
  */
 import { type Lsn } from '../postgres/lsn';
+import { type ExpectedReplayEnd, type ReplayRange } from './replay-range';
 import { type RestoreTarget } from './types';
 
 export const RESTORE_FILE_NAMES = {
@@ -39,6 +40,8 @@ export interface RestoreJournal {
   readonly target: RestoreTarget;
   /** The end of the available WAL when the restore was planned, or null if unknown. */
   readonly walEndsAtLsn: Lsn | null;
+  /** Absent before version 0.5.0. */
+  readonly replay?: { readonly wal: ReplayRange; readonly expected: ExpectedReplayEnd };
   /** When the restore started, in ISO 8601. */
   readonly startedAt: string;
   readonly phase: RestorePhase;

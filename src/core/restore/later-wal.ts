@@ -9,6 +9,7 @@ import {
   type BackupSelection,
   type RestorableArchive,
   type RestoreRequest,
+  findAbandonedTimelineAt,
 } from '../archive/choose-backup';
 import {
   containsSegment,
@@ -30,6 +31,7 @@ import {
   timelineHistoryFileName,
   findTimelineHistory,
   type TimelineHistoryFiles,
+  listAbandonedTimelines,
 } from '../replication/timelines';
 import { withLatestRecoveryTarget } from './target';
 
@@ -107,12 +109,14 @@ export function findUnreachableWalPosition(
   { timeline, replayRange: { untilLsn, missingSegments } }: SelectedBackup,
   archive: ArchiveWithKnownPositions,
 ): string | null {
+  const followsNewest =
+    target.timeline === 'latest' && findAbandonedTimelineAt(target, archive) === undefined;
   // Ignore lower timelines. They are either abandoned or ancestors of the target timeline, and an
   // ancestor's WAL is already accounted for by the target timeline's fork LSN.
   const later = collectEvidence(archive).find((each) =>
     each.timeline === timeline
       ? compareLsn(each.lsn, untilLsn) > 0
-      : each.timeline > timeline && target.timeline === 'latest',
+      : each.timeline > timeline && followsNewest,
   );
   const signs = later === undefined ? [] : [later.description];
   if (later !== undefined && later.timeline > timeline) {
@@ -135,6 +139,11 @@ function collectEvidence(archive: ArchiveWithKnownPositions): readonly KnownWalP
   const { evidence = [], inventory, histories, segmentBytes } = archive;
   return [
     ...evidence,
+    ...listAbandonedTimelines(histories).flatMap(({ timeline, endLsn: lsn }) =>
+      lsn === null
+        ? []
+        : { timeline, lsn, description: `timeline ${timeline} continued to ${lsn}` },
+    ),
     ...inventory.map((range) => ({
       timeline: range.timeline,
       lsn: UNKNOWN_POSITION,

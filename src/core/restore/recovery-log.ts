@@ -25,8 +25,6 @@ export interface RecoveryLog {
   readonly lastRestored: string | null;
   /** The WAL corruption error that stopped replay, or null if the WAL ended normally. */
   readonly damage: string | null;
-  /** Where replay found zeros instead of the next record. */
-  readonly zerosAtLsn?: Lsn | null;
   /**
    * The parameters that are set too low for recovery, mapped to their values on the server that
    * wrote the WAL.
@@ -101,10 +99,9 @@ const LOG_MATCHERS: readonly LogMatcher[] = [
     // segment again.
     read: (name, _, { redoDoneLsn }) =>
       redoDoneLsn === null && parseWalFileName(name)?.kind === 'segment'
-        ? { lastRestored: name, damage: null, zerosAtLsn: null }
+        ? { lastRestored: name, damage: null }
         : {},
   },
-  { pattern: /^invalid record length at (\S+): .*got 0$/, read: (zerosAtLsn) => ({ zerosAtLsn }) },
   { pattern: DAMAGE, read: (_, { message }) => ({ damage: message }) },
   { pattern: /(insufficient parameter settings)/, read: (_, entry, log) => readTooLow(entry, log) },
 ];

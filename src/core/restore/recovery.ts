@@ -5,14 +5,15 @@ import {
   formatSegmentName,
   parseWalSegmentName,
   segmentNumberBeforeLsn,
-  segmentStartLsn,
   type WalSegment,
 } from '../archive/wal-files';
 import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
-import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
+import { compareLsn, maxLsn } from '../postgres/lsn';
 import { findTimelineHistory, type TimelineHistoryFiles } from '../replication/timelines';
-import { advanceLsn, formatAcceptDataLossHint } from './later-wal';
+import { formatAcceptDataLossHint } from './later-wal';
+import { describeCorruptWal } from './lost-wal';
 import { postgresTimestampToIso, type RecoveryLog } from './recovery-log';
+import { type ExpectedReplayEnd } from './replay-range';
 import { describeRecoveryTarget } from './target';
 import {
   type RecoveredPosition,
@@ -46,19 +47,17 @@ export interface RecoveryObservation {
    * queried.
    */
   readonly replayed: RecoveredPosition;
-  /** The end of the archived WAL, which may have gaps. Null if unknown. */
-  readonly walEndsAtLsn: Lsn | null;
-  /**
-   * The end of the WAL in the final open (partially written) segment, or null if replay does not
-   * end in an open segment.
-   */
-  readonly openEndLsn?: Lsn | null;
+  readonly expected: ExpectedReplayEnd;
   readonly segmentBytes: number;
   readonly histories?: TimelineHistoryFiles;
   /** Archived segments that were not supplied to recovery because they failed verification. */
   readonly damaged?: SegmentInventory;
 }
 
+/**
+ * Gives the verdict on every kind of restore. The position decides, because PostgreSQL treats the first
+ * unreadable record as the end of the WAL and reports success. The log only explains a failure.
+ */
 export function evaluateRecovery(observation: RecoveryObservation): RecoveryResult {
   const { log, replayed, target } = observation;
   const restoredTo = {
@@ -103,8 +102,9 @@ function problemOf(
   // PostgreSQL also pauses recovery if a parameter such as `max_connections` is too low for hot
   // standby.
   if (end === 'paused' && log.stop === null) return tooLow(log);
-  if (target.point.kind !== 'latest') return null;
-  return detectPrematureEnd(observation, restoredTo);
+  // PostgreSQL itself compares the position with these targets.
+  if (target.point.kind === 'lsn' || target.point.kind === 'immediate') return null;
+  return detectPrematureEnd(observation, restoredTo) ?? detectOvershoot(observation, restoredTo);
 }
 
 // ── failures ─────────────────────────────────────────────────────────────────────────────────
@@ -117,9 +117,11 @@ interface KnownFailure {
   ) => RecoveryProblem;
 }
 
+export const TARGET_NOT_REACHED = /recovery ended before configured recovery target was reached/;
+
 const FAILURES: readonly KnownFailure[] = [
   {
-    pattern: /recovery ended before configured recovery target was reached/,
+    pattern: TARGET_NOT_REACHED,
     problem: (observation, restoredTo) =>
       detectPrematureEnd(observation, restoredTo) ?? notReached(observation, restoredTo),
   },
@@ -185,46 +187,52 @@ const genericFailure = ({ log }: RecoveryObservation): RecoveryProblem => ({
   message: `recovery failed: ${log.failure ?? 'PostgreSQL exited without an error message'}`,
 });
 
-/**
- * Detects a premature end of replay. PostgreSQL treats the first unreadable record as the end of
- * WAL without raising an error.
- */
 function detectPrematureEnd(
   observation: RecoveryObservation,
   restoredTo: RecoveredPosition,
 ): RecoveryProblem | null {
+  const { log, target, expected, segmentBytes, end } = observation;
+  const { lsn } = restoredTo;
+  if (lsn !== null && compareLsn(lsn, expected.lsn) >= 0) return null;
+  const lacksSegment =
+    lsn !== null &&
+    segmentNumberBeforeLsn(lsn, segmentBytes) < segmentNumberBeforeLsn(expected.lsn, segmentBytes);
   const problem =
-    (endsInPadding(observation) ? null : damagedWalProblem(observation, restoredTo)) ??
-    (isEarly(observation, restoredTo) ? missingWalProblem(observation, restoredTo) : null) ??
-    damagedWalProblem(withMisplacedZeros(observation), restoredTo);
-  const { redoDoneLsn: lsn } = observation.log;
+    damagedWalProblem(observation, restoredTo) ??
+    (lacksSegment && log.stop === null && log.lastRestored !== null
+      ? missingWalProblem(observation, restoredTo)
+      : null) ??
+    // A server that has exited reports only the start of its last record.
+    (end === 'exited' && !lacksSegment ? null : endedEarly(observation, restoredTo));
   if (problem === null || lsn === null) return problem;
-  const hint = formatAcceptDataLossHint({ lsn, timeline: observation.target.timeline }, false);
+  const hint = formatAcceptDataLossHint(
+    { lsn: log.redoDoneLsn ?? lsn, timeline: target.timeline },
+    log.redoDoneLsn === null,
+  );
   return { ...problem, message: `${problem.message}. ${hint}` };
 }
 
-/**
- * Whether replay ended in the zero padding of an open segment. WAL is flushed and streamed in
- * pages, so a copy of an open segment can end in the middle of a record. PostgreSQL then reports
- * the first page of padding as invalid.
- */
-function endsInPadding({ log, openEndLsn = null, segmentBytes }: RecoveryObservation): boolean {
-  const zeroPage = /^invalid magic number 0000 in \w+ segment (\w+),.* offset (\d+)$/;
-  const [, name = '', offset] = zeroPage.exec(log.damage ?? '') ?? [];
-  const segment = parseWalSegmentName(name, segmentBytes);
-  if (segment === null || openEndLsn === null) return false;
-  const pageLsn = advanceLsn(segmentStartLsn(segment.number, segmentBytes), Number(offset));
-  return compareLsn(pageLsn, openEndLsn) >= 0;
+function endedEarly(
+  { expected, damaged = [], segmentBytes }: RecoveryObservation,
+  { lsn }: RecoveredPosition,
+): RecoveryProblem {
+  const later = filterSegmentsFrom(
+    damaged,
+    segmentNumberBeforeLsn(lsn ?? expected.lsn, segmentBytes),
+  );
+  return {
+    reason: later.length > 0 ? 'WalDamaged' : 'RestoreIncomplete',
+    message: `could not replay all WAL: replay ended at ${lsn ?? 'an unknown position'}, but should have reached ${expected.lsn}${describeCorruptWal(later, segmentBytes)}`,
+  };
 }
 
-/** Zeros are the normal end of an open segment, but not if its copy continues after them. */
-function withMisplacedZeros(observation: RecoveryObservation): RecoveryObservation {
-  const { log, openEndLsn = null } = observation;
-  const { zerosAtLsn = null } = log;
-  const isMisplaced =
-    zerosAtLsn !== null && openEndLsn !== null && compareLsn(zerosAtLsn, openEndLsn) < 0;
-  const damage = `it has zeros at ${zerosAtLsn ?? ''}, but continues to ${openEndLsn ?? ''}`;
-  return { ...observation, log: { ...log, damage: isMisplaced ? damage : null } };
+function detectOvershoot(
+  { expected }: RecoveryObservation,
+  { lsn }: RecoveredPosition,
+): RecoveryProblem | null {
+  if (!expected.isExact || lsn === null || compareLsn(lsn, expected.lsn) === 0) return null;
+  const message = `replay continued to ${lsn}, but should have ended at ${expected.lsn}. Specify that LSN as an exclusive recovery target`;
+  return { reason: 'TargetNotReached', message };
 }
 
 function damagedWalProblem(
@@ -240,18 +248,6 @@ function damagedWalProblem(
       'Choose a recovery target before the damaged record, or replace the file with an intact copy',
   };
 }
-
-/**
- * Whether replay ended before the last archived segment. Segment numbers are compared instead of
- * LSNs, because the last segment may be only partly filled.
- */
-const isEarly = (
-  { walEndsAtLsn, segmentBytes }: RecoveryObservation,
-  { lsn }: RecoveredPosition,
-): boolean =>
-  walEndsAtLsn !== null &&
-  lsn !== null &&
-  segmentNumberBeforeLsn(lsn, segmentBytes) < segmentNumberBeforeLsn(walEndsAtLsn, segmentBytes);
 
 /**
  * Returns the next segment that recovery needed. It may be on a later timeline than the last

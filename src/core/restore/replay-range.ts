@@ -1,61 +1,88 @@
 /** Determines which WAL segments are supplied to recovery, and where replay is expected to end. */
+import { segmentRangeEndLsn, type ArchiveContents } from '../archive/backups';
 import { type RestorableArchive } from '../archive/choose-backup';
 import {
-  containsSegment,
-  filterSegmentsFrom,
   createSegmentInventory,
+  filterSegmentsFrom,
+  intersectSegmentInventories,
+  mergeSegmentInventories,
   subtractSegmentInventory,
 } from '../archive/inventory';
+import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import { type SegmentInventory } from '../archive/types';
 import { segmentNumberAtLsn, segmentNumberBeforeLsn, segmentStartLsn } from '../archive/wal-files';
-import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
+import { advanceLsn, type Lsn, compareLsn, lagBytes, maxLsn } from '../postgres/lsn';
+import { WAL_LONG_PAGE_HEADER, WAL_PAGE_BYTES, WAL_PAGE_HEADER } from '../postgres/wal-layout';
+import { type TimelineHistory } from '../replication/timelines';
+import { type WalPosition } from '../replication/types';
 import { type SelectedBackup } from './later-wal';
 import { type RestoreTarget } from './types';
 
+/** The WAL that a recovery may read. Later WAL is withheld, so that replay ends where it was planned. */
 export interface ReplayRange {
+  readonly segmentBytes: number;
+  /** Each segment number appears on only one timeline. */
   readonly segments: SegmentInventory;
-  /**
-   * The expected end of the WAL. Recovery is considered to have failed if replay ends in an earlier
-   * segment.
-   */
-  readonly walEndsAtLsn: Lsn | null;
-  /**
-   * The end of the WAL in the final open (partially written) segment, or null if replay does not
-   * end in an open segment.
-   */
-  readonly openEndLsn: Lsn | null;
+  readonly endLsn: Lsn;
+}
+
+/** The end of the last record that a recovery must replay, as read from the WAL beforehand. */
+export interface ExpectedReplayEnd extends WalPosition {
+  /** False if replay may continue, for example in WAL that only the backup includes. */
+  readonly isExact: boolean;
 }
 
 export function computeWalReplayRange(
   { point }: RestoreTarget,
-  {
-    backup,
-    segments: all,
-    walEndsAtLsn,
-    replayRange: { untilLsn, missingSegments },
-  }: SelectedBackup,
-  { partialSegmentEnds = [], segmentBytes }: RestorableArchive,
+  { backup, segments: all, replayRange: { missingSegments } }: SelectedBackup,
+  archive: RestorableArchive,
 ): ReplayRange {
-  const open = partialSegmentEnds
-    .map((end) => ({ ...end, number: segmentNumberBeforeLsn(end.lsn, segmentBytes) }))
-    .filter((each) => containsSegment(all, each));
+  const { partialSegmentEnds = [], segmentBytes } = archive;
   // Withhold open segments that end before the backup does. PostgreSQL prefers an archived segment
   // to the backup's own copy, even if the backup's copy contains more WAL.
-  const shorter = open.filter(({ lsn }) => compareLsn(lsn, backup.stopLsn) < 0);
-  const segments = subtractSegmentInventory(all, createSegmentInventory(shorter));
-  const openEndLsn = open.some(({ lsn }) => lsn === untilLsn) ? untilLsn : null;
-  if (missingSegments === null || point.kind !== 'lsn') {
-    return { segments, walEndsAtLsn, openEndLsn };
-  }
-  // The archive has a gap, but the target LSN precedes it, so recovery is not expected to replay
-  // any WAL after the gap.
-  const lastStart = segmentStartLsn(segmentNumberAtLsn(untilLsn, segmentBytes), segmentBytes);
-  return {
-    segments: subtractSegmentInventory(
-      segments,
-      filterSegmentsFrom(segments, missingSegments.to + 1),
-    ),
-    walEndsAtLsn: maxLsn([lastStart, backup.stopLsn]),
-    openEndLsn,
-  };
+  const shorter = partialSegmentEnds
+    .filter(({ lsn }) => compareLsn(lsn, backup.stopLsn) < 0)
+    .map(({ timeline, lsn }) => ({ timeline, number: segmentNumberBeforeLsn(lsn, segmentBytes) }));
+  // A target LSN precedes any gap, so the WAL after the gap is not needed.
+  const afterGap =
+    missingSegments !== null && point.kind === 'lsn'
+      ? filterSegmentsFrom(all, missingSegments.to + 1)
+      : [];
+  const segments = subtractSegmentInventory(
+    all,
+    mergeSegmentInventories(createSegmentInventory(shorter), afterGap),
+  );
+  const last = segments.at(-1);
+  const endLsn =
+    maxLsn([last && segmentRangeEndLsn(last, archive), backup.stopLsn]) ?? backup.stopLsn;
+  return { segmentBytes, segments, endLsn };
+}
+
+/** The number of bytes of a segment that lie within the range. */
+export const bytesInReplayRange = ({ endLsn, segmentBytes }: ReplayRange, number: number): number =>
+  Math.min(segmentBytes, lagBytes(endLsn, segmentStartLsn(number, segmentBytes)));
+
+/** Returns the end of the record that precedes the one at `lsn`. A page header can lie between them. */
+export function previousRecordEndLsn(lsn: Lsn, segmentBytes: number): Lsn {
+  const offset = lagBytes(
+    lsn,
+    segmentStartLsn(segmentNumberAtLsn(lsn, segmentBytes), segmentBytes),
+  );
+  const header = offset < WAL_PAGE_BYTES ? WAL_LONG_PAGE_HEADER : WAL_PAGE_HEADER;
+  const inPage = offset % WAL_PAGE_BYTES;
+  return inPage <= header.bytes ? advanceLsn(lsn, -inPage) : lsn;
+}
+
+/** All archived WAL along a timeline history. There may be gaps. */
+export function listTimelineWal(
+  lineage: TimelineHistory,
+  contents: Omit<ArchiveContents, 'backups'>,
+): ReplayRange {
+  const { segmentBytes, inventory } = contents;
+  const segments = intersectSegmentInventories(
+    filterSegmentsByTimelineHistory(lineage, segmentBytes),
+    inventory,
+  );
+  const last = segments.at(-1);
+  return { segmentBytes, segments, endLsn: last ? segmentRangeEndLsn(last, contents) : '0/0' };
 }

@@ -2,10 +2,12 @@
  * This server's WAL archive. It serves PostgreSQL's archive and restore requests, and exchanges
  * missing files with the archives of its peers.
  */
+import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { type Server } from 'node:net';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type ArchivedFile } from '../../adapters/control/peer-server';
 import { type PeerClient } from '../../adapters/control/peer-client';
@@ -20,11 +22,11 @@ import {
   trackArchiveGap,
   type TrackedArchiveGap,
 } from '../../core/archive/gap';
-import { mergeSegmentInventories, subtractSegmentInventory } from '../../core/archive/inventory';
-import { type RecoveryWindowReport, type SegmentInventory } from '../../core/archive/types';
+import { mergeSegmentInventories } from '../../core/archive/inventory';
+import { type SegmentInventory } from '../../core/archive/types';
+import { type ArchivedSystem } from '../../core/major-upgrade/history';
 import { type ArchiveWithKnownPositions } from '../../core/restore/later-wal';
-import { walPositionsFromLostSegments } from '../../core/restore/lost-wal';
-import { formatStoredWalFileName } from '../../core/archive/stored-files';
+import { formatStoredWalFileName, truncateFileHash } from '../../core/archive/stored-files';
 import {
   segmentFileEndLsn,
   parseWalFileName,
@@ -32,7 +34,7 @@ import {
   type WalFile,
   type WalSegment,
 } from '../../core/archive/wal-files';
-import { extendWindowWithPartialWal } from '../../core/archive/window-report';
+import { listTimelineWal } from '../../core/restore/replay-range';
 import { type WalRetentionDecision } from '../../core/retention/wal';
 import { classifyVolumeSpace } from '../../core/disk-space';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -45,14 +47,14 @@ import {
   promotionMarkerPath,
 } from '../../core/postgres/settings';
 import { type Compression } from '../../core/spec/spec';
+import { readSystemChanges } from '../major-upgrade/earlier-archives';
 import { ArchiveStore, type ArchiveDiskSpace } from './archive-store';
 import { Archiver, type RoleChangeStage, type LastArchivedFile } from './archiver';
 import { OpenSegmentArchiver, type TimestampedWalPosition } from './open-segment-archiver';
 import { type WalRetentionPort, type LocalWalInventory } from '../retention/retention';
 import { discardWal } from '../retention/discard-wal';
-import { TimelineHistoryCache, type ReplayTarget } from './histories';
+import { TimelineHistoryCache } from './histories';
 import { setMarkerFile } from './marker-files';
-import { readSegmentTimestamps } from './segment-timestamps';
 import { GrowthRateEstimator } from '../volume/growth-rate';
 import { type ArchiveMetricsRecorder } from '../instance-metrics';
 import { PeerArchives, type DatabaseSystemIdentity } from './peer-archives';
@@ -62,11 +64,13 @@ import {
   type RecoverySource,
   type RecoverySourceOptions,
 } from './recovery-source';
-import { computeArchiveRecoveryWindow } from './recovery-window';
+import { RecoveryWindowTracker } from './recovery-window';
+import { archiveUnfinishedSegments } from './remaining-wal';
 import { ArchiveRepairer } from './repair';
 import { WalRestorer, type WalRestorerOptions } from './restorer';
 import { ArchiveScrubber, SCRUB_INTERVAL_MS } from './scrub';
 import { ArchiveReplayTracker } from './replay-tracker';
+import { describeStoredWal, readOpenCopy, readStoredWal } from './stored-wal';
 import {
   createRetryResponse,
   openWalSocket,
@@ -103,7 +107,10 @@ export interface ArchiveOptions {
   readonly log: Log;
 }
 
-export type AvailableWal = Omit<ArchiveWithKnownPositions, 'backups'>;
+export type AvailableWal = Omit<ArchiveWithKnownPositions, 'backups'> & {
+  /** Absent if the system was chosen for the recovery target. */
+  readonly system?: Pick<ArchivedSystem, 'systemIdentifier' | 'changes'>;
+};
 
 /** Read access to the archived files, for components that copy them. */
 export interface WalArchiveReader extends DatabaseSystemIdentity {
@@ -172,7 +179,7 @@ export class Archive implements WalRetentionPort {
   #replayTracker = new ArchiveReplayTracker();
   #space: VolumeSpace | null = null;
   readonly #growth = new GrowthRateEstimator(GROWTH_KNOWN_AFTER_MS);
-  #window: RecoveryWindowReport | null = null;
+  #window: RecoveryWindowTracker | null = null;
   #gap: TrackedArchiveGap | null = null;
   #damage: { readonly file: string | null; readonly sinceMs: number } = { file: null, sinceMs: 0 };
   #walEnd: () => WalEndPosition | null = () => null;
@@ -370,11 +377,6 @@ export class Archive implements WalRetentionPort {
     return this.#replayTracker.lsn(this.#components?.database.segmentBytes ?? null);
   }
 
-  /** Approximate recovery position: the start of the most recently requested segment. */
-  get requestedLsn(): Lsn | null {
-    return this.#replayTracker.requestedLsn(this.#components?.database.segmentBytes ?? null);
-  }
-
   /** The database system whose WAL is archived, or null until `use` has been called. */
   get database(): DatabaseSystemIdentity | null {
     return this.#components?.database ?? null;
@@ -474,11 +476,6 @@ export class Archive implements WalRetentionPort {
     if (isWithheld) this.#components?.restorer.abortPeerRequests();
   }
 
-  /** Sets the target timeline for replay. Null selects the latest timeline. */
-  replayTo(target: ReplayTarget | null): void {
-    this.#histories.replayTo(target);
-  }
-
   /** Returns a timeline's history if this archive or a peer's is known to have it. */
   findTimelineHistory(timeline: number): TimelineHistory | null {
     return findTimelineHistory(timeline, this.#histories.all);
@@ -514,7 +511,7 @@ export class Archive implements WalRetentionPort {
 
   report(): ArchiveReport | null {
     if (this.#components === null) return null;
-    const { archiver, openSegmentArchiver, database, store } = this.#components;
+    const { archiver, openSegmentArchiver, database } = this.#components;
     const { lastArchived: last, waiting, pausedForMs } = archiver.state;
     const failure = archiver.state.failure ?? openSegmentArchiver.failure;
     return {
@@ -526,10 +523,7 @@ export class Archive implements WalRetentionPort {
       waiting: waiting ?? 0,
       pausedLeftMs: pausedForMs === null ? null : Math.round(pausedForMs),
       room: this.#space,
-      window: extendWindowWithPartialWal(this.#window, openSegmentArchiver.archived, {
-        segmentBytes: database.segmentBytes,
-        has: (file) => store.has(file),
-      }),
+      window: this.#window?.report(this.#options.backups(), this.#histories.all) ?? null,
       ...(isPersistentArchiveGap(this.#gap) ? { missingFile: this.#gap.file } : {}),
       ...this.#reportDamage(this.#components),
       behindMs: openSegmentArchiver.measureLagMs(this.#walEnd()),
@@ -560,24 +554,68 @@ export class Archive implements WalRetentionPort {
     await store.open();
     await this.#histories.read(parts.store);
     await this.#peers.refresh(database);
-    const own = parts.store.inventory;
-    const inventory = mergeSegmentInventories(
-      own,
+    const { systemIdentifier, segmentBytes } = database;
+    const elsewhere = mergeSegmentInventories(
       ...this.#peers.walInventories.map(({ ranges }) => ranges),
     );
-    const lost = subtractSegmentInventory(store.losses.segments(), inventory);
     return {
-      segmentBytes: database.segmentBytes,
-      inventory,
-      evidence: walPositionsFromLostSegments(lost, database.segmentBytes),
+      ...(await describeStoredWal(store, segmentBytes, elsewhere)),
       histories: this.#histories.all,
-      milestones: await readSegmentTimestamps(store, own, database.segmentBytes),
+      system: {
+        systemIdentifier,
+        changes: await readSystemChanges(this.#options.volume, systemIdentifier),
+      },
+    };
+  }
+
+  /** Saves the last WAL of the data directory. PostgreSQL must be stopped. */
+  async putUnfinished(checkpoint: WalEndPosition | null): Promise<void> {
+    if (this.#components === null) throw new Error('the WAL archive has not been opened yet');
+    const { store, database } = this.#components;
+    const { walDirectory, spoolDirectory } = this.#options;
+    const lineage = newestTimelineHistory(this.#histories.all);
+    const inventory = mergeSegmentInventories(
+      store.inventory,
+      ...this.#peers.walInventories.map(({ ranges }) => ranges),
+    );
+    const last = listTimelineWal(lineage, { ...database, inventory }).segments.at(-1);
+    await archiveUnfinishedSegments({
+      store,
+      database,
+      walDirectory,
+      checkpoint,
+      next: last === undefined ? null : { timeline: lineage.timeline, number: last.to + 1 },
+      readPeerCopies: (file) =>
+        this.#peers.readOpenCopies(file, {
+          database,
+          destination: join(spoolDirectory, file.segment),
+        }),
+    });
+  }
+
+  /** The local WAL for a restore. A peer's complete segment takes precedence over an open copy. */
+  #restorable({ store, database }: ArchiveComponents): WalRestorerOptions['store'] {
+    return {
+      has: (file) => store.has(file),
+      get: (file, path) =>
+        this.#peers.has(file, database)
+          ? store.get(file, path)
+          : readStoredWal(store, file, path, database.segmentBytes),
     };
   }
 
   /** Segments that failed verification and have not been replaced. */
   damaged(): SegmentInventory {
     return this.#components?.store.losses.segments('damaged') ?? [];
+  }
+
+  /** Like `fetchFile`, but also returns an open segment, padded with zeros. */
+  async fetchForRestore(file: WalFile, path: string): Promise<boolean> {
+    const parts = this.#components;
+    return (
+      (parts !== null && (await this.#restorable(parts).get(file, path))) ||
+      (await this.fetchFile(file, path))
+    );
   }
 
   /** Fetches a file from the local archive or from a peer. Returns false if no server has it. */
@@ -602,7 +640,7 @@ export class Archive implements WalRetentionPort {
     const parts = this.#components;
     if (parts === null) throw new Error('the WAL archive has not been opened yet');
     const fetchFromPeer = this.#createPeerFetcher(parts.database);
-    return await openRecoverySource({ ...options, store: parts.store, fetchFromPeer });
+    return await openRecoverySource({ ...options, store: this.#restorable(parts), fetchFromPeer });
   }
 
   async open(name: string, systemIdentifier: string): Promise<ArchivedFile | null> {
@@ -610,7 +648,15 @@ export class Archive implements WalRetentionPort {
     if (file === null || this.#components?.database.systemIdentifier !== systemIdentifier) {
       return null;
     }
-    const found = this.#components.store.locate(file);
+    const { store } = this.#components;
+    const copy =
+      file.kind === 'partial' ? await readOpenCopy(store, { ...file, kind: 'segment' }) : null;
+    if (copy !== null && copy.length > 0) {
+      const hash = truncateFileHash(createHash('sha256').update(copy).digest('hex'));
+      const stored = formatStoredWalFileName({ file, hash, compression: 'none' });
+      return { stored, bytes: copy.length, stream: Readable.from([copy]) };
+    }
+    const found = store.locate(file);
     if (found === null) return null;
     const { size: bytes } = await stat(found.path);
     const stream = createReadStream(found.path);
@@ -805,7 +851,8 @@ export class Archive implements WalRetentionPort {
     await parts.store.open();
     this.#space = this.#measureSpace(await parts.store.space());
     await this.#histories.read(parts.store);
-    this.#window = this.#computeRecoveryWindow(parts);
+    const window = await RecoveryWindowTracker.open(parts);
+    if (parts === this.#components) this.#window = window;
     this.#trackGap(parts);
   }
 
@@ -850,17 +897,6 @@ export class Archive implements WalRetentionPort {
       { sizeBytes, freeBytes, bytesPerSecond },
       this.#space?.stage ?? 'ample',
     );
-  }
-
-  /** Computes the recovery window. Runs during maintenance rather than for every report. */
-  #computeRecoveryWindow(parts: ArchiveComponents): RecoveryWindowReport {
-    const { segmentBytes } = parts.database;
-    const contents = {
-      segmentBytes,
-      inventory: parts.store.inventory,
-      backups: this.#options.backups(),
-    };
-    return computeArchiveRecoveryWindow(contents, this.#histories.all);
   }
 }
 

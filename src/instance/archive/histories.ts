@@ -7,15 +7,9 @@ import { readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
-import {
-  parseWalSegmentName,
-  formatWalFileName,
-  segmentNumberAtLsn,
-  type WalFile,
-} from '../../core/archive/wal-files';
+import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { isSegmentInTimelineHistory } from '../../core/archive/lineage-segments';
 import { errorMessage } from '../../core/errors';
-import { type Lsn } from '../../core/postgres/lsn';
 import { timelineHistoryDirectory } from '../../core/postgres/settings';
 import {
   findTimelineHistory,
@@ -28,12 +22,6 @@ import {
 import { type TimelineHistoryEntry } from '../../core/replication/types';
 import { type ArchiveStore } from './archive-store';
 import { type PeerArchives } from './peer-archives';
-
-/** The target timeline of a restore and, if known, the LSN at which that timeline's WAL ends. */
-export interface ReplayTarget {
-  readonly timeline: number;
-  readonly endLsn: Lsn | null;
-}
 
 export interface TimelineHistoryCacheOptions {
   /**
@@ -54,7 +42,6 @@ export class TimelineHistoryCache {
   #own: TimelineHistoryFiles = {};
   /** The value of `ArchiveStore.revision` at the last scan for history files. */
   #scannedRevision: string | null = null;
-  #target: ReplayTarget | null = null;
   #upstream: TimelineHistory | null = null;
   /**
    * Whether PostgreSQL can read the history file of each known timeline. A hidden file is kept on
@@ -121,11 +108,6 @@ export class TimelineHistoryCache {
     });
   }
 
-  /** Sets the target timeline for replay. Null selects the latest timeline. */
-  replayTo(target: ReplayTarget | null): void {
-    this.#target = target;
-  }
-
   /** Records the upstream's history, which may not have reached any archive yet. */
   follow(upstream: TimelineHistory | null): void {
     this.#upstream = upstream;
@@ -177,7 +159,7 @@ export class TimelineHistoryCache {
   /** Whether a file may be served to the local PostgreSQL server. */
   mayReplay(file: WalFile, segmentBytes: number): boolean {
     const segment = parseWalSegmentName(formatWalFileName(file), segmentBytes);
-    const upstream = this.#target === null ? this.#upstream : null;
+    const upstream = this.#upstream;
     const isEarlier = segment !== null && upstream !== null && file.timeline < upstream.timeline;
     if (isEarlier && !isSegmentInTimelineHistory(segment, upstream, segmentBytes)) return false;
     if (this.#limit === null) return this.isInHistory(file, segmentBytes);
@@ -191,16 +173,7 @@ export class TimelineHistoryCache {
   isInHistory(file: WalFile, segmentBytes: number): boolean {
     const segment = parseWalSegmentName(formatWalFileName(file), segmentBytes);
     if (segment === null) return true;
-    const histories = this.all;
-    if (this.#target === null) {
-      return isSegmentInTimelineHistory(segment, newestTimelineHistory(histories), segmentBytes);
-    }
-    const { timeline, endLsn } = this.#target;
-    // The restore does not need WAL beyond `endLsn`, so do not wait for an unreachable peer to
-    // supply it.
-    if (endLsn !== null && segment.number >= segmentNumberAtLsn(endLsn, segmentBytes)) return false;
-    const lineage = findTimelineHistory(timeline, histories) ?? newestTimelineHistory(histories);
-    return isSegmentInTimelineHistory(segment, lineage, segmentBytes);
+    return isSegmentInTimelineHistory(segment, newestTimelineHistory(this.all), segmentBytes);
   }
 
   /** Loads any archived timeline history files that are not cached yet. */
@@ -263,7 +236,7 @@ export class TimelineHistoryCache {
   }
 
   #share(entry: TimelineHistoryEntry): TimelineHistoryEntry {
-    const key = `${entry.timeline} ${entry.endLsn}`;
+    const key = `${entry.timeline} ${entry.endLsn} ${entry.abandoned?.untilMs ?? ''}`;
     const known = this.#entries.get(key) ?? entry;
     this.#entries.set(key, known);
     return known;

@@ -78,6 +78,10 @@ export class OpenSegmentArchiver {
     return this.#archived !== null && this.#contains(this.#archived) ? this.#archived : null;
   }
 
+  get hasObservedServer(): boolean {
+    return this.#observed !== null;
+  }
+
   get failure(): ArchivingFailure | null {
     return this.#failure;
   }

@@ -352,12 +352,9 @@ export async function listPartialSegments(
     const file = parseWalFileName(name);
     if (file?.kind !== 'segment' || formatWalFileName(file) !== name || store.has(file)) continue;
     const path = join(folder, name);
-    const handle = await open(path, 'r');
-    try {
-      const { size: bytes, mtimeMs: atMs } = await handle.stat();
-      if (bytes > 0) found.push({ file, path, bytes, atMs });
-    } finally {
-      await handle.close();
+    const info = await stat(path).catch(fallbackIfNotFound(null));
+    if (info !== null && info.size > 0) {
+      found.push({ file, path, bytes: info.size, atMs: info.mtimeMs });
     }
   }
   return found;

@@ -1,7 +1,8 @@
 /** Caches the listings of the peers' archives and fetches files from them. */
 import { createWriteStream } from 'node:fs';
-import { rm } from 'node:fs/promises';
+import { rm, readFile } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
+import { createTimeoutSignal } from '../../adapters/timeout';
 import { areHistoriesEqual } from '../../core/archive/compact-histories';
 import { type PeerClient } from '../../adapters/control/peer-client';
 import { type Log } from '../../adapters/log';
@@ -30,6 +31,8 @@ export interface DatabaseSystemIdentity {
 
 /** How long a peer's damaged segment is ignored. The peer may have replaced it after that. */
 const IGNORE_DAMAGED_MS = 10 * 60_000;
+
+const OPEN_COPY_TIMEOUT_MS = 5000;
 
 export class PeerArchives {
   readonly #client: Pick<PeerClient, 'listArchive' | 'openArchived'>;
@@ -129,6 +132,31 @@ export class PeerArchives {
       if (answer === 'unreachable') isCertain = false;
     }
     return isCertain ? 'absent' : 'unreachable';
+  }
+
+  /** Whether a peer has listed this file. */
+  has(file: WalFile, database: DatabaseSystemIdentity): boolean {
+    return this.walInventories.some((each) => peerHasFile(each, file, database));
+  }
+
+  /** Downloads each running peer's copy of an open segment, which is requested as a partial file. */
+  async readOpenCopies(
+    { timeline, segment }: Extract<WalFile, { kind: 'segment' }>,
+    options: { readonly database: DatabaseSystemIdentity; readonly destination: string },
+  ): Promise<readonly Buffer[]> {
+    const copies = this.#names.map(async (peer) => {
+      const destination = `${options.destination}.${peer}`;
+      const signal = createTimeoutSignal(OPEN_COPY_TIMEOUT_MS);
+      const answer = await this.#fetchFrom(
+        peer,
+        { kind: 'partial', timeline, segment },
+        { ...options, destination, signal },
+      );
+      return answer === 'fetched'
+        ? [await readFile(destination).finally(() => rm(destination))]
+        : [];
+    });
+    return (await Promise.all(copies)).flat();
   }
 
   async #fetchFrom(

@@ -2,21 +2,15 @@
  * Serves WAL for recovering a copy of the data directory. It uses a separate socket, so that its
  * requests neither disturb the server's prefetching nor depend on the server's timeline.
  */
-import { rm } from 'node:fs/promises';
+import { rm, truncate } from 'node:fs/promises';
 import { containsSegment } from '../../core/archive/inventory';
-import { type SegmentInventory } from '../../core/archive/types';
 import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { type TimelineHistoryFiles } from '../../core/replication/timelines';
+import { type ReplayRange, bytesInReplayRange } from '../../core/restore/replay-range';
 import { WalRestorer, type WalRestorerOptions } from './restorer';
 import { createRetryResponse, openWalSocket } from './wal-socket';
 
-/**
- * The WAL that the recovery may read. Later WAL is excluded, so that recovery ends at the planned
- * point.
- */
-export interface RecoveryWalBounds {
-  readonly segmentBytes: number;
-  readonly segments: SegmentInventory;
+export interface RecoveryWalBounds extends ReplayRange {
   readonly histories: TimelineHistoryFiles;
 }
 
@@ -35,14 +29,25 @@ export interface RecoverySourceOptions extends Pick<
   readonly command: string;
 }
 
+export const buildRecoveryCommand = ({
+  command,
+  socket,
+}: Pick<RecoverySourceOptions, 'command' | 'socket'>): string =>
+  `exec ${command} ${socket} recover "%f" "%p"`;
+
 /** Opens the recovery socket and serves WAL requests until `close` is called. */
 export async function openRecoverySource(options: RecoverySourceOptions): Promise<RecoverySource> {
-  const { wal, socket, command, ...rest } = options;
+  const { wal, socket, command, prepare, ...rest } = options;
   const restorer = new WalRestorer({
     ...rest,
     segmentBytes: wal.segmentBytes,
     isInHistory: (file) => isRecoveryFile(wal, file),
     mayAskPeers: () => true,
+    prepare: async (path, name) => {
+      const segment = parseWalSegmentName(name, wal.segmentBytes);
+      if (segment !== null) await eraseLaterWal(path, wal, segment.number);
+      await prepare?.(path, name);
+    },
   });
   await restorer.open();
   const server = await openWalSocket(socket, async (request, disconnectSignal) =>
@@ -51,13 +56,22 @@ export async function openRecoverySource(options: RecoverySourceOptions): Promis
       : await restorer.restore(request, disconnectSignal),
   );
   return {
-    restoreCommand: `exec ${command} ${socket} recover "%f" "%p"`,
+    restoreCommand: buildRecoveryCommand({ command, socket }),
     close: async () => {
-      restorer.stopPrefetching();
       server.close();
+      await restorer.close();
+      await rm(options.spoolDirectory, { recursive: true, force: true });
       await rm(socket, { force: true });
     },
   };
+}
+
+/** Zeroes the part of a fetched segment that follows the range. An open segment may have grown. */
+export async function eraseLaterWal(path: string, wal: ReplayRange, number: number): Promise<void> {
+  const bytes = bytesInReplayRange(wal, number);
+  if (bytes === wal.segmentBytes) return;
+  await truncate(path, bytes);
+  await truncate(path, wal.segmentBytes);
 }
 
 function isRecoveryFile(

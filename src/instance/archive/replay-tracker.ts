@@ -35,11 +35,6 @@ export class ArchiveReplayTracker {
   lsn(segmentBytes: number | null): Lsn | null {
     return startOf(this.#awaited, segmentBytes);
   }
-
-  /** Start of the most recently requested segment, or null before the first request. */
-  requestedLsn(segmentBytes: number | null): Lsn | null {
-    return startOf(this.#requested.at(-1) ?? null, segmentBytes);
-  }
 }
 
 function startOf(name: string | null, segmentBytes: number | null): Lsn | null {

@@ -125,6 +125,9 @@ function buildUpgradeOptions(
   };
 }
 
+const EMPTY_COMMIT_SQL = 'select pg_current_xact_id()';
+const COMMIT_TIMEOUT_MS = 30_000;
+
 /** Does everything that is possible while the primary serves clients. */
 async function prepare(
   context: ActionContext,
@@ -151,6 +154,8 @@ async function prepare(
   await checkSettings(text, { ...options.next, runDirectory });
   await checkUpgrade(options, machine.port);
   await checkpointBeforeShutdown(context, signal);
+  // A restore from the old archive needs a later commit to know that it has everything up to its target time.
+  await context.postgres.connection.query(EMPTY_COMMIT_SQL, { timeoutMs: COMMIT_TIMEOUT_MS });
 }
 
 async function convert(

@@ -83,11 +83,7 @@ function foreignUpstream(
 /** Returns the pending actions in order of priority. */
 function planActions(facts: LocalServerState): readonly InstanceAction[] {
   const { task, volume } = facts;
-  if (facts.isUnreadable) {
-    const copying =
-      task?.kind === 'standby' ? planRequestedReclone(facts, task, task.upstream) : [];
-    return [...copying, { kind: 'inspect' }];
-  }
+  if (facts.isUnreadable) return [...planReplacement(facts), { kind: 'inspect' }];
   if (task === null) return planWithoutAssignment(facts);
   if (hasUnwantedRestore(facts)) return planRestoreRollback(facts);
   switch (task.kind) {
@@ -116,6 +112,14 @@ function planActions(facts: LocalServerState): readonly InstanceAction[] {
     case 'stop':
       return planStopActions(facts, task);
   }
+}
+
+/** Plans the actions that replace a data directory, which need not be readable. */
+function planReplacement(facts: LocalServerState): readonly InstanceAction[] {
+  const { task } = facts;
+  if (hasUnwantedRestore(facts)) return [{ kind: 'leave-restored' }];
+  if (task?.kind === 'restored') return [{ kind: 'restore', order: task.order }];
+  return task?.kind === 'standby' ? planRequestedReclone(facts, task, task.upstream) : [];
 }
 
 function planStopActions(

@@ -7,6 +7,7 @@ import {
   fetchUpstreamHistoryFile,
   listUpstreamTablespaces,
 } from '../../adapters/postgres/upstream-check';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { renderSynchronousStandbyNames } from '../../core/replication/sync';
 import { type Upstream } from '../../core/replication/types';
@@ -28,7 +29,6 @@ import {
   getRejoinState,
 } from '../rejoin/rejoin-method';
 import { clearStaleTimelineWal, clearStaleWalBeforeStandbyStart } from '../rejoin/local-wal-check';
-import { readRestoreState } from '../restore/in-place';
 import { configureUpstream } from './upstream';
 import { dataDirectory } from '../volume/volume';
 
@@ -199,11 +199,6 @@ export async function openArchive({
     archive.use({ systemIdentifier, segmentBytes: Number(fields.segmentBytes) });
     backups.use(systemIdentifier);
   }
-  const note = await readRestoreState(environment.dataVolume);
-  const timeline = note?.target.timeline;
-  archive.replayTo(
-    typeof timeline === 'number' ? { timeline, endLsn: note?.walEndsAtLsn ?? null } : null,
-  );
   await archive.prepare();
 }
 
@@ -212,11 +207,19 @@ export async function ensureArchiveOpen({
   environment: { dataVolume, binDirectory },
   archive,
   backups,
-}: ActionDependencies<'archive' | 'backups' | 'environment'>): Promise<void> {
+  state,
+}: ActionDependencies<'archive' | 'backups' | 'environment' | 'state'>): Promise<void> {
   const isOpen = (): boolean => archive.database !== null;
   if (isOpen()) return;
-  const directory = dataDirectory(dataVolume);
-  const { systemIdentifier, segmentBytes } = await readControlFields(directory, binDirectory);
+  const { systemIdentifier, segmentBytes } = await readControlFields(
+    dataDirectory(dataVolume),
+    binDirectory,
+  ).catch((error: unknown) => {
+    // A restore must be able to replace a data directory whose control file is lost.
+    const { volume } = state.values;
+    if (volume.kind !== 'tagged') throw error;
+    return { ...volume.tag, segmentBytes: DEFAULT_WAL_SEGMENT_BYTES };
+  });
   if (isOpen()) return;
   archive.use({ systemIdentifier, segmentBytes: Number(segmentBytes) });
   backups.use(systemIdentifier);

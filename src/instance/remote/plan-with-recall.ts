@@ -4,7 +4,7 @@ import { errorMessage, hasErrorCode, OperatingError } from '../../core/errors';
 import { type Reason } from '../../core/reasons';
 import { type RestorePlan } from '../restore/plan';
 
-export type RecallablePlan = Pick<RestorePlan, 'backups' | 'isBehindAll'>;
+export type RecallablePlan = Pick<RestorePlan, 'backup' | 'isBehindAll'>;
 
 export interface RecallPorts<Plan> {
   readonly planLocally: () => Promise<Plan>;
@@ -29,7 +29,7 @@ export async function planWithRecall<Plan extends RecallablePlan>(
   const confirm = async (plan: Plan): Promise<Plan> => {
     const endsWithWal = plan.isBehindAll || point.kind === 'latest';
     const recalled = endsWithWal ? await listRecalled() : [];
-    return plan.backups.some((id) => recalled.includes(id)) ? await planWithAllWal() : plan;
+    return recalled.includes(plan.backup) ? await planWithAllWal() : plan;
   };
   const recover = async (error: unknown): Promise<Plan> => {
     const mayEndEarly = hasErrorCode(error, ...INCOMPLETE) && !isSearch;

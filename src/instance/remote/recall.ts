@@ -156,7 +156,7 @@ export class RecalledFiles {
           download: (stopsAtNextBackup) => this.#download(request, stopsAtNextBackup, work),
           listRecalled: async () => (await this.#options.catalogue()).recalledIds,
         }));
-    await this.#share(plan.backups[0] ?? '');
+    await this.#share(plan.backup);
     return plan;
   }
 

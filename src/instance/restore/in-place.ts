@@ -5,6 +5,7 @@
  */
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { removeLargeTree } from '../../adapters/files/remove-tree';
 import {
   readTextFileIfExists,
@@ -27,7 +28,6 @@ import {
   type RestoreStep,
 } from '../../core/restore/in-place';
 import { extractHotStandbyLimits } from '../../core/restore/in-place-settings';
-import { withLatestRecoveryTarget } from '../../core/restore/target';
 import { RESTORE_CONFIG_FILE } from '../../core/postgres/settings';
 
 const RECOVERY_SIGNAL = 'recovery.signal';
@@ -73,23 +73,8 @@ export async function restoreInPlace(
   await syncDirectory(filled);
   await removeLargeTree(join(volume, RESTORE_FILE_NAMES.restored));
   await executeStep(volume, { kind: 'rename', from: 'rubbish', to: 'restored' }, null);
-  await writeJournal(volume, { ...journal, phase: 'swapping' });
+  await writeRestoreJournal(volume, { ...journal, phase: 'swapping' });
   return await resumeInterruptedRestore(volume);
-}
-
-/**
- * Changes the recovery target to the end of WAL. Used when the original target turns out to be
- * later than the last WAL record.
- */
-export async function setRecoveryTargetToEndOfWal(
-  volume: string,
-  journal: RestoreJournal,
-): Promise<void> {
-  await writeJournal(volume, {
-    ...journal,
-    target: withLatestRecoveryTarget(journal.target),
-    isBehindAll: false,
-  });
 }
 
 /** Rolls the volume back to its state before the restore. */
@@ -139,7 +124,8 @@ export async function listUnarchivedWal(
   dataDirectory: string,
 ): Promise<readonly UnarchivedWalFile[]> {
   const wal = join(dataDirectory, 'pg_wal');
-  const [statuses, files] = [await readdir(join(wal, 'archive_status')), await readdir(wal)];
+  const list = (path: string): Promise<string[]> => readdir(path).catch(fallbackIfNotFound([]));
+  const [statuses, files] = [await list(join(wal, 'archive_status')), await list(wal)];
   const isSegment = (name: string): boolean => parseWalFileName(name)?.kind === 'segment';
   const ready = statuses
     .filter((name) => name.endsWith('.ready'))
@@ -162,7 +148,7 @@ async function enterPhase(volume: string, phase: RestorePhase): Promise<void> {
       'could not accept or roll back the restore: no restore is in progress on this data volume';
     throw new OperatingError('refused', 'NotRestoring', message);
   }
-  await writeJournal(volume, { ...journal, phase });
+  await writeRestoreJournal(volume, { ...journal, phase });
   await resumeInterruptedRestore(volume);
 }
 
@@ -183,7 +169,7 @@ async function executeStep(
       await removeLargeTree(join(volume, RESTORE_FILE_NAMES[step.name]));
       break;
     case 'note restored':
-      if (journal !== null) await writeJournal(volume, { ...journal, phase: 'restored' });
+      if (journal !== null) await writeRestoreJournal(volume, { ...journal, phase: 'restored' });
       return;
     case 'forget note':
       await rm(join(volume, RESTORE_FILE_NAMES.note), { force: true });
@@ -205,7 +191,7 @@ async function gatherOwnTablespaces(volume: string): Promise<void> {
   }
 }
 
-async function writeJournal(volume: string, journal: RestoreJournal): Promise<void> {
+export async function writeRestoreJournal(volume: string, journal: RestoreJournal): Promise<void> {
   await writeFileDurably(
     join(volume, RESTORE_FILE_NAMES.note),
     `${JSON.stringify(withFormatVersion(journal), null, 2)}\n`,

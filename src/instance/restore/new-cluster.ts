@@ -32,10 +32,10 @@ import { spoolDirectoryPath } from '../volume/volume';
 import { removeDownload } from './download';
 import { disableInheritedSubscriptions } from './inherited-subscriptions';
 import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
-import { correctTimelineHistory } from './timeline-history';
 import { planRestore, type RestorePlan } from './plan';
 import { createRestoreSourceError, SourceArchive, requireBackupVersion } from './source-archive';
 import { ScratchServer, type RecoveryRequest, type RecoveryProgress } from './scratch-server';
+import { completeTimelineHistory } from './timeline-history';
 import { withWalReader } from './wal-records';
 import { IMPORT_MANIFEST_FILE } from '../import/manifest';
 import { errorMessage, hasErrorCode } from '../../core/errors';
@@ -145,9 +145,13 @@ async function restoreDirectory(
     ...plan,
   });
   try {
-    const recovery = await tryEachBackup(plan, { archive, order, options });
+    const recovery = await recover(plan, { archive, order, options });
+    const { problem } = recovery;
+    if (problem !== null) throw createRestoreSourceError(order, problem.reason, problem.message);
     log.info('Restore completed', { ...recovery.restoredTo, words: recovery.message });
-    await correctTimelineHistory(directory, binDirectory);
+    await withWalReader({ archive, scratch, binDirectory }, (records) =>
+      completeTimelineHistory(directory, { archive, records, binDirectory, log, hasEnded: false }),
+    );
     for (const name of STALE_FILES) await rm(join(directory, name), { force: true });
     await runProgram('initdb', ['--sync-only', '-D', directory], { binDirectory, signal });
   } finally {
@@ -161,50 +165,31 @@ interface Attempt {
   readonly options: NewClusterOptions;
 }
 
-/** Falls back to an older backup if recovery from a newer one did not find the target. */
-async function tryEachBackup(plan: RestorePlan, attempt: Attempt): Promise<RecoveryResult> {
-  for (const [index, backup] of plan.backups.entries()) {
-    const recovery = await restoreWith(backup, plan, attempt);
-    const { problem } = recovery;
-    if (problem === null) return recovery;
-    const isLast = index === plan.backups.length - 1;
-    if (isLast || problem.reason !== 'TargetNotReached') {
-      throw createRestoreSourceError(attempt.order, problem.reason, problem.message);
-    }
-    attempt.options.log.info('Retrying the restore with an older backup', {
-      backup,
-      because: problem.message,
-    });
-  }
-  throw new Error('the restore plan contains no backup');
-}
-
-async function restoreWith(
-  backup: string,
-  plan: RestorePlan,
-  attempt: Attempt,
-): Promise<RecoveryResult> {
+async function recover(plan: RestorePlan, attempt: Attempt): Promise<RecoveryResult> {
   const { archive, options } = attempt;
   const { directory, machine, signal, log } = options;
   await removeLargeTree(directory);
   await mkdir(directory, { mode: 0o700 });
-  await unpack(backup, attempt);
+  await unpack(plan.backup, attempt);
   const server = new ScratchServer({
     scratch: { folder: directory, dataDirectory: directory },
     socketDirectory: join(machine.socketDirectory, 'restore'),
     binDirectory: options.binDirectory,
     log,
   });
-  const socket = join(machine.socketDirectory, 'source.sock');
-  const { segments } = plan.wal;
   const walRewriter = new TablespaceWalRewriter(directory);
-  const prepare = async (path: string, name: string): Promise<void> =>
-    await walRewriter.prepare(path, name);
   try {
     await walRewriter.prepareAll();
-    const recovery = await archive.withWalServer({ socket, segments, prepare }, async () => {
-      return await server.recover(recoveryOrder(plan, socket, attempt), signal);
+    const source = await archive.recoverySource({
+      wal: plan.wal,
+      socket: join(machine.socketDirectory, 'source.sock'),
+      command: machine.wal.command,
+      spoolDirectory: join(options.spoolDirectory, 'replay'),
+      prepare: (path, name) => walRewriter.prepare(path, name),
     });
+    const recovery = await server
+      .recover(recoveryOrder(plan, source.restoreCommand, attempt), signal)
+      .finally(() => source.close());
     if (recovery.problem === null) await keep(server, options);
     else await server.remove();
     return recovery;
@@ -248,19 +233,18 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
 }
 
 function recoveryOrder(
-  { target, walEndsAtLsn, openEndLsn, isBehindAll, wal }: RestorePlan,
-  socket: string,
-  { archive, options: { machine, parameters, onProgress } }: Attempt,
+  { target, expected, isBehindAll, wal }: RestorePlan,
+  restoreCommand: string,
+  { archive, options: { parameters, onProgress } }: Attempt,
 ): RecoveryRequest {
   return {
     target: { ...target, action: 'promote' },
-    walEndsAtLsn,
-    openEndLsn,
+    expected,
     isBehindAll,
     parameters,
     keepsData: true,
     inspectArchive: () => ({ histories: wal.histories, damaged: archive.damaged() }),
-    restoreCommand: `exec ${machine.wal.command} ${socket} recover "%f" "%p"`,
+    restoreCommand,
     onProgress: (progress) => onProgress(formatReplayProgress(progress)),
   };
 }

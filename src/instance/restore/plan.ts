@@ -8,12 +8,14 @@ import {
   describeUnreachableRecoveryTarget,
   type RestorableArchive,
   type RestoreRequest,
+  findAbandonedTimelineAt,
 } from '../../core/archive/choose-backup';
 import { filterSegmentsFrom } from '../../core/archive/inventory';
 import { type SegmentInventory } from '../../core/archive/types';
 import { segmentNumberAtLsn } from '../../core/archive/wal-files';
-import { OperatingError } from '../../core/errors';
-import { type Lsn } from '../../core/postgres/lsn';
+import { OperatingError, errorMessage } from '../../core/errors';
+import { describeOtherSystemAt } from '../../core/major-upgrade/history';
+import { type WalPosition } from '../../core/replication/types';
 import {
   walPositionsFromBackups,
   incompleteRestoreReason,
@@ -21,21 +23,21 @@ import {
   type ArchiveWithKnownPositions,
 } from '../../core/restore/later-wal';
 import { describeCorruptWal } from '../../core/restore/lost-wal';
-import { computeWalReplayRange } from '../../core/restore/replay-range';
+import { computeWalReplayRange, type ExpectedReplayEnd } from '../../core/restore/replay-range';
 import { describeRecoveryTarget } from '../../core/restore/target';
 import { type RestoreTarget } from '../../core/restore/types';
 import { type Reason } from '../../core/reasons';
+import { type AvailableWal } from '../archive/archive';
 import { type RecoveryWalBounds } from '../archive/recovery-source';
 import { type BackupCatalogue } from '../backup/catalogue';
+import { describeOmittedBranch } from './commit-search';
+import { predictReplayEnd } from './expected-end';
 import { resolveRecoveryTarget } from './resolve-target';
 import { type WalReader } from './wal-records';
 
 export interface RestorePlan {
-  /**
-   * IDs of the backups to try, in order. If the WAL was not searched beforehand, an older backup is
-   * tried when recovery does not find the target transaction or restore point.
-   */
-  readonly backups: readonly string[];
+  /** The ID of the backup to restore. */
+  readonly backup: string;
   /**
    * The effective recovery target, with its timeline resolved to a number (see `newestTimelineHistory`). It
    * may differ from the requested target.
@@ -43,12 +45,7 @@ export interface RestorePlan {
   readonly target: RestoreTarget & { readonly timeline: number };
   /** The WAL that recovery may read. */
   readonly wal: RecoveryWalBounds;
-  /** The end of the available WAL. Recovery stops earlier if it encounters a gap. */
-  readonly walEndsAtLsn: Lsn | null;
-  /** The end of the WAL in a partially archived open segment. See `ReplayRange`. */
-  readonly openEndLsn: Lsn | null;
-  /** The furthest LSN that replay can reach when starting from the first backup in the list. */
-  readonly reachableLsn: Lsn;
+  readonly expected: ExpectedReplayEnd;
   /** A warning about the target for the user, or null. */
   readonly caveat: string | null;
   /**
@@ -61,12 +58,11 @@ export interface RestorePlan {
 
 export interface RestoreSources {
   readonly archive: {
-    contents(): Promise<Omit<ArchiveWithKnownPositions, 'backups'> | null>;
+    contents(): Promise<AvailableWal | null>;
     damaged?(): SegmentInventory;
   };
   readonly catalogue: Pick<BackupCatalogue, 'list'>;
-  /** If absent, the WAL is not searched for the target beforehand. */
-  readonly records?: WalReader;
+  readonly records: WalReader;
   /** The time up to which every commit has been or will be archived, or null if unknown. */
   readonly completeUntilMs?: number | null;
 }
@@ -86,6 +82,8 @@ export async function planRestore(
     const message = 'the instance manager has not opened the WAL archive yet. Try again later';
     throw new OperatingError('transient', 'NoDatabase', message);
   }
+  const replacement = describeOtherSystemAt(request, contents.system);
+  if (replacement !== null) throw unreachable(request.target, replacement, 'OtherDatabase');
   const evidence = [...(contents.evidence ?? []), ...walPositionsFromBackups(backups)];
   const restorable = { ...contents, backups: selectBaseBackups(backups), evidence };
   const verified = selectVerifiedBackups(backups);
@@ -119,30 +117,59 @@ async function planWithin(
   request: RestoreRequest,
   { records, completeUntilMs = null }: RestoreSources,
 ): Promise<RestorePlan> {
-  const choice = choose(request, restorable);
-  const { kind } = request.target.point;
-  if (kind === 'latest') requireAllWal(request, choice, restorable);
-  if (records === undefined) return buildPlan(request, choice, restorable, choice.caveat);
+  const { point } = request.target;
+  const { histories } = restorable;
+  const first = choose(request, restorable);
+  if (point.kind === 'latest') requireAllWal(request, first, restorable);
+  const { timeline } = first;
   const resolution = await resolveRecoveryTarget(request, {
-    choice,
+    choice: first,
+    // The search may go back to the oldest candidate.
+    wal: computeWalReplayRange(
+      request.target,
+      { ...first, backup: first.fallbacks.at(-1) ?? first.backup },
+      restorable,
+    ),
+    histories,
     records,
-    segmentBytes: restorable.segmentBytes,
     completeUntilMs,
   });
   if (resolution.kind === 'refused') {
     const because = describeUnreachableRecoveryTarget(resolution.because, request, restorable);
     throw unreachable(request.target, because, 'TargetNotReached');
   }
-  if (kind === 'time' && resolution.isBehindAll === true) {
-    requireAllWal(request, choice, restorable);
-  }
-  const plan = buildPlan(
-    resolution.request,
-    choose(resolution.request, restorable),
-    restorable,
-    resolution.caveat,
+  const isBehindAll = resolution.isBehindAll === true;
+  if (point.kind === 'time' && isBehindAll) requireAllWal(request, first, restorable);
+  const target = { ...resolution.request.target, timeline };
+  const choice = choose({ ...resolution.request, target }, restorable);
+  const wal = { ...computeWalReplayRange(target, choice, restorable), histories };
+  const expected = await predictReplayEnd(
+    { target, wal, isBehindAll, backup: choice.backup, stop: resolution.stop },
+    records,
   );
-  return { ...plan, isBehindAll: resolution.isBehindAll === true };
+  if ('because' in expected) throw unreachable(request.target, expected.because, 'WalDamaged');
+  const caveats = [
+    await describeTimelineChoice(request.target, expected, restorable, records),
+    resolution.caveat,
+  ];
+  const caveat = caveats.filter((each) => each !== null).join('; ') || null;
+  return { backup: choice.backup.id, target, wal, expected, caveat, isBehindAll };
+}
+
+async function describeTimelineChoice(
+  target: RestoreTarget,
+  stop: WalPosition,
+  archive: RestorableArchive,
+  records: WalReader,
+): Promise<string | null> {
+  if (target.point.kind !== 'time' || target.timeline !== 'latest') return null;
+  const abandoned = findAbandonedTimelineAt(target, archive);
+  return abandoned === undefined
+    ? await describeOmittedBranch(records, archive, stop, target.point.time).catch(
+        (error: unknown) =>
+          `could not check earlier timelines for commits at that time: ${errorMessage(error)}`,
+      )
+    : `clients used timeline ${abandoned.timeline} at that time, until a restore replaced it at ${new Date(abandoned.untilMs).toISOString()}`;
 }
 
 function requireAllWal(
@@ -160,21 +187,6 @@ function choose(request: RestoreRequest, restorable: RestorableArchive): Selecte
   const choice = chooseBackup(request, restorable);
   if (choice.kind === 'chosen') return choice;
   throw unreachable(request.target, choice.because);
-}
-
-function buildPlan(
-  { target }: RestoreRequest,
-  choice: SelectedBackup,
-  archive: RestorableArchive,
-  caveat: string | null,
-): RestorePlan {
-  const { segmentBytes, histories } = archive;
-  const { backup, fallbacks, timeline, replayRange } = choice;
-  const { segments, ...ends } = computeWalReplayRange(target, choice, archive);
-  const wal = { segmentBytes, segments, histories };
-  const ids = [backup, ...fallbacks].map(({ id }) => id);
-  const basePlan = { backups: ids, target: { ...target, timeline }, wal, ...ends };
-  return { ...basePlan, reachableLsn: replayRange.untilLsn, caveat, isBehindAll: false };
 }
 
 const unreachable = (

@@ -2,7 +2,12 @@
 import { type BackupSelection, type RestoreRequest } from '../../core/archive/choose-backup';
 import { type BaseBackup } from '../../core/archive/backups';
 import { describeSegmentRange } from '../../core/archive/inventory';
-import { segmentNumberBeforeLsn } from '../../core/archive/wal-files';
+import { segmentNumberBeforeLsn, segmentNumberAtLsn } from '../../core/archive/wal-files';
+import {
+  type TimelineHistoryFiles,
+  listAbandonedTimelines,
+} from '../../core/replication/timelines';
+import { type ReplayRange } from '../../core/restore/replay-range';
 import { describeRecoveryTarget } from '../../core/restore/target';
 import { type RestoreTarget } from '../../core/restore/types';
 import { type RecoveryStopPoint } from '../../core/restore/stop-point';
@@ -24,13 +29,16 @@ export type RecoveryTargetResolution =
        */
       readonly caveat: string | null;
       readonly isBehindAll?: true;
+      /** The record at which recovery will stop, if the search found one. */
+      readonly stop?: RecoveryStopPoint;
     }
   | { readonly kind: 'refused'; readonly because: string };
 
 interface ResolutionContext {
   /** The backup and WAL selected for the originally requested target. */
   readonly choice: Extract<BackupSelection, { kind: 'chosen' }>;
-  readonly segmentBytes: number;
+  readonly wal: ReplayRange;
+  readonly histories: TimelineHistoryFiles;
   readonly records: WalReader;
   readonly completeUntilMs: number | null;
 }
@@ -57,20 +65,34 @@ export async function resolveRecoveryTarget(
     if (stop === null) continue;
     const unfinishedOperation = await findUncommittedDestructiveOperation(records, range, stop);
     if (unfinishedOperation !== null) return justBefore(unfinishedOperation, request, stop);
-    return { kind: 'placed', request: { ...request, backup: backup.id }, caveat: null };
+    const placed = {
+      kind: 'placed',
+      request: { ...request, backup: backup.id },
+      caveat: null,
+      stop,
+    } as const;
+    return mayEndAtTarget(target, stop, context.wal) ? { ...placed, isBehindAll: true } : placed;
   }
   return resolveTargetPastEnd(request, context);
 }
+
+/** A record in a later segment does not show that the one at the target LSN is readable. */
+const mayEndAtTarget = (
+  { point }: RestoreTarget,
+  stop: RecoveryStopPoint,
+  { segmentBytes }: ReplayRange,
+): boolean =>
+  point.kind === 'lsn' &&
+  segmentNumberAtLsn(point.lsn, segmentBytes) < segmentNumberAtLsn(stop.lsn, segmentBytes);
 
 /** The WAL range to search: from the end of a backup to the end of the next newer one, if any. */
 function buildSearchRange(
   { stopLsn: fromLsn }: BaseBackup,
   next: BaseBackup | null,
-  { choice, segmentBytes }: ResolutionContext,
+  { choice, wal }: ResolutionContext,
 ): WalSearchRange {
   const endLsn = next?.stopLsn ?? choice.replayRange.untilLsn;
-  const { segments } = choice;
-  return { fromLsn, last: segmentNumberBeforeLsn(endLsn, segmentBytes), segments, segmentBytes };
+  return { ...wal, fromLsn, last: segmentNumberBeforeLsn(endLsn, wal.segmentBytes) };
 }
 
 function justBefore(
@@ -101,7 +123,12 @@ function resolveTargetPastEnd(
   context: ResolutionContext,
 ): RecoveryTargetResolution {
   const { target } = request;
-  const { choice, segmentBytes, completeUntilMs } = context;
+  const {
+    choice,
+    wal: { segmentBytes },
+    histories,
+    completeUntilMs,
+  } = context;
   const { untilLsn, missingSegments } = choice.replayRange;
   const targetDescription = describeRecoveryTarget(target);
   if (target.point.kind === 'xid' || target.point.kind === 'name') {
@@ -117,7 +144,10 @@ function resolveTargetPastEnd(
     const because = `${targetDescription} is unreachable: replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(missingSegments, segmentBytes)}`;
     return { kind: 'refused', because };
   }
-  if (target.point.kind === 'time' && completeUntilMs === null) {
+  const hasKnownEnd = listAbandonedTimelines(histories).some(
+    ({ timeline, endLsn }) => timeline === choice.timeline && endLsn !== null,
+  );
+  if (target.point.kind === 'time' && completeUntilMs === null && !hasKnownEnd) {
     const because =
       `the archive contains no commit after ${targetDescription}, so it may not be complete up to that point. ` +
       'Use the recovery target "latest" to replay all archived WAL';

@@ -1,7 +1,7 @@
 /**
  * Implements the steps of an in-place restore. Each step is safe to retry after an interruption.
  */
-import { readdir } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -13,11 +13,24 @@ import {
   formatSegmentName,
   parseWalFileName,
   segmentNumberAtLsn,
+  type WalFile,
+  formatWalFileName,
+  segmentFile,
+  segmentNumberBeforeLsn,
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
+import { type RestoreJournal } from '../../core/restore/in-place';
 import { renderRestoreConfig } from '../../core/restore/in-place-settings';
+import { TARGET_NOT_REACHED } from '../../core/restore/recovery';
+import { withLatestRecoveryTarget } from '../../core/restore/target';
 import { type RestoreTarget } from '../../core/restore/types';
-import { RESTORE_CONFIG_FILE, UPSTREAM_CONFIG_FILE } from '../../core/postgres/settings';
+import {
+  RESTORE_CONFIG_FILE,
+  UPSTREAM_CONFIG_FILE,
+  type ServerEnvironment,
+} from '../../core/postgres/settings';
+import { type Archive } from '../archive/archive';
+import { buildRecoveryCommand } from '../archive/recovery-source';
 import { getAssignedSettings } from '../postgres/configuration';
 import { writeSyncStandbyConfig } from '../postgres/data-directory';
 import { type InstanceAction } from '../next-action/action';
@@ -27,6 +40,7 @@ import {
   createStagingDirectory,
   dataDirectory,
   readVolumeMarkers,
+  spoolDirectoryPath,
 } from '../volume/volume';
 import {
   acceptRestore,
@@ -34,14 +48,15 @@ import {
   rollBackRestore,
   prepareRecovery,
   readRestoreState,
-  setRecoveryTargetToEndOfWal,
   restoreInPlace,
   listUnarchivedWal,
+  writeRestoreJournal,
 } from './in-place';
-import { correctTimelineHistory } from './timeline-history';
+import { type RestorePlan } from './plan';
+import { completeTimelineHistory } from './timeline-history';
+import { withWalReader } from './wal-records';
 
 const RECOVERY_POLL_MS = 100;
-const TARGET_NOT_REACHED = /recovery ended before configured recovery target was reached/;
 
 /** Writes the currently assigned settings to a data directory that is not in use yet. */
 export type ConfigWriter = (directory: string) => Promise<void>;
@@ -66,7 +81,6 @@ export async function restoreDataDirectory(
     onProgress('verifying the backup');
     const directory = await createStagingDirectory(dataVolume);
     const plan = await restoreMonitor.unpack(order, directory, { signal, onProgress });
-    const backup = plan.backups[0] ?? '';
     // Promote the copy so that the user can inspect it. If recovery were only paused, transactions
     // in progress at the recovery target would keep their locks. For example, a table that was
     // about to be dropped could not be read.
@@ -79,9 +93,16 @@ export async function restoreDataDirectory(
     await prepareRecovery(directory, settings);
     signal.throwIfAborted();
     const { id, at: startedAt } = order;
-    const { walEndsAtLsn, caveat, isBehindAll } = plan;
-    const recoveryPlan = { target, walEndsAtLsn, caveat, isBehindAll };
-    await restoreInPlace(dataVolume, { id, backup, startedAt, ...recoveryPlan });
+    const { backup, caveat, isBehindAll } = plan;
+    await restoreInPlace(dataVolume, {
+      id,
+      backup,
+      startedAt,
+      target,
+      caveat,
+      isBehindAll,
+      ...recordReplay(plan),
+    });
     state.set({ markers: await readVolumeMarkers(dataVolume), upstream: null, rejoin: null });
     await postgres.inspect();
   } catch (error) {
@@ -92,6 +113,20 @@ export async function restoreDataDirectory(
   }
 }
 
+/** The timeline histories are omitted, because their size grows quadratically. */
+const recordReplay = ({
+  wal: { histories: _, ...wal },
+  expected,
+}: RestorePlan): Required<Pick<RestoreJournal, 'walEndsAtLsn' | 'replay'>> => ({
+  walEndsAtLsn: wal.endLsn,
+  replay: { wal, expected },
+});
+
+const walSocketOf = ({ wal, socketDirectory }: ServerEnvironment): ServerEnvironment['wal'] => ({
+  command: wal.command,
+  socket: join(socketDirectory, 'restore.wal'),
+});
+
 async function settingsOfCopy(
   { environment, machine, state }: ActionDependencies<'environment' | 'machine' | 'state'>,
   directory: string,
@@ -100,6 +135,7 @@ async function settingsOfCopy(
   const limits = await readHotStandbyLimits(directory, environment.binDirectory);
   return renderRestoreConfig({
     target,
+    restoreCommand: buildRecoveryCommand(walSocketOf(machine)),
     machine,
     parameters: getAssignedSettings(state).parameters,
     limits,
@@ -125,22 +161,53 @@ export async function discardRestoredData(
  * the copy is promoted, and throws if PostgreSQL exits.
  */
 export async function startRestoredServer(
+  context: ActionDependencies<
+    'archive' | 'environment' | 'machine' | 'postgres' | 'restoreMonitor' | 'state'
+  >,
+  signal: AbortSignal,
+  start: () => Promise<void>,
+): Promise<void> {
+  const {
+    archive,
+    environment: { dataVolume },
+    machine,
+    restoreMonitor,
+  } = context;
+  const stored = await readRestoreState(dataVolume);
+  if (stored === null) throw new Error('could not start the restored copy: its journal is missing');
+  await archive.prepare();
+  // A restore that an earlier version began has no recorded plan.
+  const replay = stored.replay ?? recordReplay(await restoreMonitor.replan(stored, signal)).replay;
+  const journal = { ...stored, replay };
+  if (stored.replay === undefined) await writeRestoreJournal(dataVolume, journal);
+  // The volume's own spool directory is emptied whenever PostgreSQL starts.
+  const spoolDirectory = join(dataDirectory(dataVolume), 'pgsql_tmp_wal');
+  const source = await archive.recoverySource({
+    ...walSocketOf(machine),
+    wal: { ...replay.wal, histories: (await archive.contents())?.histories ?? {} },
+    spoolDirectory,
+    prepare: (_, name) => {
+      restoreMonitor.recordRequest(name, replay.wal.segmentBytes);
+      return Promise.resolve();
+    },
+  });
+  await recoverCopy(context, journal, signal, start).finally(() => source.close());
+}
+
+async function recoverCopy(
   context: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
-  { id }: Pick<Extract<InstanceAction, { kind: 'start-restored' }>, 'id'>,
+  journal: RestoreJournal,
   signal: AbortSignal,
   start: () => Promise<void>,
 ): Promise<void> {
   const { environment, postgres, state } = context;
-  const journal = await readRestoreState(environment.dataVolume);
-  if (journal !== null) {
-    // The replayed WAL may have raised limits such as `max_connections` above their values in the
-    // backup. Update the settings so that recovery can resume.
-    const directory = dataDirectory(environment.dataVolume);
-    await writeFileDurably(
-      join(directory, RESTORE_CONFIG_FILE),
-      await settingsOfCopy(context, directory, journal.target),
-    );
-  }
+  // The replayed WAL may have raised limits such as `max_connections` above their values in the
+  // backup. Update the settings so that recovery can resume.
+  const directory = dataDirectory(environment.dataVolume);
+  await writeFileDurably(
+    join(directory, RESTORE_CONFIG_FILE),
+    await settingsOfCopy(context, directory, journal.target),
+  );
   try {
     await start();
     for (;;) {
@@ -154,12 +221,17 @@ export async function startRestoredServer(
     if (!TARGET_NOT_REACHED.test(errorMessage(error))) throw error;
   }
   if (TARGET_NOT_REACHED.test(postgres.exitLogMessages)) {
-    if (journal?.isBehindAll === true) {
-      await setRecoveryTargetToEndOfWal(environment.dataVolume, journal);
-      await startRestoredServer(context, { id }, signal, start);
+    if (journal.isBehindAll === true) {
+      const toEnd = {
+        ...journal,
+        target: withLatestRecoveryTarget(journal.target),
+        isBehindAll: false,
+      };
+      await writeRestoreJournal(environment.dataVolume, toEnd);
+      await recoverCopy(context, toEnd, signal, start);
       return;
     }
-    state.set({ unreachedRestoreId: id });
+    state.set({ unreachedRestoreId: journal.id });
   }
   const message = `PostgreSQL exited while recovering the restored data: ${postgres.exitLogMessages}`;
   throw new OperatingError('transient', 'RecoveryEnded', message);
@@ -172,9 +244,15 @@ export async function startRestoredServer(
 export async function prepareRestoredPrimary({
   archive,
   environment,
-}: ActionDependencies<'archive' | 'environment'>): Promise<void> {
+  log,
+}: ActionDependencies<'archive' | 'environment' | 'log'>): Promise<void> {
+  const { binDirectory, dataVolume } = environment;
   const directory = dataDirectory(environment.dataVolume);
-  await correctTimelineHistory(directory, environment.binDirectory);
+  const abandoned = await withWalReader(
+    { archive, binDirectory, scratch: spoolDirectoryPath(dataVolume) },
+    (records) =>
+      completeTimelineHistory(directory, { archive, records, binDirectory, log, hasEnded: true }),
+  );
   const { checkpointLsn, timeline } = await readControlDataWithEndLsn(
     directory,
     environment.binDirectory,
@@ -190,16 +268,29 @@ export async function prepareRestoredPrimary({
     const isNew = file?.kind === 'segment' && file.timeline === timeline && name < inUse;
     if (file?.kind === 'history' || isNew) await archive.put(file, join(directory, 'pg_wal', name));
   }
+  if (abandoned?.endLsn != null) {
+    const last = {
+      timeline: abandoned.timeline,
+      number: segmentNumberBeforeLsn(abandoned.endLsn, segmentBytes),
+    };
+    await sealSegment(archive, segmentFile(last, segmentBytes), spoolDirectoryPath(dataVolume));
+  }
   await clearRecoveryTarget(directory);
+}
+
+/** Archives the open copy of a segment that will never be completed, before the copy is deleted. */
+async function sealSegment(archive: Archive, file: WalFile, scratch: string): Promise<void> {
+  if ((await archive.stored())?.locate(file) !== null) return;
+  const path = join(scratch, `${formatWalFileName(file)}.last`);
+  if (await archive.fetchForRestore(file, path)) await archive.put(file, path);
+  await rm(path, { force: true });
 }
 
 /** Accepts the restored copy and deletes the original data. */
 export async function acceptRestoredData({
-  archive,
   environment,
   state,
-}: ActionDependencies<'archive' | 'environment' | 'state'>): Promise<void> {
-  archive.replayTo(null);
+}: ActionDependencies<'environment' | 'state'>): Promise<void> {
   await acceptRestore(environment.dataVolume);
   state.set({ markers: await readVolumeMarkers(environment.dataVolume) });
 }
@@ -211,7 +302,8 @@ export async function acceptRestoredData({
 export async function archiveRemainingWal({
   environment,
   archive,
-}: ActionDependencies<'archive' | 'environment'>): Promise<void> {
+  postgres: { report },
+}: ActionDependencies<'archive' | 'environment' | 'postgres'>): Promise<void> {
   for (const { name, path } of await listUnarchivedWal(dataDirectory(environment.dataVolume))) {
     const file = parseWalFileName(name);
     if (file === null) continue;
@@ -222,4 +314,10 @@ export async function archiveRemainingWal({
       throw new OperatingError('transient', 'ArchiveFailed', message);
     });
   }
+  // A clean shutdown completes the segment that has the last commit.
+  const control = report.state === 'stopped' ? report.control : null;
+  if (control?.clusterState === 'shut down') return;
+  await archive.putUnfinished(
+    control && { timeline: control.timeline, lsn: control.checkpointLsn },
+  );
 }

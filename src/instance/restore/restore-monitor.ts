@@ -2,14 +2,21 @@
  * Monitors an in-place restore. It reports whether the target is reachable before any data is
  * changed, and then reports recovery progress.
  */
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
+import { parseWalSegmentName, segmentStartLsn } from '../../core/archive/wal-files';
 import { describeCorruptBackup } from '../../core/backup/damage';
-import { errorMessage, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError, hasErrorCode } from '../../core/errors';
+import { type Lsn } from '../../core/postgres/lsn';
 import { type PostgresReport, type Report, type Assignment } from '../../core/protocol';
-import { RESTORE_FILE_NAMES } from '../../core/restore/in-place';
+import { parseTimelineHistory, timelineHistoryFileName } from '../../core/replication/timelines';
+import { RESTORE_REFUSALS } from '../../core/restore/bootstrap';
+import { RESTORE_FILE_NAMES, type RestoreJournal } from '../../core/restore/in-place';
+import { type RecoveryResult, evaluateRecovery } from '../../core/restore/recovery';
+import { EMPTY_RECOVERY_LOG } from '../../core/restore/recovery-log';
 import { describeRecoveryTarget } from '../../core/restore/target';
 import {
   type InPlaceRestoreRequest,
@@ -20,9 +27,9 @@ import { type Archive } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { requireDiskSpace } from '../backup/disk-space';
 import { estimateBackupChainBytes, requireScratchSpace, unpackBackupChain } from '../backup/unpack';
+import { dataDirectory } from '../volume/volume';
 import { planRestore, type RestorePlan } from './plan';
 import { type WalSegmentSwitcher } from './wal-switcher';
-import { detectIncompleteReplay } from './replay-end';
 import { withWalReader } from './wal-records';
 import { readRestoreState } from './in-place';
 import {
@@ -39,7 +46,7 @@ import { RestorePreparation, type RestorePreparationOptions } from './restore-pr
 export interface RestoreMonitorOptions extends RestorePreparationOptions {
   readonly recall: Pick<OffSiteRecall, 'begin'>;
   readonly log: Log;
-  readonly archive: Pick<Archive, 'contents' | 'fetchFile' | 'requestedLsn' | 'damaged'>;
+  readonly archive: Pick<Archive, 'contents' | 'fetchForRestore' | 'damaged'>;
   /** A scratch directory for WAL segments fetched while searching for the recovery target. */
   readonly scratch: string;
   readonly present: Pick<WalSegmentSwitcher, 'archive'>;
@@ -77,6 +84,10 @@ export class RestoreMonitor implements Worker {
   #lastStep: Promise<unknown> = Promise.resolve();
   /** True at first, because an earlier process may have left an unpacked backup. */
   #needsCleanup = true;
+  /** The approximate replay position: the start of the most recently requested segment. */
+  #requestedLsn: Lsn | null = null;
+  /** Set if the target became unreachable after the check, for example because the last WAL is damaged. */
+  #refusal: RestoreProgress | null = null;
   #checkProgress: string | null = null;
   #feasibility: RestoreFeasibility | null = null;
   #progress: RestoreProgress | null = null;
@@ -94,7 +105,11 @@ export class RestoreMonitor implements Worker {
 
   report(): Pick<Report, 'prospect' | 'prospectProgress' | 'restored'> {
     const progress = this.#checkProgress === null ? {} : { prospectProgress: this.#checkProgress };
-    return { prospect: this.#feasibility, ...progress, restored: this.#restored() };
+    return {
+      prospect: this.#feasibility,
+      ...progress,
+      restored: this.#refusal ?? this.#restored(),
+    };
   }
 
   #restored(): RestoreProgress | null {
@@ -103,11 +118,25 @@ export class RestoreMonitor implements Worker {
     if (id === null) return null;
     if (this.#progress?.id === id && isRunning) return this.#progress;
     const state = this.#options.unreachedRestoreId() === id ? 'ended' : 'replaying';
-    return { id, state, lsn: this.#options.archive.requestedLsn, lastCommitAt: null };
+    return { id, state, lsn: this.#requestedLsn, lastCommitAt: null };
+  }
+
+  recordRequest(name: string, segmentBytes: number): void {
+    const segment = parseWalSegmentName(name, segmentBytes);
+    if (segment !== null) this.#requestedLsn = segmentStartLsn(segment.number, segmentBytes);
+  }
+
+  /** Plans a restore whose backup is already unpacked. */
+  async replan(journal: RestoreJournal, signal: AbortSignal): Promise<RestorePlan> {
+    const work = { signal, onProgress: () => undefined };
+    return await this.#inTurn(() =>
+      this.#recalled.plan(journal, work, () => this.#choose(journal)),
+    );
   }
 
   follow({ prospect, task }: Pick<Assignment, 'prospect' | 'task'>): void {
     this.#requestFeasibilityCheck(prospect);
+    if (task.kind !== 'restored' || task.order.id !== this.#refusal?.id) this.#refusal = null;
     const isRestoring = prospect !== null || task.kind === 'restored';
     // The server also stops or waits between the steps of a restore.
     if (isRestoring || !this.#needsCleanup || !['primary', 'standby', 'idle'].includes(task.kind)) {
@@ -143,8 +172,16 @@ export class RestoreMonitor implements Worker {
   async unpack(order: InPlaceRestoreRequest, directory: string, work: Work): Promise<RestorePlan> {
     const { backups, binDirectory } = this.#options;
     return await this.#inTurn(async () => {
-      const plan = await this.#plan(order, work);
-      const backup = plan.backups[0] ?? '';
+      const plan = await this.#plan(order, work).catch((error: unknown) => {
+        if (hasErrorCode(error, ...RESTORE_REFUSALS)) {
+          const remark = errorMessage(error);
+          this.#refusal = { id: order.id, state: 'ended', lsn: null, lastCommitAt: null, remark };
+        }
+        throw error;
+      });
+      this.#refusal = null;
+      const { backup } = plan;
+      this.#requestedLsn = null;
       if (await this.#preparation.moveTo(directory, backup)) return plan;
       const catalogue = await backups.catalogue();
       const { chain, release } = await catalogue.leaseChain(backup);
@@ -169,7 +206,7 @@ export class RestoreMonitor implements Worker {
         .catch(async (error: unknown) => {
           throw await this.#withDamage(error);
         });
-      if (await this.#preparation.prepare(plan.backups[0] ?? '', work.signal, work.onProgress)) {
+      if (await this.#preparation.prepare(plan.backup, work.signal, work.onProgress)) {
         return plan;
       }
       this.#cachedPlan = null;
@@ -192,7 +229,11 @@ export class RestoreMonitor implements Worker {
     return new OperatingError(error.kind, error.code, message, error);
   }
 
-  async #choose({ id, target, backup }: InPlaceRestoreRequest): Promise<RestorePlan> {
+  async #choose({
+    id,
+    target,
+    backup,
+  }: Omit<InPlaceRestoreRequest, 'by' | 'at'>): Promise<RestorePlan> {
     const { archive, backups, volume, scratch, binDirectory } = this.#options;
     for (const name of [RESTORE_FILE_NAMES.data, RESTORE_FILE_NAMES.before]) {
       await rejectExternalTablespaces(
@@ -201,11 +242,7 @@ export class RestoreMonitor implements Worker {
       );
     }
     const catalogue = await backups.catalogue();
-    if (this.#cachedPlan?.id === id) {
-      const { plan: found } = this.#cachedPlan;
-      const request = { target: found.target, backup: found.backups[0] ?? backup };
-      return { ...(await planRestore(request, { archive, catalogue })), caveat: found.caveat };
-    }
+    if (this.#cachedPlan?.id === id) return this.#cachedPlan.plan;
     // Treat all commits so far as restorable, because any remaining WAL will be archived before the
     // data directory is set aside.
     const completeUntilMs = Date.now();
@@ -223,10 +260,10 @@ export class RestoreMonitor implements Worker {
     const { id } = order;
     try {
       await this.#options.ensureArchiveOpen();
-      const { backups, target, caveat } = await this.#planWithLatestWal(order, signal);
-      await this.#requireSpace(backups[0] ?? '');
+      const { backup, target, caveat } = await this.#planWithLatestWal(order, signal);
+      await this.#requireSpace(backup);
       signal.throwIfAborted();
-      const from = `from backup ${backups[0] ?? ''} on timeline ${target.timeline}`;
+      const from = `from backup ${backup} on timeline ${target.timeline}`;
       const words = caveat === null ? from : `${from}; ${caveat}`;
       this.#feasibility = { id, isPossible: true, words };
     } catch (error) {
@@ -316,6 +353,7 @@ export class RestoreMonitor implements Worker {
   }
 
   async #inspectRestoredData({ timeline }: RecoveryStatusRow): Promise<Partial<RestoreProgress>> {
+    const { problem } = await this.#evaluate(timeline);
     const remark = await this.#describeWarnings();
     const subscriptions = await this.#options.postgres.connection.query(IMPORT_SUBSCRIPTIONS_SQL, {
       timeoutMs: QUERY_MAX_MS,
@@ -323,7 +361,29 @@ export class RestoreMonitor implements Worker {
     return {
       ...(remark === '' ? {} : { remark }),
       ...(subscriptions.length === 0 ? {} : { hasImportSubscription: true }),
-      ...(await detectIncompleteReplay(this.#options, timeline)),
+      ...(problem === null ? {} : { state: 'ended', remark: problem.message }),
     };
+  }
+
+  /** The end of replay is read from the history file, because a restart loses it and the log. */
+  async #evaluate(timeline: number | null): Promise<Pick<RecoveryResult, 'problem'>> {
+    const { volume, archive } = this.#options;
+    const journal = await readRestoreState(volume);
+    // The restore has just been accepted.
+    if (journal === null || journal.phase === 'accepting') return { problem: null };
+    if (journal.replay === undefined) {
+      throw new Error('could not check the restored copy: its journal has no plan');
+    }
+    const path = join(dataDirectory(volume), 'pg_wal', timelineHistoryFileName(timeline ?? 0));
+    const end = parseTimelineHistory(await readFile(path, 'utf8')).at(-1);
+    return evaluateRecovery({
+      end: 'promoted',
+      log: EMPTY_RECOVERY_LOG,
+      target: journal.target,
+      replayed: { lsn: end?.endLsn ?? null, at: null, timeline },
+      expected: journal.replay.expected,
+      segmentBytes: journal.replay.wal.segmentBytes,
+      damaged: archive.damaged(),
+    });
   }
 }

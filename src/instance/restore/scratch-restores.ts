@@ -46,7 +46,7 @@ export interface ScratchRestoreRunnerOptions
   readonly recall: Pick<OffSiteRecall, 'begin'>;
   readonly archive: Pick<
     Archive,
-    'contents' | 'fetchFile' | 'recoverySource' | 'database' | 'damaged'
+    'contents' | 'fetchForRestore' | 'recoverySource' | 'database' | 'damaged'
   >;
   readonly backups: Pick<BackupManager, 'catalogue' | 'suspect'>;
   readonly remote: Omit<OffSiteSourceOptions, 'root' | 'archive' | 'log'>;
@@ -65,7 +65,7 @@ interface ActiveRestore {
 
 /** The backups and WAL to restore from, either local or downloaded from the off-site store. */
 interface Source {
-  readonly archive: Pick<Archive, 'contents' | 'fetchFile' | 'recoverySource' | 'damaged'>;
+  readonly archive: Pick<Archive, 'contents' | 'fetchForRestore' | 'recoverySource' | 'damaged'>;
   readonly catalogue: BackupCatalogue;
   /** The scratch directory. */
   readonly root: string;
@@ -73,8 +73,6 @@ interface Source {
 
 interface Attempt {
   readonly plan: RestorePlan;
-  /** The ID of the backup to restore. */
-  readonly backup: string;
   readonly copy: ScratchCopyInputs;
 }
 
@@ -176,12 +174,7 @@ export class ScratchRestoreRunner {
           const downloadMs = Math.round(performance.now() - beganMs);
           const source = { archive: fetched, catalogue: fetched.catalogue, root };
           const plan = await this.#plan(active, source, primary);
-          const { durations, ...outcome } = await this.#tryEachBackup(
-            active,
-            source,
-            primary,
-            plan,
-          );
+          const { durations, ...outcome } = await this.#restore(active, source, primary, plan);
           return {
             ...outcome,
             durations: { ...durations, unpackMs: durations.unpackMs + downloadMs },
@@ -197,7 +190,7 @@ export class ScratchRestoreRunner {
       const plan = await (primary === null
         ? recalled.plan(order, work, planLocally)
         : planLocally());
-      return await this.#tryEachBackup(active, source, primary, plan);
+      return await this.#restore(active, source, primary, plan);
     } finally {
       await recalled.release();
     }
@@ -218,33 +211,32 @@ export class ScratchRestoreRunner {
     source: Source,
     primary: WalEndPosition | null,
   ): Promise<RestorePlan> {
+    const reading = {
+      archive: source.archive,
+      scratch: source.root,
+      binDirectory: this.#options.binDirectory,
+    };
+    const planUntil = (completeUntilMs: number | null): Promise<RestorePlan> =>
+      withWalReader(reading, (records) =>
+        planRestore(order, { ...source, records, completeUntilMs }),
+      );
     if (primary !== null) {
       this.#progressReporter(order)(`waiting for WAL up to ${primary.lsn} to be archived`);
       return await retryUntilCaughtUp(async () => {
-        const plan = await planRestore(order, source);
-        const end = { timeline: plan.target.timeline, lsn: plan.reachableLsn };
-        assertCaughtUpWithPrimary(end, primary, plan.wal.histories);
+        const plan = await planUntil(null);
+        assertCaughtUpWithPrimary(plan.expected, primary, plan.wal.histories);
         return plan;
       }, abort.signal);
     }
-    const { binDirectory } = this.#options;
     // On a busy machine, the last segment can take longer than one wait to be archived.
     const archiveWal = async (): Promise<number | null> => {
       abort.signal.throwIfAborted();
       return (await this.#walSwitcher?.archive()) ?? null;
     };
-    const completeUntilMs = (await archiveWal()) ?? (await archiveWal());
-    return await withWalReader(
-      { archive: source.archive, scratch: source.root, binDirectory },
-      async (records) => await planRestore(order, { ...source, records, completeUntilMs }),
-    );
+    return await planUntil((await archiveWal()) ?? (await archiveWal()));
   }
 
-  /**
-   * Tries each backup in turn, falling back to an older one when the recovery target may predate
-   * the current backup.
-   */
-  async #tryEachBackup(
+  async #restore(
     active: ActiveRestore,
     source: Source,
     primary: WalEndPosition | null,
@@ -254,24 +246,19 @@ export class ScratchRestoreRunner {
     const { abort } = active;
     const environment = { ...this.#options, archive, root };
     let outcome: ScratchRestoreOutcome | null = null;
-    for (const backup of plan.backups) {
-      abort.signal.throwIfAborted();
-      const lease = await catalogue.leaseChain(backup);
-      outcome = null;
-      try {
-        outcome = await withScratchCopy(environment, { plan, lease }, async (copy) =>
-          primary !== null
-            ? await this.#drill(active, { plan, backup, copy }, primary)
-            : await this.#preview(active, { plan, backup, copy }),
-        );
-      } finally {
-        lease.release();
-        if (outcome?.problem !== null) this.#scheduleVerification(active, lease);
-      }
-      if (outcome.problem?.reason !== 'TargetNotReached') return outcome;
+    abort.signal.throwIfAborted();
+    const lease = await catalogue.leaseChain(plan.backup);
+    try {
+      outcome = await withScratchCopy(environment, { plan, lease }, async (copy) =>
+        primary !== null
+          ? await this.#drill(active, { plan, copy }, primary)
+          : await this.#preview(active, { plan, copy }),
+      );
+      return outcome;
+    } finally {
+      lease.release();
+      if (outcome?.problem !== null) this.#scheduleVerification(active, lease);
     }
-    if (outcome !== null) return outcome;
-    throw new Error('the restore plan contains no backup');
   }
 
   /**
@@ -285,11 +272,14 @@ export class ScratchRestoreRunner {
 
   async #drill(
     { order, settings, abort }: ActiveRestore,
-    { plan, backup, copy }: Attempt,
+    { plan, copy }: Attempt,
     primary: WalEndPosition,
   ): Promise<ScratchRestoreOutcome> {
     const { signal } = abort;
-    const { timeline } = plan.target;
+    const {
+      backup,
+      target: { timeline },
+    } = plan;
     const query = { name: 'the validation query in the cluster file', database: settings.database };
     const { restoredTo, durations, problem, upgrade } = await runRestoreDrill(
       {
@@ -331,11 +321,11 @@ export class ScratchRestoreRunner {
 
   async #preview(
     { order, settings, abort }: ActiveRestore,
-    { plan, backup, copy }: Attempt,
+    { plan, copy }: Attempt,
   ): Promise<ScratchRestoreOutcome> {
     const preview = {
       copy,
-      backup,
+      backup: plan.backup,
       recovery: this.#recoveryOf(order, { plan, copy }),
       access: { port: this.#options.previewPort, hba: settings.hba },
       reportProgress: this.#progressReporter(order),
@@ -347,24 +337,13 @@ export class ScratchRestoreRunner {
     return await runRestorePreview(preview, abort.signal);
   }
 
-  #recoveryOf(
-    order: ScratchRestoreInstruction,
-    { plan, copy }: Omit<Attempt, 'backup'>,
-  ): RecoveryRequest {
+  #recoveryOf(order: ScratchRestoreInstruction, { plan, copy }: Attempt): RecoveryRequest {
     const reportProgress = this.#progressReporter(order);
-    const { target, walEndsAtLsn, openEndLsn, isBehindAll } = plan;
+    const { target, expected, isBehindAll } = plan;
     const { restoreCommand, inspectArchive } = copy;
     const onProgress: RecoveryRequest['onProgress'] = ({ share }) =>
       reportProgress(`replaying WAL, ${share}`);
-    return {
-      target,
-      walEndsAtLsn,
-      openEndLsn,
-      isBehindAll,
-      restoreCommand,
-      inspectArchive,
-      onProgress,
-    };
+    return { target, expected, isBehindAll, restoreCommand, inspectArchive, onProgress };
   }
 
   #progressReporter(order: ScratchRestoreInstruction): (words: string) => void {

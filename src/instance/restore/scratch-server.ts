@@ -26,7 +26,9 @@ import {
   rejectTargetBeforeBackup,
   type RecoveryResult,
   type RecoveryObservation,
+  TARGET_NOT_REACHED,
 } from '../../core/restore/recovery';
+import { type ExpectedReplayEnd } from '../../core/restore/replay-range';
 import { type RecoveredPosition, type RestoreTarget } from '../../core/restore/types';
 import {
   EMPTY_RECOVERY_LOG,
@@ -74,10 +76,7 @@ export interface RecoveryRequest {
   readonly parameters?: Readonly<Record<string, string>>;
   /** Whether the data directory will be kept after a successful recovery. See `keep`. */
   readonly keepsData?: boolean;
-  /** The end of the archived WAL, which may contain gaps. Null if unknown. */
-  readonly walEndsAtLsn: Lsn | null;
-  /** The end of the WAL in a partially archived open segment. See `ReplayRange`. */
-  readonly openEndLsn?: Lsn | null;
+  readonly expected: ExpectedReplayEnd;
   /** Returns archive details that are used to diagnose a recovery that ended early. */
   readonly inspectArchive?: () => Pick<RecoveryObservation, 'histories' | 'damaged'>;
   /** Whether the recovery target lies after the last WAL record. See `RestorePlan`. */
@@ -91,7 +90,7 @@ export interface RecoveryProgress {
   readonly at: string | null;
   /** The average WAL replay rate since replay began. */
   readonly bytesPerSecond: number;
-  /** The share of the available WAL that has been replayed, such as `40%`, or the LSN if unknown. */
+  /** The share of the required WAL that has been replayed, such as `40%`, or the LSN if unknown. */
   readonly share: string;
 }
 
@@ -158,8 +157,8 @@ export class ScratchServer {
       const observation = await this.#run(order, control.segmentBytes, signal);
       const recovery = this.#evaluateResult(observation);
       const isTooLow = recovery.problem?.reason === 'ParameterTooLow';
-      const isMissed = recovery.problem?.reason === 'TargetNotReached';
-      const isAtEnd = isMissed && order.isBehindAll === true;
+      const isAtEnd =
+        TARGET_NOT_REACHED.test(observation.log.failure ?? '') && order.isBehindAll === true;
       if (!(isTooLow || isAtEnd) || starts === MAX_STARTS) return recovery;
       if (isAtEnd) {
         order = { ...order, target: withLatestRecoveryTarget(order.target), isBehindAll: false };
@@ -274,8 +273,8 @@ export class ScratchServer {
       const { end, replayed } = await this.#watch(server.postmaster, order);
       signal.throwIfAborted();
       if (end !== 'exited') await sleep(LOG_SETTLES_MS);
-      const { target, walEndsAtLsn, openEndLsn = null } = order;
-      const wal = { walEndsAtLsn, openEndLsn, segmentBytes, ...order.inspectArchive?.() };
+      const { target, expected } = order;
+      const wal = { expected, segmentBytes, ...order.inspectArchive?.() };
       return { end, log: this.#log, target, replayed, ...wal };
     });
   }
@@ -327,7 +326,7 @@ export class ScratchServer {
   }
 
   #reportProgress(
-    { onProgress, walEndsAtLsn }: RecoveryRequest,
+    { onProgress, expected }: RecoveryRequest,
     lsn: Lsn | null,
     at: string | null,
   ): void {
@@ -335,7 +334,7 @@ export class ScratchServer {
     if (onProgress === undefined || lsn === null || redoFromLsn === null) return;
     const seconds = (performance.now() - this.#startedAtMs) / 1000;
     const bytes = lagBytes(lsn, redoFromLsn);
-    const total = lagBytes(walEndsAtLsn ?? redoFromLsn, redoFromLsn);
+    const total = lagBytes(expected.lsn, redoFromLsn);
     const share = total <= 0 ? `at ${lsn}` : `${Math.min(100, Math.floor((100 * bytes) / total))}%`;
     onProgress({ lsn, at, share, bytesPerSecond: Math.round(bytes / seconds) });
   }

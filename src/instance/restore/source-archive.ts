@@ -2,52 +2,31 @@
  * Reads another cluster's archive. The archive is mounted read-only and is never modified or
  * cleaned up, because its server may still be using it.
  */
-import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
+import { mkdir, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfNotFound } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { selectBaseBackups } from '../../core/archive/backups';
-import {
-  containsSegment,
-  createSegmentInventory,
-  mergeSegmentInventories,
-} from '../../core/archive/inventory';
 import { type SegmentInventory } from '../../core/archive/types';
-import { parseStoredWalFileName, formatStoredWalFileName } from '../../core/archive/stored-files';
+import { formatStoredWalFileName } from '../../core/archive/stored-files';
 import {
-  parseWalSegmentName,
   formatWalFileName,
   DEFAULT_WAL_SEGMENT_BYTES,
-  segmentStartLsn,
-  type WalSegment,
   type WalFile,
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
 import { describeRestoreSource } from '../../core/restore/bootstrap';
 import { type BootstrapRestoreConfig } from '../../core/restore/types';
-import {
-  walPositionFromFile,
-  withBackupTimelines,
-  type ArchiveWithKnownPositions,
-  type KnownWalPosition,
-} from '../../core/restore/later-wal';
+import { withBackupTimelines, type ArchiveWithKnownPositions } from '../../core/restore/later-wal';
 import { parseTimelineHistory, type TimelineHistoryFiles } from '../../core/replication/timelines';
 import { ArchiveStore } from '../archive/archive-store';
-import { readSegmentTimestamps } from '../archive/segment-timestamps';
-import {
-  listPartialSegments,
-  padPartialSegment,
-  type PartialSegment,
-} from '../archive/open-segment';
 import {
   openRecoverySource,
   type RecoverySource,
   type RecoverySourceOptions,
 } from '../archive/recovery-source';
-import { WalRestorer, type WalRestorerOptions } from '../archive/restorer';
+import { type WalRestorerOptions } from '../archive/restorer';
+import { describeStoredWal, readStoredWal } from '../archive/stored-wal';
 import { getErrno } from '../archive/volume-errors';
-import { createRetryResponse, openWalSocket } from '../archive/wal-socket';
 import { BackupCatalogue, type BrokenBackup } from '../backup/catalogue';
 import {
   chooseSystemByHistory,
@@ -66,11 +45,6 @@ export interface SourceArchiveOptions {
   readonly log: Log;
 }
 
-interface WalServerOptions extends Pick<Required<WalRestorerOptions>, 'prepare'> {
-  readonly socket: string;
-  readonly segments: SegmentInventory;
-}
-
 const SYSTEM_IDENTIFIER = /^\d{1,20}$/;
 
 export class SourceArchive {
@@ -78,11 +52,6 @@ export class SourceArchive {
   readonly #store: ArchiveStore;
   readonly #spoolDirectory: string;
   #histories: TimelineHistoryFiles = {};
-  /**
-   * Copies of WAL segments that were still being written. They may not include the source server's
-   * latest WAL.
-   */
-  #partialSegments: readonly PartialSegment[] = [];
 
   /**
    * Finds the archive to restore from. Throws if several systems on the volume have a suitable
@@ -154,57 +123,13 @@ export class SourceArchive {
 
   /** Lists the available WAL. */
   async contents(): Promise<Omit<ArchiveWithKnownPositions, 'backups'>> {
-    const segmentBytes = DEFAULT_WAL_SEGMENT_BYTES;
     await this.#store.open();
-    // Look for signs of newer WAL first, because reading the timeline history files removes any
-    // corrupt ones from the file list.
-    const evidence = await this.#evidence();
+    // This comes first, because reading the history files removes any corrupt ones from the file list.
+    const wal = await describeStoredWal(this.#store, DEFAULT_WAL_SEGMENT_BYTES);
     await this.#readHistories();
-    const whole = this.#store.inventory;
-    this.#partialSegments = await listPartialSegments(this.#store);
-    const ends = this.#partialSegments.flatMap(({ file, bytes, atMs }) => {
-      const segment = parseWalSegmentName(file.segment, segmentBytes);
-      return segment === null ? [] : [{ segment, lsn: positionIn(segment, bytes), atMs }];
-    });
-    const inventory = mergeSegmentInventories(
-      whole,
-      createSegmentInventory(ends.map(({ segment }) => segment)),
-    );
-    const partialSegmentEnds = ends.map(({ segment: { timeline }, lsn, atMs }) => ({
-      timeline,
-      lsn,
-      atMs,
-    }));
-    const milestones = [
-      ...(await readSegmentTimestamps(this.#store, whole, segmentBytes)),
-      ...partialSegmentEnds,
-    ];
     const { backups } = await this.catalogue.list();
     const histories = withBackupTimelines(this.#histories, selectBaseBackups(backups));
-    return { segmentBytes, inventory, partialSegmentEnds, histories, milestones, evidence };
-  }
-
-  async #evidence(): Promise<readonly KnownWalPosition[]> {
-    const corrupt = await readdir(join(this.#store.directory, 'corrupt')).catch(
-      fallbackIfNotFound([]),
-    );
-    return [
-      ...corrupt
-        .flatMap((name) => parseStoredWalFileName(name)?.file ?? [])
-        .filter((file) => !this.#store.has(file))
-        .map((file) =>
-          walPositionFromFile(
-            file,
-            `${formatWalFileName(file)} is corrupt`,
-            DEFAULT_WAL_SEGMENT_BYTES,
-          ),
-        ),
-      ...this.#store.otherFiles
-        .filter(({ file }) => file.kind !== 'segment')
-        .map(({ file }) =>
-          walPositionFromFile(file, `the archive contains ${formatWalFileName(file)}`, 0),
-        ),
-    ];
+    return { ...wal, histories };
   }
 
   /** Segments that failed verification and have not been replaced. */
@@ -213,14 +138,8 @@ export class SourceArchive {
   }
 
   /** Extracts a file to `path`. Returns false if it is not in the archive. */
-  async fetchFile(file: WalFile, path: string): Promise<boolean> {
-    if (await this.#store.get(file, path)) return true;
-    const partial = this.#partialSegments.find(
-      (each) => formatWalFileName(each.file) === formatWalFileName(file),
-    );
-    if (partial === undefined) return false;
-    await padPartialSegment(partial, path, DEFAULT_WAL_SEGMENT_BYTES);
-    return true;
+  async fetchForRestore(file: WalFile, path: string): Promise<boolean> {
+    return await readStoredWal(this.#store, file, path, DEFAULT_WAL_SEGMENT_BYTES);
   }
 
   /**
@@ -234,43 +153,10 @@ export class SourceArchive {
     return await openRecoverySource({ ...options, store: this.#readable, fetchFromPeer });
   }
 
-  /**
-   * Serves restore_command requests on a socket while `work` runs. Only the WAL segments in
-   * `segments` are served.
-   */
-  async withWalServer<T>(
-    { socket, segments, prepare }: WalServerOptions,
-    work: () => Promise<T>,
-  ): Promise<T> {
-    const restorer = new WalRestorer({
-      store: this.#readable,
-      spoolDirectory: this.#spoolDirectory,
-      segmentBytes: DEFAULT_WAL_SEGMENT_BYTES,
-      isInHistory: (file) =>
-        isOnRecoveryPath(file, (segment) => containsSegment(segments, segment)),
-      mayAskPeers: () => false,
-      fetchFromPeer: async () => await Promise.resolve('absent'),
-      prepare,
-    });
-    await restorer.open();
-    const server = await openWalSocket(socket, async (request, disconnectSignal) =>
-      request.verb === 'archive'
-        ? createRetryResponse("the source cluster's archive is read-only")
-        : await restorer.restore(request, disconnectSignal),
-    );
-    try {
-      return await work();
-    } finally {
-      server.close();
-      await restorer.close();
-      await rm(socket, { force: true });
-    }
-  }
-
   get #readable(): WalRestorerOptions['store'] {
     return {
       has: (file) => this.#store.has(file),
-      get: async (file, path) => await this.fetchFile(file, path),
+      get: async (file, path) => await this.fetchForRestore(file, path),
     };
   }
 
@@ -285,16 +171,6 @@ export class SourceArchive {
     }
   }
 }
-
-type Segments = (segment: NonNullable<ReturnType<typeof parseWalSegmentName>>) => boolean;
-
-function isOnRecoveryPath(file: WalFile, holds: Segments): boolean {
-  const segment = parseWalSegmentName(formatWalFileName(file), DEFAULT_WAL_SEGMENT_BYTES);
-  return segment === null || holds(segment);
-}
-
-const positionIn = ({ number }: WalSegment, bytes: number): Lsn =>
-  formatLsn(lsnToBytes(segmentStartLsn(number, DEFAULT_WAL_SEGMENT_BYTES)) + BigInt(bytes));
 
 const catalogueOf = (
   systemIdentifier: string,

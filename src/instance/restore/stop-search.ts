@@ -5,6 +5,7 @@
  */
 import { segmentNumberAtLsn, segmentStartLsn } from '../../core/archive/wal-files';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
+import { type ReplayRange } from '../../core/restore/replay-range';
 import { type RestoreTarget } from '../../core/restore/types';
 import {
   RELEVANT_RESOURCE_MANAGERS,
@@ -16,10 +17,10 @@ import {
   checkRecoveryStopPoint,
   type RecoveryStopPoint,
 } from '../../core/restore/stop-point';
-import { type WalReader, type WalRecoveryPath } from './wal-records';
+import { type WalReader } from './wal-records';
 
 /** The range in which recovery can stop, from the end of a backup to the first gap. */
-export interface WalSearchRange extends WalRecoveryPath {
+export interface WalSearchRange extends ReplayRange {
   readonly fromLsn: Lsn;
   /** Number of the last segment. */
   readonly last: number;
@@ -85,7 +86,7 @@ export async function findRecoveryStopPoint(
  */
 export async function findUncommittedDestructiveOperation(
   records: WalReader,
-  recoveryPath: WalRecoveryPath,
+  recoveryPath: ReplayRange,
   stop: RecoveryStopPoint,
 ): Promise<UncommittedDestructiveOperation | null> {
   let marks: readonly WalEvent[] = [];
@@ -129,7 +130,8 @@ function withCommits(
 /**
  * Finds the stopping point for a target time. A binary search locates the segment, which is then
  * scanned for the record. This works because commit times increase with the LSN, apart from the
- * short delay between taking a timestamp and writing its record.
+ * short delay between taking a timestamp and writing its record. Because of that delay, the scan
+ * begins one segment earlier.
  */
 async function findTime(
   records: WalReader,
@@ -146,14 +148,14 @@ async function findTime(
   }
   return await findMark(
     records,
-    { ...range, first: low },
+    { ...range, first: Math.max(first, low - 1) },
     { managers: ['Transaction'], isMet, isIncluded: false },
   );
 }
 
 async function firstEnd(
   records: WalReader,
-  recoveryPath: WalRecoveryPath,
+  recoveryPath: ReplayRange,
   { from, to }: { readonly from: number; readonly to: number },
 ): Promise<WalEvent | null> {
   for (let number = from; number <= to; number += 1) {
@@ -217,7 +219,7 @@ const isBeyond =
     mark.kind === 'end' && compareTimes(mark.at, time) >= (isExclusive ? 0 : 1);
 
 /** Compares UTC timestamps, which may have different fractional precision. */
-function compareTimes(a: string, b: string): number {
+export function compareTimes(a: string, b: string): number {
   const [one = '', other = ''] = [a, b].map((time) => {
     const [seconds = '', fraction = ''] = time.replace('Z', '').split('.');
     return `${seconds}.${fraction.padEnd(6, '0')}`;

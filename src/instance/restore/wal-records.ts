@@ -3,25 +3,29 @@
  * the archive a few at a time.
  */
 import { randomUUID } from 'node:crypto';
-import { mkdir, rm } from 'node:fs/promises';
+import { mkdir, rm, truncate, writeFile, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runPgWaldump } from '../../adapters/postgres/waldump';
-import { type SegmentInventory, type SegmentRange } from '../../core/archive/types';
+import { findSegmentEnd } from '../../core/archive/segment-end';
+import { type SegmentRange } from '../../core/archive/types';
 import {
   formatSegmentName,
-  parseWalFileName,
   segmentNumberAtLsn,
   segmentEndLsn,
   segmentStartLsn,
   type WalFile,
+  segmentNumberBeforeLsn,
 } from '../../core/archive/wal-files';
-import { compareLsn, formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
+import { advanceLsn, compareLsn, formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
+import { WAL_LONG_PAGE_HEADER } from '../../core/postgres/wal-layout';
+import { type ReplayRange, bytesInReplayRange } from '../../core/restore/replay-range';
 import {
   parseWalRecordLsn,
   parseWalEvent,
   type WalResourceManager,
   type WalEvent,
 } from '../../core/restore/wal-events';
+import { eraseLaterWal } from '../archive/recovery-source';
 
 export interface WalRecordReaderOptions {
   /** Extracts an archived file to `path`. Returns false if no archive has it. */
@@ -31,13 +35,15 @@ export interface WalRecordReaderOptions {
   readonly binDirectory: string;
 }
 
-/** The segments on the recovery path. Each segment number appears on only one timeline. */
-export interface WalRecoveryPath {
-  readonly segments: SegmentInventory;
-  readonly segmentBytes: number;
+export interface EndOfRecords {
+  readonly lsn: Lsn;
+  /** Why the WAL after `lsn` is unreadable, if there is any. */
+  readonly damage: string | null;
+  /** Whether the range ends with bytes that are not WAL. */
+  readonly isPadded?: boolean;
 }
 
-export type WalReader = Pick<WalRecordReader, 'readEvents' | 'firstFrom'>;
+export type WalReader = Pick<WalRecordReader, 'readEvents' | 'firstFrom' | 'findEnd'>;
 
 /** Size of the segment cache. A search reads the same segments repeatedly. */
 const MAX_CACHED_SEGMENTS = 12;
@@ -47,11 +53,12 @@ const BEYOND_BYTES = 1024n ** 2n;
  * pg_waldump reads only one timeline, so all fetched segments are renamed to use this timeline ID.
  */
 const TIMELINE = 1;
+const ABSENT = 'absent';
 
 /** Runs `work` with a WAL reader, and deletes the fetched segments afterwards. */
 export async function withWalReader<T>(
   from: {
-    readonly archive: { readonly fetchFile: WalRecordReaderOptions['fetchFile'] };
+    readonly archive: { readonly fetchForRestore: WalRecordReaderOptions['fetchFile'] };
     /** The directory in which the reader creates its private subdirectory. */
     readonly scratch: string;
     readonly binDirectory: string;
@@ -60,7 +67,7 @@ export async function withWalReader<T>(
 ): Promise<T> {
   const { archive, scratch, binDirectory } = from;
   const records = new WalRecordReader({
-    fetchFile: async (file, path) => await archive.fetchFile(file, path),
+    fetchFile: async (file, path) => await archive.fetchForRestore(file, path),
     directory: join(scratch, `wal-${randomUUID()}`),
     binDirectory,
   });
@@ -73,8 +80,8 @@ export async function withWalReader<T>(
 
 export class WalRecordReader {
   readonly #options: WalRecordReaderOptions;
-  /** Numbers of the cached segments, least recently used first. */
-  #cachedSegments: readonly number[] = [];
+  /** The timeline and length of each cached segment number, least recently used first. */
+  readonly #cached = new Map<number, string>();
 
   constructor(options: WalRecordReaderOptions) {
     this.#options = options;
@@ -85,7 +92,7 @@ export class WalRecordReader {
    * the range has gaps, reading starts after the last gap.
    */
   async readEvents(
-    recoveryPath: WalRecoveryPath,
+    recoveryPath: ReplayRange,
     { from, to }: { readonly from: number; readonly to: number },
     managers: readonly WalResourceManager[],
   ): Promise<readonly WalEvent[]> {
@@ -110,7 +117,7 @@ export class WalRecordReader {
   }
 
   /** The LSN of the first record at or after `lsn`, or null if there is none. */
-  async firstFrom(recoveryPath: WalRecoveryPath, lsn: Lsn): Promise<Lsn | null> {
+  async firstFrom(recoveryPath: ReplayRange, lsn: Lsn): Promise<Lsn | null> {
     let found: Lsn | null = null;
     const segment = segmentNumberAtLsn(lsn, recoveryPath.segmentBytes);
     const range = { from: segment, to: segment, startLsn: lsn };
@@ -120,19 +127,48 @@ export class WalRecordReader {
     return found;
   }
 
+  /** Finds the end of the last complete record in the range, or returns null if there is none. */
+  async findEnd(wal: ReplayRange): Promise<EndOfRecords | null> {
+    const { segmentBytes } = wal;
+    let isPadded = false;
+    for (let number = segmentNumberBeforeLsn(wal.endLsn, segmentBytes); ; number -= 1) {
+      const timeline = rangeOf(wal, number)?.timeline;
+      if (timeline === undefined) return null;
+      await this.#cacheSegment(wal, number);
+      const start = segmentStartLsn(number, segmentBytes);
+      if (this.#cached.get(number) === ABSENT) {
+        return { lsn: start, damage: 'a segment could not be read' };
+      }
+      const file = await readFile(this.#pathOf(number, segmentBytes));
+      const data = file.subarray(0, bytesInReplayRange(wal, number));
+      // PostgreSQL compares the system identifier with the backup's.
+      const systemIdentifier = String(
+        file.readBigUInt64LE(WAL_LONG_PAGE_HEADER.systemIdentifierAt),
+      );
+      const { replayBytes, writtenBytes, damage } = findSegmentEnd(
+        data,
+        { timeline, number },
+        { systemIdentifier, segmentBytes },
+      );
+      isPadded ||= writtenBytes < data.length;
+      if (replayBytes > 0 || damage !== null) {
+        return { lsn: advanceLsn(start, replayBytes), damage, isPadded };
+      }
+    }
+  }
+
   async close(): Promise<void> {
     await rm(this.#options.directory, { recursive: true, force: true });
-    this.#cachedSegments = [];
+    this.#cached.clear();
   }
 
   async #read(
-    recoveryPath: WalRecoveryPath,
+    recoveryPath: ReplayRange,
     { from, to, startLsn }: { readonly from: number; readonly to: number; readonly startLsn: Lsn },
     options: readonly string[],
     onLine: (line: string) => void,
   ): Promise<void> {
     const { directory, binDirectory } = this.#options;
-    await mkdir(directory, { recursive: true, mode: 0o700 });
     for (let number = from; number <= to + 1; number += 1) {
       await this.#cacheSegment(recoveryPath, number);
     }
@@ -144,19 +180,26 @@ export class WalRecordReader {
    * Fetches a segment into the cache. A missing segment is treated as the end of WAL rather than as
    * an error.
    */
-  async #cacheSegment(recoveryPath: WalRecoveryPath, number: number): Promise<void> {
-    const { segmentBytes } = recoveryPath;
-    const range = rangeOf(recoveryPath, number);
-    if (range === undefined) return;
-    const path = this.#pathOf(number, segmentBytes);
-    if (!this.#cachedSegments.includes(number)) {
-      const name = formatSegmentName({ timeline: range.timeline, number }, segmentBytes);
-      const file = parseWalFileName(name);
-      if (file === null || !(await this.#options.fetchFile(file, path))) return;
+  async #cacheSegment(wal: ReplayRange, number: number): Promise<void> {
+    const { segmentBytes } = wal;
+    const timeline = rangeOf(wal, number)?.timeline ?? 0;
+    let key = `${timeline} ${bytesInReplayRange(wal, number)}`;
+    const isCached = this.#cached.get(number) === key;
+    this.#cached.delete(number);
+    if (!isCached) {
+      const path = this.#pathOf(number, segmentBytes);
+      const segment = formatSegmentName({ timeline, number }, segmentBytes);
+      await mkdir(this.#options.directory, { recursive: true, mode: 0o700 });
+      const isFetched =
+        timeline > 0 &&
+        bytesInReplayRange(wal, number) > 0 &&
+        (await this.#options.fetchFile({ kind: 'segment', timeline, segment }, path));
+      await (isFetched ? eraseLaterWal(path, wal, number) : writeEmptySegment(path, segmentBytes));
+      if (!isFetched) key = ABSENT;
     }
-    const held = [...this.#cachedSegments.filter((each) => each !== number), number];
-    this.#cachedSegments = held.slice(-MAX_CACHED_SEGMENTS);
-    for (const old of held.slice(0, -MAX_CACHED_SEGMENTS)) {
+    this.#cached.set(number, key);
+    for (const old of [...this.#cached.keys()].slice(0, -MAX_CACHED_SEGMENTS)) {
+      this.#cached.delete(old);
       await rm(this.#pathOf(old, segmentBytes), { force: true });
     }
   }
@@ -165,12 +208,20 @@ export class WalRecordReader {
     join(this.#options.directory, formatSegmentName({ timeline: TIMELINE, number }, segmentBytes));
 }
 
-const rangeOf = ({ segments }: WalRecoveryPath, number: number): SegmentRange | undefined =>
+/** pg_waldump waits five seconds for a missing file, and takes the segment size from any file. */
+async function writeEmptySegment(path: string, segmentBytes: number): Promise<void> {
+  const header = Buffer.alloc(WAL_LONG_PAGE_HEADER.bytes);
+  header.writeUInt32LE(segmentBytes, WAL_LONG_PAGE_HEADER.segmentBytesAt);
+  await writeFile(path, header, { mode: 0o600 });
+  await truncate(path, segmentBytes);
+}
+
+const rangeOf = ({ segments }: ReplayRange, number: number): SegmentRange | undefined =>
   segments.find(({ from, to }) => from <= number && number <= to);
 
 /** The first segment number after the last gap in the range. */
 function firstSegmentAfterGap(
-  recoveryPath: WalRecoveryPath,
+  recoveryPath: ReplayRange,
   { from, to }: { readonly from: number; readonly to: number },
 ): number {
   let first = to + 1;

@@ -132,7 +132,8 @@ export function connectArchives(
     log,
     recall,
     freeSpace: () => scratchRestores.close('a restore needs the disk space'),
-    ensureArchiveOpen: async () => await ensureArchiveOpen({ archive, backups, environment }),
+    ensureArchiveOpen: async () =>
+      await ensureArchiveOpen({ archive, backups, environment, state }),
     postgres,
     isStarting: () =>
       state.values.assignment?.task.kind === 'primary' &&

@@ -1,0 +1,123 @@
+/**
+ * Archives the WAL of a stopped data directory that PostgreSQL has not marked for archiving. After a
+ * crash, this WAL has the last commits.
+ */
+import { readFile, readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
+import { fallbackIfNotFound } from '../../adapters/files/missing';
+import {
+  createDirectoryDurably,
+  writeLargeFileDurably,
+} from '../../adapters/postgres/durable-files';
+import { type WalEndPosition } from '../../core/archive/archive-lag';
+import { createSegmentInventory, iterateSegments } from '../../core/archive/inventory';
+import { findSegmentEnd } from '../../core/archive/segment-end';
+import {
+  type WalFile,
+  type WalSegment,
+  formatSegmentName,
+  parseWalSegmentName,
+  segmentFile,
+  segmentNumberAtLsn,
+  segmentStartLsn,
+} from '../../core/archive/wal-files';
+import { lagBytes } from '../../core/postgres/lsn';
+import { type ArchiveStore } from './archive-store';
+import { type DatabaseSystemIdentity } from './peer-archives';
+import { getOpenSegmentDirectory, openCopyPath } from './salvage';
+import { readOpenCopy } from './stored-wal';
+
+interface RemainingWalContext {
+  readonly store: ArchiveStore;
+  readonly database: DatabaseSystemIdentity;
+  readonly walDirectory: string;
+  /** The next segment after all complete ones. `pg_wal` may have lost it. */
+  readonly next: WalSegment | null;
+  /** The last checkpoint according to the control file, which proves that the WAL reached it. */
+  readonly checkpoint: WalEndPosition | null;
+  readonly readPeerCopies: (file: SegmentFile) => Promise<readonly Buffer[]>;
+}
+
+type SegmentFile = Extract<WalFile, { kind: 'segment' }>;
+
+export async function archiveUnfinishedSegments(context: RemainingWalContext): Promise<void> {
+  const { walDirectory, database, next } = context;
+  const list = (path: string): Promise<string[]> => readdir(path).catch(fallbackIfNotFound([]));
+  const statuses = new Set(
+    (await list(join(walDirectory, 'archive_status'))).map((name) => name.split('.')[0]),
+  );
+  const segments = (await list(walDirectory))
+    .toSorted()
+    .flatMap((name) =>
+      statuses.has(name) ? [] : (parseWalSegmentName(name, database.segmentBytes) ?? []),
+    );
+  const timeline = Math.max(segments.at(-1)?.timeline ?? 0, next?.timeline ?? 0);
+  const candidates = createSegmentInventory(
+    [...segments, ...(next === null ? [] : [next])].filter((each) => each.timeline === timeline),
+  );
+  for (const segment of iterateSegments(candidates)) {
+    const hasWal = await archiveSegment(segment, context);
+    // The files after the last one with WAL are recycled segments.
+    if (!hasWal && segment.number > (next?.number ?? 0)) break;
+  }
+  await noteLostCheckpoint(context);
+}
+
+async function noteLostCheckpoint({
+  checkpoint,
+  store,
+  database: { segmentBytes },
+}: RemainingWalContext): Promise<void> {
+  if (checkpoint === null) return;
+  const number = segmentNumberAtLsn(checkpoint.lsn, segmentBytes);
+  const file = segmentFile({ timeline: checkpoint.timeline, number }, segmentBytes);
+  const bytes = lagBytes(checkpoint.lsn, segmentStartLsn(number, segmentBytes));
+  if (!store.has(file) && (await readOpenCopy(store, file)).length < bytes) {
+    await store.noteDamage(file, bytes);
+  }
+}
+
+/** Stores the longest readable version of a segment. Returns false if no version has any WAL. */
+async function archiveSegment(
+  segment: WalSegment,
+  { store, database, walDirectory, readPeerCopies }: RemainingWalContext,
+): Promise<boolean> {
+  const file: SegmentFile = {
+    kind: 'segment',
+    timeline: segment.timeline,
+    segment: formatSegmentName(segment, database.segmentBytes),
+  };
+  if (store.has(file)) return true;
+  const path = join(walDirectory, file.segment);
+  const own = await readFile(path).catch(fallbackIfNotFound(Buffer.alloc(0)));
+  const copy = await readOpenCopy(store, file);
+  const versions = [
+    copy,
+    own,
+    Buffer.concat([copy, own.subarray(copy.length)]),
+    ...(await readPeerCopies(file)),
+  ];
+  let best: Buffer = Buffer.alloc(0);
+  let damagedBytes = 0;
+  for (const data of versions) {
+    const { replayBytes, writtenBytes, damage } = findSegmentEnd(data, segment, database);
+    if (damage !== null) damagedBytes = Math.max(damagedBytes, writtenBytes);
+    const bytes =
+      damage === null && writtenBytes === database.segmentBytes ? writtenBytes : replayBytes;
+    // A version that differs from an earlier one belongs to a server that has diverged.
+    if (bytes > best.length && best.equals(data.subarray(0, best.length))) {
+      best = data.subarray(0, bytes);
+    }
+    await yieldToEventLoop();
+  }
+  if (damagedBytes > best.length) await store.noteDamage(file, damagedBytes);
+  if (best.length > 0 && !best.equals(copy.subarray(0, best.length))) {
+    await createDirectoryDurably(getOpenSegmentDirectory(store.directory));
+    await writeLargeFileDurably(openCopyPath(store.directory, file), [best]);
+  }
+  if (best.length === database.segmentBytes) {
+    await store.put(file, openCopyPath(store.directory, file));
+  }
+  return best.length + damagedBytes > 0;
+}

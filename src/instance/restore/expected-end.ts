@@ -1,0 +1,68 @@
+/** Reads from the WAL where a recovery must end. `evaluateRecovery` compares the result with it. */
+import { type BaseBackup } from '../../core/archive/backups';
+import { advanceLsn, type Lsn, compareLsn, maxLsn } from '../../core/postgres/lsn';
+import { listAbandonedTimelines, newestTimelineHistory } from '../../core/replication/timelines';
+import { formatAcceptDataLossHint } from '../../core/restore/later-wal';
+import { type ExpectedReplayEnd, previousRecordEndLsn } from '../../core/restore/replay-range';
+import { type RecoveryStopPoint } from '../../core/restore/stop-point';
+import { type RestoreTarget } from '../../core/restore/types';
+import { type RecoveryWalBounds } from '../archive/recovery-source';
+import { type EndOfRecords, type WalReader } from './wal-records';
+
+interface PlannedRecovery {
+  readonly target: RestoreTarget & { readonly timeline: number };
+  readonly wal: RecoveryWalBounds;
+  readonly backup: BaseBackup;
+  readonly isBehindAll: boolean;
+  readonly stop: RecoveryStopPoint | undefined;
+}
+
+type Prediction = ExpectedReplayEnd | { readonly because: string };
+
+/** Fails if the recovery needs the last records, and they are unreadable. */
+export async function predictReplayEnd(
+  recovery: PlannedRecovery,
+  records: WalReader,
+): Promise<Prediction> {
+  const {
+    target: { point, timeline },
+    wal,
+    backup,
+    isBehindAll,
+    stop,
+  } = recovery;
+  const atLeast = (lsn: Lsn): ExpectedReplayEnd => ({ timeline, lsn, isExact: false });
+  const findEnd = async (): Promise<EndOfRecords> =>
+    (await records.findEnd(wal)) ?? { lsn: backup.stopLsn, damage: null };
+  if (point.kind === 'immediate') return atLeast(backup.stopLsn);
+  if (point.kind === 'lsn') {
+    const lsn = previousRecordEndLsn(point.lsn, wal.segmentBytes);
+    const end = isBehindAll ? await findEnd() : null;
+    return end === null || compareLsn(lsn, end.lsn) <= 0
+      ? atLeast(lsn)
+      : expectAllWal(recovery, end);
+  }
+  if (stop === undefined) return expectAllWal(recovery, await findEnd());
+  if (stop.isIncluded) return atLeast(advanceLsn(stop.lsn, 1));
+  return { timeline, lsn: previousRecordEndLsn(stop.lsn, wal.segmentBytes), isExact: true };
+}
+
+function expectAllWal(
+  { target: { timeline }, wal, backup }: PlannedRecovery,
+  end: EndOfRecords,
+): Prediction {
+  const lsn = maxLsn([end.lsn, backup.stopLsn]) ?? end.lsn;
+  // Only a timeline that has ended can have an unfinished segment in an archive.
+  const continues =
+    timeline === newestTimelineHistory(wal.histories).timeline ||
+    listAbandonedTimelines(wal.histories).some(
+      (each) => each.timeline === timeline && compareLsn(each.endLsn ?? lsn, lsn) > 0,
+    );
+  const damage =
+    end.damage ??
+    (end.isPadded === true && continues ? 'the rest of the segment has no records' : null);
+  if (damage === null) return { timeline, lsn, isExact: false };
+  return {
+    because: `could not read the WAL after ${end.lsn}: ${damage}. ${formatAcceptDataLossHint({ timeline, lsn })}`,
+  };
+}
