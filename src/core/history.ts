@@ -4,7 +4,7 @@
  * volumes keep a longer history.
  */
 import { describeCommit } from './git/source';
-import { lagBytes } from './postgres/lsn';
+import { along } from './postgres/position';
 import { type ServerView, type ClusterView } from './situation';
 import { type SpecSource } from './spec/spec';
 import { type ClusterEvent } from './state';
@@ -65,7 +65,10 @@ function describeServerState(
   if (asStandby === null) return report.busy ?? report.postgres.state;
   const { receivedLsn, replayedLsn, timeline, upstreamLsn } = asStandby;
   const received = receivedLsn ?? replayedLsn;
-  const behind = upstreamLsn === null ? '' : `, ${lagBytes(upstreamLsn, received)} B behind`;
+  const behind =
+    upstreamLsn === null
+      ? ''
+      : `, ${along(asStandby).bytesBetween(received, upstreamLsn)} B behind`;
   return `standby, timeline ${timeline}, at ${received}${behind}`;
 }
 

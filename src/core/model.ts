@@ -457,7 +457,11 @@ function simulateTask(view: ClusterView, server: ServerView, task: AssignedTask)
         text: startText(server, 'standby'),
       };
     case 'stop':
-      return { ...stoppedServer(volume, lsnOf(server)), checkpointedFor, text: null };
+      return {
+        ...stoppedServer(volume, lsnOf(server), predictTimeline(view)),
+        checkpointedFor,
+        text: null,
+      };
     case 'idle': {
       const kept: VolumeReport = task.isOutdated === true ? { kind: 'empty' } : volume;
       return { ...stoppedServer(kept, null), checkpointedFor, text: null };
@@ -483,11 +487,12 @@ function taggedVolume(
 function stoppedServer(
   volume: VolumeReport,
   lsn: string | null,
+  timeline = 1,
 ): { readonly volume: VolumeReport; readonly postgres: PostgresReport } {
   const endLsn = lsn ?? FIRST_LSN;
   const control = {
     systemIdentifier: volume.kind === 'tagged' ? volume.tag.systemIdentifier : '',
-    timeline: 1,
+    timeline,
     clusterState: 'shut down',
     checkpointLsn: endLsn,
     endLsn,

@@ -10,7 +10,7 @@ import { type MetricsRegistry } from '../adapters/metrics/exposition';
 import { limitConnections } from '../adapters/control/connection-limits';
 import { withErrorHandling, errorToResponse, parseRequestUrl } from '../adapters/control/json-http';
 import { type Log } from '../adapters/log';
-import { lsnToBytes } from '../core/postgres/lsn';
+import { spanOf } from '../core/postgres/position';
 import { type Report, type AssignedTask } from '../core/protocol';
 import { isStreaming } from './postgres/stream-failures';
 
@@ -68,9 +68,7 @@ export function checkReplicaHealth(
   const { postgres } = report;
   if (postgres.state !== 'standby') return unhealthy(`PostgreSQL: ${postgres.state}`);
   if (!isStreaming(postgres)) return unhealthy('the standby is not streaming');
-  const { receivedLsn, replayedLsn } = postgres;
-  const lagBytes =
-    receivedLsn === null ? 0 : Number(lsnToBytes(receivedLsn) - lsnToBytes(replayedLsn));
+  const lagBytes = spanOf(postgres, 'replayedLsn', 'receivedLsn') ?? 0;
   if (lagBytesMax === null || lagBytes <= lagBytesMax) return healthy('streaming standby');
   return unhealthy(`replay lag of ${lagBytes} bytes exceeds the limit of ${lagBytesMax} bytes`);
 }

@@ -186,6 +186,7 @@ function seenBy(
   world: World,
 ): SyncObservation {
   return {
+    timeline: 1,
     ...world.report(file, {
       walsenders: walsenders.every((each) => each === file),
       checkpointer: checkpointer === file,

@@ -1423,6 +1423,13 @@ const CASES: readonly Case[] = [
   },
   { name: 'stopped, and replayed by the target', situation: stopping, rule: 'switchover-promote' },
   {
+    name: 'stopped, and the target has a higher LSN across timelines',
+    situation: withReport(stopping, 'pg1', {
+      postgres: stoppedReport('shut down', '0/2000000', 2),
+    }),
+    rule: 'switchover-await-stop',
+  },
+  {
     name: 'on shared storage, and the new primary cannot copy the data for 11 s',
     situation: later(sharedUntaken, 11_000),
     rule: 'failover-begin',

@@ -7,7 +7,11 @@ import { expect } from 'chai';
 import { explainQueryFailure } from '../../src/adapters/postgres/failures';
 import { CATALOG_LOCKED } from '../../src/core/activity/logins';
 import { buildAssignment } from '../../src/core/assignment';
+import { describeExpectedDataLoss } from '../../src/cli/text/expected-loss';
 import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
+import { findPrimaryPositionToStore } from '../../src/core/failover/primary-position';
+import { measureReplayLag } from '../../src/core/failover/switchover-blocker';
+import { isReplayPending } from '../../src/core/major-upgrade/linking';
 import { desiredLeaseContract } from '../../src/core/failover/contract';
 import { decide, RULES } from '../../src/core/decide';
 import { type LeaseGrant, type ObservedTask } from '../../src/core/observation';
@@ -17,7 +21,7 @@ import {
   type ServerProblem,
   type Report,
 } from '../../src/core/protocol';
-import { type ClusterSnapshot } from '../../src/core/situation';
+import { type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
 import { buildClusterView } from '../../src/core/build-view';
 import { type ClusterState, type PromotionRequest } from '../../src/core/state';
 import { type VolumeSpace } from '../../src/core/storage/types';
@@ -1099,5 +1103,71 @@ describe('a promotion with --primary-is-dead after the loss of two synchronous s
     expect(advice).to.deep.equal([
       'pgswarm promote orders pg2 --primary-is-dead --accept-data-loss',
     ]);
+  });
+});
+
+describe('decisions across timelines', () => {
+  const viewOf = (situation: ClusterSnapshot): ClusterView =>
+    buildClusterView(situation, situation.state!);
+  const eligibleIn = (situation: ClusterSnapshot): readonly string[] =>
+    evaluateFailoverCandidates(viewOf(situation)).eligible.map(({ server }) => server.name);
+  /** pg2 has the highest LSN, but on the timeline that the other servers have left. */
+  const forked = withState(
+    answering(
+      answering(answering(trio, 'pg1', { timeline: 2, standbys: [] }), 'pg3', { timeline: 2 }),
+      'pg2',
+      far,
+    ),
+    { timeline: 2 },
+  );
+
+  it('promote the synchronous standby, whatever LSN another branch has', () => {
+    const set = { number: 1, names: ['pg2'] };
+    const guaranteed = withState(answered, {
+      sync: { wanted: set, guaranteed: set, barrier: null },
+    });
+    for (const position of [{ receivedLsn: '0/100', replayedLsn: '0/100' }, {}, near, far]) {
+      expect(eligibleIn(answering(guaranteed, 'pg3', { ...position, timeline: 2 }))).to.deep.equal([
+        'pg2',
+      ]);
+    }
+  });
+
+  it('do not let abandoned WAL satisfy failover.maxLag', () => {
+    const lagging = answering(answered, 'pg3', { timeline: 2, upstreamLsn: far.receivedLsn });
+    expect(eligibleIn(answering(lagging, 'pg2', far))).to.deep.equal([]);
+  });
+
+  it('do not take a higher LSN as proof of a lossless failover', () => {
+    const situation = returned(answering(answered, 'pg2', { ...near, timeline: 2 }), '0/3000080');
+    const { primary, losses } = afterRecord(situation).state!;
+    expect([primary, losses.length]).to.deep.equal(['pg2', 1]);
+  });
+
+  it('tell the user that the loss of a forced promotion is unknown', () => {
+    const view = viewOf(forked);
+    expect(describeExpectedDataLoss(view, view.servers[1]!)[1]).to.contain(
+      'pg2 is on timeline 1, so the amount of data loss cannot be estimated',
+    );
+  });
+
+  it("do not report a switchover target's lag as zero", () => {
+    const { primary, servers } = viewOf(forked);
+    expect(measureReplayLag(primary!.asPrimary!, 'pg2', servers[1]!.asStandby!).bytes).to.equal(
+      Infinity,
+    );
+  });
+
+  it("store the primary's position for the next leader", () => {
+    const situation = observing(forked, { primaryPosition: { term: 1, lsn: near.receivedLsn } });
+    expect(findPrimaryPositionToStore(viewOf(situation))).to.deep.equal({ lsn: near.receivedLsn });
+  });
+
+  it('wait for the replay of a standby that is to link its files', () => {
+    const majorUpgrade = { attempt: { linked: ['pg2'] } } as never;
+    const view = viewOf(forked);
+    expect(
+      isReplayPending({ ...view, state: { ...view.state, majorUpgrade } }, near.replayedLsn),
+    ).to.equal(true);
   });
 });

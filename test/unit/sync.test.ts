@@ -354,6 +354,7 @@ describe('changing the synchronous set', () => {
   ): SyncObservation => ({
     syncNames: renderSynchronousStandbyNames(inForce),
     isSyncInForce: true,
+    timeline: 1,
     lsn: '0/50',
     standbys: Object.entries(flushed).map(([server, lsn]) => ({
       server,

@@ -55,7 +55,7 @@ describe('a page of WAL', () => {
 });
 
 describe("divergence between a standby's WAL and its upstream's", () => {
-  const own = { startLsn: '0/D000000', bytes: Uint8Array.of(1, 2, 3, 4, 0, 0) };
+  const own = { timeline: 1, startLsn: '0/D000000', bytes: Uint8Array.of(1, 2, 3, 4, 0, 0) };
 
   for (const { name, theirs, endLsn, leftAtLsn = null, expected = null } of [
     { name: 'nowhere', theirs: [1, 2, 3, 4, 0, 0], endLsn: '0/D000006' },

@@ -2,7 +2,8 @@
 import { join } from 'node:path';
 import { OperatingError } from '../../core/errors';
 import { HOT_STANDBY_LIMIT_NAMES, type HotStandbyLimits } from '../../core/postgres/limits';
-import { compareLsn, type Lsn, normalizeLsn } from '../../core/postgres/lsn';
+import { normalizeLsn } from '../../core/postgres/lsn';
+import { latestPosition, positionAt } from '../../core/postgres/position';
 import { type ControlData } from '../../core/protocol';
 import { runProgram } from './programs';
 import { readRecordEndLsn } from './wal-record';
@@ -67,15 +68,20 @@ export async function readControlDataWithEndLsn(
     { timeline, segmentBytes: Number(fields.segmentBytes) },
     checkpointLsn,
   );
-  return {
+  const control = {
     systemIdentifier,
     // Until the first checkpoint after a promotion, only `minRecoveryTimeline` has the new
     // timeline.
     timeline: Math.max(timeline, Number(fields.minRecoveryTimeline)),
     clusterState,
     checkpointLsn: fields.redoLsn,
-    endLsn: furthest(checkpointEnd ?? checkpointLsn, fields.minRecoveryLsn),
+    endLsn: checkpointEnd ?? checkpointLsn,
   };
+  const { lsn } = latestPosition(
+    positionAt(control, control.endLsn),
+    positionAt(control, fields.minRecoveryLsn),
+  );
+  return { ...control, endLsn: lsn };
 }
 
 export async function readControlFields(
@@ -113,5 +119,3 @@ export async function readHotStandbyLimits(
   );
   return Object.fromEntries(HOT_STANDBY_LIMIT_NAMES.map((name) => [name, Number(fields[name])]));
 }
-
-const furthest = (a: Lsn, b: Lsn): Lsn => (compareLsn(a, b) >= 0 ? a : b);

@@ -11,7 +11,8 @@ import {
   segmentNumberBeforeLsn,
   segmentStartLsn,
 } from '../../core/archive/wal-files';
-import { compareLsn, type Lsn } from '../../core/postgres/lsn';
+import { type Lsn } from '../../core/postgres/lsn';
+import { along } from '../../core/postgres/position';
 import { WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
 import { type TimelineRange } from '../../core/replication/timelines';
 import { computeRecordEndLsn } from './wal-record';
@@ -120,11 +121,12 @@ export async function dumpTimelineRange(
 export function addWalRecordToSummary(
   before: DivergedWalSummary,
   line: string,
-  { timeline, fromLsn }: TimelineRange,
+  range: TimelineRange,
   segmentBytes: number,
 ): DivergedWalSummary {
+  const { timeline, fromLsn } = range;
   const [, manager, length, start] = RECORD.exec(line) ?? [];
-  if (start === undefined || compareLsn(start, fromLsn) < 0) return before;
+  if (start === undefined || along(range).compare(start, fromLsn) < 0) return before;
   const endLsn = computeRecordEndLsn(start, Number(length), segmentBytes);
   const others = before.ends.filter((end) => end.timeline !== timeline);
   const after = { ...before, ends: [...others, { timeline, fromLsn, endLsn }] };

@@ -8,7 +8,8 @@ import {
 } from '../../core/protocol';
 import { serverOfHostName } from '../../core/names';
 import { type LogicalSlotReport } from '../../core/postgres/types';
-import { compareLsn, type Lsn } from '../../core/postgres/lsn';
+import { type Lsn } from '../../core/postgres/lsn';
+import { along } from '../../core/postgres/position';
 import { type LocalConnection } from './local-connection';
 import { SERVER_STATUS_SQL, SERVER_DETAILS_SQL } from './sql';
 
@@ -124,10 +125,10 @@ export async function observeServer(
 }
 
 /** A WAL receiver publishes a flush position only once it has written beyond the replay LSN. */
-const isRefilling = ({ receiver, replayed_lsn: replayedLsn }: ObservedRow): boolean =>
-  receiver?.flushedLsn != null &&
-  compareLsn(receiver.flushedLsn, replayedLsn) < 0 &&
-  receiver.writtenLsn !== replayedLsn;
+const isRefilling = (row: ObservedRow): boolean =>
+  row.receiver?.flushedLsn != null &&
+  along(row).compare(row.receiver.flushedLsn, row.replayed_lsn) < 0 &&
+  along(row).compare(row.receiver.writtenLsn ?? '0/0', row.replayed_lsn) !== 0;
 
 /**
  * Marks a cascading standby as asynchronous, because commits never wait for it. PostgreSQL reports

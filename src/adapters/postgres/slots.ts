@@ -1,7 +1,8 @@
 /**
  * Manages replication slots: a physical slot for each standby, and the subscribers' logical slots.
  */
-import { compareLsn, lagBytes, type Lsn } from '../../core/postgres/lsn';
+import { type Lsn } from '../../core/postgres/lsn';
+import { along, bytesBehind, type Position, positionAt } from '../../core/postgres/position';
 import { slotName } from '../../core/names';
 import { type LocalConnection } from './local-connection';
 import { type PhysicalSlotInfo } from './observe';
@@ -66,13 +67,17 @@ export async function reconcileSlots(
 export function findSlotsToAdvance(
   existing: readonly PhysicalSlotInfo[],
   positions: Readonly<Record<string, Lsn>>,
-  replayedLsn: Lsn,
+  end: Position,
 ): Readonly<Record<string, Lsn>> {
   const moves = Object.entries(positions).flatMap(([server, position]) => {
     const slot = existing.find(({ name }) => name === slotName(server));
     if (slot?.restartLsn == null || slot.active || slot.lost) return [];
-    const target = compareLsn(position, replayedLsn) < 0 ? position : replayedLsn;
-    return lagBytes(target, slot.restartLsn) >= BEHIND_BYTES ? [[slot.name, target] as const] : [];
+    const target = along(end).earliest(position, end.lsn);
+    const bytes = bytesBehind(positionAt(end, slot.restartLsn), positionAt(end, target), {
+      diverged: null,
+      unknown: null,
+    });
+    return bytes !== null && bytes >= BEHIND_BYTES ? [[slot.name, target] as const] : [];
   });
   return Object.fromEntries(moves);
 }

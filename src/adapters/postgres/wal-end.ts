@@ -6,7 +6,7 @@
  */
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { lsnToBytes, type Lsn } from '../../core/postgres/lsn';
+import { locateLsn, type Lsn } from '../../core/postgres/lsn';
 import { WAL_PAGE_BYTES, WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
 
 const SEGMENT_NAME = /^([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})$/;
@@ -31,16 +31,16 @@ export async function countWalBytesAfterLsn(
 ): Promise<number | null> {
   const segments = await listSegments(walDirectory);
   if (segments === null) return null;
-  const startBytes = lsnToBytes(start);
-  const firstPage = startBytes / PAGE_BYTES;
+  const { number, offset } = locateLsn(start, WAL_PAGE_BYTES);
+  const firstPage = BigInt(number);
   if (!(await isWritten(segments, firstPage))) return null;
-  let [written, absent] = [firstPage, firstMissingPage(segments, startBytes)];
+  let [written, absent] = [firstPage, firstMissingPage(segments, firstPage * PAGE_BYTES)];
   while (absent - written > 1n) {
     const middle = (written + absent) / 2n;
     if (await isWritten(segments, middle)) written = middle;
     else absent = middle;
   }
-  return Number(absent * PAGE_BYTES - startBytes);
+  return Number((absent - firstPage) * PAGE_BYTES) - offset;
 }
 
 async function listSegments(walDirectory: string): Promise<Segments | null> {

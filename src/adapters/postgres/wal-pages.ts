@@ -6,7 +6,7 @@ import {
   parseWalSegmentName,
   type WalSegment,
 } from '../../core/archive/wal-files';
-import { lsnToBytes, type Lsn } from '../../core/postgres/lsn';
+import { type Lsn, offsetInSegment } from '../../core/postgres/lsn';
 import { WAL_PAGE_BYTES, WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
 import { timelineHistoryFileName, parseTimelineHistory } from '../../core/replication/timelines';
 import {
@@ -57,20 +57,16 @@ export async function readLastWalPage(
   timeline: number,
   beforeLsn: Lsn | null,
 ): Promise<WalSegmentSlice | null> {
-  const end = beforeLsn === null ? null : lsnToBytes(beforeLsn);
+  const bytesWanted = ({ number }: WalSegment): number =>
+    beforeLsn === null ? Infinity : offsetInSegment(beforeLsn, number, wal.segmentBytes);
   const sinceLsn = (await readTimelineStart(wal, timeline)) ?? '0/0';
   const candidates = (await listSegments(wal)).filter(
-    (segment) =>
-      segment.timeline === timeline &&
-      (end === null || segmentStartBytes(segment, wal.segmentBytes) < end),
+    (segment) => segment.timeline === timeline && bytesWanted(segment) > 0,
   );
   for (const segment of candidates.toReversed()) {
     const part = await withSegment(wal, segment, 'r', async (file) => {
       const pages = await countOwnPages(file, segment, { ...wal, sinceLsn });
-      const wanted =
-        end === null
-          ? pages
-          : pagesBefore(end - segmentStartBytes(segment, wal.segmentBytes), pages);
+      const wanted = Math.min(pages, Math.ceil(bytesWanted(segment) / WAL_PAGE_BYTES));
       if (wanted === 0) return null;
       const offset = (wanted - 1) * WAL_PAGE_BYTES;
       const bytes = Buffer.alloc(WAL_PAGE_BYTES);
@@ -101,10 +97,6 @@ export async function zeroRestOfWalPage(
 /** Returns the WAL position of the segment's first byte. */
 const segmentStartBytes = ({ number }: WalSegment, segmentBytes: number): bigint =>
   BigInt(number) * BigInt(segmentBytes);
-
-/** Returns the number of pages that start before the offset `bytes`, capped at `pages`. */
-const pagesBefore = (bytes: bigint, pages: number): number =>
-  Math.min(pages, Number((bytes + BigInt(WAL_PAGE_BYTES) - 1n) / BigInt(WAL_PAGE_BYTES)));
 
 /** Lists the segments, sorted by timeline and then by position. */
 async function listSegments({ path, segmentBytes }: WalDirectory): Promise<readonly WalSegment[]> {
@@ -218,7 +210,7 @@ export async function truncateTimelineWal(
 ): Promise<void> {
   const segments = (await listSegments(wal)).filter((each) => each.timeline === timeline);
   for (const segment of segments.toReversed()) {
-    const offset = Number(lsnToBytes(lsn) - segmentStartBytes(segment, wal.segmentBytes));
+    const offset = offsetInSegment(lsn, segment.number, wal.segmentBytes);
     if (offset >= wal.segmentBytes) break;
     if (offset <= 0) await rm(join(wal.path, formatSegmentName(segment, wal.segmentBytes)));
     else {

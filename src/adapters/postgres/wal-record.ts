@@ -6,7 +6,7 @@
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { segmentNameAtLsn } from '../../core/archive/wal-files';
-import { formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
+import { advanceLsn, locateLsn, type Lsn } from '../../core/postgres/lsn';
 import {
   WAL_ALIGNMENT_BYTES,
   WAL_LONG_PAGE_HEADER,
@@ -15,9 +15,6 @@ import {
   WAL_RECORD_HEADER,
 } from '../../core/postgres/wal-layout';
 import { fallbackIfNotFound } from '../files/missing';
-
-const PAGE_BYTES = BigInt(WAL_PAGE_BYTES);
-const ALIGNMENT_BYTES = BigInt(WAL_ALIGNMENT_BYTES);
 
 export interface WalSegmentLayout {
   readonly timeline: number;
@@ -33,7 +30,7 @@ export async function readRecordEndLsn(
   start: Lsn,
 ): Promise<Lsn | null> {
   const segment = join(walDirectory, segmentNameAtLsn(place.timeline, start, place.segmentBytes));
-  const offset = Number(lsnToBytes(start) % BigInt(place.segmentBytes));
+  const { offset } = locateLsn(start, place.segmentBytes);
   const file = await open(segment, 'r').catch(fallbackIfNotFound(null));
   if (file === null) return null;
   try {
@@ -49,16 +46,16 @@ export async function readRecordEndLsn(
 
 /** Returns the end LSN of a record that starts at `start` and is `length` bytes long. */
 export function computeRecordEndLsn(start: Lsn, length: number, segmentBytes: number): Lsn {
-  let position = lsnToBytes(start);
-  let left = BigInt(length);
+  const { offset } = locateLsn(start, segmentBytes);
+  let position = offset;
+  let left = length;
   for (;;) {
-    const pageBytesLeft = PAGE_BYTES - (position % PAGE_BYTES);
+    const pageBytesLeft = WAL_PAGE_BYTES - (position % WAL_PAGE_BYTES);
     if (left <= pageBytesLeft) break;
     left -= pageBytesLeft;
     position += pageBytesLeft;
-    const header = position % BigInt(segmentBytes) === 0n ? WAL_LONG_PAGE_HEADER : WAL_PAGE_HEADER;
-    position += BigInt(header.bytes);
+    position += (position % segmentBytes === 0 ? WAL_LONG_PAGE_HEADER : WAL_PAGE_HEADER).bytes;
   }
-  const end = position + left;
-  return formatLsn(end + ((ALIGNMENT_BYTES - (end % ALIGNMENT_BYTES)) % ALIGNMENT_BYTES));
+  const end = Math.ceil((position + left) / WAL_ALIGNMENT_BYTES) * WAL_ALIGNMENT_BYTES;
+  return advanceLsn(start, end - offset);
 }

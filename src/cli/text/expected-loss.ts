@@ -1,8 +1,8 @@
 /**
  * Describes how much data a promotion could lose, so that the user can decide whether to proceed.
  */
-import { lastKnownPrimaryLsn, highestReceivedLsn } from '../../core/failover/candidates';
-import { lagBytes, type Lsn } from '../../core/postgres/lsn';
+import { lastKnownPrimaryPosition, highestReceivedLsn } from '../../core/failover/candidates';
+import { bytesBehind, type Position, positionAt } from '../../core/postgres/position';
 import { type ServerView, type ClusterView } from '../../core/situation';
 import { createCommandError } from '../exit';
 import { formatAge, formatByteCount } from './quantity-text';
@@ -14,25 +14,28 @@ import { formatAge, formatByteCount } from './quantity-text';
 export function describeExpectedDataLoss(view: ClusterView, target: ServerView): readonly string[] {
   const received = highestReceivedLsn(target);
   const primary = view.state.primary ?? 'the primary';
-  if (received === null) {
+  if (received === null || target.asStandby === null) {
     const sentence = `Could not estimate the data loss: ${target.name} is not responding as a standby, so its LSN is unknown. See: pgswarm why ${view.spec.cluster}`;
     throw createCommandError('PositionUnknown', sentence);
   }
-  const known = lastKnownPrimaryLsn(view);
+  const known = lastKnownPrimaryPosition(view);
   return [
     `${target.name} has received WAL up to ${received}.`,
     known === null
       ? `The last LSN written by ${primary} is unknown, so the amount of data loss cannot be estimated.`
-      : `The last known LSN on ${primary} is ${known}, which is ${describeLsnGap(known, received)} of ${target.name}.`,
+      : `The last known LSN on ${primary} is ${known.lsn}, which is ${describeGap(known, positionAt(target.asStandby, received), target.name)}.`,
     `${describeLastReport(view, primary)} It may have accepted further writes.`,
     ...describeSyncGuarantee(view, target.name),
     `Transactions that ${target.name} has not received will be lost. If ${primary} rejoins and still has the WAL for these transactions, that WAL will be saved and shown in pgswarm status.`,
   ];
 }
 
-function describeLsnGap(known: Lsn, received: Lsn): string {
-  const bytes = lagBytes(known, received);
-  return bytes === 0 ? 'not ahead' : `${formatByteCount(bytes)} ahead`;
+function describeGap(known: Position, received: Position, name: string): string {
+  const bytes = bytesBehind(received, known, { diverged: null, unknown: null });
+  if (bytes === null) {
+    return `on timeline ${known.timeline}. ${name} is on timeline ${received.timeline}, so the amount of data loss cannot be estimated`;
+  }
+  return `${bytes === 0 ? 'not' : formatByteCount(bytes)} ahead of ${name}`;
 }
 
 function describeLastReport({ primary, nowMs, situation }: ClusterView, name: string): string {

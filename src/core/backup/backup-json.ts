@@ -2,7 +2,7 @@
  * Parses and validates `backup.json` and `verified.json`, which may have been corrupted or edited.
  */
 import { unsupportedFormatReason, stripFormatVersion } from '../format-version';
-import { lsnToBytes } from '../postgres/lsn';
+import { isLsn } from '../postgres/lsn';
 import {
   type Backup,
   type BackupVerification,
@@ -70,20 +70,14 @@ export function parseBackupVerification(text: string): BackupVerification | null
 
 function isWal(value: unknown): boolean {
   const { timeline, startLsn, stopLsn } = (value ?? {}) as Raw<BackupWalRange>;
-  return isCount(timeline) && isLsn(startLsn) && isLsn(stopLsn);
+  return (
+    isCount(timeline) && [startLsn, stopLsn].every((lsn) => typeof lsn === 'string' && isLsn(lsn))
+  );
 }
 
 function isOmission(value: unknown): boolean {
   const { database, count, names } = (value ?? {}) as Raw<OmittedUnloggedRelations>;
   return isText(database) && isCount(count) && Array.isArray(names) && names.every(isText);
-}
-
-function isLsn(value: unknown): boolean {
-  try {
-    return typeof value === 'string' && lsnToBytes(value) >= 0n;
-  } catch {
-    return false;
-  }
 }
 
 function parseObject<T>(text: string): Raw<T> | null {

@@ -2,7 +2,7 @@
  * Parses and renders `backup_manifest`, which lists the contents of a base backup (manual: "Backup
  * Manifest Format").
  */
-import { compareLsn, type Lsn, normalizeLsn } from '../postgres/lsn';
+import { type Lsn, normalizeLsn } from '../postgres/lsn';
 import { type BackupWalRange } from './types';
 import { type BackupFileEntry } from './file-list';
 
@@ -44,9 +44,12 @@ export function parseManifestFileLine(line: string): BackupFileEntry | null {
 }
 
 /** Merges a backup's WAL ranges. There are several if a standby switched timelines during it. */
-export function mergeWalRanges([first, ...others]: readonly BackupWalRange[]): BackupWalRange {
-  if (first === undefined) throw new Error('the backup manifest contains no WAL range');
-  return others.reduce(join, first);
+export function mergeWalRanges(ranges: readonly BackupWalRange[]): BackupWalRange {
+  const sorted = ranges.toSorted((a, b) => a.timeline - b.timeline);
+  const [first, last] = [sorted[0], sorted.at(-1)];
+  if (first === undefined || last === undefined)
+    throw new Error('the backup manifest contains no WAL range');
+  return { ...last, startLsn: first.startLsn };
 }
 
 /** Reads the required WAL range of each timeline from the end of a manifest. */
@@ -97,10 +100,4 @@ const walOf = (range: RawWalRange): BackupWalRange => ({
   timeline: range.Timeline,
   startLsn: normalizeLsn(range['Start-LSN']),
   stopLsn: normalizeLsn(range['End-LSN']),
-});
-
-const join = (a: BackupWalRange, b: BackupWalRange): BackupWalRange => ({
-  timeline: Math.max(a.timeline, b.timeline),
-  startLsn: compareLsn(a.startLsn, b.startLsn) <= 0 ? a.startLsn : b.startLsn,
-  stopLsn: compareLsn(a.stopLsn, b.stopLsn) >= 0 ? a.stopLsn : b.stopLsn,
 });

@@ -2,7 +2,8 @@
  * Determines which files a snapshot excludes and which WAL it needs. A snapshot is a copy of a
  * running server's data directory (manual: "Making a Base Backup Using the Low-Level API").
  */
-import { compareLsn, type Lsn, normalizeLsn } from '../postgres/lsn';
+import { type Lsn, normalizeLsn } from '../postgres/lsn';
+import { along } from '../postgres/position';
 import { timelineRanges, type TimelineHistory } from '../replication/timelines';
 import { type BackupWalRange } from './types';
 
@@ -73,12 +74,12 @@ export function computeSnapshotWalRanges(
   if (first < 0) return null;
   return ranges
     .slice(first)
-    .map((timelineRange, index) => ({
-      timeline: timelineRange.timeline,
-      startLsn: index === 0 ? startLsn : timelineRange.fromLsn,
-      stopLsn: timelineRange.endLsn === null ? stopLsn : earlier(timelineRange.endLsn, stopLsn),
+    .map((range, index) => ({
+      timeline: range.timeline,
+      startLsn: index === 0 ? startLsn : range.fromLsn,
+      stopLsn: along(range).earliest(range.endLsn ?? stopLsn, stopLsn),
     }))
-    .filter((range, index) => index === 0 || compareLsn(range.startLsn, range.stopLsn) < 0);
+    .filter(
+      (range, index) => index === 0 || along(range).compare(range.startLsn, range.stopLsn) < 0,
+    );
 }
-
-const earlier = (a: Lsn, b: Lsn): Lsn => (compareLsn(a, b) <= 0 ? a : b);

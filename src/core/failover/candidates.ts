@@ -3,13 +3,22 @@
  * Failover, `pgswarm why` and the status all use this module.
  */
 import { isBeforeCutover } from '../import/task';
-import { compareLsn, maxLsn, lagBytes, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import {
+  along,
+  bytesBehind,
+  byTimelineThenLsn,
+  hasReached,
+  type Position,
+  positionAt,
+  spanOf,
+} from '../postgres/position';
 import {
   hasDelayedReplay,
   delayedStandbyPromotionHint,
   describeDelayedStandbyRestriction,
 } from '../replication/delayed';
-import { type ControlData } from '../protocol';
+import { type ControlData, type StandbyReport } from '../protocol';
 import { formatSize } from '../spec/quantities';
 import { findDataVolumeProblem } from '../servers/volume';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
@@ -74,7 +83,7 @@ export function evaluateFailoverCandidates(view: ClusterView): CandidateEvaluati
   }
   const eligible: FailoverCandidate[] = [];
   for (const candidate of standbys.toSorted(byRank(view))) {
-    const because = checkDataLoss(candidate, { view, standbys, knownLsn });
+    const because = checkDataLoss(candidate, standbys, view);
     if (because === null) eligible.push(candidate);
     else rejected.push({ server: candidate.server.name, because, isTransient: false });
   }
@@ -109,13 +118,20 @@ function evaluateOnSharedStorage(view: ClusterView, knownLsn: Lsn | null): Candi
   return { eligible: fit.toSorted((a, b) => rankOf(b) - rankOf(a)), rejected, knownLsn };
 }
 
+/** A candidate on shared storage has no WAL of its own, and therefore no timeline. */
+const positionOf = ({ server, receivedLsn }: FailoverCandidate): Position => ({
+  timeline: server.asStandby?.timeline ?? 0,
+  lsn: receivedLsn,
+});
+
 /** Replay backlogs are compared in these units, so that a momentary lag does not affect the rank. */
 const REPLAY_BACKLOG_UNIT_BYTES = 16 * 1024 ** 2;
 
 /** The amount of WAL that the candidate must replay before it can accept writes, in units. */
-const replayBacklog = ({ server, receivedLsn }: FailoverCandidate): number =>
+const replayBacklog = ({ server }: FailoverCandidate): number =>
   Math.floor(
-    lagBytes(receivedLsn, server.asStandby?.replayedLsn ?? receivedLsn) / REPLAY_BACKLOG_UNIT_BYTES,
+    Math.max(0, spanOf(server.asStandby ?? {}, 'replayedLsn', 'receivedLsn') ?? 0) /
+      REPLAY_BACKLOG_UNIT_BYTES,
   );
 
 /**
@@ -127,8 +143,7 @@ const byRank =
   (view: ClusterView) =>
   (a: FailoverCandidate, b: FailoverCandidate): number =>
     byIntegrity(a.server, b.server) ||
-    (b.server.asStandby?.timeline ?? 0) - (a.server.asStandby?.timeline ?? 0) ||
-    compareLsn(b.receivedLsn, a.receivedLsn) ||
+    byTimelineThenLsn(positionOf(b), positionOf(a)) ||
     countMissingFailoverSlots(view, a.server) - countMissingFailoverSlots(view, b.server) ||
     b.priority - a.priority ||
     Number(a.server.isRemoved) - Number(b.server.isRemoved) ||
@@ -146,17 +161,42 @@ export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
   // is unrelated to that of the original.
   const isOwn = last?.obeys?.term === state.term && last.restored === null;
   const reportedLsn = isOwn ? reportedEndLsn(last.postgres) : null;
-  const standbys = view.servers.flatMap(({ asStandby }) => asStandby ?? []);
-  // A standby on an earlier timeline remembers the position of an earlier primary.
-  const latest = Math.max(...standbys.map(({ timeline }) => timeline));
-  const upstreamLsns = standbys.map((each) => (each.timeline === latest ? each.upstreamLsn : null));
+
   const { change } = state;
   // Once a failover has chosen a primary, `knownLsn` is the position of its predecessor.
   const isReplaced = change?.kind === 'failover' && change.phase === 'promoting';
   const recordedLsn = isReplaced ? change.shutdownLsn : change?.knownLsn;
-  const lsn = maxLsn([recordedLsn, reportedLsn, observedPrimaryLsn(view), ...upstreamLsns]);
+  const lsn = along(state).furthest(
+    observedPrimaryLsn(view),
+    recordedLsn,
+    reportedLsn,
+    ...listUpstreamLsns(view),
+  );
   // If no LSN was observed, do not fall back to the stored LSN, because it can be arbitrarily old.
-  return lsn === null ? null : maxLsn([lsn, storedPrimaryLsn(view)]);
+  return lsn === null ? null : along(state).furthest(lsn, storedPrimaryLsn(view));
+}
+
+/** The result of `lastKnownPrimaryLsn` with its timeline. */
+export function lastKnownPrimaryPosition(view: ClusterView): Position | null {
+  const lsn = lastKnownPrimaryLsn(view);
+  return lsn === null ? null : { timeline: latestTimeline(view), lsn };
+}
+
+const listStandbyReports = ({ servers, state }: ClusterView): readonly StandbyReport[] =>
+  servers.flatMap(({ asStandby }) =>
+    asStandby?.systemIdentifier === state.systemIdentifier ? [asStandby] : [],
+  );
+
+/** The standbys can know a later timeline than the record if a primary fails right after its promotion. */
+const latestTimeline = (view: ClusterView): number =>
+  Math.max(view.state.timeline ?? 0, ...listStandbyReports(view).map(({ timeline }) => timeline));
+
+/** A standby on an earlier timeline remembers the position of an earlier primary. */
+function listUpstreamLsns(view: ClusterView): readonly (Lsn | null)[] {
+  const latest = latestTimeline(view);
+  return listStandbyReports(view).map((each) =>
+    each.timeline === latest ? each.upstreamLsn : null,
+  );
 }
 
 function reportedEndLsn(postgres: NonNullable<ServerView['report']>['postgres']): Lsn | null {
@@ -165,14 +205,19 @@ function reportedEndLsn(postgres: NonNullable<ServerView['report']>['postgres'])
 }
 
 /**
- * Whether the candidate has all WAL that a stopped primary is known to have. The LSN alone does not
- * show this, because an earlier timeline can extend beyond the point where the primary's forked off.
+ * Whether the candidate has all WAL that a stopped primary is known to have. Returns `unknown`
+ * if their timelines differ, because either can extend beyond the point where they forked.
  */
 export const hasReceivedAllWal = (
   { server, receivedLsn }: FailoverCandidate,
-  { timeline, endLsn }: ControlData,
+  control: ControlData,
+  unknown: boolean,
 ): boolean =>
-  (server.asStandby?.timeline ?? timeline) >= timeline && compareLsn(receivedLsn, endLsn) >= 0;
+  hasReached(
+    positionAt(server.asStandby ?? control, receivedLsn),
+    positionAt(control, control.endLsn),
+    { diverged: false, unknown },
+  );
 
 /**
  * Whether the old primary reported a clean shutdown during the current role change, and the
@@ -186,7 +231,7 @@ export function hasReceivedCleanShutdown(
   if (report?.postgres.state !== 'stopped' || report.restored !== null) return false;
   if (report.obeys?.rollCall !== state.change?.id) return false;
   const { control } = report.postgres;
-  return control?.clusterState === 'shut down' && hasReceivedAllWal(candidate, control);
+  return control?.clusterState === 'shut down' && hasReceivedAllWal(candidate, control, false);
 }
 
 /**
@@ -197,7 +242,7 @@ export function highestReceivedLsn({ asStandby, spec }: ServerView): Lsn | null 
   if (asStandby === null) return null;
   const { receivedLsn, replayedLsn } = asStandby;
   const isKnown = receivedLsn !== null || hasDelayedReplay(spec);
-  return isKnown ? maxLsn([receivedLsn, replayedLsn]) : null;
+  return isKnown ? along(asStandby).furthest(replayedLsn, receivedLsn) : null;
 }
 
 /**
@@ -323,12 +368,12 @@ function checkStandbyData(
  * because it may have been the only standby with some commits.
  */
 function checkConfirmedWal(server: ServerView, view: ClusterView): PromotionBlocker | null {
-  const { sync, request, change } = view.state;
+  const { sync, request, change, term } = view.state;
   // The report of a standby that is still streaming can be older than the primary's.
   if (change === null && server.asStandby?.receiver?.status === 'streaming') return null;
   const lsn = highestReceivedLsn(server);
   if (lsn === null || sync.guaranteed === null || request?.acceptsLoss === true) return null;
-  const confirmed = findLostConfirmation(getConfirmedLsns(view), server.name, lsn);
+  const confirmed = findLostConfirmation({ term, lsns: getConfirmedLsns(view) }, server.name, lsn);
   return confirmed === null
     ? null
     : persistentBlocker(
@@ -356,46 +401,61 @@ const BEFORE_CUTOVER =
 const BEHIND_SUBSCRIBERS =
   'the standby stopped streaming before the failover, so logical subscribers may be ahead of it and would miss changes if it were promoted';
 
-interface ElectionContext {
-  readonly view: ClusterView;
-  readonly standbys: readonly FailoverCandidate[];
-  readonly knownLsn: Lsn | null;
-}
-
 /** Why promoting this candidate could lose more data than is allowed; null if it is acceptable. */
 function checkDataLoss(
   candidate: FailoverCandidate,
-  { view, standbys, knownLsn }: ElectionContext,
+  standbys: readonly FailoverCandidate[],
+  view: ClusterView,
 ): string | null {
-  const { server, receivedLsn } = candidate;
+  const { server } = candidate;
+  const position = positionOf(candidate);
   const { sync, request } = view.state;
   if (request?.acceptsLoss === true) {
     return request.to === server.name
       ? null
       : `a user requested the promotion of ${request.to} instead`;
   }
-  if (isBeforeCutover(view.state, receivedLsn)) return BEFORE_CUTOVER;
+  if (isBeforeCutover(view.state, position)) return BEFORE_CUTOVER;
   if (hasReceivedCleanShutdown(candidate, view)) return null;
   // Replication counts as asynchronous until a higher durability has taken effect.
   const isAsynchronous = sync.wanted === null || view.spec.replication.synchronous === null;
   if (isAsynchronous && sync.guaranteed === null) {
     return isPossiblyBehindSubscribers(view, server.name)
       ? BEHIND_SUBSCRIBERS
-      : checkLag(receivedLsn, knownLsn, view.spec.failover.lagBytesMax);
+      : checkLag(position, lastKnownPrimaryPosition(view), view.spec.failover.lagBytesMax);
   }
   const quorum = checkFailoverQuorum(
     sync.guaranteed,
     standbys.map((other) => other.server.name),
   );
-  if (!quorum.isMet) return quorum.missing;
-  const furthest = maxLsn(standbys.map((other) => other.receivedLsn));
-  if (furthest === null || compareLsn(receivedLsn, furthest) >= 0) return null;
-  return `the standby is ${formatSize(lagBytes(furthest, receivedLsn))} behind the most advanced standby and may be missing commits`;
+  return quorum.isMet ? checkMostAdvanced(position, standbys, view.state) : quorum.missing;
 }
 
-function checkLag(receivedLsn: Lsn, knownLsn: Lsn | null, bytesMax: number): string | null {
-  if (knownLsn === null) return "the primary's last WAL position is unknown";
-  const behind = lagBytes(knownLsn, receivedLsn);
+/** A standby on another timeline matters only if it may have acknowledged commits. */
+function checkMostAdvanced(
+  position: Position,
+  standbys: readonly FailoverCandidate[],
+  { sync }: ClusterState,
+): string | null {
+  let behind = 0;
+  for (const other of standbys) {
+    const { name } = other.server;
+    const bytes = bytesBehind(position, positionOf(other), { diverged: null, unknown: null });
+    if (bytes !== null) behind = Math.max(behind, bytes);
+    else if (sync.guaranteed?.names.includes(name) === true) {
+      return `the standby is on a different timeline than the synchronous standby ${name} and may be missing commits`;
+    }
+  }
+  if (behind === 0) return null;
+  return `the standby is ${formatSize(behind)} behind the most advanced standby and may be missing commits`;
+}
+
+function checkLag(position: Position, known: Position | null, bytesMax: number): string | null {
+  if (known === null) return "the primary's last WAL position is unknown";
+  const behind = bytesBehind(position, known, { diverged: null, unknown: null });
+  if (behind === null) {
+    return `the standby is on timeline ${position.timeline}, so its lag behind timeline ${known.timeline} is unknown`;
+  }
   if (behind <= bytesMax) return null;
   return `the standby is ${formatSize(behind)} behind the primary, which exceeds failover.maxLag (${formatSize(bytesMax)})`;
 }

@@ -3,7 +3,8 @@
  * `failover.maxLag`. The position is stored instead of a list of lagging standbys. This way, a
  * standby becomes eligible as soon as it catches up, without another write to the state record.
  */
-import { compareLsn, lagBytes, maxLsn, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { along, bytesBehind, type Position, positionAt } from '../postgres/position';
 import { hasDelayedReplay } from '../replication/delayed';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { hasReportGracePeriodElapsed, type ClusterView, type ServerView } from '../situation';
@@ -34,7 +35,7 @@ export function getConfirmedLsns({ situation, state }: ClusterView): ConfirmedLs
   const [stored, observed] = [state.primaryPosition, situation.observation.primaryPosition].map(
     (position) => (position?.term === state.term ? position.confirmed : undefined),
   );
-  return mergeConfirmedLsns(stored ?? {}, observed ?? {});
+  return mergeConfirmedLsns(stored ?? {}, observed ?? {}, state);
 }
 
 /**
@@ -53,7 +54,7 @@ export function findPrimaryPositionToStore(
     const isNew = Object.keys(confirmed).length > 0 && confirmed !== stored?.confirmed;
     return isNew && state.change === null ? { lsn, confirmed } : null;
   }
-  const isNew = stored === undefined || compareLsn(lsn, stored.lsn) > 0;
+  const isNew = stored === undefined || along(stored).compare(lsn, stored.lsn) > 0;
   return isNew && view.servers.some((server) => mayExceedMaxLag(server, lsn, view))
     ? { lsn }
     : null;
@@ -71,17 +72,32 @@ function mayExceedMaxLag(server: ServerView, lsn: Lsn, view: ClusterView): boole
   const { state, spec } = view;
   if (server.name === state.primary || state.volumes[server.name] === undefined) return false;
   if (hasDelayedReplay(server.spec)) return false;
-  // Prefer the standby LSN that the primary reports, because it is sampled at the same time as the
-  // primary's own LSN.
-  const primary = view.primary?.asPrimary;
-  const row = primary?.standbys.find((each) => each.server === server.name);
-  const standbyLsn = maxLsn([row?.flushedLsn, lastReportedLsn(server)]);
-  if (standbyLsn === null) return hasReportGracePeriodElapsed(view);
-  return lagBytes(primary?.lsn ?? lsn, standbyLsn) > spec.failover.lagBytesMax;
+  const lag = measureLag(server, lsn, view);
+  return lag === Infinity ? hasReportGracePeriodElapsed(view) : lag > spec.failover.lagBytesMax;
 }
 
-function lastReportedLsn({ lastReport }: ServerView): Lsn | null {
+/** The lag is infinite if the standby has no known position on the primary's timeline. */
+function measureLag(server: ServerView, lsn: Lsn, view: ClusterView): number {
+  const primary = view.primary?.asPrimary;
+  const end = primary ?? { timeline: view.state.timeline ?? 0, lsn };
+  // Prefer the standby LSN that the primary reports, because it is sampled at the same time as the
+  // primary's own LSN.
+  const flushedLsn = primary?.standbys.find((each) => each.server === server.name)?.flushedLsn;
+  const lags = [
+    flushedLsn == null ? null : positionAt(end, flushedLsn),
+    lastReportedPosition(server),
+  ].map((position) => bytesBehind(position, end, { diverged: Infinity, unknown: Infinity }));
+  return Math.min(...lags);
+}
+
+function lastReportedPosition({ lastReport }: ServerView): Position | null {
   const postgres = lastReport?.postgres;
-  if (postgres?.state === 'standby') return maxLsn([postgres.receivedLsn, postgres.replayedLsn]);
-  return postgres?.state === 'stopped' ? (postgres.control?.endLsn ?? null) : null;
+  if (postgres?.state === 'standby') {
+    return positionAt(
+      postgres,
+      along(postgres).furthest(postgres.replayedLsn, postgres.receivedLsn),
+    );
+  }
+  const control = postgres?.state === 'stopped' ? postgres.control : null;
+  return control === null ? null : positionAt(control, control.endLsn);
 }

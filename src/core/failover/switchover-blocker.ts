@@ -5,7 +5,7 @@ import {
   delayedStandbyPromotionHint,
   describeDelayedStandbyRestriction,
 } from '../replication/delayed';
-import { lagBytes } from '../postgres/lsn';
+import { bytesBehind, positionAt } from '../postgres/position';
 import {
   PROTOCOL_0_2_0,
   type PrimaryReport,
@@ -151,18 +151,19 @@ function transientObstacle(
 /**
  * Measures a standby's replay lag. The primary's row in `pg_stat_replication` was sampled together
  * with its LSN, whereas the standby's own report may be much older. That report is used only if it
- * is further ahead.
+ * is further ahead on the primary's timeline. The lag is infinite if it is unknown.
  */
 export function measureReplayLag(
-  { lsn, standbys }: PrimaryReport,
+  primary: PrimaryReport,
   name: string,
-  { replayedLsn }: StandbyReport,
+  standby: StandbyReport,
 ): { readonly bytes: number; readonly delayMs: number | null } {
-  const row = standbys.find(({ server }) => server === name);
-  return {
-    bytes: Math.min(lagBytes(lsn, replayedLsn), lagBytes(lsn, row?.replayedLsn ?? replayedLsn)),
-    delayMs: row?.replayDelayMs ?? null,
-  };
+  const row = primary.standbys.find(({ server }) => server === name);
+  const lags = [
+    positionAt(standby, standby.replayedLsn),
+    row?.replayedLsn == null ? null : positionAt(primary, row.replayedLsn),
+  ].map((replayed) => bytesBehind(replayed, primary, { diverged: Infinity, unknown: Infinity }));
+  return { bytes: Math.min(...lags), delayMs: row?.replayDelayMs ?? null };
 }
 
 function lagObstacle(
@@ -171,6 +172,9 @@ function lagObstacle(
   { limit, name }: { readonly limit: number; readonly name: string },
 ): SwitchoverBlocker | null {
   const lag = measureReplayLag(primary, name, standby).bytes;
+  if (lag === Infinity) {
+    return { reason: 'TargetLagging', because: `${name} has not reached the primary's timeline` };
+  }
   if (lag > limit) {
     const because = `${name} is ${lag} bytes behind, which exceeds switchover.maxLag (${limit} bytes)`;
     return { reason: 'TargetLagging', because };

@@ -1,5 +1,5 @@
 /** Interprets and updates the import in the state record. `types.ts` describes its phases. */
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { hasReached, type Position, positionAt } from '../postgres/position';
 import { type ClusterState } from '../state';
 import { type Spec } from '../spec/spec';
 import { type RestoreProgress } from '../restore/types';
@@ -10,8 +10,13 @@ export const isClosedForImport = ({ import: task }: ClusterState): boolean =>
   task !== undefined && task.phase !== 'opened' && task.phase !== 'done';
 
 /** Whether a standby on the primary's timeline has not received the whole cutover. */
-export const isBeforeCutover = ({ import: task, timeline }: ClusterState, lsn: Lsn): boolean =>
-  task?.openedAt?.timeline === timeline && compareLsn(lsn, task.openedAt.lsn) < 0;
+export const isBeforeCutover = (
+  { import: task, timeline }: ClusterState,
+  position: Position,
+): boolean =>
+  task?.openedAt?.timeline === timeline &&
+  // A later timeline was started by a server that had passed this check.
+  !hasReached(position, task.openedAt, { diverged: false, unknown: position.timeline > timeline });
 
 /**
  * Explains why restored data must not be opened to clients; null if it may be. The state record of
@@ -21,12 +26,12 @@ export function describeIncompleteImport(
   { import: task }: ClusterState,
   { lsn, hasImportSubscription }: Pick<RestoreProgress, 'lsn' | 'hasImportSubscription'>,
 ): string | null {
-  const cutover = task?.openedAt?.lsn;
+  const cutover = task?.openedAt;
   const isBefore =
     cutover === undefined || lsn === null
       ? hasImportSubscription === true
-      : compareLsn(lsn, cutover) < 0;
-  const position = cutover === undefined ? '' : ` at ${cutover}`;
+      : !hasReached(positionAt(cutover, lsn), cutover, { diverged: false, unknown: false });
+  const position = cutover === undefined ? '' : ` at ${cutover.lsn}`;
   return isBefore
     ? `the recovery target is before the import's cutover${position}, so the data lacks the source's sequence values and still subscribes to the source`
     : null;

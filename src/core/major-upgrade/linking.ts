@@ -1,5 +1,6 @@
 /** Decides which servers link their files in an upgrade, and when they are ready to. */
-import { compareLsn, lagBytes, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { bytesBehind, type Position, positionAt } from '../postgres/position';
 import { hasDelayedReplay } from '../replication/delayed';
 import { type ClusterView, type ServerView } from '../situation';
 import { type MajorUpgradeOrder, type MajorUpgradeReport } from './protocol';
@@ -72,10 +73,9 @@ export function describeIncompleteUndoCopy(view: ClusterView): string | null {
 
 /** Returns why a server could not link its files if the primary stopped now. */
 export function findLinkingDelay(view: ClusterView): string | null {
-  const lsn = view.primary?.asPrimary?.lsn ?? '0/0';
+  const end = view.primary?.asPrimary;
   const behind = listLinkedServers(view).find(
-    ({ asStandby }) =>
-      asStandby !== null && lagBytes(lsn, asStandby.replayedLsn) > MAX_REPLAY_LAG_BYTES,
+    (server) => end != null && isBehind(server, end, MAX_REPLAY_LAG_BYTES),
   );
   return behind === undefined
     ? describeIncompleteUndoCopy(view)
@@ -84,9 +84,15 @@ export function findLinkingDelay(view: ClusterView): string | null {
 
 /** Whether a running standby has yet to replay the primary's shutdown checkpoint. */
 export const isReplayPending = (view: ClusterView, endLsn: Lsn): boolean =>
-  listLinkedServers(view).some(
-    ({ asStandby }) => asStandby !== null && compareLsn(asStandby.replayedLsn, endLsn) < 0,
+  listLinkedServers(view).some((server) =>
+    isBehind(server, { timeline: view.state.timeline ?? 1, lsn: endLsn }, 0),
   );
+
+function isBehind({ asStandby }: ServerView, end: Position, bytesMax: number): boolean {
+  if (asStandby === null) return false;
+  const replayed = positionAt(asStandby, asStandby.replayedLsn);
+  return bytesBehind(replayed, end, { diverged: Infinity, unknown: Infinity }) > bytesMax;
+}
 
 /** Returns null if the standby must be cloned. The standby itself checks how far it has replayed. */
 export function findLinkOrder(

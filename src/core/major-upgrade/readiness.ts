@@ -11,7 +11,8 @@ import {
   type OutdatedObjects,
   type TruncatedNameList,
 } from '../postgres/types';
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { hasReached, positionAt } from '../postgres/position';
 import { pendingRestartParameters } from '../restarts/pending';
 import { isReplicatingAsConfigured } from '../servers/following';
 import { getServerVolumeTag, type ClusterView, type ServerView } from '../situation';
@@ -177,10 +178,13 @@ export function findCollationObstacle(mismatches: readonly CollationMismatch[]):
 export const listCompleteStandbys = (view: ClusterView, endLsn: Lsn): readonly string[] =>
   listCurrentStandbys(view)
     .filter(({ asStandby, report }) => {
-      const lsn = asStandby?.receivedLsn ?? null;
-      const isOnTimeline = asStandby?.timeline === view.state.timeline;
-      const isIntact = isOnTimeline && report?.strayLsn === undefined;
-      return isIntact && lsn !== null && compareLsn(lsn, endLsn) >= 0;
+      if (asStandby?.receivedLsn == null || report?.strayLsn !== undefined) return false;
+      const { timeline } = view.state;
+      const end = timeline === null ? null : { timeline, lsn: endLsn };
+      return hasReached(positionAt(asStandby, asStandby.receivedLsn), end, {
+        diverged: false,
+        unknown: false,
+      });
     })
     .map(({ name }) => name);
 
@@ -191,7 +195,8 @@ export function hasAllOldData(
 ): boolean {
   const reachesEnd = (own: WalPosition | null): boolean =>
     end === undefined ||
-    (own !== null && (own.timeline - end.timeline || compareLsn(own.lsn, end.lsn)) >= 0);
+    (own !== null &&
+      hasReached(own, end, { diverged: false, unknown: own.timeline > end.timeline }));
   const { majorUpgrade, protocol = 1 } = server.report ?? {};
   const kept = majorUpgrade?.kept;
   if (kept !== undefined) {

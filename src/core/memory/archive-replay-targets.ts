@@ -3,7 +3,8 @@
  * the latest archived LSN as a target, and gets a new target when it reaches that LSN. An old
  * target therefore indicates a stuck standby, regardless of how much WAL is being written.
  */
-import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { hasReached, positionAt, type WalSource } from '../postgres/position';
 import { type Report, type StandbyReport } from '../protocol';
 import { omitKey } from './streams';
 import { parseWalFileName } from '../archive/wal-files';
@@ -33,27 +34,27 @@ export function updateArchiveReplayTargets(
   report: Report,
   nowMs: number,
 ): ArchiveReplayTargets {
-  const { server, postgres, archive, restored } = report;
+  const { server, postgres, restored } = report;
   if (restored !== null) return before;
-  if (postgres.state === 'primary') {
-    const { file = '', endLsn = null } = archive?.last ?? {};
-    const next = recordArchivedLsn(before, `${server} ${postgres.timeline}`, endLsn, server);
-    const isLatest = endLsn !== null && endLsn === next.archivedLsn;
-    return isLatest ? { ...next, archivedTimeline: parseWalFileName(file)?.timeline } : next;
-  }
+  if (postgres.state === 'primary') return recordArchivedLsn(before, postgres, report);
   if (postgres.state !== 'standby') return before;
   const goal = before.goals[server];
-  if (goal !== undefined && !hasReached(postgres, goal)) return before;
+  if (goal !== undefined && !hasReplayed(postgres, goal)) return before;
   if (before.archivedLsn === null) return { ...before, goals: omitKey(before.goals, server) };
   const next = { lsn: before.archivedLsn, timeline: before.archivedTimeline, sinceMs: nowMs };
   return { ...before, goals: { ...before.goals, [server]: next } };
 }
 
 /** A higher LSN on an earlier timeline belongs to a discarded history. */
-const hasReached = (standby: StandbyReport, { lsn, timeline = 0 }: ReplayTarget): boolean =>
-  compareLsn(standby.replayedLsn, lsn) >= 0 &&
+function hasReplayed(standby: StandbyReport, { lsn, timeline = 0 }: ReplayTarget): boolean {
   // A standby that cannot be queried learns its timeline only at a restartpoint.
-  (standby.timeline >= timeline || standby.isWarm === true);
+  const isOnPath = standby.timeline >= timeline || standby.isWarm === true;
+  const target = isOnPath ? positionAt(standby, lsn) : { timeline, lsn };
+  return hasReached(positionAt(standby, standby.replayedLsn), target, {
+    diverged: false,
+    unknown: false,
+  });
+}
 
 /**
  * Records the latest archived LSN. Replay targets are reset when the primary changes, because WAL
@@ -61,15 +62,17 @@ const hasReached = (standby: StandbyReport, { lsn, timeline = 0 }: ReplayTarget)
  */
 function recordArchivedLsn(
   before: ArchiveReplayTargets,
-  primary: string,
-  archivedLsn: Lsn | null,
-  server: string,
+  postgres: WalSource,
+  { server, archive }: Report,
 ): ArchiveReplayTargets {
+  const primary = `${server} ${postgres.timeline}`;
+
   const known = primary === before.primary ? before : EMPTY_ARCHIVE_REPLAY_TARGETS;
-  return {
-    ...known,
-    primary,
-    archivedLsn: maxLsn([known.archivedLsn, archivedLsn]),
-    goals: omitKey(known.goals, server),
-  };
+  const next = { ...known, primary, goals: omitKey(known.goals, server) };
+  const { file = '', endLsn } = archive?.last ?? {};
+  if (endLsn === undefined) return next;
+  const previous = known.archivedLsn === null ? null : positionAt(postgres, known.archivedLsn);
+  return hasReached(positionAt(postgres, endLsn), previous, { diverged: true, unknown: true })
+    ? { ...next, archivedLsn: endLsn, archivedTimeline: parseWalFileName(file)?.timeline }
+    : next;
 }

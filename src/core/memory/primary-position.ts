@@ -2,7 +2,8 @@
  * Tracks the highest LSN that the primary has reached in the current term. The latest report is not
  * sufficient, because a crashed primary reports only its last checkpoint.
  */
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { along } from '../postgres/position';
 import { type Report } from '../protocol';
 import { type ClusterState, type PrimaryPosition } from '../state';
 import { mergeConfirmedLsns, readConfirmedLsns } from '../replication/confirmed';
@@ -18,9 +19,9 @@ export function advancePrimaryPosition(
   const earlier = known.confirmed ?? {};
   const confirmed =
     report.postgres.state === 'primary'
-      ? mergeConfirmedLsns(earlier, readConfirmedLsns(report.postgres))
+      ? mergeConfirmedLsns(earlier, readConfirmedLsns(report.postgres), known)
       : earlier;
-  const advanced = compareLsn(known.lsn, lsn) >= 0 ? known : { ...known, lsn };
+  const advanced = along(known).compare(known.lsn, lsn) >= 0 ? known : { ...known, lsn };
   return confirmed === earlier ? advanced : { ...advanced, confirmed };
 }
 

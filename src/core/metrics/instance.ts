@@ -1,5 +1,5 @@
 /** The instance manager's own metrics, which are available even if no operator is reachable. */
-import { type Lsn, lsnToBytes } from '../postgres/lsn';
+import { locateLsn, type Lsn } from '../postgres/lsn';
 import { type PostgresReport, type Report } from '../protocol';
 import {
   counter,
@@ -149,4 +149,5 @@ function extractRunningState(postgres: PostgresReport): RunningState {
   }
 }
 
-const bytesOf = (lsn: Lsn | null): number | null => (lsn === null ? null : Number(lsnToBytes(lsn)));
+const bytesOf = (lsn: Lsn | null): number | null =>
+  lsn === null ? null : locateLsn(lsn, 1).number;

@@ -75,6 +75,13 @@ export function bytesBehind<const T>(
 export const byTimelineThenLsn = (a: Position, b: Position): number =>
   a.timeline - b.timeline || compareLsn(a.lsn, b.lsn);
 
+/** The last position in the order of `byTimelineThenLsn`. */
+export const latestPosition = (first: Position, ...others: readonly Position[]): Position =>
+  others.reduce((latest, each) => (byTimelineThenLsn(each, latest) > 0 ? each : latest), first);
+
+/** Identifies one history. The primary of a term writes only one. */
+export type HistoryOwner = WalSource | { readonly term: number };
+
 /** Arithmetic on the LSNs of one history. */
 export interface HistoryArithmetic {
   /** Returns `a` minus `b` in bytes. */
@@ -105,8 +112,7 @@ const ARITHMETIC: HistoryArithmetic = {
  * or the primary of one term. Only the linter uses the source. It rejects an LSN that is taken from
  * any other object, which must be compared as a position.
  */
-export const along = (_source: WalSource | { readonly term: number }): HistoryArithmetic =>
-  ARITHMETIC;
+export const along = (_source: HistoryOwner): HistoryArithmetic => ARITHMETIC;
 
 /**
  * Returns `to` minus `from` in bytes, for two fields of a sample that names no timeline, such as a
@@ -120,6 +126,10 @@ export function spanOf<K extends string>(
   const [fromLsn, toLsn] = [sample[from], sample[to]];
   return fromLsn == null || toLsn == null ? null : subtract(toLsn, fromLsn);
 }
+
+/** Whether an LSN differs between two samples of one process. This detects stalls. */
+export const hasMoved = <T>(before: T, now: T, field: keyof T): boolean =>
+  before[field] !== now[field];
 
 const subtract = (a: Lsn, b: Lsn): number => (a === b ? 0 : Number(lsnToBytes(a) - lsnToBytes(b)));
 

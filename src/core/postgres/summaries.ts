@@ -6,7 +6,8 @@
  * summarizer sleeps for up to 30 s, and a stuck summarizer prevents all later WAL from being
  * removed. pgswarm therefore wakes the summarizer before a promotion, and disables it if it lags.
  */
-import { lagBytes, type Lsn } from './lsn';
+import { type Lsn } from './lsn';
+import { hasMoved, spanOf } from './position';
 
 /** A sample of the summarizer's state. `pid` and `readLsn` are null if it is not running. */
 export interface WalSummarizerState {
@@ -34,14 +35,9 @@ const LAG_TOLERANCE_BYTES = 64 * 1024;
 /**
  * Whether the summarizer is close enough to the end of the WAL that it will not delay a promotion.
  */
-export function isSummarizerCaughtUp({
-  pid,
-  hasFailed,
-  readLsn,
-  walLsn,
-}: WalSummarizerState): boolean {
-  if (hasFailed) return false;
-  return pid !== null && readLsn !== null && lagBytes(walLsn, readLsn) <= LAG_TOLERANCE_BYTES;
+export function isSummarizerCaughtUp(state: WalSummarizerState): boolean {
+  if (state.hasFailed || state.pid === null) return false;
+  return (spanOf(state, 'readLsn', 'walLsn') ?? Infinity) <= LAG_TOLERANCE_BYTES;
 }
 
 /** Whether a lagging or failing summarizer made no progress between two wakeups. */
@@ -51,7 +47,7 @@ export function isSummarizerStuck(before: WalSummarizerState, now: WalSummarizer
     now.isOn &&
     !isSummarizerCaughtUp(before) &&
     !isSummarizerCaughtUp(now) &&
-    before.readLsn === now.readLsn
+    !hasMoved(before, now, 'readLsn')
   );
 }
 

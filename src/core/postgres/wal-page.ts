@@ -6,10 +6,11 @@
  * valid addresses. A walreceiver overwrites only the bytes it receives, so records of the abandoned
  * timeline remain in the rest of the page. The next recovery would mistake them for the upstream's.
  */
-import { formatLsn, lsnToBytes, type Lsn } from './lsn';
+import { advanceLsn, formatLsn, locateLsn, type Lsn } from './lsn';
+import { along } from './position';
 import { WAL_LONG_PAGE_HEADER, WAL_PAGE_BYTES, WAL_PAGE_HEADER } from './wal-layout';
 
-const SEGMENT_BYTES_MIN = 1024n ** 2n;
+const SEGMENT_BYTES_MIN = 1024 ** 2;
 
 /**
  * If an end LSN points just past a page header, moves it back to the start of the page. A backup
@@ -17,10 +18,9 @@ const SEGMENT_BYTES_MIN = 1024n ** 2n;
  * leftover data from the previous page as a record and reports valid WAL as corrupt.
  */
 export function trimTrailingPageHeader(lsn: Lsn): Lsn {
-  const position = lsnToBytes(lsn);
-  const [long, short] = [BigInt(WAL_LONG_PAGE_HEADER.bytes), BigInt(WAL_PAGE_HEADER.bytes)];
-  if (position % SEGMENT_BYTES_MIN === long) return formatLsn(position - long);
-  return position % BigInt(WAL_PAGE_BYTES) === short ? formatLsn(position - short) : lsn;
+  const [long, short] = [WAL_LONG_PAGE_HEADER.bytes, WAL_PAGE_HEADER.bytes];
+  if (locateLsn(lsn, SEGMENT_BYTES_MIN).offset === long) return advanceLsn(lsn, -long);
+  return locateLsn(lsn, WAL_PAGE_BYTES).offset === short ? advanceLsn(lsn, -short) : lsn;
 }
 
 /** Fields of `XLogPageHeaderData` (access/xlog_internal.h). */
@@ -39,16 +39,19 @@ export type WalPageOrigin = 'own' | 'left over' | 'empty';
 export function classifyWalPage(
   page: WalPageHeader,
   address: bigint,
-  { timeline, sinceLsn }: { readonly timeline: number; readonly sinceLsn: Lsn },
+  owner: { readonly timeline: number; readonly sinceLsn: Lsn },
 ): WalPageOrigin {
   if (page.address !== address) return 'empty';
   // If a timeline starts mid-page, that page's header names the previous timeline.
-  const isOwn = page.timeline === timeline || address < lsnToBytes(sinceLsn);
+  const isOwn =
+    page.timeline === owner.timeline ||
+    along(owner).compare(formatLsn(address), owner.sinceLsn) < 0;
   return isOwn ? 'own' : 'left over';
 }
 
 /** A byte range of a server's WAL. */
 export interface WalChunk {
+  readonly timeline: number;
   readonly startLsn: Lsn;
   readonly bytes: Uint8Array;
 }
@@ -71,8 +74,7 @@ export interface UpstreamWalBytes {
  * on that timeline. WAL beyond the upstream's timeline switch is handled in `timelines.ts`.
  */
 export function findWalDivergence(own: WalChunk, upstream: UpstreamWalBytes): Lsn | null {
-  const start = lsnToBytes(own.startLsn);
-  const lengthTo = (lsn: Lsn): number => Math.max(0, Number(lsnToBytes(lsn) - start));
+  const lengthTo = (lsn: Lsn): number => along(own).bytesBetween(own.startLsn, lsn);
   const left = upstream.leftAtLsn === null ? Infinity : lengthTo(upstream.leftAtLsn);
   const bytes = own.bytes.subarray(0, Math.min(own.bytes.length, left));
   const written = lengthTo(upstream.endLsn);
@@ -81,5 +83,5 @@ export function findWalDivergence(own: WalChunk, upstream: UpstreamWalBytes): Ls
   );
   // Trailing zeros only mean that the WAL has not been received yet.
   const isWritten = at >= 0 && bytes.subarray(at).some((byte) => byte !== 0);
-  return isWritten ? formatLsn(start + BigInt(at)) : null;
+  return isWritten ? advanceLsn(own.startLsn, at) : null;
 }

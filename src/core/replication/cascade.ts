@@ -10,7 +10,8 @@
  * suspended entirely if it would leave too few standbys for synchronous replication.
  */
 import { backoffMs } from '../backoff';
-import { lagBytes, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { bytesBehind, positionAt } from '../postgres/position';
 import { RECONNECT_TIMEOUT_MS, type UpstreamConnection } from '../memory/upstream-connections';
 import { PROTOCOL_0_2_0 } from '../protocol';
 import {
@@ -256,7 +257,9 @@ function checkUpstreamPosition(
     return `${name} is on an earlier timeline than the primary`;
   }
   if (present === null) return null;
-  const lag = lagBytes(present.lsn, asStandby.receivedLsn ?? asStandby.replayedLsn);
+  const received = positionAt(asStandby, asStandby.receivedLsn ?? asStandby.replayedLsn);
+  const lag = bytesBehind(received, present, { diverged: null, unknown: null });
+  if (lag === null) return `${name} is on a different timeline than the primary`;
   return lag > (isCurrentUpstream ? MAX_UPSTREAM_LAG_BYTES : CLOSE_BYTES)
     ? `${name} is far behind the primary`
     : null;

@@ -1,5 +1,5 @@
 /** The replay lag shown in the status, the metrics and the web UI. */
-import { compareLsn, lagBytes } from '../postgres/lsn';
+import { comparePositions, positionAt } from '../postgres/position';
 import { type ClusterView, type ServerView } from '../situation';
 import { isReceivingWal } from './cascade';
 
@@ -13,10 +13,10 @@ export function replayLagBytes(server: ServerView, view: ClusterView): number | 
   const { asStandby: standby } = server;
   const primary = view.primary?.asPrimary ?? null;
   if (primary === null || standby === null) return null;
-  const mayHaveDiverged =
-    standby.systemIdentifier !== primary.systemIdentifier ||
-    standby.timeline !== primary.timeline ||
-    compareLsn(standby.replayedLsn, primary.lsn) > 0;
-  if (mayHaveDiverged && !isReceivingWal(server, view)) return null;
-  return lagBytes(primary.lsn, standby.replayedLsn);
+  const isFollowing = isReceivingWal(server, view);
+  const replayed = positionAt(isFollowing ? primary : standby, standby.replayedLsn);
+  const bytes = comparePositions(primary, replayed, { diverged: null, unknown: null });
+  if (bytes === null) return null;
+  if (isFollowing) return Math.max(0, bytes);
+  return bytes < 0 || standby.systemIdentifier !== primary.systemIdentifier ? null : bytes;
 }

@@ -1,5 +1,6 @@
 /** A standby's replication status, as shown by `pg_stat_replication` on its upstream. */
-import { lagBytes, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { bytesBehind, type Position, positionAt, type WalSource } from '../postgres/position';
 import { type StreamingStandby } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
 
@@ -38,24 +39,29 @@ export function buildReplicationStatus(
   { name }: Pick<ServerView, 'name'>,
 ): ReplicationStatus | null {
   const [connection] = servers.flatMap(({ name: from, asPrimary, asStandby }) => {
-    const { standbys = [] } = asPrimary ?? asStandby ?? {};
-    const standby = standbys.find(({ server }) => server === name);
-    if (standby === undefined) return [];
-    const end = (asPrimary ?? primary?.asPrimary)?.lsn ?? asStandby?.receivedLsn ?? null;
-    return [{ from, standby, end }];
+    const upstream = asPrimary ?? asStandby;
+    const standby = upstream?.standbys?.find(({ server }) => server === name);
+    if (upstream === null || standby === undefined) return [];
+    const received =
+      asStandby?.receivedLsn == null ? null : positionAt(asStandby, asStandby.receivedLsn);
+    return [{ from, standby, upstream, end: asPrimary ?? primary?.asPrimary ?? received }];
   });
   if (connection === undefined) return null;
-  const { from, standby, end } = connection;
+  const { from, standby, upstream, end } = connection;
   const { state, syncState } = standby;
   return {
     from,
     state,
     ...(syncState === undefined ? {} : { synchronous: syncState }),
-    positions: end === null ? {} : positionsOf(standby, end),
+    positions: positionsOf(standby, upstream, end),
   };
 }
 
-function positionsOf(standby: StreamingStandby, end: Lsn): ReplicationStatus['positions'] {
+function positionsOf(
+  standby: StreamingStandby,
+  upstream: WalSource,
+  end: Position | null,
+): ReplicationStatus['positions'] {
   const { sentLsn, writtenLsn, flushedLsn, replayedLsn } = standby;
   const { writeDelayMs, flushDelayMs, replayDelayMs } = standby;
   const all: readonly [ReplicationStage, Lsn | null | undefined, number | null | undefined][] = [
@@ -65,10 +71,15 @@ function positionsOf(standby: StreamingStandby, end: Lsn): ReplicationStatus['po
     ['replayed', replayedLsn, replayDelayMs],
   ];
   return Object.fromEntries(
-    all.flatMap(([name, lsn, delayMs]) =>
-      lsn == null
+    all.flatMap(([name, lsn, delayMs]) => {
+      if (lsn == null) return [];
+      const behindBytes = bytesBehind(positionAt(upstream, lsn), end, {
+        diverged: null,
+        unknown: null,
+      });
+      return behindBytes === null
         ? []
-        : [[name, { lsn, behindBytes: lagBytes(end, lsn), delayMs: delayMs ?? null }] as const],
-    ),
+        : [[name, { lsn, behindBytes, delayMs: delayMs ?? null }] as const];
+    }),
   );
 }

@@ -26,7 +26,7 @@ import {
 } from '../postgres/contents';
 import { isSlotSyncEnabled, FAILOVER_SLOTS_MIN_VERSION } from '../postgres/logical-slots';
 import { type LogicalSlotReport } from '../postgres/types';
-import { compareLsn } from '../postgres/lsn';
+import { hasReached, type Position } from '../postgres/position';
 import { userParameters } from '../postgres/settings';
 import { PROTOCOL_0_2_0, type AssignedTask } from '../protocol';
 import { isInReconnectGracePeriod, syncStateForNewPrimary } from './sync-candidates';
@@ -150,13 +150,19 @@ const isFormerPrimarySlot = (own: LogicalSlotReport, present: LogicalSlotReport)
 
 /**
  * Whether a former primary's slot has fallen behind the same slot on the current primary. A slot
- * that has not fallen behind is equivalent to a synchronized copy.
+ * that has not fallen behind is equivalent to a synchronized copy. Both slots lie in the current
+ * term's history, because a rewind or a reclone removes the slots of a server that has diverged.
  */
-const isOutdated = (own: LogicalSlotReport, present: LogicalSlotReport): boolean =>
-  isFormerPrimarySlot(own, present) &&
-  own.confirmedLsn !== null &&
-  present.confirmedLsn !== null &&
-  compareLsn(own.confirmedLsn, present.confirmedLsn) < 0;
+function isOutdated(
+  own: LogicalSlotReport,
+  present: LogicalSlotReport,
+  { state }: ClusterView,
+): boolean {
+  if (!isFormerPrimarySlot(own, present)) return false;
+  const confirmed = ({ confirmedLsn: lsn }: LogicalSlotReport): Position | null =>
+    lsn === null ? null : { timeline: state.timeline ?? 0, lsn };
+  return !hasReached(confirmed(own), confirmed(present), { diverged: false, unknown: true });
+}
 
 /**
  * The leftover logical slots that a former primary should drop now that it is a standby. PostgreSQL
@@ -173,7 +179,7 @@ export function findOutdatedLogicalSlots(
   const isAnyMissing = present.some((slot) => !standbySlots.some(({ name }) => name === slot.name));
   const shouldDrop = isAnyMissing ? isFormerPrimarySlot : isOutdated;
   const names = standbySlots
-    .filter((own) => present.some((slot) => shouldDrop(own, slot)))
+    .filter((own) => present.some((slot) => shouldDrop(own, slot, view)))
     .map(({ name }) => name);
   return names.length === 0 ? {} : { outdatedSlots: names };
 }
@@ -186,10 +192,13 @@ export const isSlotCreatedOnPrimary = ({ primary }: ClusterView, slot: string): 
   slotsOf(primary).some((each) => each.name === slot && isUsableFailoverSlot(each) && !each.synced);
 
 /** Whether the slot's subscriber could resume from `server`. */
-const hasCopy = (server: ServerView, slot: LogicalSlotReport): boolean =>
+const hasCopy = (server: ServerView, slot: LogicalSlotReport, view: ClusterView): boolean =>
   slotsOf(server).some(
     (own) =>
-      own.name === slot.name && own.usable && (own.synced || slot.synced) && !isOutdated(own, slot),
+      own.name === slot.name &&
+      own.usable &&
+      (own.synced || slot.synced) &&
+      !isOutdated(own, slot, view),
   );
 
 /**
@@ -214,12 +223,12 @@ export function listSlotsPendingSync(view: ClusterView): readonly string[] {
     return [];
   }
   return slotsOf(view.primary)
-    .filter((slot) => isUsableFailoverSlot(slot) && slot.active && !hasCopy(target, slot))
+    .filter((slot) => isUsableFailoverSlot(slot) && slot.active && !hasCopy(target, slot, view))
     .map(({ name }) => name);
 }
 
 const slotsMissingOn = (view: ClusterView, target: ServerView): readonly LogicalSlotReport[] =>
-  slotsOf(view.primary).filter((slot) => slot.usable && !hasCopy(target, slot));
+  slotsOf(view.primary).filter((slot) => slot.usable && !hasCopy(target, slot, view));
 
 /** The number of failover slots that would be lost by promoting `server`. */
 export const countMissingFailoverSlots = (view: ClusterView, server: ServerView): number =>
@@ -243,7 +252,7 @@ export function findUnsynchronizedSlots(view: ClusterView): {
     .filter(isUsableFailoverSlot)
     .map((slot) => ({
       name: slot.name,
-      missingOn: standbys.filter((each) => !hasCopy(each, slot)).map(({ name }) => name),
+      missingOn: standbys.filter((each) => !hasCopy(each, slot, view)).map(({ name }) => name),
     }))
     .filter(({ missingOn }) => missingOn.length > 0);
   return unsafeSlots.length === 0 ? {} : { unsafeSlots };

@@ -1,7 +1,7 @@
 /** Determines which standbys are eligible to be synchronous. */
 import { failoverPriority } from '../failover/priority';
 import { hasDelayedReplay } from './delayed';
-import { lagBytes } from '../postgres/lsn';
+import { along } from '../postgres/position';
 import { type PrimaryReport } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
 import { type SyncReplicationState } from '../state';
@@ -77,7 +77,7 @@ export function toSyncCandidate(
     isCaughtUp:
       primary !== null &&
       row?.flushedLsn != null &&
-      lagBytes(primary.lsn, row.flushedLsn) < SYNC_CANDIDATE_MAX_LAG_BYTES,
+      along(primary).bytesBetween(row.flushedLsn, primary.lsn) < SYNC_CANDIDATE_MAX_LAG_BYTES,
     isRunning: isWorkingStandby(server),
   };
 }

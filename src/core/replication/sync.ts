@@ -23,7 +23,7 @@
  * members of A ∪ B, even if one set implies the other. During a change from `pg2 and pg3` to `pg2`,
  * PostgreSQL 15 was observed to acknowledge a commit that only pg3 had.
  */
-import { compareLsn } from '../postgres/lsn';
+import { hasReached, positionAt } from '../postgres/position';
 import { type ClusterObservation } from '../observation';
 import { type PrimaryReport, type Report, type SyncStandbySet } from '../protocol';
 import { type SyncReplicationSpec } from '../spec/spec';
@@ -261,7 +261,7 @@ export type SyncStep =
 /** The relevant fields of the primary's report. They must come from a single observation. */
 export type SyncObservation = Pick<
   PrimaryReport,
-  'syncNames' | 'isSyncInForce' | 'lsn' | 'standbys'
+  'syncNames' | 'isSyncInForce' | 'timeline' | 'lsn' | 'standbys'
 >;
 
 /**
@@ -284,6 +284,7 @@ export function nextSyncStep(
       ? { kind: 'barrier', next: { ...sync, barrier: observed.lsn } }
       : { kind: 'await-reload' };
   }
+
   const behind = wanted.names.filter(
     (name) =>
       !observed.standbys.some(
@@ -291,7 +292,11 @@ export function nextSyncStep(
           server === name &&
           state === 'streaming' &&
           flushedLsn !== null &&
-          compareLsn(flushedLsn, barrier) >= 0,
+          // The barrier is a position of this primary, because every term starts without one.
+          hasReached(positionAt(observed, flushedLsn), positionAt(observed, barrier), {
+            diverged: false,
+            unknown: false,
+          }),
       ),
   );
   return wanted.names.length - behind.length >= wanted.number

@@ -140,7 +140,9 @@ function shouldKeepOldPrimary(found: Election, view: ClusterView): boolean {
   if (best !== undefined) {
     // After a crash, `endLsn` is only a lower bound, and a standby has no WAL that its primary lacks.
     if (describeCandidateDamage(found, view) !== null) return true;
-    return found.change.cause !== 'unusable' && !hasReceivedAllWal(best, control);
+    // Reinstating the old primary would discard a later timeline.
+    const isLater = (best.server.asStandby?.timeline ?? 0) > control.timeline;
+    return found.change.cause !== 'unusable' && !hasReceivedAllWal(best, control, isLater);
   }
   // Limit the wait, because a standby that seems only temporarily ineligible may never become
   // eligible. For example, it may be waiting for the old primary to start.

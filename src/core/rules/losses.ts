@@ -144,7 +144,7 @@ function withoutBrokenGuarantee(
 ): ClusterState {
   const confirmed = report?.ledger?.confirmed;
   if (confirmed?.term !== term || state.synchronousTerms === undefined) return state;
-  if (findLostConfirmation(confirmed.lsns, state.primary ?? '', fromLsn) === null) return state;
+  if (findLostConfirmation(confirmed, state.primary ?? '', fromLsn) === null) return state;
   return { ...state, synchronousTerms: state.synchronousTerms.filter((each) => each !== term) };
 }
 

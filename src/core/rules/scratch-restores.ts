@@ -1,7 +1,7 @@
 /** Rules that run restore drills and previews, and report the result of the last drill. */
 import { nextBackupId } from '../backup/names';
 import { type BackupSummary } from '../backup/types';
-import { compareLsn } from '../postgres/lsn';
+import { hasReached, positionAt } from '../postgres/position';
 import { PROTOCOL_0_2_0 } from '../protocol';
 import {
   describeScratchRestore,
@@ -153,7 +153,12 @@ const supportsOffSiteDrills = ({ report }: ServerView): boolean =>
  */
 function isBefore({ wal, stoppedAt }: BackupSummary, point: RestorePoint): boolean {
   if (point.kind === 'time') return Date.parse(stoppedAt) <= Date.parse(point.time);
-  return point.kind !== 'lsn' || wal === null || compareLsn(wal.stopLsn, point.lsn) <= 0;
+  if (point.kind !== 'lsn' || wal === null) return true;
+  // Only the server knows whether the target's history includes the backup.
+  return hasReached(positionAt(wal, point.lsn), positionAt(wal, wal.stopLsn), {
+    diverged: false,
+    unknown: true,
+  });
 }
 
 const NOTHING_RESTORED = { backup: null, restoredTo: null, durations: ZERO_RESTORE_DURATIONS };

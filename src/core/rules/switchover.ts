@@ -10,7 +10,8 @@
  */
 import { hasDelayedReplay } from '../replication/delayed';
 import { listSlotsPendingSync, formatMissingSlotsWarning } from '../replication/subscribers';
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { hasReached, type Position, positionAt } from '../postgres/position';
 import {
   usesSharedStorage,
   findSharedStorageTakeoverBlocker,
@@ -46,20 +47,21 @@ const MAX_REPLAY_DELAY_BEFORE_SHUTDOWN_MS = 500;
  */
 export const CHECKPOINT_TIMEOUT_MS = 5 * 60_000;
 
-/** Returns the old primary's final LSN if it has shut down cleanly, and null otherwise. */
-function endOfWal({ from, change }: ActiveRoleChange): Lsn | null {
+/** Returns the old primary's final position if it has shut down cleanly, and null otherwise. */
+function endOfWal({ from, change }: ActiveRoleChange): Position | null {
   const control = findConfirmedShutdownReport(from, change)?.control;
-  return control?.clusterState === 'shut down' ? control.endLsn : null;
+  return control?.clusterState === 'shut down' ? positionAt(control, control.endLsn) : null;
 }
 
-function hasReplayedTo(server: ServerView | null, lsn: Lsn, view: ClusterView): boolean {
+function hasReplayedTo(server: ServerView | null, end: Position, view: ClusterView): boolean {
   if (usesSharedStorage(view)) {
     return server !== null && findSharedStorageTakeoverBlocker(server, view) === null;
   }
   const standby = server?.asStandby;
   // The target must have replayed the WAL, not just received it, because blocked replay would stall
   // the promotion indefinitely.
-  return standby !== null && standby !== undefined && compareLsn(standby.replayedLsn, lsn) >= 0;
+  const replayed = standby == null ? null : positionAt(standby, standby.replayedLsn);
+  return hasReached(replayed, end, { diverged: false, unknown: false });
 }
 
 /**
@@ -95,9 +97,9 @@ export const switchoverRules: readonly Rule[] = [
       "Promotes the target and starts a new term once the old primary has shut down cleanly and the target has replayed all of the old primary's WAL.",
     when: (view) => {
       const found = findRoleChangeInPhase(view, 'stopping');
-      const lsn = found === null ? null : endOfWal(found);
-      if (found === null || lsn === null || hasTargetBecomeDelayed(found)) return null;
-      return hasReplayedTo(found.to, lsn, view) ? { ...found, lsn } : null;
+      const end = found === null ? null : endOfWal(found);
+      if (found === null || end === null || hasTargetBecomeDelayed(found)) return null;
+      return hasReplayedTo(found.to, end, view) ? { ...found, lsn: end.lsn } : null;
     },
     because: ({ change, lsn }) =>
       `${change.from} has stopped at ${lsn} and ${change.to} has replayed all of its WAL`,

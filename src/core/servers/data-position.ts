@@ -1,5 +1,6 @@
 /** Determines which server has the newest data without relying on the state record. */
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { along, byTimelineThenLsn } from '../postgres/position';
 import { type ServerView } from '../situation';
 
 /**
@@ -30,7 +31,8 @@ export function getDataPosition({ report }: ServerView): DataPosition | null {
   }
   if (postgres?.state === 'standby') {
     const { timeline, replayedLsn, receivedLsn } = postgres;
-    return { timeline, lsn: furthest(replayedLsn, receivedLsn), isOpen: false, wasPrimary: false };
+    const lsn = along(postgres).furthest(replayedLsn, receivedLsn);
+    return { timeline, lsn, isOpen: false, wasPrimary: false };
   }
   return postgres?.state === 'primary'
     ? { timeline: postgres.timeline, lsn: postgres.lsn, isOpen: false, wasPrimary: true }
@@ -44,14 +46,12 @@ export const isWalEndReportPending = ({ report }: ServerView): boolean =>
   report.walEndLsn === undefined &&
   report.problem === null;
 
-const furthest = (a: Lsn, b: Lsn | null): Lsn => (b !== null && compareLsn(b, a) > 0 ? b : a);
-
 export function isPositionAhead(a: DataPosition, b: DataPosition): boolean {
   if (a.timeline !== b.timeline) return a.timeline > b.timeline;
   // Compare terms, because two primaries can choose the same timeline ID if the first one failed
   // right after its promotion.
   if (a.term !== undefined && b.term !== undefined && a.term !== b.term) return a.term > b.term;
-  return !b.isOpen && (a.isOpen || compareLsn(a.lsn, b.lsn) > 0);
+  return !b.isOpen && (a.isOpen || byTimelineThenLsn(a, b) > 0);
 }
 
 export const describeDataPosition = ({ timeline, lsn, isOpen }: DataPosition): string =>

@@ -1,7 +1,7 @@
 /** State transitions that update the data loss records and their summary in `lastChange`. */
 import { summarizeDataLossForTerms } from '../failover/data-loss';
 import { type LosslessFailoverProof } from '../failover/loss-proof';
-import { lagBytes } from '../postgres/lsn';
+import { spanOf } from '../postgres/position';
 import { type WalDivergence } from '../protocol';
 import { MAX_DATA_LOSS_RECORDS, type ClusterState, type DataLoss } from '../state';
 import { formatCount } from '../plural';
@@ -44,8 +44,8 @@ export function recordDataLossAssessment(
     return { ...next, synchronousTerms: [...synchronousTerms, term].slice(-MAX_DATA_LOSS_RECORDS) };
   }
   if (proof !== null) return next;
-  const { from: server, knownLsn, shutdownLsn } = change;
-  const bytes = knownLsn === null || shutdownLsn === null ? 0 : lagBytes(knownLsn, shutdownLsn);
+  const { from: server } = change;
+  const bytes = spanOf(change, 'shutdownLsn', 'knownLsn') ?? 0;
   const loss = { term, server, at, estimatedBytes: bytes > 0 ? bytes : null, measured: null };
   return addAffectedSubscriptions(
     setDataLossRecords(next, [...state.losses, loss]),

@@ -9,7 +9,7 @@ import {
 } from '../../adapters/postgres/tablespaces';
 import { type BackupWalRange } from '../../core/backup/types';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { compareLsn } from '../../core/postgres/lsn';
+import { along } from '../../core/postgres/position';
 import { trimTrailingPageHeader } from '../../core/postgres/wal-page';
 import { createTarExtractor } from './extract-tar';
 import { summarizeProgramErrors } from './failures';
@@ -102,13 +102,10 @@ async function describeProgramErrors(
 }
 
 /** Parses WAL as pg_verifybackup does, but adjusts an end LSN that pg_waldump would reject. */
-async function readWal(
-  directory: string,
-  { timeline, startLsn, stopLsn }: BackupWalRange,
-  options: Options,
-): Promise<void> {
+async function readWal(directory: string, wal: BackupWalRange, options: Options): Promise<void> {
+  const { timeline, startLsn, stopLsn } = wal;
   const end = trimTrailingPageHeader(stopLsn);
-  if (compareLsn(startLsn, end) >= 0) return;
+  if (along(wal).compare(startLsn, end) >= 0) return;
   const range = [`--timeline=${timeline}`, `--start=${startLsn}`, `--end=${end}`];
   const path = `--path=${join(directory, 'pg_wal')}`;
   try {

@@ -2,6 +2,7 @@
  * Maintenance actions for a running primary or standby, such as managing slots, applying settings
  * and restarting.
  */
+import { positionAt } from '../../core/postgres/position';
 import { type PhysicalSlotInfo } from '../../adapters/postgres/observe';
 import { planSlotChanges, findSlotsToAdvance } from '../../adapters/postgres/slots';
 import { type SyncStandbySet, type AssignedTask } from '../../core/protocol';
@@ -55,7 +56,11 @@ export function planSlotAdvance({
   postgres,
 }: LocalServerState): readonly InstanceAction[] {
   if (observedSlots === null || postgres.state !== 'standby') return [];
-  const to = findSlotsToAdvance(observedSlots, positions, postgres.replayedLsn);
+  const to = findSlotsToAdvance(
+    observedSlots,
+    positions,
+    positionAt(postgres, postgres.replayedLsn),
+  );
   return Object.keys(to).length === 0 ? [] : [{ kind: 'advance-slots', to }];
 }
 
@@ -69,7 +74,7 @@ export function planCascadingSlotAdvance(
 ): readonly InstanceAction[] {
   if (observedSlots === null || postgres.state !== 'primary') return [];
   const unused = observedSlots.filter(({ name }) => idle.includes(name));
-  const to = findSlotsToAdvance(unused, positions, postgres.lsn);
+  const to = findSlotsToAdvance(unused, positions, postgres);
   return Object.keys(to).length === 0 ? [] : [{ kind: 'advance-slots', to }];
 }
 

@@ -29,7 +29,8 @@ import { countWalBytesAfterLsn } from '../../adapters/postgres/wal-end';
 import { type Log } from '../../adapters/log';
 import { OutOfMemoryDetector } from '../../adapters/out-of-memory';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { compareLsn, type Lsn } from '../../core/postgres/lsn';
+import { type Lsn } from '../../core/postgres/lsn';
+import { hasReached, type Position, positionAt } from '../../core/postgres/position';
 import { type ControlData, type PostgresReport, type ServerProblem } from '../../core/protocol';
 import { type ForkPoint } from '../../core/replication/timelines';
 import { type CheckpointMonitor } from './checkpoint-progress';
@@ -429,7 +430,7 @@ export class LocalPostgres {
     const { report } = this;
     if (this.details !== null) await this.#disconnectWalConsumers();
     this.#enter('stopping');
-    if (report.state === 'primary') void this.#watchLastWrite(postmaster, report.lsn);
+    if (report.state === 'primary') void this.#watchLastWrite(postmaster, report);
     await stopPostmaster(postmaster, limits, this.createCheckpointMonitor(), this.#options.log);
     await this.#ended;
   }
@@ -629,15 +630,16 @@ export class LocalPostgres {
   }
 
   /**
-   * Polls for the shutdown checkpoint. `sinceLsn`, the position before the stop, distinguishes it
+   * Polls for the shutdown checkpoint. `since`, the position before the stop, distinguishes it
    * from the checkpoint of an earlier shutdown.
    */
-  async #watchLastWrite(postmaster: Postmaster, sinceLsn: Lsn): Promise<void> {
+  async #watchLastWrite(postmaster: Postmaster, since: Position): Promise<void> {
     const { directory, segmentBytes } = this.#options;
     const bytes = segmentBytes?.() ?? null;
     if (bytes === null) return;
     const isNew = (control: ControlData | null): control is ControlData =>
-      control !== null && compareLsn(control.endLsn, sinceLsn) > 0;
+      control !== null &&
+      !hasReached(since, positionAt(control, control.endLsn), { diverged: true, unknown: true });
     const beganAtMs = performance.now();
     try {
       let control = await readLastCheckpoint(directory, bytes);

@@ -7,7 +7,8 @@
  * - The old timeline ends with an incomplete record that reaches into a later segment. Replay then waits
  *   for the rest of that record, and requests the later segment from the new timeline.
  */
-import { compareLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
+import { locateLsn, type Lsn } from '../../core/postgres/lsn';
+import { along } from '../../core/postgres/position';
 import { type StandbyReport } from '../../core/protocol';
 import { type ForkPoint } from '../../core/replication/timelines';
 
@@ -22,7 +23,11 @@ const CONFIRMED_AFTER_MS = 1000;
 /** A standby that has really received WAL of the new timeline may only be slow to replay it. */
 const SLOW_REPLAY_MS = 30_000;
 /** Streaming begins at the start of a segment, whose size is a multiple of this. */
-const MIN_SEGMENT_BYTES = 1024n * 1024n;
+const MIN_SEGMENT_BYTES = 1024 * 1024;
+
+/** How far replay has passed a switch point. This does not tell which branch it took there. */
+const replayedBeyond = (report: StandbyReport, switchLsn: Lsn): number =>
+  along(report).compare(report.replayedLsn, switchLsn);
 
 export class MissedSwitchDetector {
   readonly #queries: TimelineQueries;
@@ -72,9 +77,9 @@ export class MissedSwitchDetector {
     }
     const { timeline, endLsn } = fork;
     this.#missedSinceMs ??= nowMs;
-    const isPassed = compareLsn(report.replayedLsn, endLsn) > 0;
+    const isPassed = replayedBeyond(report, endLsn) > 0;
     const mayBeSlow =
-      !isPassed && lsnToBytes(report.receivedLsn ?? '0/0') % MIN_SEGMENT_BYTES !== 0n;
+      !isPassed && locateLsn(report.receivedLsn ?? '0/0', MIN_SEGMENT_BYTES).offset !== 0;
     if (nowMs - this.#missedSinceMs >= (mayBeSlow ? SLOW_REPLAY_MS : CONFIRMED_AFTER_MS)) {
       this.#problem = isPassed
         ? `a later timeline forked off at ${endLsn}, but this server has replayed timeline ${timeline} beyond that point`
@@ -97,9 +102,10 @@ export class MissedSwitchDetector {
     if (requested <= this.#reached) return null;
     const endLsn = await this.#queries.readStart(requested);
     if (endLsn === null) return null;
-    if (compareLsn(report.replayedLsn, endLsn) <= 0) {
+    if (replayedBeyond(report, endLsn) <= 0) {
       const { receivedLsn } = report;
-      if (receivedLsn !== null && compareLsn(receivedLsn, endLsn) <= 0) this.#begun = requested;
+      if (receivedLsn !== null && along(report).compare(receivedLsn, endLsn) <= 0)
+        this.#begun = requested;
       if (this.#begun === requested) return null;
     }
     const timeline = await this.#queries.findReplayTimeline(report.replayedLsn);
@@ -107,10 +113,11 @@ export class MissedSwitchDetector {
     return timeline < requested ? { timeline, endLsn } : null;
   }
 
-  async #checkUpstream({ replayedLsn, receivedLsn }: StandbyReport): Promise<ForkPoint | null> {
-    const hasMore = compareLsn(receivedLsn ?? replayedLsn, replayedLsn) > 0;
+  async #checkUpstream(report: StandbyReport): Promise<ForkPoint | null> {
+    const { replayedLsn, receivedLsn } = report;
+    const hasMore = along(report).compare(receivedLsn ?? replayedLsn, replayedLsn) > 0;
     const passed = this.#upstreamForks.filter(({ timeline, endLsn }) => {
-      const order = compareLsn(replayedLsn, endLsn);
+      const order = replayedBeyond(report, endLsn);
       const mayBeStuck = order === 0 && hasMore && timeline >= this.#begun;
       return timeline >= this.#reached && (order > 0 || mayBeStuck);
     });

@@ -15,7 +15,8 @@ import { queryReplayTimeline } from '../../adapters/postgres/standby-timeline';
 import { readTimelineStart } from '../../adapters/postgres/wal-pages';
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
-import { maxLsn, type Lsn } from '../../core/postgres/lsn';
+import { type Lsn } from '../../core/postgres/lsn';
+import { along } from '../../core/postgres/position';
 import { type PrimaryReport, type StandbyReport } from '../../core/protocol';
 import { MissedSwitchDetector } from './missed-switch';
 import { ReceivedPositionTracker } from './received-position';
@@ -271,7 +272,7 @@ export class PostgresObserver {
     if (upstreamLsn !== null && this.#timeline > this.#upstreamTimeline) {
       [this.#upstreamLsn, this.#upstreamTimeline] = [null, this.#timeline];
     }
-    this.#upstreamLsn = maxLsn([this.#upstreamLsn, upstreamLsn]);
+    this.#upstreamLsn = along(running).furthest(this.#upstreamLsn, upstreamLsn);
     const receivedLsn = this.#received.track(running, this.#timeline);
     return { receivedLsn, upstreamLsn: this.#upstreamLsn };
   }

@@ -3,7 +3,8 @@
  * position until it requests streaming on another timeline (walreceiverfuncs.c,
  * `RequestXLogStreaming`). That position can lie within an incomplete record of an earlier timeline.
  */
-import { maxLsn, type Lsn } from '../../core/postgres/lsn';
+import { type Lsn } from '../../core/postgres/lsn';
+import { along } from '../../core/postgres/position';
 import { type StandbyReport } from '../../core/protocol';
 
 type Sample = Pick<StandbyReport, 'receivedLsn' | 'replayedLsn' | 'receiver'>;
@@ -32,8 +33,16 @@ export class ReceivedPositionTracker {
     if (receivedLsn === null && this.#highest.lsn === null) return null;
     const isReplaced =
       timeline > this.#highest.timeline || (receivedLsn !== null && receiver !== null);
-    const known = [isReplaced ? null : this.#highest.lsn, isLeftOver ? null : receivedLsn];
-    this.#highest = { lsn: maxLsn([...known, replayedLsn]), timeline };
+    const own = {
+      timeline,
+      earlierLsn: isReplaced ? null : this.#highest.lsn,
+      receivedLsn: isLeftOver ? null : receivedLsn,
+      replayedLsn,
+    };
+    this.#highest = {
+      lsn: along(own).furthest(own.earlierLsn, own.receivedLsn, own.replayedLsn),
+      timeline,
+    };
     return this.#highest.lsn;
   }
 }

@@ -10,6 +10,7 @@ import { readLastWalPage, type WalSegmentSlice } from '../../adapters/postgres/w
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
+import { hasMoved, spanOf } from '../../core/postgres/position';
 import { type StandbyReport } from '../../core/protocol';
 import { timelineHistoryFileName, parseTimelineHistory } from '../../core/replication/timelines';
 import { type ServerSecrets } from '../cluster-keys';
@@ -112,11 +113,14 @@ export class WalConsistencyMonitor implements Worker {
   }
 
   #isDue(report: StandbyReport): boolean {
-    const { replayedLsn, receivedLsn } = report;
+    const { replayedLsn } = report;
     const [before, now] = [this.#before, { replayedLsn, isStreaming: isStreaming(report) }];
     this.#before = now;
     if (now.isStreaming && before?.isStreaming !== true) return true;
-    const isStuck = before?.replayedLsn === replayedLsn && receivedLsn !== replayedLsn;
+    const isStuck =
+      before !== null &&
+      !hasMoved(before, now, 'replayedLsn') &&
+      spanOf(report, 'replayedLsn', 'receivedLsn') !== 0;
     const everyMs = isStuck || !now.isStreaming ? COMPARE_STUCK_EVERY_MS : COMPARE_EVERY_MS;
     return performance.now() - this.#comparedAtMs >= everyMs;
   }

@@ -6,7 +6,8 @@ import { statfs } from 'node:fs/promises';
 import { readStandbyControlData } from '../../adapters/postgres/standby-timeline';
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
-import { maxLsn, type Lsn } from '../../core/postgres/lsn';
+import { type Lsn } from '../../core/postgres/lsn';
+import { along } from '../../core/postgres/position';
 import { type StandbyReport } from '../../core/protocol';
 
 const POLL_INTERVAL_MS = 1000;
@@ -53,10 +54,8 @@ export class WarmStandbyObserver {
   async observe(): Promise<void> {
     const { directory, binDirectory, shippedLsn, log, onChange } = this.#options;
     try {
-      const { systemIdentifier, timeline, endLsn } = await readStandbyControlData(
-        directory,
-        binDirectory,
-      );
+      const control = await readStandbyControlData(directory, binDirectory);
+      const { systemIdentifier, timeline, endLsn } = control;
       const { bavail, bsize } = await statfs(directory);
       if (this.#timer === null) return;
       this.#report = {
@@ -65,7 +64,7 @@ export class WarmStandbyObserver {
         systemIdentifier,
         timeline,
         receivedLsn: null,
-        replayedLsn: maxLsn([endLsn, shippedLsn()]) ?? endLsn,
+        replayedLsn: along(control).furthest(endLsn, shippedLsn()),
         upstreamLsn: null,
         receiver: null,
         pendingRestart: [],

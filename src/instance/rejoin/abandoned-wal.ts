@@ -5,7 +5,7 @@
  */
 import { summarizeDivergedWal } from '../../adapters/postgres/diverged-wal';
 import { truncateTimelineWal } from '../../adapters/postgres/wal-pages';
-import { compareLsn } from '../../core/postgres/lsn';
+import { hasReached, positionAt } from '../../core/postgres/position';
 import { findForkPoint, type TimelineHistory } from '../../core/replication/timelines';
 import { type ActionDependencies } from '../action-context';
 import { hasBackupLabel } from '../postgres/data-directory';
@@ -25,7 +25,9 @@ export async function discardAbandonedWal(
   const own = await readLocalWalState(context);
   const first = findForkPoint(own, primary);
   if (typeof first === 'string' || first.timeline !== own.timeline) return;
-  if (compareLsn(own.control.endLsn, first.endLsn) > 0) return;
+  const replayed = positionAt(own, own.control.endLsn);
+  if (!hasReached(positionAt(first, first.endLsn), replayed, { diverged: false, unknown: false }))
+    return;
   if (await hasBackupLabel(dataDirectory(context.environment.dataVolume))) return;
   const source = { ...(await createWalDumpSource(context, own, signal)), recordsMax: 1 };
   // The control file names the timeline of replay, but later ones may have been received too.

@@ -20,7 +20,8 @@ import {
   type UpstreamTimelineInfo,
 } from '../../adapters/postgres/upstream-check';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { compareLsn, type Lsn } from '../../core/postgres/lsn';
+import { type Lsn } from '../../core/postgres/lsn';
+import { hasReached, positionAt } from '../../core/postgres/position';
 import { type ControlData } from '../../core/protocol';
 import { type Upstream } from '../../core/replication/types';
 import { type InstanceAction } from '../next-action/action';
@@ -165,7 +166,11 @@ async function extendsPastFork(
   signal: AbortSignal,
 ): Promise<boolean> {
   const { timeline, control } = own;
-  if (timeline !== fork.timeline || compareLsn(control.endLsn, fork.endLsn) > 0) return true;
+  const isWithinFork = hasReached(positionAt(fork, fork.endLsn), positionAt(own, control.endLsn), {
+    diverged: false,
+    unknown: false,
+  });
+  if (timeline !== fork.timeline || !isWithinFork) return true;
   if (control.clusterState === 'shut down') return false;
   const source = await createWalDumpSource(context, own, signal);
   const { ends } = await summarizeDivergedWal(timelineRangesAfterFork(own, fork), {
@@ -180,13 +185,14 @@ async function extendsPastFork(
  * primary has lost WAL, and the user must then decide which server's data to discard.
  */
 function assertNotAhead(
-  { control }: LocalWalState,
-  { lsn }: UpstreamTimelineInfo,
+  own: LocalWalState,
+  primary: UpstreamTimelineInfo,
   { server }: Upstream,
 ): void {
-  if (compareLsn(control.endLsn, lsn) <= 0) return;
+  const { endLsn } = own.control;
+  if (hasReached(primary, positionAt(own, endLsn), { diverged: false, unknown: false })) return;
   const message =
-    `this server is ahead of its primary ${server} on the same timeline (LSN ${control.endLsn} versus ${lsn}), ` +
+    `this server is ahead of its primary ${server} on the same timeline (LSN ${endLsn} versus ${primary.lsn}), ` +
     `which means that ${server} has lost WAL. Decide which server's data to keep. ` +
     "To discard this server's data, run: pgswarm reclone … --replace-data";
   throw new OperatingError('refused', 'AheadOfUpstream', message);

@@ -33,7 +33,7 @@ import {
   stripFormatVersion,
   withFormatVersion,
 } from '../../core/format-version';
-import { maxLsn, lagBytes } from '../../core/postgres/lsn';
+import { along, latestPosition, positionAt } from '../../core/postgres/position';
 import { type WalDivergence } from '../../core/protocol';
 import { divergedWalDirectory } from '../volume/volume';
 import { type LocalWalState } from './compare';
@@ -65,15 +65,14 @@ export async function saveDivergedWal(
   if (summary.isComplete && summary.commits + summary.prepared === 0) return null;
   const known = await readLatestDivergence(volume);
   if (known !== null && isSame(known, fork, summary)) return known;
-  const toLsn =
-    maxLsn([own.control.endLsn, ...summary.ends.map(({ endLsn }) => endLsn)]) ?? fork.endLsn;
+  const ends = [own.control, ...summary.ends].map(({ endLsn }) => positionAt(own, endLsn));
+  const end = latestPosition(positionAt(own, fork.endLsn), ...ends);
+  const range = { timeline: fork.timeline, fromLsn: fork.endLsn, toLsn: end.lsn };
   const name = `${stamp(now)}-tl${fork.timeline}-${fork.endLsn.replace('/', '-')}`;
   const divergence: WalDivergence = {
     term,
-    timeline: fork.timeline,
-    fromLsn: fork.endLsn,
-    toLsn,
-    bytes: lagBytes(toLsn, fork.endLsn),
+    ...range,
+    bytes: along(range).bytesBetween(range.fromLsn, range.toLsn),
     transactions: summary.commits,
     ...(summary.isComplete ? {} : { isIncomplete: true }),
     firstCommitAt: summary.firstCommitAt,

@@ -15,7 +15,8 @@ import {
   type UpstreamTimelineInfo,
 } from '../../adapters/postgres/upstream-check';
 import { formatSegmentName } from '../../core/archive/wal-files';
-import { compareLsn, formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
+import { formatLsn, type Lsn } from '../../core/postgres/lsn';
+import { along, hasReached, type Position, positionAt } from '../../core/postgres/position';
 import { findForkPoint, type TimelineHistory } from '../../core/replication/timelines';
 import { findWalDivergence, type UpstreamWalBytes } from '../../core/postgres/wal-page';
 import { type Upstream } from '../../core/replication/types';
@@ -51,20 +52,21 @@ export async function findWalMismatchBeforeLsn(
 export async function findWalMismatchInPage(
   page: WalSegmentSlice,
   lsn: Lsn,
-  { wal, ...lineage }: StandbyWalState,
+  own: StandbyWalState,
   upstreamContext: UpstreamContext,
 ): Promise<Lsn | null> {
+  const { wal, timeline } = own;
   const startLsn = positionOf(page, wal);
-  const length = Math.max(0, Number(lsnToBytes(lsn) - lsnToBytes(startLsn)));
+  const length = along(own).bytesBetween(startLsn, lsn);
   const bytes = page.bytes.subarray(0, Math.min(length, page.bytes.length));
-  const upstreamPage = await readUpstreamPage(page, { wal, ...lineage }, upstreamContext);
+  const upstreamPage = await readUpstreamPage(page, own, upstreamContext);
   const divergenceLsn =
-    upstreamPage === null ? null : findWalDivergence({ startLsn, bytes }, upstreamPage);
+    upstreamPage === null ? null : findWalDivergence({ timeline, startLsn, bytes }, upstreamPage);
   // Ignore differences past the end of the upstream's WAL, because the upstream itself may have
   // lost WAL.
   return divergenceLsn !== null &&
     upstreamPage !== null &&
-    compareLsn(divergenceLsn, upstreamPage.endLsn) < 0
+    hasWritten(upstreamPage, positionAt(own, divergenceLsn))
     ? divergenceLsn
     : null;
 }
@@ -86,11 +88,11 @@ export async function clearMismatchedWalTail(
   const upstreamPage = await readUpstreamPage(page, own, upstreamContext);
   // Do not clear a page beyond the upstream's end of WAL. That case is reported as
   // `AheadOfUpstream` for the user to resolve.
-  if (upstreamPage === null || compareLsn(upstreamPage.endLsn, startLsn) <= 0) return null;
-  const divergenceLsn = findWalDivergence({ startLsn, bytes: page.bytes }, upstreamPage);
+  if (upstreamPage === null || !hasWritten(upstreamPage, positionAt(own, startLsn))) return null;
+  const divergenceLsn = findWalDivergence({ timeline, startLsn, bytes: page.bytes }, upstreamPage);
   if (divergenceLsn === null) return null;
-  if (replayedLsn !== null && compareLsn(divergenceLsn, replayedLsn) < 0) return null;
-  const offset = Number(lsnToBytes(divergenceLsn) - lsnToBytes(startLsn));
+  if (replayedLsn !== null && along(own).compare(divergenceLsn, replayedLsn) < 0) return null;
+  const offset = along(own).bytesBetween(startLsn, divergenceLsn);
   await zeroRestOfWalPage(wal, page.segment, page.offset + offset);
   return divergenceLsn;
 }
@@ -126,6 +128,10 @@ async function readUpstreamPage(
     ? null
     : { ...upstreamPage, leftAtLsn: fork === 'endless' ? null : fork.endLsn };
 }
+
+/** `readUpstreamPage` has checked that the upstream's history includes the position's timeline. */
+const hasWritten = ({ endLsn }: UpstreamWalBytes, position: Position): boolean =>
+  !hasReached(position, positionAt(position, endLsn), { diverged: true, unknown: true });
 
 const positionOf = ({ segment, offset }: WalSegmentSlice, { segmentBytes }: WalDirectory): Lsn =>
   formatLsn(BigInt(segment.number) * BigInt(segmentBytes) + BigInt(offset));

@@ -180,7 +180,7 @@ export class LedgerKeeper {
     const before = this.#ledger?.confirmed;
     if (postgres.state !== 'primary' || postgres.standbys.length === 0) return before;
     const earlier = before?.term === term ? before.lsns : {};
-    return { term, lsns: mergeConfirmedLsns(earlier, readConfirmedLsns(postgres)) };
+    return { term, lsns: mergeConfirmedLsns(earlier, readConfirmedLsns(postgres), postgres) };
   }
 
   #countProgress(

@@ -3,11 +3,10 @@
  * bound.
  */
 import { summarizeDivergedWal } from '../../adapters/postgres/diverged-wal';
-import { compareLsn, type Lsn } from '../../core/postgres/lsn';
+import { type Lsn } from '../../core/postgres/lsn';
+import { along, latestPosition, positionAt } from '../../core/postgres/position';
 import { type ActionDependencies } from '../action-context';
 import { createWalDumpSource, readLocalWalState } from '../rejoin/compare';
-
-const later = (a: Lsn, b: Lsn = a): Lsn => (compareLsn(b, a) > 0 ? b : a);
 
 export async function measureWalEnd(
   context: ActionDependencies<'environment' | 'postgres'>,
@@ -16,8 +15,11 @@ export async function measureWalEnd(
   const own = await readLocalWalState(context);
   const { timeline, history, control } = own;
   if (control.clusterState === 'shut down') return control.endLsn;
-  const fromLsn = later(control.checkpointLsn, history.at(-1)?.endLsn);
+  const fromLsn = along(own).furthest(control.checkpointLsn, history.at(-1)?.endLsn);
   const source = await createWalDumpSource(context, own, signal);
   const { ends } = await summarizeDivergedWal([{ timeline, fromLsn, endLsn: null }], source);
-  return later(control.endLsn, ends.at(-1)?.endLsn);
+  return latestPosition(
+    positionAt(own, control.endLsn),
+    ...ends.map((end) => positionAt(end, end.endLsn)),
+  ).lsn;
 }
