@@ -168,7 +168,7 @@ describe('base backups', function () {
           method: 'base',
           format: 'tar',
           compression,
-          bytesPerSecondMax: 400 * SLOW,
+          rate: 400 * SLOW,
           roles: ['primary'],
         }) as const,
     ),
@@ -176,13 +176,14 @@ describe('base backups', function () {
   ] as const;
   const copying = ['base', 'snapshot'] as const;
 
-  for (const { roles, ...kind } of kinds) {
+  for (const each of kinds) {
+    const { roles, rate, ...kind } = { rate: null, ...each };
     for (const role of roles) {
-      it(`restore the original data: ${kind.method}, ${kind.format}, ${kind.compression}${'bytesPerSecondMax' in kind ? ', rate-limited' : ''}, from a ${role}`, async () => {
+      it(`restore the original data: ${kind.method}, ${kind.format}, ${kind.compression}${rate === null ? '' : ', rate-limited'}, from a ${role}`, async () => {
         const server = role === 'primary' ? primary : standby;
         const backups = await manager(server);
         const before = written(server);
-        const ordered = order(kind);
+        const ordered = order({ ...kind, bytesPerSecondMax: rate });
         const taken = await backups.run<CataloguedBackup>({ kind: 'take', order: ordered });
         const after = written(primary);
         expect(taken).to.deep.include({

@@ -92,7 +92,8 @@ describe('the check of WAL segments', () => {
 
   it('accepts record headers and switch records at every distance from a boundary', async () => {
     for (const bytes of [8, 16, 24, 32]) {
-      for (const call of ['pg_switch_wal()', emit(1), emit(9000)]) atEnd(bytes, call);
+      // PostgreSQL can crash if a transaction ends with a switch record that fills its segment.
+      for (const call of [`pg_switch_wal(), ${emit(1)}`, emit(1), emit(9000)]) atEnd(bytes, call);
     }
     await archiveAll();
   });
