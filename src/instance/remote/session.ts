@@ -378,21 +378,23 @@ export class OffSiteSession {
       : `some files cannot be read because they are in an archive tier, such as ${part.item}`;
   }
 
-  #warnings(): readonly string[] {
-    const warnings = [...this.#backups.warnings];
+  #describeUnreadable(damagedCount: number): readonly string[] {
+    const archived = this.#describeArchived();
+    if (archived !== null) return [archived];
     const { unreadable } = this.location.index;
     const [example] = unreadable;
+    return example === undefined || unreadable.size <= damagedCount
+      ? []
+      : [`some files cannot be decrypted, such as ${example} (${unreadable.size} in total)`];
+  }
+
+  #warnings(): readonly string[] {
+    const warnings = [...this.#backups.warnings];
     const damaged = findCorruptObjects(this.#contents());
     if (damaged.length > 0 && this.#obstacle()?.reason !== 'RemoteDamaged') {
       warnings.push(describeCorruptObjects(damaged));
     }
-    const archived = this.#describeArchived();
-    if (archived !== null) warnings.push(archived);
-    else if (example !== undefined && unreadable.size > damaged.length) {
-      warnings.push(
-        `some files cannot be decrypted, such as ${example} (${unreadable.size} in total)`,
-      );
-    }
+    warnings.push(...this.#describeUnreadable(damaged.length));
     const { damagedIds, gap } = this.#inspected.damage;
     if (gap !== null) warnings.push(gap);
     const [incomplete] = damagedIds;
