@@ -118,13 +118,7 @@ function listBackups({
   const damaged = described
     .filter(({ id }) => unusable.includes(id) && index.runs(BACKUPS_PREFIX + id).length > 0)
     .filter(({ id }) => backups.every((each) => each.id !== id));
-  // A backup in an archive tier must keep its place in the policy, because it can be brought back.
-  const isIntact = (id: string): boolean =>
-    location.isBackupArchived(id) && !damagedIds.includes(id);
-  return [
-    ...backups,
-    ...damaged.map((each) => (isIntact(each.id) ? each : { ...each, verification })),
-  ];
+  return [...backups, ...damaged.map((each) => ({ ...each, verification }))];
 }
 
 function createRetentionCatalogue(pass: OffSiteRetentionContext): RetentionCatalogue {
