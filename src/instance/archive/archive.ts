@@ -693,8 +693,6 @@ export class Archive implements WalRetentionPort {
     progress?: () => void,
   ): Promise<number> {
     if (this.#components?.database.systemIdentifier !== systemIdentifier) return 0;
-    // The window must stop offering this WAL before it disappears.
-    this.#window = this.#computeRecoveryWindow(this.#components);
     return await discardWal(this.#components.store, { segmentBytes, verdicts, signal, progress });
   }
 
