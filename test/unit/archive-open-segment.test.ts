@@ -196,7 +196,11 @@ describe('archive lag', () => {
       archivedLsn: Lsn | null,
       nowMs: number,
     ): ReturnType<typeof updateUnarchivedWalSamples> =>
-      updateUnarchivedWalSamples(before, { end: { timeline: 1, lsn }, archivedLsn, nowMs });
+      updateUnarchivedWalSamples(before, {
+        end: { timeline: 1, lsn },
+        archived: archivedLsn === null ? null : { timeline: 1, lsn: archivedLsn },
+        nowMs,
+      });
     const first = look([], '0/100', null, 1000);
     expect(archiveLagMs(first, 1500)).to.equal(500);
     const second = look(first, '0/200', '0/100', 2000);
@@ -210,7 +214,7 @@ describe('archive lag', () => {
     let left: ReturnType<typeof updateUnarchivedWalSamples> = [];
     for (let second = 1; second < 5000; second += 1) {
       const end = { timeline: 1, lsn: formatLsn(BigInt(second)) };
-      left = updateUnarchivedWalSamples(left, { end, archivedLsn: null, nowMs: second * 1000 });
+      left = updateUnarchivedWalSamples(left, { end, archived: null, nowMs: second * 1000 });
     }
     expect(left.length).to.be.below(100);
     expect(archiveLagMs(left, 5_000_000)).to.equal(4_999_000);

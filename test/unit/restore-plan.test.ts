@@ -188,6 +188,16 @@ describe('restore planning', () => {
       plan: ['a', 1, 10],
     },
     {
+      name: "takes the newest backup's timeline as current, although an abandoned one has a higher LSN",
+      target: { latest: true, timeline: 'current' },
+      contents: BRANCHED,
+      backups: [
+        ...BACKUPS,
+        stored('d', 7, { timeline: 3, startedAt: hour(12), stoppedAt: hour(13) }),
+      ],
+      plan: ['d', 3, 9],
+    },
+    {
       name: 'restores a backup without archived WAL to the immediate target',
       target: { immediate: true },
       contents: { ...WORLD, inventory: archive([1, 0, 9]) },

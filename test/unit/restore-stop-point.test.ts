@@ -26,8 +26,8 @@ const DROP_15 = DROP.replaceAll('off: 4', 'off 4').replaceAll(
 const marksOf = (text: string): readonly WalEvent[] =>
   text.split('\n').flatMap((line) => parseWalEvent(line) ?? []);
 
-const before = (lsn: string): RecoveryStopPoint => ({ lsn, isIncluded: false });
-const behind = (lsn: string): RecoveryStopPoint => ({ lsn, isIncluded: true });
+const before = (lsn: string): RecoveryStopPoint => ({ timeline: 1, lsn, isIncluded: false });
+const behind = (lsn: string): RecoveryStopPoint => ({ timeline: 1, lsn, isIncluded: true });
 const HALF_DONE = { kind: 'half done', operation: 'DROP DATABASE', beforeLsn: '0/2000028' };
 
 describe('a recovery stop point', () => {

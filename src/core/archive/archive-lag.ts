@@ -1,5 +1,6 @@
 /** Measures how far an archive lags behind its server's WAL. */
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { hasReached } from '../postgres/position';
 import { type PostgresReport } from '../protocol';
 import { type WalFile } from './wal-files';
 
@@ -10,8 +11,7 @@ export interface WalEndPosition {
 }
 
 /** The time at which a server's WAL was first observed to reach an LSN. */
-export interface WalPositionSample {
-  readonly lsn: Lsn;
+export interface WalPositionSample extends WalEndPosition {
   readonly atMs: number;
 }
 
@@ -37,15 +37,15 @@ export function updateUnarchivedWalSamples(
   before: readonly WalPositionSample[],
   {
     end,
-    archivedLsn,
+    archived,
     nowMs,
-  }: { end: WalEndPosition | null; archivedLsn: Lsn | null; nowMs: number },
+  }: { end: WalEndPosition | null; archived: WalEndPosition | null; nowMs: number },
 ): readonly WalPositionSample[] {
-  const last = before.at(-1);
-  const isNew = end !== null && (last === undefined || compareLsn(end.lsn, last.lsn) > 0);
-  const all = isNew ? [...before, { lsn: end.lsn, atMs: nowMs }] : before;
+  const last = before.at(-1) ?? null;
+  const isNew = end !== null && !hasReached(last, end, { diverged: false, unknown: false });
+  const all = isNew ? [...before, { ...end, atMs: nowMs }] : before;
   const unarchived = all.filter(
-    ({ lsn }) => archivedLsn === null || compareLsn(lsn, archivedLsn) > 0,
+    (sample) => !hasReached(archived, sample, { diverged: false, unknown: false }),
   );
   return unarchived.length > MAX_SAMPLES
     ? unarchived.filter((_, index) => index % 2 === 0)

@@ -1,7 +1,8 @@
 /** Determines how far recovery can proceed from each base backup, using the WAL in an archive. */
 import { isPhysicalBackup } from '../backup/backup';
 import { type BackupSummary } from '../backup/types';
-import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { byTimelineThenLsn, hasReached, latestPosition, positionAt } from '../postgres/position';
 import { type TimelineHistory } from '../replication/timelines';
 import {
   containsSegment,
@@ -158,12 +159,13 @@ export function resolveBackupChain(
 }
 
 /**
- * Sorts backups by ascending stop LSN, which is chronological order within one timeline history.
+ * Sorts backups by timeline and stop LSN, which is chronological order within one timeline history.
+ * The backups of an abandoned timeline precede those of its successor, whatever their LSNs.
  */
 export const sortByStopLsn = (backups: readonly BaseBackup[]): readonly BaseBackup[] =>
   backups.toSorted(
     (a, b) =>
-      compareLsn(a.stopLsn, b.stopLsn) ||
+      byTimelineThenLsn(positionAt(a, a.stopLsn), positionAt(b, b.stopLsn)) ||
       a.stoppedAtMs - b.stoppedAtMs ||
       a.id.localeCompare(b.id, 'en'),
   );
@@ -214,7 +216,9 @@ export function describeTimelineMismatch(
     if (timeline === lineage.timeline) return null;
     return `backup ${id} was taken on timeline ${timeline}, which is not an ancestor of timeline ${lineage.timeline}`;
   }
-  if (compareLsn(stopLsn, ancestor.endLsn) <= 0) return null;
+  const fork = positionAt(ancestor, ancestor.endLsn);
+  if (hasReached(fork, { timeline, lsn: stopLsn }, { diverged: false, unknown: false }))
+    return null;
   return (
     `backup ${id} ends at ${stopLsn} on timeline ${timeline}, but timeline ${lineage.timeline} ` +
     `forked off earlier, at ${ancestor.endLsn}`
@@ -268,11 +272,11 @@ function findTruncatedRange(
   isReplayed: (segment: WalSegment) => boolean,
   { partialSegmentEnds = [], segmentBytes }: ArchiveContents,
 ): BackupReplayRange | null {
-  for (const { timeline, lsn } of partialSegmentEnds.toSorted((a, b) => compareLsn(a.lsn, b.lsn))) {
+  for (const { timeline, lsn } of partialSegmentEnds.toSorted(byTimelineThenLsn)) {
     const number = segmentNumberBeforeLsn(lsn, segmentBytes);
     const isFull = segmentNumberAtLsn(lsn, segmentBytes) > number;
     if (isFull || !isReplayed({ timeline, number })) continue;
-    const untilLsn = maxLsn([lsn, backup.stopLsn]) ?? lsn;
+    const untilLsn = latestPosition({ timeline, lsn }, { timeline, lsn: backup.stopLsn }).lsn;
     return usableBackup(backup, untilLsn, { timeline, from: number, to: number });
   }
   return null;
@@ -290,7 +294,10 @@ function replayEndLsn(
   const { segmentBytes } = contents;
   const stop = segmentNumberBeforeLsn(stopLsn, segmentBytes);
   if (furthest === undefined || furthest.to < stop) return segmentEndLsn(stop, segmentBytes);
-  return maxLsn([segmentRangeEndLsn(furthest, contents), stopLsn]) ?? stopLsn;
+  return latestPosition(
+    positionAt(furthest, segmentRangeEndLsn(furthest, contents)),
+    positionAt(furthest, stopLsn),
+  ).lsn;
 }
 
 const usableBackup = (

@@ -3,7 +3,8 @@
  * An older backup would not help, because it needs all the same WAL segments plus earlier ones. If
  * the target is unreachable, the result explains why and describes the recovery window.
  */
-import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { hasReached, latestPosition, positionAt, type WalSource } from '../postgres/position';
 import {
   newestTimelineHistory,
   findTimelineHistory,
@@ -87,11 +88,12 @@ export function chooseBackup(request: RestoreRequest, archive: RestorableArchive
   const timeline = resolveTargetTimeline(request, archive);
   const window = computeRecoveryWindow(archive, archive.histories, timeline);
   const usable = window.backups.filter(isUsableBackup).toReversed();
-  const before = usable.filter(({ backup }) => endsBefore(backup, request));
+  const lineage = findTimelineHistory(timeline, archive.histories) ?? window;
+  const before = usable.filter(({ backup }) => endsBefore(backup, request, lineage));
   const chosen =
     request.backup === null ? before[0] : before.find(({ backup }) => backup.id === request.backup);
   if (chosen === undefined) return rejectTarget(noBackupReason(request, window), window, archive);
-  const verdict = checkReachability(chosen, request, { archive, window });
+  const verdict = checkReachability(chosen, request, { archive, window, lineage });
   if (verdict.kind === 'unreachable') return rejectTarget(verdict.because, window, archive);
   const isSearched = request.backup === null && hasUnknownPosition(request);
   const fallbacks = isSearched ? before.slice(1).map(({ backup }) => backup) : [];
@@ -121,8 +123,11 @@ function walEndLowerBound(
   if (last === undefined) return untilLsn;
   const { segmentBytes } = archive;
   const endLsn = segmentEndLsn(last.to, segmentBytes);
-  if (segmentRangeEndLsn(last, archive) === endLsn) return maxLsn([endLsn, untilLsn]);
-  return maxLsn([segmentStartLsn(last.to, segmentBytes), backup.stopLsn]);
+  const [archivedLsn, ownLsn] =
+    segmentRangeEndLsn(last, archive) === endLsn
+      ? [endLsn, untilLsn]
+      : [segmentStartLsn(last.to, segmentBytes), backup.stopLsn];
+  return latestPosition(positionAt(last, archivedLsn), positionAt(last, ownLsn)).lsn;
 }
 
 /**
@@ -192,10 +197,16 @@ function segmentsTo(to: number, archive: RestorableArchive): SegmentInventory {
  * Returns false if the backup is known to end after the recovery target. PostgreSQL would fail in
  * that case with "requested recovery stop point is before consistent recovery point".
  */
-function endsBefore(backup: BaseBackup, { target }: RestoreRequest): boolean {
+function endsBefore(backup: BaseBackup, { target }: RestoreRequest, lineage: WalSource): boolean {
   const { point } = target;
   if (point.kind === 'time') return backup.stoppedAtMs <= Date.parse(point.time);
-  return point.kind !== 'lsn' || compareLsn(backup.stopLsn, point.lsn) <= 0;
+  return (
+    point.kind !== 'lsn' ||
+    hasReached(positionAt(lineage, point.lsn), positionAt(backup, backup.stopLsn), {
+      diverged: false,
+      unknown: false,
+    })
+  );
 }
 
 const hasUnknownPosition = ({ target }: RestoreRequest): boolean =>
@@ -224,6 +235,7 @@ type Verdict =
 interface ArchiveContext {
   readonly archive: RestorableArchive;
   readonly window: RecoveryWindow;
+  readonly lineage: WalSource;
 }
 
 const reachable = (caveat: string | null = null): Verdict => ({ kind: 'reachable', caveat });
@@ -250,7 +262,13 @@ function checkReachability(
     case 'lsn':
       // A target at or before `untilLsn` is reachable, because the WAL has no gaps up to that
       // point.
-      return compareLsn(point.lsn, untilLsn) <= 0 ? reachable() : unreachable;
+      return hasReached(
+        positionAt(context.lineage, untilLsn),
+        positionAt(context.lineage, point.lsn),
+        { diverged: false, unknown: false },
+      )
+        ? reachable()
+        : unreachable;
     case 'time':
       if (hadPassedLsn(Date.parse(point.time), untilLsn, context)) return unreachable;
       if (hadNotPassedLsn(Date.parse(point.time), untilLsn, context)) return reachable();
@@ -271,7 +289,11 @@ function describeEnd(
 
 /** Whether the WAL is known to have advanced beyond `lsn` by time `atMs`. */
 const hadPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boolean =>
-  collectMilestones(context).some((each) => each.atMs <= atMs && compareLsn(each.lsn, lsn) > 0);
+  collectMilestones(context).some(
+    (each) =>
+      each.atMs <= atMs &&
+      !hasReached(positionAt(context.lineage, lsn), each, { diverged: true, unknown: true }),
+  );
 
 /**
  * Estimates whether the end of WAL was still at or before `lsn` at time `atMs`. The result can be
@@ -279,7 +301,11 @@ const hadPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boolean 
  * advanced.
  */
 const hadNotPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boolean =>
-  collectMilestones(context).some((each) => each.atMs >= atMs && compareLsn(each.lsn, lsn) <= 0);
+  collectMilestones(context).some(
+    (each) =>
+      each.atMs >= atMs &&
+      hasReached(positionAt(context.lineage, lsn), each, { diverged: false, unknown: false }),
+  );
 
 /**
  * Collects the timestamped WAL positions in the target timeline's history, including the backups'

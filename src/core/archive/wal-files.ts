@@ -4,7 +4,7 @@
  * segment number is `high × (4 GB / segment size) + low`. It depends on the segment size chosen by
  * initdb, but the syntax of the name does not.
  */
-import { formatLsn, lagBytes, lsnToBytes, type Lsn } from '../postgres/lsn';
+import { formatLsn, locateLsn, type Lsn, offsetInSegment } from '../postgres/lsn';
 
 /** A file that PostgreSQL archives or restores. */
 export type WalFile =
@@ -108,12 +108,12 @@ export const nextSegment = ({ timeline, number }: WalSegment): WalSegment => ({
 
 /** The number of the segment that contains the byte at `lsn`. */
 export const segmentNumberAtLsn = (lsn: Lsn, segmentBytes: number): number =>
-  Number(lsnToBytes(lsn) / BigInt(segmentBytes));
+  locateLsn(lsn, segmentBytes).number;
 
 /** The number of the segment that contains the last byte before `lsn`. */
 export function segmentNumberBeforeLsn(lsn: Lsn, segmentBytes: number): number {
-  const bytes = lsnToBytes(lsn);
-  return bytes === 0n ? 0 : Number((bytes - 1n) / BigInt(segmentBytes));
+  const { number, offset } = locateLsn(lsn, segmentBytes);
+  return offset === 0 ? Math.max(0, number - 1) : number;
 }
 
 /** The LSN of the segment's first byte. */
@@ -137,7 +137,7 @@ export function listSegmentFiles(
 ): readonly SegmentFileUsage[] {
   const { timeline, fromLsn, endLsn } = range;
   const last = segmentNumberBeforeLsn(endLsn, segmentBytes);
-  const lastBytes = lagBytes(endLsn, segmentStartLsn(last, segmentBytes));
+  const lastBytes = offsetInSegment(endLsn, last, segmentBytes);
   const parts: SegmentFileUsage[] = [];
   for (let number = segmentNumberAtLsn(fromLsn, segmentBytes); number <= last; number += 1) {
     const name = formatSegmentName({ timeline, number }, segmentBytes);

@@ -1,5 +1,5 @@
 /** A compact form of the recovery window for server reports, with gaps described as text. */
-import { compareLsn } from '../postgres/lsn';
+import { byTimelineThenLsn, hasReached, positionAt } from '../postgres/position';
 import { type TimelineHistoryFiles, newestTimelineHistory } from '../replication/timelines';
 import { type ArchiveContents, withOpenSegments } from './backups';
 import { type WalEndPosition } from './archive-lag';
@@ -62,7 +62,10 @@ export function buildCurrentWindowReport(
     const complete = report.isDisturbed
       ? buildRecoveryWindowReport(contents, histories, timeline)
       : report;
-    if (points !== null && compareLsn(points.latest.lsn, end.lsn) >= 0) {
+    if (
+      points !== null &&
+      hasReached(positionAt(report, points.latest.lsn), end, { diverged: false, unknown: false })
+    ) {
       const latest = { ...points.latest, at: end.at ?? null };
       return {
         ...report,
@@ -120,7 +123,10 @@ export function selectBestRecoveryWindow(
       Number(a.points === null) - Number(b.points === null) ||
       Number(a.isDisturbed) - Number(b.isDisturbed) ||
       Number(a.because !== null) - Number(b.because !== null) ||
-      compareLsn(b.points?.latest.lsn ?? '0/0', a.points?.latest.lsn ?? '0/0'),
+      byTimelineThenLsn(
+        positionAt(b, b.points?.latest.lsn ?? '0/0'),
+        positionAt(a, a.points?.latest.lsn ?? '0/0'),
+      ),
   );
   return best ?? null;
 }

@@ -3,7 +3,8 @@
  * possible. Replay starts at a backup and stops at the first missing segment, so no point between
  * that segment and the end of the next backup is recoverable.
  */
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { byTimelineThenLsn, hasReached, positionAt } from '../postgres/position';
 import {
   timelineHistoryFileName,
   findTimelineHistory,
@@ -59,7 +60,7 @@ export function computeRecoveryWindow(
   const lineage = findTimelineHistory(timeline, histories);
   const backups = replayRangesForTimeline(contents, lineage, timeline);
   const usable = backups.filter(isUsableBackup);
-  const last = findFurthestBackup(usable);
+  const last = findFurthestBackup(usable, timeline);
   const oldest = usable[0]?.backup;
   return {
     timeline,
@@ -99,9 +100,12 @@ function findGaps(
   return usable.flatMap((each): RecoveryWindowGap[] => {
     const { stopLsn: toLsn, stoppedAtMs: toMs } = each.backup;
     const before = furthest;
-    furthest = findFurthestBackup(before === null ? [each] : [before, each]);
-    if (before === null || compareLsn(before.untilLsn, toLsn) >= 0) return [];
+    furthest = findFurthestBackup(before === null ? [each] : [before, each], lineage.timeline);
+    if (before === null) return [];
     const { untilLsn: fromLsn } = before;
+    const stop = positionAt(each.backup, toLsn);
+    if (hasReached(positionAt(lineage, fromLsn), stop, { diverged: false, unknown: false }))
+      return [];
     const between = {
       from: segmentNumberAtLsn(fromLsn, segmentBytes),
       to: segmentNumberBeforeLsn(toLsn, segmentBytes),
@@ -122,8 +126,15 @@ function firstTimelineRange(
   return first === undefined ? null : { ...first, to: Math.min(first.to, to) };
 }
 
-const findFurthestBackup = (usable: readonly UsableBackup[]): UsableBackup | null =>
+const findFurthestBackup = (
+  usable: readonly UsableBackup[],
+  timeline: number,
+): UsableBackup | null =>
   usable.reduce<UsableBackup | null>(
-    (far, each) => (far === null || compareLsn(each.untilLsn, far.untilLsn) > 0 ? each : far),
+    (far, each) =>
+      far === null ||
+      byTimelineThenLsn({ timeline, lsn: each.untilLsn }, { timeline, lsn: far.untilLsn }) > 0
+        ? each
+        : far,
     null,
   );

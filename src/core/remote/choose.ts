@@ -2,7 +2,7 @@
  * Chooses the database system, the backups and the WAL that a restore downloads from the off-site
  * store.
  */
-import { resolveBackupChain, sortByStopLsn, type BaseBackup } from '../archive/backups';
+import { resolveBackupChain, type BaseBackup } from '../archive/backups';
 import { type WalEndPosition } from '../archive/archive-lag';
 import { chooseBackup, resolveTargetTimeline, type RestoreRequest } from '../archive/choose-backup';
 import {
@@ -146,14 +146,15 @@ export function selectOpenWalSegments(
   const archive = toRestorableArchive({ ...database, openBytes: new Map() });
   const { inventory, segmentBytes } = archive;
   const lineage = findTimelineHistory(resolveTargetTimeline(request, archive), archive.histories);
-  const [oldest] = sortByStopLsn(archive.backups);
-  if (lineage === null || oldest === undefined) return [];
+  if (lineage === null) return [];
   const complete = intersectSegmentInventories(
     filterSegmentsByTimelineHistory(lineage, segmentBytes),
     inventory,
   );
   const timelines = new Set(timelineRanges(lineage).map(({ timeline }) => timeline));
-  const first = segmentNumberAtLsn(oldest.startLsn, segmentBytes);
+  const first = Math.min(
+    ...archive.backups.map(({ startLsn }) => segmentNumberAtLsn(startLsn, segmentBytes)),
+  );
   return [...iterateRemoteOpenSegments(database.items)]
     .filter((open) => timelines.has(open.timeline) && !containsSegment(inventory, open))
     .filter(({ number }) => number >= first)
@@ -235,8 +236,11 @@ function preferStarted(
   if (request.target.point.kind !== 'latest') return best;
   const backups = archive.backups.filter(({ id }) => started.includes(id));
   const other = chooseBackup(request, { ...archive, backups });
-  if (other.kind === 'refused' || other.timeline !== best.timeline) return best;
-  return other.replayRange.untilLsn === best.replayRange.untilLsn ? other : best;
+  if (other.kind === 'refused') return best;
+  return other.timeline === best.timeline &&
+    other.replayRange.untilLsn === best.replayRange.untilLsn
+    ? other
+    : best;
 }
 
 /**

@@ -1,7 +1,8 @@
 /** Decides which uploads can be deleted because other objects in the store supersede them. */
-import { formatWalFileName, parseWalSegmentName, segmentStartLsn } from '../archive/wal-files';
+import { formatWalFileName, parseWalSegmentName } from '../archive/wal-files';
 import { isSegmentInTimelineHistory } from '../archive/lineage-segments';
-import { compareLsn, lagBytes } from '../postgres/lsn';
+import { offsetInSegment } from '../postgres/lsn';
+import { hasReached, positionAt } from '../postgres/position';
 import { type OffSiteCoverage, type OffSiteStoreContents } from './coverage';
 import { BACKUP_METADATA_PREFIX, BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
 import { isUploadReplaced, parseReplacementMarker } from './replacements';
@@ -89,12 +90,16 @@ export function findSupersededOpenSegments(
   // point can be the only copy of its commits, and is left to retention.
   const { lineage, lsn } = coverage;
   const switchLsn = lineage.history.at(-1)?.endLsn ?? lsn;
+  const hasPassedSwitch = !hasReached(positionAt(lineage, switchLsn), positionAt(lineage, lsn), {
+    diverged: true,
+    unknown: true,
+  });
   const isAbandoned =
     segment.timeline < lineage.timeline &&
     !isSegmentInTimelineHistory(segment, lineage, segmentBytes);
   const left = lineage.history.find(({ timeline }) => timeline === segment.timeline);
-  if (!isAbandoned || left === undefined || compareLsn(lsn, switchLsn) <= 0) return NONE;
-  const copiedBytes = lagBytes(left.endLsn, segmentStartLsn(segment.number, segmentBytes));
+  if (!isAbandoned || left === undefined || !hasPassedSwitch) return NONE;
+  const copiedBytes = Math.max(0, offsetInSegment(left.endLsn, segment.number, segmentBytes));
   return { runs: runs.filter((run) => isWithin(run, copiedBytes)) };
 }
 

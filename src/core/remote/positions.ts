@@ -2,7 +2,8 @@
  * Maps WAL positions in the off-site store to timestamps, using periodic samples of the primary's
  * LSN.
  */
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { hasReached, positionAt } from '../postgres/position';
 import { isInTimelineHistory, type TimelineHistory } from '../replication/timelines';
 import { type WalPositionAtTimestamp } from './report';
 
@@ -37,5 +38,7 @@ export const newestRecoverablePosition = (
   { lineage, lsn }: { readonly lineage: TimelineHistory; readonly lsn: Lsn },
 ): WalPositionAtTimestamp | null =>
   samples.findLast(
-    (each) => compareLsn(each.lsn, lsn) <= 0 && isInTimelineHistory(each, lineage),
+    (each) =>
+      hasReached(positionAt(lineage, lsn), each, { diverged: false, unknown: false }) &&
+      isInTimelineHistory(each, lineage),
   ) ?? null;

@@ -8,7 +8,7 @@ import {
   parseWalSegmentName,
   segmentNumberAtLsn,
 } from '../archive/wal-files';
-import { compareLsn } from '../postgres/lsn';
+import { hasReached, positionAt } from '../postgres/position';
 import { findTimelineHistory } from '../replication/timelines';
 import { type DownloadPlan } from './choose';
 import { getRemoteFileIndexKey } from './items';
@@ -27,12 +27,19 @@ export function selectMissingFiles(
   database: RemoteDatabaseArchive,
   present: PresentFiles,
 ): Pick<DownloadPlan, 'backups' | 'segments'> {
-  const followsTarget = ({ id, startedAtMs, stopLsn }: BaseBackup): boolean => {
+  const lineage = findTimelineHistory(plan.end.timeline, plan.histories);
+  const followsTarget = ({ id, timeline, startedAtMs, stopLsn }: BaseBackup): boolean => {
     if (point.kind === 'time') return startedAtMs > Date.parse(point.time);
-    if (point.kind === 'lsn') return compareLsn(stopLsn, point.lsn) > 0;
+    if (point.kind === 'lsn') {
+      return !hasReached(
+        positionAt(lineage ?? plan.end, point.lsn),
+        { timeline, lsn: stopLsn },
+        { diverged: true, unknown: true },
+      );
+    }
     return point.kind !== 'latest' && plan.backups.every((planned) => planned < id);
   };
-  const lineage = findTimelineHistory(plan.end.timeline, plan.histories);
+
   const next = sortByStopLsn(listAvailableBackups(database))
     .filter((each) => lineage !== null && describeTimelineMismatch(each, lineage) === null)
     .find(followsTarget);

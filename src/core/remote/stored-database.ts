@@ -2,6 +2,7 @@
  * Describes the backups and WAL that the off-site store holds for one PostgreSQL system identifier,
  * as input for a restore.
  */
+import { advanceLsn } from '../postgres/lsn';
 import { selectBaseBackups } from '../archive/backups';
 import { createSegmentInventory, containsSegment } from '../archive/inventory';
 import {
@@ -21,7 +22,6 @@ import { type Backup } from '../backup/types';
 import { isBackupId } from '../backup/names';
 import { type TimelineHistoryFiles } from '../replication/timelines';
 import {
-  advanceLsn,
   walPositionsFromBackups,
   walPositionFromFile,
   withBackupTimelines,

@@ -3,7 +3,7 @@
  * started.
  */
 import { type WalEndPosition } from '../archive/archive-lag';
-import { compareLsn } from '../postgres/lsn';
+import { hasReached, positionAt } from '../postgres/position';
 import {
   isInTimelineHistory,
   findTimelineHistory,
@@ -18,7 +18,12 @@ export function verifyDrillEndLsn(
 ): RecoveryProblem | null {
   const lineage = findTimelineHistory(reached.timeline, histories);
   const isSameHistory = lineage !== null && isInTimelineHistory(primary, lineage);
-  if (isSameHistory && compareLsn(reached.lsn, primary.lsn) >= 0) return null;
+  if (
+    isSameHistory &&
+    hasReached(positionAt(lineage, reached.lsn), primary, { diverged: false, unknown: false })
+  ) {
+    return null;
+  }
   return {
     reason: 'RestoreIncomplete',
     message:

@@ -26,7 +26,14 @@ import {
 } from '../archive/wal-files';
 import { isPhysicalBackup } from '../backup/backup';
 import { type Backup } from '../backup/types';
-import { compareLsn, formatLsn, lsnToBytes, type Lsn } from '../postgres/lsn';
+import { advanceLsn, type Lsn } from '../postgres/lsn';
+import {
+  along,
+  comparePositions,
+  hasReached,
+  type Position,
+  positionAt,
+} from '../postgres/position';
 import {
   timelineHistoryFileName,
   findTimelineHistory,
@@ -51,9 +58,6 @@ export interface ArchiveWithKnownPositions extends RestorableArchive {
 export type SelectedBackup = Extract<BackupSelection, { kind: 'chosen' }>;
 
 const UNKNOWN_POSITION: Lsn = '0/0';
-
-export const advanceLsn = (lsn: Lsn, bytes: number): Lsn =>
-  formatLsn(lsnToBytes(lsn) + BigInt(bytes));
 
 /**
  * Infers from a WAL file's name how far the WAL extended. For a segment, `bytes` is the number of
@@ -111,12 +115,12 @@ export function findUnreachableWalPosition(
 ): string | null {
   const followsNewest =
     target.timeline === 'latest' && findAbandonedTimelineAt(target, archive) === undefined;
+  const isUnreached = (position: Position): boolean =>
+    !hasReached({ timeline, lsn: untilLsn }, position, { diverged: false, unknown: false });
   // Ignore lower timelines. They are either abandoned or ancestors of the target timeline, and an
   // ancestor's WAL is already accounted for by the target timeline's fork LSN.
   const later = collectEvidence(archive).find((each) =>
-    each.timeline === timeline
-      ? compareLsn(each.lsn, untilLsn) > 0
-      : each.timeline > timeline && followsNewest,
+    each.timeline === timeline ? isUnreached(each) : each.timeline > timeline && followsNewest,
   );
   const signs = later === undefined ? [] : [later.description];
   if (later !== undefined && later.timeline > timeline) {
@@ -125,7 +129,7 @@ export function findUnreachableWalPosition(
   // A time on an earlier timeline is unreachable if that timeline continued beyond the archived WAL.
   const fork = Object.values(target.point.kind === 'time' ? archive.histories : {})
     .map((history) => history.at(-1))
-    .find((each) => each?.timeline === timeline && compareLsn(each.endLsn, untilLsn) > 0);
+    .find((each) => each?.timeline === timeline && isUnreached(positionAt(each, each.endLsn)));
   if (fork !== undefined) signs.push(`timeline ${timeline} continued to ${fork.endLsn}`);
   if (missingSegments !== null) {
     signs.push(
@@ -168,16 +172,20 @@ export function furthestRecoverablePoint(
 ): WalEndPosition {
   const { untilLsn } = choice.replayRange;
   const ancestors = findTimelineHistory(choice.timeline, archive.histories)?.history ?? [];
+  const lineage = { timeline: choice.timeline, history: ancestors };
+  const compareWith = (position: Position, lsn: Lsn): number =>
+    comparePositions(position, positionAt(lineage, lsn), { diverged: -1, unknown: -1 });
   let best = { timeline: choice.timeline, lsn: untilLsn };
   for (const { timeline, endLsn } of ancestors) {
-    if (compareLsn(endLsn, untilLsn) < 0) continue;
+    const fork = { timeline, lsn: endLsn };
+    if (compareWith(fork, untilLsn) < 0) continue;
     const target = { ...withLatestRecoveryTarget(request.target), timeline };
     const other = chooseBackup({ target, backup: choice.backup.id }, archive);
     if (other.kind === 'refused') continue;
-    const lsn =
-      compareLsn(other.replayRange.untilLsn, endLsn) < 0 ? other.replayRange.untilLsn : endLsn;
-    const isTie = best.timeline === choice.timeline && compareLsn(lsn, best.lsn) === 0;
-    if (isTie || compareLsn(lsn, best.lsn) > 0) best = { timeline, lsn };
+    const reached = { timeline, lsn: other.replayRange.untilLsn };
+    const end = hasReached(reached, fork, { diverged: false, unknown: false }) ? fork : reached;
+    const order = compareWith(end, best.lsn);
+    if (order > 0 || (order === 0 && best.timeline === choice.timeline)) best = end;
   }
   return best;
 }
@@ -218,7 +226,7 @@ function mayBridgeGap(
     return false;
   }
   const nextEnd = segmentEndLsn(last + 1, segmentBytes);
-  if (compareLsn(choice.walEndsAtLsn ?? UNKNOWN_POSITION, nextEnd) < 0) return false;
+  if (along(choice).compare(choice.walEndsAtLsn ?? UNKNOWN_POSITION, nextEnd) < 0) return false;
   const bridged = {
     ...archive,
     inventory: mergeSegmentInventories(archive.inventory, [missingSegments]),

@@ -8,7 +8,13 @@ import {
   type WalSegment,
 } from '../archive/wal-files';
 import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
-import { compareLsn, maxLsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import {
+  byTimelineThenLsn,
+  comparePositions,
+  type Position,
+  positionAt,
+} from '../postgres/position';
 import { findTimelineHistory, type TimelineHistoryFiles } from '../replication/timelines';
 import { formatAcceptDataLossHint } from './later-wal';
 import { describeCorruptWal } from './lost-wal';
@@ -59,9 +65,13 @@ export interface RecoveryObservation {
  * unreadable record as the end of the WAL and reports success. The log only explains a failure.
  */
 export function evaluateRecovery(observation: RecoveryObservation): RecoveryResult {
-  const { log, replayed, target } = observation;
+  const { log, replayed, target, expected } = observation;
+  // The server was given only the WAL of the expected timeline's history.
+  const positions = [replayed.lsn, log.redoDoneLsn, log.progressLsn].flatMap((lsn) =>
+    lsn === null ? [] : [positionAt(expected, lsn)],
+  );
   const restoredTo = {
-    lsn: maxLsn([replayed.lsn, log.redoDoneLsn, log.progressLsn]),
+    lsn: positions.toSorted(byTimelineThenLsn).at(-1)?.lsn ?? null,
     at: log.lastTransactionAt ?? replayed.at,
     timeline: replayed.timeline,
   };
@@ -187,13 +197,19 @@ const genericFailure = ({ log }: RecoveryObservation): RecoveryProblem => ({
   message: `recovery failed: ${log.failure ?? 'PostgreSQL exited without an error message'}`,
 });
 
+const bytesBeyond = (expected: Position, lsn: Lsn | null): number =>
+  comparePositions(lsn === null ? null : positionAt(expected, lsn), expected, {
+    diverged: -Infinity,
+    unknown: -Infinity,
+  });
+
 function detectPrematureEnd(
   observation: RecoveryObservation,
   restoredTo: RecoveredPosition,
 ): RecoveryProblem | null {
   const { log, target, expected, segmentBytes, end } = observation;
   const { lsn } = restoredTo;
-  if (lsn !== null && compareLsn(lsn, expected.lsn) >= 0) return null;
+  if (bytesBeyond(expected, lsn) >= 0) return null;
   const lacksSegment =
     lsn !== null &&
     segmentNumberBeforeLsn(lsn, segmentBytes) < segmentNumberBeforeLsn(expected.lsn, segmentBytes);
@@ -230,7 +246,7 @@ function detectOvershoot(
   { expected }: RecoveryObservation,
   { lsn }: RecoveredPosition,
 ): RecoveryProblem | null {
-  if (!expected.isExact || lsn === null || compareLsn(lsn, expected.lsn) === 0) return null;
+  if (!expected.isExact || lsn === null || bytesBeyond(expected, lsn) === 0) return null;
   const message = `replay continued to ${lsn}, but should have ended at ${expected.lsn}. Specify that LSN as an exclusive recovery target`;
   return { reason: 'TargetNotReached', message };
 }

@@ -10,8 +10,9 @@ import {
 } from '../archive/inventory';
 import { filterSegmentsByTimelineHistory } from '../archive/lineage-segments';
 import { type SegmentInventory } from '../archive/types';
-import { segmentNumberAtLsn, segmentNumberBeforeLsn, segmentStartLsn } from '../archive/wal-files';
-import { advanceLsn, type Lsn, compareLsn, lagBytes, maxLsn } from '../postgres/lsn';
+import { segmentNumberBeforeLsn } from '../archive/wal-files';
+import { advanceLsn, locateLsn, type Lsn, offsetInSegment } from '../postgres/lsn';
+import { along, byTimelineThenLsn, positionAt } from '../postgres/position';
 import { WAL_LONG_PAGE_HEADER, WAL_PAGE_BYTES, WAL_PAGE_HEADER } from '../postgres/wal-layout';
 import { type TimelineHistory } from '../replication/timelines';
 import { type WalPosition } from '../replication/types';
@@ -20,6 +21,8 @@ import { type RestoreTarget } from './types';
 
 /** The WAL that a recovery may read. Later WAL is withheld, so that replay ends where it was planned. */
 export interface ReplayRange {
+  /** The timeline whose history the segments follow. */
+  readonly timeline: number;
   readonly segmentBytes: number;
   /** Each segment number appears on only one timeline. */
   readonly segments: SegmentInventory;
@@ -34,14 +37,22 @@ export interface ExpectedReplayEnd extends WalPosition {
 
 export function computeWalReplayRange(
   { point }: RestoreTarget,
-  { backup, segments: all, replayRange: { missingSegments } }: SelectedBackup,
+  choice: SelectedBackup,
   archive: RestorableArchive,
 ): ReplayRange {
+  const {
+    backup,
+    segments: all,
+    replayRange: { missingSegments },
+  } = choice;
   const { partialSegmentEnds = [], segmentBytes } = archive;
   // Withhold open segments that end before the backup does. PostgreSQL prefers an archived segment
   // to the backup's own copy, even if the backup's copy contains more WAL.
   const shorter = partialSegmentEnds
-    .filter(({ lsn }) => compareLsn(lsn, backup.stopLsn) < 0)
+    .filter(
+      (end) =>
+        byTimelineThenLsn(positionAt(choice, end.lsn), positionAt(choice, backup.stopLsn)) < 0,
+    )
     .map(({ timeline, lsn }) => ({ timeline, number: segmentNumberBeforeLsn(lsn, segmentBytes) }));
   // A target LSN precedes any gap, so the WAL after the gap is not needed.
   const afterGap =
@@ -53,21 +64,20 @@ export function computeWalReplayRange(
     mergeSegmentInventories(createSegmentInventory(shorter), afterGap),
   );
   const last = segments.at(-1);
-  const endLsn =
-    maxLsn([last && segmentRangeEndLsn(last, archive), backup.stopLsn]) ?? backup.stopLsn;
-  return { segmentBytes, segments, endLsn };
+  const endLsn = along(choice).furthest(
+    backup.stopLsn,
+    last === undefined ? null : segmentRangeEndLsn(last, archive),
+  );
+  return { timeline: choice.timeline, segmentBytes, segments, endLsn };
 }
 
 /** The number of bytes of a segment that lie within the range. */
 export const bytesInReplayRange = ({ endLsn, segmentBytes }: ReplayRange, number: number): number =>
-  Math.min(segmentBytes, lagBytes(endLsn, segmentStartLsn(number, segmentBytes)));
+  Math.min(segmentBytes, Math.max(0, offsetInSegment(endLsn, number, segmentBytes)));
 
 /** Returns the end of the record that precedes the one at `lsn`. A page header can lie between them. */
 export function previousRecordEndLsn(lsn: Lsn, segmentBytes: number): Lsn {
-  const offset = lagBytes(
-    lsn,
-    segmentStartLsn(segmentNumberAtLsn(lsn, segmentBytes), segmentBytes),
-  );
+  const { offset } = locateLsn(lsn, segmentBytes);
   const header = offset < WAL_PAGE_BYTES ? WAL_LONG_PAGE_HEADER : WAL_PAGE_HEADER;
   const inPage = offset % WAL_PAGE_BYTES;
   return inPage <= header.bytes ? advanceLsn(lsn, -inPage) : lsn;
@@ -84,5 +94,10 @@ export function listTimelineWal(
     inventory,
   );
   const last = segments.at(-1);
-  return { segmentBytes, segments, endLsn: last ? segmentRangeEndLsn(last, contents) : '0/0' };
+  return {
+    timeline: lineage.timeline,
+    segmentBytes,
+    segments,
+    endLsn: last ? segmentRangeEndLsn(last, contents) : '0/0',
+  };
 }

@@ -5,11 +5,14 @@
  * `DROP TABLESPACE` also removes its directories first. Stopping just before such a commit leaves a
  * catalog entry for an unusable object.
  */
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { along, byTimelineThenLsn, positionAt, type WalSource } from '../postgres/position';
 import { type WalEvent } from './wal-events';
 
 /** Replay stops after the record at `lsn` if `isIncluded` is set, and before it otherwise. */
 export interface RecoveryStopPoint {
+  /** The target timeline. The events must have been read along its history. */
+  readonly timeline: number;
   readonly lsn: Lsn;
   readonly isIncluded: boolean;
 }
@@ -46,8 +49,10 @@ export function checkRecoveryStopPoint(
 ): RecoveryStopPointCheck {
   const replayed = events.filter((event) => isReplayed(event.lsn, stop));
   const [first] = findDropOperations(events)
-    .filter((each) => isReplayed(each.fromLsn, stop) && isInProgress(each, replayed))
-    .toSorted((a, b) => compareLsn(a.fromLsn, b.fromLsn));
+    .filter((each) => isReplayed(each.fromLsn, stop) && isInProgress(each, replayed, stop))
+    .toSorted((a, b) =>
+      byTimelineThenLsn(positionAt(stop, a.fromLsn), positionAt(stop, b.fromLsn)),
+    );
   if (first !== undefined) {
     return { kind: 'half done', operation: first.operation, beforeLsn: first.fromLsn };
   }
@@ -69,7 +74,7 @@ export const countCommitsBetween = (
   ).length;
 
 const isReplayed = (lsn: Lsn, stop: RecoveryStopPoint): boolean =>
-  compareLsn(lsn, stop.lsn) < (stop.isIncluded ? 1 : 0);
+  along(stop).compare(lsn, stop.lsn) < (stop.isIncluded ? 1 : 0);
 
 function findDropOperations(events: readonly WalEvent[]): readonly DropOperation[] {
   // DROP DATABASE updates the catalog row in place immediately before deleting it.
@@ -90,10 +95,14 @@ function findDropOperations(events: readonly WalEvent[]): readonly DropOperation
  * Whether the drop is still in progress after the replayed events. A drop that was interrupted by a
  * crash is not considered in progress, because the original server was left in the same state.
  */
-const isInProgress = ({ xid, sinceLsn }: DropOperation, replayed: readonly WalEvent[]): boolean =>
+const isInProgress = (
+  { xid, sinceLsn }: DropOperation,
+  replayed: readonly WalEvent[],
+  { timeline }: WalSource,
+): boolean =>
   !replayed.some(
     (event) =>
-      compareLsn(event.lsn, sinceLsn) > 0 &&
+      !isReplayed(event.lsn, { timeline, lsn: sinceLsn, isIncluded: true }) &&
       ((event.kind === 'end' && event.xid === xid) ||
         (event.kind === 'running' && !event.xids.includes(xid))),
   );

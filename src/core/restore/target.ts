@@ -9,7 +9,7 @@ import {
   quoteForMessage,
   type ValidationFinding,
 } from '../spec/findings';
-import { formatLsn, lsnToBytes } from '../postgres/lsn';
+import { advanceLsn, isLsn } from '../postgres/lsn';
 import {
   RECOVERY_TARGET_ACTIONS,
   type RecoveryTargetAction,
@@ -221,12 +221,9 @@ function toUtc(local: string, zone: string): string | null {
 }
 
 function parsePosition(text: string, at: string): RestorePoint | ValidationFinding {
-  try {
-    return { kind: 'lsn', lsn: formatLsn(lsnToBytes(text.trim())) };
-  } catch {
-    const hint = 'use the format of pg_current_wal_lsn(), such as 0/3000060';
-    return createFieldError(at, `invalid LSN ${quoteForMessage(text)}`, hint);
-  }
+  if (isLsn(text.trim())) return { kind: 'lsn', lsn: advanceLsn(text.trim(), 0) };
+  const hint = 'use the format of pg_current_wal_lsn(), such as 0/3000060';
+  return createFieldError(at, `invalid LSN ${quoteForMessage(text)}`, hint);
 }
 
 /**

@@ -2,7 +2,7 @@
 import { selectBaseBackups } from '../archive/backups';
 import { DEFAULT_WAL_SEGMENT_BYTES } from '../archive/wal-files';
 import { type BackupSummary } from '../backup/types';
-import { compareLsn } from '../postgres/lsn';
+import { byTimelineThenLsn } from '../postgres/position';
 import { isOffSiteLocationLeft } from '../remote/spec';
 import { type OffSiteRetentionSpec } from '../remote/types';
 import { findOffSiteCatalogue } from '../remote/status';
@@ -69,14 +69,18 @@ export function forecastDeletions(before: Spec, view: ClusterView): readonly Spe
 
 /** Reports have no timeline history. A backup counts as abandoned if a later timeline has an earlier one. */
 function assumeHistory(backups: readonly BackupSummary[]): PrunableArchive {
-  const physical = selectBaseBackups(backups).toSorted((a, b) => compareLsn(a.stopLsn, b.stopLsn));
+  const physical = selectBaseBackups(backups);
   const timelines = [...new Set(physical.map(({ timeline }) => timeline))].toSorted(
     (a, b) => a - b,
   );
   const newest = timelines.pop() ?? 1;
   const history = timelines.map((timeline) => ({
     timeline,
-    endLsn: physical.find((each) => each.timeline > timeline)?.stopLsn ?? '0/0',
+    endLsn:
+      physical
+        .filter((each) => each.timeline > timeline)
+        .map(({ stopLsn }) => ({ timeline: newest, lsn: stopLsn }))
+        .toSorted(byTimelineThenLsn)[0]?.lsn ?? '0/0',
   }));
   return {
     backups,

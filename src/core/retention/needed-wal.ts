@@ -6,7 +6,8 @@
 import { type BaseBackup } from '../archive/backups';
 import { extendsHistoryByOne } from '../archive/compact-histories';
 import { segmentNumberAtLsn } from '../archive/wal-files';
-import { compareLsn, type Lsn } from '../postgres/lsn';
+import { type Lsn } from '../postgres/lsn';
+import { hasReached, positionAt } from '../postgres/position';
 import {
   findTimelineHistory,
   timelineRanges,
@@ -81,7 +82,12 @@ function findReachableTargets(
     const isDescendant =
       parent !== null &&
       reachable.has(parent) &&
-      (parent.timeline !== timeline || compareLsn(stopLsn, node.startLsn) <= 0);
+      (parent.timeline !== timeline ||
+        hasReached(
+          positionAt(parent, node.startLsn),
+          { timeline, lsn: stopLsn },
+          { diverged: false, unknown: true },
+        ));
     if (node.timeline === timeline || isDescendant) reachable.add(node);
   }
   for (const node of reachable) if (!node.isTarget) reachable.delete(node);

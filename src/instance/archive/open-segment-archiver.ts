@@ -17,7 +17,13 @@ import {
   segmentNumberBeforeLsn,
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { maxLsn, compareLsn, type Lsn } from '../../core/postgres/lsn';
+import {
+  comparePositions,
+  hasMoved,
+  hasReached,
+  latestPosition,
+  type Position,
+} from '../../core/postgres/position';
 import { type ArchiveStore } from './archive-store';
 import { type Archiver, type ArchivingFailure } from './archiver';
 import { type TimelineHistoryCache } from './histories';
@@ -93,20 +99,20 @@ export class OpenSegmentArchiver {
   measureLagMs(end: WalEndPosition | null): number {
     const nowMs = performance.now();
     if (end !== null) this.#observe(end);
-    const archivedLsn = this.#observed === null ? null : this.#archivedLsn(this.#observed);
-    this.#unarchived = updateUnarchivedWalSamples(this.#unarchived, { end, archivedLsn, nowMs });
+    const archived = this.#observed === null ? null : this.#archivedEnd(this.#observed);
+    this.#unarchived = updateUnarchivedWalSamples(this.#unarchived, { end, archived, nowMs });
     return Math.round(archiveLagMs(this.#unarchived, nowMs));
   }
 
   #contains(position: WalEndPosition): boolean {
-    return compareLsn(this.#archivedLsn(position) ?? '0/0', position.lsn) >= 0;
+    return hasReached(this.#archivedEnd(position), position, { diverged: false, unknown: false });
   }
 
   #observe(end: WalEndPosition): void {
     if (end.timeline !== this.#observed?.timeline) {
       // A restore or a rewind moves the position backward, and the abandoned WAL is never archived.
-      this.#unarchived = this.#unarchived.slice(0, 1).map(({ atMs }) => ({ lsn: end.lsn, atMs }));
-    } else if (end.lsn === this.#observed.lsn) return;
+      this.#unarchived = this.#unarchived.slice(0, 1).map(({ atMs }) => ({ ...end, atMs }));
+    } else if (!hasMoved(this.#observed, end, 'lsn')) return;
     this.#observed = { ...end, at: new Date(Date.now() - OBSERVED_AGO_MS).toISOString() };
   }
 
@@ -134,7 +140,8 @@ export class OpenSegmentArchiver {
       await this.#options.store.open();
       await this.#archiveHistories(end.timeline);
       await this.#handleDamage(await this.#segment.follow(end));
-      if (this.#segment.end?.lsn === end.lsn) this.#copied = observed;
+      const bytes = comparePositions(this.#segment.end, end, { diverged: null, unknown: null });
+      if (bytes === 0) this.#copied = observed;
       // Do not wait for PostgreSQL's archiver, which sleeps for up to a minute after a failure.
       else await this.#options.archiver.archiveReadyFiles();
       if (this.#contains(end)) this.#archived = observed;
@@ -185,25 +192,28 @@ export class OpenSegmentArchiver {
   }
 
   /**
-   * Returns the LSN up to which the given timeline is archived. Positions on other timelines are
+   * Returns the position up to which the given timeline is archived. Positions on other timelines are
    * ignored, because after a restore they may be ahead of the server.
    */
-  #archivedLsn({ timeline, lsn }: WalEndPosition): Lsn | null {
+  #archivedEnd({ timeline, lsn }: WalEndPosition): Position | null {
     const { archiver, store, segmentBytes } = this.#options;
     const { lastArchived, failure } = archiver.state;
     const segment = formatSegmentName(
       { timeline, number: segmentNumberBeforeLsn(lsn, segmentBytes) },
       segmentBytes,
     );
-    if (failure === null && store.has({ kind: 'segment', timeline, segment })) return lsn;
+    if (failure === null && store.has({ kind: 'segment', timeline, segment }))
+      return { timeline, lsn };
     const open = this.#segment.end;
     const isInvalid = store.isInvalid({ kind: 'segment', timeline, segment });
     const whole = isInvalid ? '' : (lastArchived?.file ?? '');
-    return maxLsn([
-      open?.timeline === timeline ? open.lsn : null,
+    const wholeLsn =
       parseWalFileName(whole)?.timeline === timeline
         ? segmentFileEndLsn(whole, segmentBytes)
-        : null,
-    ]);
+        : null;
+    const ends = open?.timeline === timeline ? [open] : [];
+    return wholeLsn === null
+      ? (ends[0] ?? null)
+      : latestPosition({ timeline, lsn: wholeLsn }, ...ends);
   }
 }

@@ -32,7 +32,7 @@ import {
   segmentStartLsn,
   type WalFile,
 } from '../../core/archive/wal-files';
-import { lagBytes } from '../../core/postgres/lsn';
+import { advanceLsn, offsetInSegment } from '../../core/postgres/lsn';
 import { type ArchiveStore } from './archive-store';
 import { OperatingError } from '../../core/errors';
 import { listWalFilesReadyToArchive } from './ready-files';
@@ -45,7 +45,6 @@ import {
   type CheckedWal,
 } from './open-segment-source';
 import { getOpenSegmentDirectory } from './salvage';
-import { advanceLsn } from '../../core/restore/later-wal';
 
 export interface OpenSegmentCopierOptions {
   readonly store: Pick<ArchiveStore, 'directory' | 'has' | 'isInvalid' | 'checker' | 'noteDamage'>;
@@ -126,7 +125,7 @@ export class OpenSegmentCopier {
     const { timeline, lsn } = end;
     const number = segmentNumberBeforeLsn(lsn, segmentBytes);
     const name = formatSegmentName({ timeline, number }, segmentBytes);
-    const bytes = lagBytes(lsn, segmentStartLsn(number, segmentBytes));
+    const bytes = offsetInSegment(lsn, number, segmentBytes);
     const file = fileOf({ name, timeline });
     if (store.has(file) || store.isInvalid(file)) return null;
     const before = this.#copy?.name === name ? this.#copy : null;

@@ -20,9 +20,8 @@ import {
   parseWalSegmentName,
   segmentFile,
   segmentNumberAtLsn,
-  segmentStartLsn,
 } from '../../core/archive/wal-files';
-import { lagBytes } from '../../core/postgres/lsn';
+import { offsetInSegment } from '../../core/postgres/lsn';
 import { type ArchiveStore } from './archive-store';
 import { type DatabaseSystemIdentity } from './peer-archives';
 import { getOpenSegmentDirectory, openCopyPath } from './salvage';
@@ -72,7 +71,7 @@ async function noteLostCheckpoint({
   if (checkpoint === null) return;
   const number = segmentNumberAtLsn(checkpoint.lsn, segmentBytes);
   const file = segmentFile({ timeline: checkpoint.timeline, number }, segmentBytes);
-  const bytes = lagBytes(checkpoint.lsn, segmentStartLsn(number, segmentBytes));
+  const bytes = offsetInSegment(checkpoint.lsn, number, segmentBytes);
   if (!store.has(file) && (await readOpenCopy(store, file)).length < bytes) {
     await store.noteDamage(file, bytes);
   }

@@ -4,8 +4,9 @@
  * restore to "latest" (see core/remote/replacements.ts).
  */
 import { type WalEndPosition } from '../../core/archive/archive-lag';
-import { parseWalSegmentName } from '../../core/archive/wal-files';
-import { lsnToBytes } from '../../core/postgres/lsn';
+import { parseWalSegmentName, segmentStartLsn } from '../../core/archive/wal-files';
+import { advanceLsn } from '../../core/postgres/lsn';
+import { hasReached, positionAt } from '../../core/postgres/position';
 import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
 import { isUploadReplaced } from '../../core/remote/replacements';
 import { hasUnknownLength } from '../../core/remote/store-index';
@@ -34,7 +35,10 @@ export class OpenSegmentRepairer {
     const segment = parseWalSegmentName(own.item.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes);
     if (segment?.timeline !== primary.timeline) return;
     const bytes = this.#open.bytesOf(own);
-    const end = BigInt(segment.number) * BigInt(segmentBytes) + BigInt(bytes);
+    const end = positionAt(
+      segment,
+      advanceLsn(segmentStartLsn(segment.number, segmentBytes), bytes),
+    );
     const damaged = index
       .runs(own.item)
       .filter((run) => hasUnknownLength(run) && !isUploadReplaced(run, bytes, index.metadata));
@@ -42,7 +46,7 @@ export class OpenSegmentRepairer {
     for (const run of damaged) {
       const target = this.#targets.get(run.id) ?? primary;
       this.#targets.set(run.id, target);
-      if (end < lsnToBytes(target.lsn)) continue;
+      if (!hasReached(end, target, { diverged: false, unknown: false })) continue;
       await this.#open.markReplaced(run, bytes, work);
     }
   }

@@ -15,12 +15,11 @@ import {
   parseWalFileName,
   segmentNumberAtLsn,
   segmentNumberBeforeLsn,
-  segmentStartLsn,
   type WalSegment,
 } from '../../core/archive/wal-files';
 import { filterSegmentsByTimelineHistory } from '../../core/archive/lineage-segments';
 import { OperatingError } from '../../core/errors';
-import { lagBytes } from '../../core/postgres/lsn';
+import { offsetInSegment } from '../../core/postgres/lsn';
 import { OPEN_SEGMENT_PREFIX, OWNER_MARKER_PREFIX } from '../../core/remote/items';
 import { findTimelineHistory, type TimelineHistory } from '../../core/replication/timelines';
 import { type WalArchiveReader } from '../archive/archive';
@@ -165,8 +164,8 @@ async function compare(
   const commonBytes =
     left === undefined
       ? segmentBytes
-      : lagBytes(left.endLsn, segmentStartLsn(number, segmentBytes));
-  const writtenBytes = lagBytes(end.lsn, segmentStartLsn(number, segmentBytes));
+      : Math.max(0, offsetInSegment(left.endLsn, number, segmentBytes));
+  const writtenBytes = Math.max(0, offsetInSegment(end.lsn, number, segmentBytes));
   return await compareOpen(name, { own, commonBytes, writtenBytes }, check);
 }
 

@@ -5,7 +5,8 @@ import {
   segmentNumberAtLsn,
   segmentNumberBeforeLsn,
 } from '../../core/archive/wal-files';
-import { type Lsn, compareLsn } from '../../core/postgres/lsn';
+import { type Lsn } from '../../core/postgres/lsn';
+import { hasReached, positionAt } from '../../core/postgres/position';
 import { type TimelineHistory, findTimelineHistory } from '../../core/replication/timelines';
 import { type WalPosition } from '../../core/replication/types';
 import {
@@ -36,8 +37,11 @@ export async function findNextCommit(
     ) {
       return 'unknown';
     }
-    const found = (await readCommits(records, wal, number)).find(
-      (each) => compareLsn(each.lsn, lsn) >= 0,
+    const found = (await readCommits(records, wal, number)).find((each) =>
+      hasReached(positionAt(wal, each.lsn), positionAt(wal, lsn), {
+        diverged: false,
+        unknown: false,
+      }),
     );
     if (found !== undefined) return found;
     const end = await records.findEnd({ ...wal, endLsn: segmentEndLsn(number, wal.segmentBytes) });
@@ -56,7 +60,11 @@ export async function findPreviousCommit(
   for (let number = last; number > last - MAX_SEGMENTS; number -= 1) {
     if (!wal.segments.some(({ from, to }) => from <= number && number <= to)) break;
     const found = (await readCommits(records, wal, number)).findLast(
-      (each) => compareLsn(each.lsn, lsn) < 0,
+      (each) =>
+        !hasReached(positionAt(wal, each.lsn), positionAt(wal, lsn), {
+          diverged: true,
+          unknown: true,
+        }),
     );
     if (found !== undefined) return found;
   }
@@ -83,7 +91,12 @@ export async function describeOmittedBranch(
   for (const [index, { timeline, endLsn, abandoned }] of [
     ...lineage.history.entries(),
   ].toReversed()) {
-    if (compareLsn(endLsn, stop.lsn) > 0) continue;
+    const isPassed = hasReached(
+      positionAt(lineage, stop.lsn),
+      { timeline, lsn: endLsn },
+      { diverged: false, unknown: false },
+    );
+    if (!isPassed) continue;
     if (abandoned !== undefined || (await isInTime(lineage, endLsn)) !== false) break;
     if ((await isInTime({ timeline, history: lineage.history.slice(0, index) }, endLsn)) === true) {
       return `this omits earlier commits on timeline ${timeline}, which was abandoned at ${endLsn}. To include them, specify that timeline (--timeline ${timeline})`;

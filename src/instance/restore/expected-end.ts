@@ -1,6 +1,7 @@
 /** Reads from the WAL where a recovery must end. `evaluateRecovery` compares the result with it. */
 import { type BaseBackup } from '../../core/archive/backups';
-import { advanceLsn, type Lsn, compareLsn, maxLsn } from '../../core/postgres/lsn';
+import { advanceLsn, type Lsn } from '../../core/postgres/lsn';
+import { hasReached, latestPosition, positionAt } from '../../core/postgres/position';
 import { listAbandonedTimelines, newestTimelineHistory } from '../../core/replication/timelines';
 import { formatAcceptDataLossHint } from '../../core/restore/later-wal';
 import { type ExpectedReplayEnd, previousRecordEndLsn } from '../../core/restore/replay-range';
@@ -38,7 +39,8 @@ export async function predictReplayEnd(
   if (point.kind === 'lsn') {
     const lsn = previousRecordEndLsn(point.lsn, wal.segmentBytes);
     const end = isBehindAll ? await findEnd() : null;
-    return end === null || compareLsn(lsn, end.lsn) <= 0
+    return end === null ||
+      hasReached(positionAt(wal, end.lsn), { timeline, lsn }, { diverged: false, unknown: false })
       ? atLeast(lsn)
       : expectAllWal(recovery, end);
   }
@@ -51,12 +53,17 @@ function expectAllWal(
   { target: { timeline }, wal, backup }: PlannedRecovery,
   end: EndOfRecords,
 ): Prediction {
-  const lsn = maxLsn([end.lsn, backup.stopLsn]) ?? end.lsn;
+  const { lsn } = latestPosition(positionAt(wal, end.lsn), positionAt(wal, backup.stopLsn));
   // Only a timeline that has ended can have an unfinished segment in an archive.
   const continues =
     timeline === newestTimelineHistory(wal.histories).timeline ||
     listAbandonedTimelines(wal.histories).some(
-      (each) => each.timeline === timeline && compareLsn(each.endLsn ?? lsn, lsn) > 0,
+      (each) =>
+        each.timeline === timeline &&
+        !hasReached({ timeline, lsn }, positionAt(each, each.endLsn ?? lsn), {
+          diverged: false,
+          unknown: false,
+        }),
     );
   const damage =
     end.damage ??

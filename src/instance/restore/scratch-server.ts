@@ -20,7 +20,8 @@ import { type Postmaster } from '../../adapters/postgres/postmaster';
 import { runProgram } from '../../adapters/postgres/programs';
 import { type Log } from '../../adapters/log';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { lagBytes, type Lsn } from '../../core/postgres/lsn';
+import { type Lsn } from '../../core/postgres/lsn';
+import { along, bytesBehind, positionAt } from '../../core/postgres/position';
 import {
   evaluateRecovery,
   rejectTargetBeforeBackup,
@@ -333,9 +334,13 @@ export class ScratchServer {
     const { redoFromLsn } = this.#log;
     if (onProgress === undefined || lsn === null || redoFromLsn === null) return;
     const seconds = (performance.now() - this.#startedAtMs) / 1000;
-    const bytes = lagBytes(lsn, redoFromLsn);
-    const total = lagBytes(expected.lsn, redoFromLsn);
-    const share = total <= 0 ? `at ${lsn}` : `${Math.min(100, Math.floor((100 * bytes) / total))}%`;
+    const start = positionAt(expected, redoFromLsn);
+    const bytes = along(start).bytesBetween(start.lsn, lsn);
+    const total = bytesBehind(start, expected, { diverged: null, unknown: null });
+    const share =
+      total === null || total === 0
+        ? `at ${lsn}`
+        : `${Math.min(100, Math.floor((100 * bytes) / total))}%`;
     onProgress({ lsn, at, share, bytesPerSecond: Math.round(bytes / seconds) });
   }
 

@@ -4,7 +4,8 @@
  * destructive operation (`DROP DATABASE` or `DROP TABLESPACE`).
  */
 import { segmentNumberAtLsn, segmentStartLsn } from '../../core/archive/wal-files';
-import { compareLsn, type Lsn } from '../../core/postgres/lsn';
+import { type Lsn } from '../../core/postgres/lsn';
+import { hasReached, positionAt, type WalSource } from '../../core/postgres/position';
 import { type ReplayRange } from '../../core/restore/replay-range';
 import { type RestoreTarget } from '../../core/restore/types';
 import {
@@ -73,7 +74,7 @@ export async function findRecoveryStopPoint(
       });
     case 'lsn': {
       const lsn = await firstFrom(records, range, point.lsn);
-      return lsn === null ? null : { lsn, isIncluded };
+      return lsn === null ? null : { ...positionAt(range, lsn), isIncluded };
     }
     case 'immediate':
     case 'latest':
@@ -97,7 +98,7 @@ export async function findUncommittedDestructiveOperation(
     const more = await records.readEvents(recoveryPath, { from, to }, RELEVANT_RESOURCE_MANAGERS);
     marks = [...more, ...marks];
     for (;;) {
-      const verdict = checkRecoveryStopPoint(marks, stopBefore(found) ?? stop);
+      const verdict = checkRecoveryStopPoint(marks, stopBefore(found, stop) ?? stop);
       if (verdict.kind === 'half done') {
         // Keep searching, because the earlier stopping point may fall inside another destructive
         // operation.
@@ -113,15 +114,16 @@ export async function findUncommittedDestructiveOperation(
 
 const stopBefore = (
   found: Omit<UncommittedDestructiveOperation, 'commits'> | null,
+  { timeline }: WalSource,
 ): RecoveryStopPoint | null =>
-  found === null ? null : { lsn: found.beforeLsn, isIncluded: false };
+  found === null ? null : { timeline, lsn: found.beforeLsn, isIncluded: false };
 
 function withCommits(
   found: Omit<UncommittedDestructiveOperation, 'commits'> | null,
   marks: readonly WalEvent[],
   stop: RecoveryStopPoint,
 ): UncommittedDestructiveOperation | null {
-  const from = stopBefore(found);
+  const from = stopBefore(found, stop);
   if (found === null || from === null) return null;
   const { operation, beforeLsn } = found;
   return { operation, beforeLsn, commits: countCommitsBetween(marks, from, stop) };
@@ -203,8 +205,14 @@ async function findMark(
   for (let from = first; from <= last; from += BATCH_SEGMENTS) {
     const to = Math.min(from + BATCH_SEGMENTS - 1, last);
     const marks = await records.readEvents(range, { from, to }, managers);
-    const found = marks.find((mark) => compareLsn(mark.lsn, fromLsn) >= 0 && isMet(mark));
-    if (found !== undefined) return { lsn: found.lsn, isIncluded };
+    const found = marks.find(
+      (mark) =>
+        hasReached(positionAt(range, mark.lsn), positionAt(range, fromLsn), {
+          diverged: false,
+          unknown: false,
+        }) && isMet(mark),
+    );
+    if (found !== undefined) return { ...positionAt(range, found.lsn), isIncluded };
   }
   return null;
 }

@@ -4,7 +4,8 @@ import { type Log } from '../../adapters/log';
 import { readControlDataWithEndLsn } from '../../adapters/postgres/control-data';
 import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { errorMessage } from '../../core/errors';
-import { advanceLsn, compareLsn } from '../../core/postgres/lsn';
+import { advanceLsn } from '../../core/postgres/lsn';
+import { hasReached, positionAt } from '../../core/postgres/position';
 import { noteAbandonedTimeline } from '../../core/replication/abandoned-timeline';
 import {
   type TimelineHistory,
@@ -68,9 +69,17 @@ export async function findAbandonedTimeline(
   const { timeline } = replaced;
   const wal = listTimelineWal(replaced, contents);
   const isWhole = (contents.evidence ?? []).every(
-    (each) => each.timeline !== timeline || compareLsn(each.lsn, wal.endLsn) <= 0,
+    (each) =>
+      each.timeline !== timeline ||
+      hasReached(positionAt(wal, wal.endLsn), each, { diverged: false, unknown: false }),
   );
-  const isPrefix = fork.endLsn === restored.history.at(-1)?.endLsn;
+  const parent = restored.history.at(-1);
+  const isPrefix =
+    parent !== undefined &&
+    hasReached(positionAt(replaced, fork.endLsn), positionAt(restored, parent.endLsn), {
+      diverged: false,
+      unknown: false,
+    });
   const unknown = { timeline, sinceMs: 0, untilMs: Date.now(), endLsn: null };
   try {
     const first = isPrefix ? await findNextCommit(records, wal, fork.endLsn) : 'unknown';

@@ -16,7 +16,7 @@ import {
   type WalFile,
   segmentNumberBeforeLsn,
 } from '../../core/archive/wal-files';
-import { advanceLsn, compareLsn, formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
+import { advanceLsn, type Lsn } from '../../core/postgres/lsn';
 import { WAL_LONG_PAGE_HEADER } from '../../core/postgres/wal-layout';
 import { type ReplayRange, bytesInReplayRange } from '../../core/restore/replay-range';
 import {
@@ -48,7 +48,7 @@ export type WalReader = Pick<WalRecordReader, 'readEvents' | 'firstFrom' | 'find
 /** Size of the segment cache. A search reads the same segments repeatedly. */
 const MAX_CACHED_SEGMENTS = 12;
 /** How far to read into the next segment, because a record can span the boundary. */
-const BEYOND_BYTES = 1024n ** 2n;
+const BEYOND_BYTES = 1024 ** 2;
 /**
  * pg_waldump reads only one timeline, so all fetched segments are renamed to use this timeline ID.
  */
@@ -101,7 +101,7 @@ export class WalRecordReader {
     if (first > to) return marks;
     const endLsn = segmentEndLsn(to, recoveryPath.segmentBytes);
     const options = [
-      `--end=${formatLsn(lsnToBytes(endLsn) + BEYOND_BYTES)}`,
+      `--end=${advanceLsn(endLsn, BEYOND_BYTES)}`,
       ...managers.map((name) => `--rmgr=${name}`),
     ];
     await this.#read(
@@ -110,7 +110,9 @@ export class WalRecordReader {
       options,
       (line) => {
         const mark = parseWalEvent(line);
-        if (mark !== null && compareLsn(mark.lsn, endLsn) < 0) marks.push(mark);
+        if (mark !== null && segmentNumberAtLsn(mark.lsn, recoveryPath.segmentBytes) <= to) {
+          marks.push(mark);
+        }
       },
     );
     return marks;
