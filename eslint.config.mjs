@@ -1,6 +1,7 @@
 import js from '@eslint/js';
 import { defineConfig } from 'eslint/config';
 import tseslint from 'typescript-eslint';
+import walPositions from './test/tidy/wal-position-rule.cjs';
 
 const SENTENCES = '/^(reason|because|message|problem)$/';
 const READING = '/^(startsWith|endsWith|includes|match|search)$/';
@@ -105,6 +106,13 @@ export default defineConfig(
         },
       ],
     },
+  },
+  {
+    files: ['src/**/*.ts'],
+    // These files implement the comparisons.
+    ignores: ['src/core/postgres/{lsn,position}.ts', 'src/core/replication/timelines.ts'],
+    plugins: { pgswarm: { rules: { 'wal-positions': walPositions } } },
+    rules: { 'pgswarm/wal-positions': 'error' },
   },
   {
     files: ['**/*-machine.ts'],

@@ -21,7 +21,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { lagBytes } from '../../src/core/postgres/lsn';
+import { lagBytes } from '../support/wal-distance';
 import { slotName } from '../../src/core/names';
 import { type WalDivergence, type Report, type AssignedTask } from '../../src/core/protocol';
 import { type Upstream } from '../../src/core/replication/types';

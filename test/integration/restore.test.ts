@@ -18,7 +18,7 @@ import { replicationOriginLimit } from '../../src/core/postgres/limits';
 import { type ExpectedReplayEnd } from '../../src/core/restore/replay-range';
 import { expect } from 'chai';
 import { findServerProcesses } from '../../src/adapters/postgres/processes';
-import { lagBytes } from '../../src/core/postgres/lsn';
+import { lagBytes } from '../support/wal-distance';
 import { type RecoveryResult } from '../../src/core/restore/recovery';
 import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
 import { type RestoreTarget } from '../../src/core/restore/types';

@@ -11,7 +11,7 @@ import { expect } from 'chai';
 import { readControlDataWithEndLsn } from '../../src/adapters/postgres/control-data';
 import { readStandbyControlData } from '../../src/adapters/postgres/standby-timeline';
 import { slotName } from '../../src/core/names';
-import { lagBytes } from '../../src/core/postgres/lsn';
+import { lagBytes } from '../support/wal-distance';
 import { type AssignedTask, type Report } from '../../src/core/protocol';
 import { type Upstream } from '../../src/core/replication/types';
 import { eventually } from '../support/eventually';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { MIN_CLOCK_DRIFT_ALLOWANCE_MS, SIGKILL_MARGIN_MS } from '../../src/core/failover/lease';
-import { lagBytes } from '../../src/core/postgres/lsn';
+import { lagBytes } from '../support/wal-distance';
 import { WATCHDOG_DELAY_MS } from '../../src/instance/lease/lease-keeper';
 import { failureOf } from '../support/failure';
 import { type BareManager, type Call } from './support/bare-manager';

@@ -217,8 +217,9 @@ export function describeTimelineMismatch(
     return `backup ${id} was taken on timeline ${timeline}, which is not an ancestor of timeline ${lineage.timeline}`;
   }
   const fork = positionAt(ancestor, ancestor.endLsn);
-  if (hasReached(fork, { timeline, lsn: stopLsn }, { diverged: false, unknown: false }))
+  if (hasReached(fork, { timeline, lsn: stopLsn }, { diverged: false, unknown: false })) {
     return null;
+  }
   return (
     `backup ${id} ends at ${stopLsn} on timeline ${timeline}, but timeline ${lineage.timeline} ` +
     `forked off earlier, at ${ancestor.endLsn}`

@@ -104,8 +104,9 @@ function findGaps(
     if (before === null) return [];
     const { untilLsn: fromLsn } = before;
     const stop = positionAt(each.backup, toLsn);
-    if (hasReached(positionAt(lineage, fromLsn), stop, { diverged: false, unknown: false }))
+    if (hasReached(positionAt(lineage, fromLsn), stop, { diverged: false, unknown: false })) {
       return [];
+    }
     const between = {
       from: segmentNumberAtLsn(fromLsn, segmentBytes),
       to: segmentNumberBeforeLsn(toLsn, segmentBytes),

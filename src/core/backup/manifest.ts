@@ -47,8 +47,9 @@ export function parseManifestFileLine(line: string): BackupFileEntry | null {
 export function mergeWalRanges(ranges: readonly BackupWalRange[]): BackupWalRange {
   const sorted = ranges.toSorted((a, b) => a.timeline - b.timeline);
   const [first, last] = [sorted[0], sorted.at(-1)];
-  if (first === undefined || last === undefined)
+  if (first === undefined || last === undefined) {
     throw new Error('the backup manifest contains no WAL range');
+  }
   return { ...last, startLsn: first.startLsn };
 }
 

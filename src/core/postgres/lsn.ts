@@ -1,6 +1,6 @@
 /**
- * A WAL position in PostgreSQL's hexadecimal `X/Y` notation (manual: "pg_lsn Type"). It is stored
- * as a string for JSON serialization and compared as a bigint.
+ * An LSN in PostgreSQL's hexadecimal `X/Y` notation (manual: "pg_lsn Type"). It is stored
+ * as a string for JSON serialization and compared through `position.ts`.
  */
 export type Lsn = string;
 
@@ -38,20 +38,6 @@ export function compareLsn(a: Lsn, b: Lsn): number {
   if (a === b) return 0;
   const difference = lsnToBytes(a) - lsnToBytes(b);
   return difference < 0n ? -1 : difference > 0n ? 1 : 0;
-}
-
-/** Returns `ahead` minus `behind` in bytes, or 0 if the difference is negative. */
-export function lagBytes(ahead: Lsn, behind: Lsn): number {
-  const difference = lsnToBytes(ahead) - lsnToBytes(behind);
-  return difference > 0n ? Number(difference) : 0;
-}
-
-/** The highest known LSN, or null if none is known. */
-export function maxLsn(lsns: readonly (Lsn | null | undefined)[]): Lsn | null {
-  return lsns.reduce<Lsn | null>(
-    (far, lsn) => (lsn != null && (far === null || compareLsn(lsn, far) > 0) ? lsn : far),
-    null,
-  );
 }
 
 /** Moves an LSN by a number of bytes, which can be negative. */

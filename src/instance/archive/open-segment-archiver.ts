@@ -202,8 +202,9 @@ export class OpenSegmentArchiver {
       { timeline, number: segmentNumberBeforeLsn(lsn, segmentBytes) },
       segmentBytes,
     );
-    if (failure === null && store.has({ kind: 'segment', timeline, segment }))
+    if (failure === null && store.has({ kind: 'segment', timeline, segment })) {
       return { timeline, lsn };
+    }
     const open = this.#segment.end;
     const isInvalid = store.isInvalid({ kind: 'segment', timeline, segment });
     const whole = isInvalid ? '' : (lastArchived?.file ?? '');

@@ -104,8 +104,9 @@ export class MissedSwitchDetector {
     if (endLsn === null) return null;
     if (replayedBeyond(report, endLsn) <= 0) {
       const { receivedLsn } = report;
-      if (receivedLsn !== null && along(report).compare(receivedLsn, endLsn) <= 0)
+      if (receivedLsn !== null && along(report).compare(receivedLsn, endLsn) <= 0) {
         this.#begun = requested;
+      }
       if (this.#begun === requested) return null;
     }
     const timeline = await this.#queries.findReplayTimeline(report.replayedLsn);

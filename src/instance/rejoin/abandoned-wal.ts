@@ -26,8 +26,9 @@ export async function discardAbandonedWal(
   const first = findForkPoint(own, primary);
   if (typeof first === 'string' || first.timeline !== own.timeline) return;
   const replayed = positionAt(own, own.control.endLsn);
-  if (!hasReached(positionAt(first, first.endLsn), replayed, { diverged: false, unknown: false }))
+  if (!hasReached(positionAt(first, first.endLsn), replayed, { diverged: false, unknown: false })) {
     return;
+  }
   if (await hasBackupLabel(dataDirectory(context.environment.dataVolume))) return;
   const source = { ...(await createWalDumpSource(context, own, signal)), recordsMax: 1 };
   // The control file names the timeline of replay, but later ones may have been received too.

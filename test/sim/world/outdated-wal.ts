@@ -1,6 +1,7 @@
 /** Mirrors `instance/shared-storage/outdated-wal`. */
 import { OperatingError } from '../../../src/core/errors';
-import { lagBytes, type Lsn } from '../../../src/core/postgres/lsn';
+import { type Lsn } from '../../../src/core/postgres/lsn';
+import { lagBytes } from '../../support/wal-distance';
 import { planWalPreservation } from '../../../src/core/shared-storage/outdated-copy';
 import { findPrimaryTermWithIntactWal } from '../../../src/instance/rejoin/lossless';
 import { type Performer } from './perform';
