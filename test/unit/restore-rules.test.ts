@@ -1,7 +1,7 @@
 /** Tests the safety properties of an in-place restore. */
 import { expect } from 'chai';
 import { formatDataLossHistory } from '../../src/cli/text/data-loss-text';
-import { lastKnownPrimaryLsn } from '../../src/core/failover/candidates';
+import { lastKnownPrimaryLsn } from '../../src/core/failover/primary-position';
 import { findDisprovedDataLoss } from '../../src/core/failover/loss-proof';
 import { decide } from '../../src/core/decide';
 import { type WalDivergence } from '../../src/core/protocol';

@@ -18,7 +18,7 @@ import {
   delayedStandbyPromotionHint,
   describeDelayedStandbyRestriction,
 } from '../replication/delayed';
-import { type ControlData, type StandbyReport } from '../protocol';
+import { type ControlData } from '../protocol';
 import { formatSize } from '../spec/quantities';
 import { findDataVolumeProblem } from '../servers/volume';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
@@ -32,7 +32,11 @@ import { type ClusterState } from '../state';
 import { isPossiblyBehindSubscribers, countMissingFailoverSlots } from '../replication/subscribers';
 import { checkFailoverQuorum } from '../replication/sync';
 import { findLostConfirmation } from '../replication/confirmed';
-import { getConfirmedLsns, observedPrimaryLsn, storedPrimaryLsn } from './primary-position';
+import {
+  getConfirmedLsns,
+  lastKnownPrimaryLsn,
+  lastKnownPrimaryPosition,
+} from './primary-position';
 import { failoverPriority } from './priority';
 import { describeDiskFault } from '../servers/disk-health';
 import { hasSupersededData } from '../major-upgrade/superseded-data';
@@ -149,60 +153,6 @@ const byRank =
     Number(a.server.isRemoved) - Number(b.server.isRemoved) ||
     replayBacklog(a) - replayBacklog(b) ||
     a.server.name.localeCompare(b.server.name);
-
-/**
- * Returns the highest LSN that the primary is known to have written. It is derived from the
- * primary's reports in this term, the standbys' reports and the state record.
- */
-export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
-  const { state, primary } = view;
-  const last = primary?.lastReport;
-  // Ignore reports sent during an in-place restore, because the LSN of the restored data directory
-  // is unrelated to that of the original.
-  const isOwn = last?.obeys?.term === state.term && last.restored === null;
-  const reportedLsn = isOwn ? reportedEndLsn(last.postgres) : null;
-
-  const { change } = state;
-  // Once a failover has chosen a primary, `knownLsn` is the position of its predecessor.
-  const isReplaced = change?.kind === 'failover' && change.phase === 'promoting';
-  const recordedLsn = isReplaced ? change.shutdownLsn : change?.knownLsn;
-  const lsn = along(state).furthest(
-    observedPrimaryLsn(view),
-    recordedLsn,
-    reportedLsn,
-    ...listUpstreamLsns(view),
-  );
-  // If no LSN was observed, do not fall back to the stored LSN, because it can be arbitrarily old.
-  return lsn === null ? null : along(state).furthest(lsn, storedPrimaryLsn(view));
-}
-
-/** The result of `lastKnownPrimaryLsn` with its timeline. */
-export function lastKnownPrimaryPosition(view: ClusterView): Position | null {
-  const lsn = lastKnownPrimaryLsn(view);
-  return lsn === null ? null : { timeline: latestTimeline(view), lsn };
-}
-
-const listStandbyReports = ({ servers, state }: ClusterView): readonly StandbyReport[] =>
-  servers.flatMap(({ asStandby }) =>
-    asStandby?.systemIdentifier === state.systemIdentifier ? [asStandby] : [],
-  );
-
-/** The standbys can know a later timeline than the record if a primary fails right after its promotion. */
-const latestTimeline = (view: ClusterView): number =>
-  Math.max(view.state.timeline ?? 0, ...listStandbyReports(view).map(({ timeline }) => timeline));
-
-/** A standby on an earlier timeline remembers the position of an earlier primary. */
-function listUpstreamLsns(view: ClusterView): readonly (Lsn | null)[] {
-  const latest = latestTimeline(view);
-  return listStandbyReports(view).map((each) =>
-    each.timeline === latest ? each.upstreamLsn : null,
-  );
-}
-
-function reportedEndLsn(postgres: NonNullable<ServerView['report']>['postgres']): Lsn | null {
-  if (postgres.state === 'primary') return postgres.lsn;
-  return postgres.state === 'stopped' ? (postgres.control?.endLsn ?? null) : null;
-}
 
 /**
  * Whether the candidate has all WAL that a stopped primary is known to have. Returns `unknown`

@@ -1,10 +1,13 @@
 /**
- * Decides when to store the primary's WAL position, so that the next operator leader can enforce
+ * Derives the primary's last WAL position from the reports and the state record.
+ *
+ * The position is stored periodically, so that the next operator leader can enforce
  * `failover.maxLag`. The position is stored instead of a list of lagging standbys. This way, a
  * standby becomes eligible as soon as it catches up, without another write to the state record.
  */
 import { type Lsn } from '../postgres/lsn';
 import { along, bytesBehind, type Position, positionAt } from '../postgres/position';
+import { type StandbyReport } from '../protocol';
 import { hasDelayedReplay } from '../replication/delayed';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { hasReportGracePeriodElapsed, type ClusterView, type ServerView } from '../situation';
@@ -27,7 +30,7 @@ export function observedPrimaryLsn({ situation, state }: ClusterView): Lsn | nul
 }
 
 /** The primary's LSN in the state record, if it was stored in the current term. */
-export const storedPrimaryLsn = ({ state: { primaryPosition, term } }: ClusterView): Lsn | null =>
+const storedPrimaryLsn = ({ state: { primaryPosition, term } }: ClusterView): Lsn | null =>
   primaryPosition?.term === term ? primaryPosition.lsn : null;
 
 /** Returns the highest LSNs that the standbys are known to have confirmed in this term. */
@@ -100,4 +103,58 @@ function lastReportedPosition({ lastReport }: ServerView): Position | null {
   }
   const control = postgres?.state === 'stopped' ? postgres.control : null;
   return control === null ? null : positionAt(control, control.endLsn);
+}
+
+/**
+ * Returns the highest LSN that the primary is known to have written. It is derived from the
+ * primary's reports in this term, the standbys' reports and the state record.
+ */
+export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
+  const { state, primary } = view;
+  const last = primary?.lastReport;
+  // Ignore reports sent during an in-place restore, because the LSN of the restored data directory
+  // is unrelated to that of the original.
+  const isOwn = last?.obeys?.term === state.term && last.restored === null;
+  const reportedLsn = isOwn ? reportedEndLsn(last.postgres) : null;
+
+  const { change } = state;
+  // Once a failover has chosen a primary, `knownLsn` is the position of its predecessor.
+  const isReplaced = change?.kind === 'failover' && change.phase === 'promoting';
+  const recordedLsn = isReplaced ? change.shutdownLsn : change?.knownLsn;
+  const lsn = along(state).furthest(
+    observedPrimaryLsn(view),
+    recordedLsn,
+    reportedLsn,
+    ...listUpstreamLsns(view),
+  );
+  // If no LSN was observed, do not fall back to the stored LSN, because it can be arbitrarily old.
+  return lsn === null ? null : along(state).furthest(lsn, storedPrimaryLsn(view));
+}
+
+/** The result of `lastKnownPrimaryLsn` with its timeline. */
+export function lastKnownPrimaryPosition(view: ClusterView): Position | null {
+  const lsn = lastKnownPrimaryLsn(view);
+  return lsn === null ? null : { timeline: latestTimeline(view), lsn };
+}
+
+const listStandbyReports = ({ servers, state }: ClusterView): readonly StandbyReport[] =>
+  servers.flatMap(({ asStandby }) =>
+    asStandby?.systemIdentifier === state.systemIdentifier ? [asStandby] : [],
+  );
+
+/** The standbys can know a later timeline than the record if a primary fails right after its promotion. */
+const latestTimeline = (view: ClusterView): number =>
+  Math.max(view.state.timeline ?? 0, ...listStandbyReports(view).map(({ timeline }) => timeline));
+
+/** A standby on an earlier timeline remembers the position of an earlier primary. */
+function listUpstreamLsns(view: ClusterView): readonly (Lsn | null)[] {
+  const latest = latestTimeline(view);
+  return listStandbyReports(view).map((each) =>
+    each.timeline === latest ? each.upstreamLsn : null,
+  );
+}
+
+function reportedEndLsn(postgres: NonNullable<ServerView['report']>['postgres']): Lsn | null {
+  if (postgres.state === 'primary') return postgres.lsn;
+  return postgres.state === 'stopped' ? (postgres.control?.endLsn ?? null) : null;
 }

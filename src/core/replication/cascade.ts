@@ -251,12 +251,12 @@ function checkUpstreamPosition(
   { name, asStandby }: ServerView,
   isCurrentUpstream: boolean,
 ): string | null {
-  const present = primary?.asPrimary ?? null;
+  const present = primary?.asPrimary;
   if (asStandby === null) return null;
   if (asStandby.timeline < (present?.timeline ?? state.timeline ?? 0)) {
     return `${name} is on an earlier timeline than the primary`;
   }
-  if (present === null) return null;
+  if (present == null) return null;
   const received = positionAt(asStandby, asStandby.receivedLsn ?? asStandby.replayedLsn);
   const lag = bytesBehind(received, present, { diverged: null, unknown: null });
   if (lag === null) return `${name} is on a different timeline than the primary`;
