@@ -304,7 +304,8 @@ describe('recovery on a temporary server', () => {
     ];
     for (const { name, target, end, numbers: expected } of rows) {
       it(name, async () => {
-        const recovery = await recover(target(), { expected: reaching(story.endLsn) });
+        const lsn = target().latest === true ? story.endLsn : story.checkpointLsn;
+        const recovery = await recover(target(), { expected: reaching(lsn) });
         expect(recovery).to.deep.include({ end, problem: null });
         expect(await numbers()).to.equal(expected);
         expect(recovery.restoredTo.timeline).to.equal(end === 'promoted' ? 2 : 1);

@@ -53,6 +53,7 @@ export interface RestoreMonitorOptions extends RestorePreparationOptions {
   readonly backups: Pick<BackupManager, 'catalogue' | 'runWorkersOnce' | 'ensureIntact'>;
   /** Opens the archive if PostgreSQL has not been started in this container yet. */
   readonly ensureArchiveOpen: () => Promise<void>;
+  readonly archiveRemainingWal: () => Promise<void>;
   readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
   /** Whether PostgreSQL is about to run as the primary, and has not failed to start. */
   readonly isStarting: () => boolean;
@@ -292,7 +293,11 @@ export class RestoreMonitor implements Worker {
     }
     // A refusal would advise giving up commits that a starting server is about to archive.
     while (!isComplete && isStarting()) await sleep(WATCH_EVERY_MS, undefined, { signal });
-    if (!isComplete && postgres.report.state === 'primary') await present.archive();
+    if (!isComplete) {
+      await (postgres.report.state === 'primary'
+        ? present.archive()
+        : this.#options.archiveRemainingWal());
+    }
     // The required backup may still have to be copied from a peer.
     for (let passes = 0; passes < 2; passes += 1) await backups.runWorkersOnce();
     return await this.#plan(order, work);

@@ -9,6 +9,7 @@ import { BackupManager } from '../backup/backups';
 import { OffSiteUploader } from '../remote/off-site-uploader';
 import { type LocalPostgres } from '../postgres/local-postgres';
 import { type LocalState } from '../local-state';
+import { archiveRemainingWal } from '../restore/restore-copy';
 import { scratchRootDirectory } from '../restore/scratch-copy';
 import { ScratchRestoreRunner } from '../restore/scratch-restores';
 import { WalSegmentSwitcher } from '../restore/wal-switcher';
@@ -135,6 +136,7 @@ export function connectArchives(
     ensureArchiveOpen: async () =>
       await ensureArchiveOpen({ archive, backups, environment, state }),
     postgres,
+    archiveRemainingWal: () => archiveRemainingWal({ archive, environment, postgres }),
     isStarting: () =>
       state.values.assignment?.task.kind === 'primary' &&
       state.values.problem === null &&

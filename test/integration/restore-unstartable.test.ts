@@ -1,0 +1,84 @@
+/** In-place restores of a crashed primary whose data directory is broken. */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { lsnToBytes } from '../../src/core/postgres/lsn';
+import { type RestoreJournal } from '../../src/core/restore/in-place';
+import { expect } from 'chai';
+import { findBinDirectory, runAs } from './support/instance-process';
+import { CLOCK, RestoringServer } from './support/restoring-server';
+
+describe('an in-place restore of a primary that cannot start', function () {
+  let server: RestoringServer;
+  const rows = (): Promise<string> => server.rows('select n from t order by n');
+
+  before(async function () {
+    const binDirectory = findBinDirectory();
+    if (binDirectory === null || runAs() === null) this.skip();
+    server = await RestoringServer.begin(binDirectory);
+    await server.pg1.sql('create table t (n int)');
+    await server.backUp();
+  });
+
+  after(async () => await (server as RestoringServer | undefined)?.end());
+
+  async function crashAndRemove(name: string): Promise<void> {
+    await server.pg1.die();
+    rmSync(join(server.pg1.volume, 'pgdata', name), { recursive: true });
+    await server.pg1.start();
+  }
+
+  async function restore(target: Parameters<RestoringServer['wish']>[0]): Promise<string> {
+    const wish = server.wish(target);
+    const { isPossible, words } = await server.ask(wish);
+    expect(isPossible, words).to.equal(true);
+    const { restored } = await server.restore(wish);
+    expect(restored?.state, restored?.remark).to.equal('reached');
+    await server.accept(wish);
+    return await rows();
+  }
+
+  it('takes the last commit from pg_wal if the control file is lost', async () => {
+    await server.pg1.sql('insert into t values (1)');
+    await crashAndRemove('global/pg_control');
+    expect(await restore({ latest: true })).to.equal('1');
+  });
+
+  it('takes it from the archive if pg_wal is lost', async () => {
+    await server.pg1.sql('insert into t values (2)');
+    const lsn = lsnToBytes(await server.pg1.sql('select pg_current_wal_flush_lsn()'));
+    await server.leader.until(
+      'pg1',
+      ({ archive }) => lsnToBytes(archive?.window?.points?.latest.lsn ?? '0/0') >= lsn,
+    );
+    await crashAndRemove('pg_wal');
+    expect(await restore({ latest: true })).to.equal('1 2');
+  });
+
+  it('keeps the discarded commits of the open segment restorable', async () => {
+    const early = await server.pg1.sql(CLOCK);
+    await server.pg1.sql('insert into t values (3)');
+    const late = await server.pg1.sql(CLOCK);
+    await crashAndRemove('PG_VERSION');
+    expect(await restore({ time: early })).to.equal('1 2');
+    await server.pg1.sql('insert into t values (4)');
+    expect(await restore({ time: late })).to.equal('1 2 3');
+  });
+
+  it('plans again if an earlier version began the restore', async () => {
+    const wish = server.wish({ latest: true });
+    await server.restore(wish);
+    await server.pg1.die();
+    const path = join(server.pg1.volume, 'restore.json');
+    const { replay, ...earlier } = JSON.parse(readFileSync(path, 'utf8')) as RestoreJournal;
+    writeFileSync(path, JSON.stringify(earlier));
+    const before = server.leader.last('pg1');
+    await server.pg1.start();
+    await server.leader.until(
+      'pg1',
+      (report) => report.bootId !== before?.bootId && report.restored?.state === 'reached',
+    );
+    expect(JSON.parse(readFileSync(path, 'utf8'))).to.deep.include({ replay });
+    await server.accept(wish);
+    expect(await rows()).to.equal('1 2 3');
+  });
+});
