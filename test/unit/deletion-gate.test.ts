@@ -171,6 +171,9 @@ describe('the deletion gate', () => {
               .concat((await live(own)).backups)
           : right.backups;
         expect(segmentsOf(actual.backups)).to.include.members(segmentsOf(promised));
+        expect(segmentsOf(actual.local.backups)).to.include.members(
+          segmentsOf(right.local.backups),
+        );
         expect(subtractSegmentInventory(right.store.inventory, actual.store.inventory)).to.eql([]);
       });
       await fc.assert(property, { numRuns: 40 });
