@@ -612,7 +612,9 @@ describe('commands', () => {
     });
 
     it('shows its own progress rather than an unrelated warning', async () => {
-      const ran = await type('backup orders --server pg2 --wait 1', withReport(pair, 'pg2', null));
+      const observation = { ...pair.observation, leadingSinceMs: pair.nowMs - 60_000 };
+      const silent = withReport({ ...pair, observation }, 'pg2', null);
+      const ran = await type('backup orders --server pg2 --wait 1', silent);
       expect(ran.text).to.include('the backup to complete: a backup is waiting for pg2');
     });
 
