@@ -134,7 +134,7 @@ export function listStages(
 }
 
 /** A stage is sometimes skipped, so that any step can follow any other. */
-const SKIP_CHANCE = 0.15;
+const SKIP_CHANCE = 0.1;
 
 export function* drawSteps(
   hunt: Hunt,

@@ -20,7 +20,7 @@ export interface Write {
  * Generates a write, or null if no suitable object exists. `fresh` is an unused number for new
  * names.
  */
-type Author = (contents: Contents, random: Random, fresh: number) => Write | null;
+export type Author = (contents: Contents, random: Random, fresh: number) => Write | null;
 
 const ROWS_MAX = 120;
 /** The columns of every test table. `pad` is a checksum that reveals corruption. */
@@ -135,6 +135,14 @@ export const WRITES = {
     return { statements: [{ database: 'postgres', text }], after };
   },
 } as const satisfies Readonly<Record<string, Author>>;
+
+/** Logs an unlogged table, or the reverse. It is not among `WRITES`, whose seeds keep their meaning. */
+export const togglePersistence: Author = (contents, random) =>
+  onTable(contents, random, ({ database, name, table }) => {
+    const isUnlogged = !table.isUnlogged;
+    const text = `alter table ${name} set ${isUnlogged ? 'unlogged' : 'logged'}`;
+    return write(contents, database, [text], { tables: { [name]: { ...table, isUnlogged } } });
+  });
 
 export type WriteName = keyof typeof WRITES;
 

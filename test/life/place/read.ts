@@ -9,7 +9,7 @@ const DATABASES = `select datname as name from pg_database where not datistempla
   and not starts_with(datname, '${PREVIOUS_DATABASE_PREFIX}') order by 1`;
 
 const TABLES = `select c.relname as name, t.spcname as tablespace, c.relpersistence = 'u' as unlogged,
-    pg_is_in_recovery() as standby,
+    pg_is_in_recovery() as standby, to_regproc('pg_check_visible') is not null as inspectable,
     array(select i.indexrelid::regclass::text from pg_index i where i.indrelid = c.oid
           and i.indisvalid order by 1) as indexes
   from pg_class c left join pg_tablespace t on t.oid = c.reltablespace
@@ -25,6 +25,8 @@ interface TableRow {
   readonly tablespace: string | null;
   readonly unlogged: boolean;
   readonly standby: boolean;
+  /** Whether the database has the extension pg_visibility. */
+  readonly inspectable: boolean;
   readonly indexes: readonly string[];
 }
 
@@ -48,16 +50,16 @@ async function readDatabase(
   const ask = async <T>(text: string): Promise<readonly T[]> =>
     (await sessions.query(server, database, text)) as readonly T[];
   const tables: [string, TableContents][] = [];
-  for (const { name, tablespace, unlogged, standby, indexes } of await ask<TableRow>(TABLES)) {
+  for (const table of await ask<TableRow>(TABLES)) {
+    const { name, tablespace, unlogged, standby, inspectable, indexes } = table;
     const isHidden = unlogged && standby;
     const rows = isHidden ? [] : await ask<Named<string>>(rowsOf(name));
     // A subscription can add rows between the two scans.
     const indexed =
       isHidden || name === FEED ? rows.map((row) => row.name) : await readIndexedKeys(ask, name);
-    tables.push([
-      name,
-      { rows: withIndexErrors(byName(rows), indexed), tablespace, indexes, isUnlogged: unlogged },
-    ]);
+    const pages = inspectable && !isHidden ? await ask<Named<string>>(wrongPagesOf(name)) : [];
+    const found = { ...withIndexErrors(byName(rows), indexed), ...byName(pages) };
+    tables.push([name, { rows: found, tablespace, indexes, isUnlogged: unlogged }]);
   }
   return {
     tables: Object.fromEntries(tables),
@@ -94,6 +96,11 @@ function withIndexErrors(
 /** Builds a query that reads all rows from the heap and verifies their checksums. */
 const rowsOf = (table: string): string =>
   `select n::text as name, case pad when ${pad('v')} then v else v || ', damaged' end as value from ${table}`;
+
+/** Earlier scans mark the index entries of deleted rows as dead, which can hide a wrong visibility map. */
+const wrongPagesOf = (table: string): string =>
+  `select 'page ' || blkno as name, 'wrongly all-visible' as value from pg_visibility('${table}')
+    where all_visible and not pd_all_visible`;
 
 const byName = <T>(rows: readonly Named<T>[]): Readonly<Record<string, T>> =>
   Object.fromEntries(rows.map(({ name, value }) => [name, value]));

@@ -7,19 +7,20 @@ import {
   MARKS,
   newRows,
   pad,
+  togglePersistence,
   write as written,
   WRITES,
-  type WriteName,
+  type Author,
 } from '../model/writes';
 import { withMark } from '../model/marks';
 import { heldBy, rememberedPoint } from '../model/model';
 import { mark } from './marks';
 import { ordinarily, type Verb } from './verb';
 
-async function write(life: Life, name: WriteName, random: Random): Promise<void> {
+async function write(life: Life, author: Author, random: Random): Promise<void> {
   const { model } = life;
   const fresh = model.fresh + 1;
-  const planned = WRITES[name](model.contents, random, fresh);
+  const planned = author(model.contents, random, fresh);
   if (planned === null) return;
   for (const { database, text } of planned.statements) await life.sql(database, text);
   life.model = { ...model, fresh, contents: planned.after };
@@ -28,7 +29,7 @@ async function write(life: Life, name: WriteName, random: Random): Promise<void>
 /** Performs several writes, because the full comparison after each step is expensive. */
 async function writes(life: Life, random: Random): Promise<void> {
   for (let count = random.integer(2, 6); count > 0; count -= 1) {
-    await write(life, random.pick(Object.keys(WRITES) as WriteName[]), random);
+    await write(life, random.pick(Object.values(WRITES)), random);
   }
 }
 
@@ -156,14 +157,15 @@ export const WRITING: Readonly<Record<string, Verb>> = {
   },
 };
 
-const ROW_CHANGES = ['insert', 'update', 'delete'] as const;
+const ROW_CHANGES = [WRITES.insert, WRITES.update, WRITES.delete];
 
 /**
  * Hours of an application's work, with several recovery targets. Each burst changes few of the tables, so
  * that later WAL does not overwrite every page that a backup got wrong.
  */
 async function traffic(life: Life, random: Random): Promise<void> {
-  for (let count = 0; count < 3; count += 1) await write(life, 'table', random);
+  for (let count = 0; count < 3; count += 1) await write(life, WRITES.table, random);
+  if (random.chance(0.5)) await write(life, togglePersistence, random);
   if (random.chance(0.3)) await writes(life, random);
   for (let burst = 0; burst < 3; burst += 1) {
     if (random.chance(burst === 0 ? 0.9 : 0.15)) await maintain(life, random);
@@ -178,6 +180,7 @@ async function traffic(life: Life, random: Random): Promise<void> {
 /** Does what autovacuum and the checkpointer would do in that time. */
 async function maintain(life: Life, random: Random): Promise<void> {
   for (const [database, { tables }] of Object.entries(life.model.contents)) {
+    await life.sql(database, 'create extension if not exists pg_visibility');
     const names = Object.keys(tables).filter(() => random.chance(0.6));
     if (names.length > 0) await life.sql(database, `vacuum ${names.join()}`);
   }
