@@ -21,6 +21,51 @@ const life = (name: string, title: string, ...options: readonly string[]): Fixed
 const steps = (name: string, title: string, text: string): FixedLife =>
   life(name, title, '--steps', text);
 
+const hunt = (name: string, title: string, ...options: readonly string[]): FixedLife => ({
+  name: `hunt-${name}`,
+  title,
+  command: [
+    ...[resolve(__dirname, 'major-upgrade/run.sh'), resolve(__dirname, 'main.ts')],
+    ...['--hunt', '--whole', '--logs', `hunt-${name}`, ...options],
+  ],
+  success: ': 0 with a difference\n',
+});
+
+/** The shortened form of a life that has failed in a hunt. */
+const found = (name: string, title: string, layout: string, text: string): FixedLife =>
+  hunt(name, title, '--layout', layout, '--steps', text);
+
+const SINGLE = '1,18,asynchronous,max-age,plain';
+
+const HUNTS: readonly FixedLife[] = [
+  found(
+    'open-segment',
+    'a restore of a primary that cannot start',
+    SINGLE,
+    'unstartable.1 latest.1',
+  ),
+  found(
+    'slow-clock',
+    'a monthly backup while a clock is behind',
+    '1,17,asynchronous,keep-1,tiers',
+    'backup.2617 switch.1 backup.9028 commit.1 clock.1',
+  ),
+  found('damaged-end', 'damage in the last segment', SINGLE, 'commit.1 damage-wal.1 latest.1'),
+  found(
+    'damaged-segment',
+    'WAL that is damaged before it is archived',
+    SINGLE,
+    'commit.1 damage-wal.1 switch.1 commit.2',
+  ),
+  ...[
+    ['chains', '2,18,preferred,none,none,summaries'],
+    ['timelines', '3,17,required,max-age,plain,delayed'],
+    ['upgrades', '1,17,asynchronous,max-age,plain'],
+  ].map(([theme = '', layout = '']) =>
+    hunt(theme, 'random steps', '--theme', theme, '--layout', layout, '--seed', '1002'),
+  ),
+];
+
 const majorUpgrade = (scenario: string, title: string): FixedLife => ({
   name: `upgrade-${scenario}`,
   title,
@@ -111,6 +156,7 @@ export const FIXED_LIVES: readonly FixedLife[] = [
     ),
   ),
   ...['3', '4', '5', '6', '7'].map((seed) => life(`seed-${seed}`, 'random steps', '--seed', seed)),
+  ...HUNTS,
   steps('edits', 'edits of several fields', 'backup.1 edit.1 edit.2 restore.3 accept.1'),
   steps('interrupted-load', 'interrupted loads', 'load+switchover.1 load+kill-primary.1'),
   overlaps(

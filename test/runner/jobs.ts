@@ -113,10 +113,10 @@ export function integrationJob(
 
 /** One scenario of test/life/life.test.ts. */
 export function lifeJob(name: string): Job {
-  const isUpgrade = name.startsWith('upgrade-');
+  const needsTwoVersions = /^(upgrade|hunt)-/.test(name);
   const job = hostJob('life', 'life', [
     'image',
-    ...(isUpgrade ? (['upgrade-programs'] as const) : []),
+    ...(needsTwoVersions ? (['upgrade-programs'] as const) : []),
     ...(name === 'upgrade-twice' ? (['postgres-19'] as const) : []),
   ]);
   return {
