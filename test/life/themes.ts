@@ -25,7 +25,7 @@ const THEMES = {
       layout.version === 18 &&
       layout.servers === 2 &&
       expiresNothing(layout),
-    stages: [['extend'], ['verify'], ['rewind', 'switchover']],
+    stages: [['full', 'extend'], ['rewind', 'switchover'], ['increment', 'extend'], ['verify']],
   },
   retention: {
     // These policies depend on the time, and no other server can replace a deleted backup.

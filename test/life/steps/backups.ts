@@ -28,6 +28,7 @@ async function backUp(life: Life, ...options: readonly string[]): Promise<string
   await life.until('any automatic backup', ({ backupUnderWay }) => backupUnderWay === null);
   const text = await life.type('backup', CLUSTER, ...options, ...WAIT);
   const taken = life.place.status()?.backups.find(({ id }) => text.includes(`Backup ${id}`));
+  life.say(`took ${JSON.stringify(taken)}`);
   if (taken?.parent != null && (life.model.abandoned ?? []).length > 0) {
     life.reached.add('an incremental backup after an accepted restore');
   }

@@ -88,7 +88,7 @@ export function pickPoint(life: Life, random: Random): Point {
   const recent = points.slice(-3);
   const within = recent.filter(({ lsn }) => isWithinBackup(life, lsn));
   return random.pick(
-    within.length > 0 && random.chance(0.6) ? within : random.pick([points, recent]),
+    within.length > 0 && random.chance(0.85) ? within : random.pick([points, recent]),
   );
 }
 

@@ -168,7 +168,7 @@ async function traffic(life: Life, random: Random): Promise<void> {
   if (random.chance(0.5)) await write(life, togglePersistence, random);
   if (random.chance(0.3)) await writes(life, random);
   for (let burst = 0; burst < 3; burst += 1) {
-    if (random.chance(burst === 0 ? 0.9 : 0.15)) await maintain(life, random);
+    if (burst === 0 || random.chance(0.1)) await maintain(life, random);
     for (let count = random.integer(1, 2); count > 0; count -= 1) {
       await write(life, random.pick(ROW_CHANGES), random);
     }
