@@ -31,9 +31,9 @@ const hunt = (name: string, title: string, ...options: readonly string[]): Fixed
   success: ': 0 with a difference\n',
 });
 
-/** The shortened form of a life that has failed in a hunt. */
+/** A short life that has exposed a defect. */
 const found = (name: string, title: string, layout: string, text: string): FixedLife =>
-  hunt(name, title, '--layout', layout, '--steps', text);
+  hunt(name, title, '--layout', layout, '--seed', '1', '--steps', text);
 
 const SINGLE = '1,18,asynchronous,max-age,plain';
 
@@ -48,7 +48,19 @@ const HUNTS: readonly FixedLife[] = [
     'slow-clock',
     'a monthly backup while a clock is behind',
     '1,17,asynchronous,keep-1,tiers',
-    'backup.2617 switch.1 backup.9028 commit.1 clock.1',
+    'full.6129 clone.4160 full.3840 server-clock.3255',
+  ),
+  found(
+    'abandoned-parent',
+    'an incremental backup after a restore to a target within its parent',
+    '2,18,required,none,plain,summaries',
+    'traffic.6505 full.6656 rewind.4602 extend.7969 verify.4691',
+  ),
+  found(
+    'abandoned-time',
+    'a time on an abandoned timeline',
+    '1,18,asynchronous,none,none',
+    'commit.1 switch.1 restore.1 accept.1 abandoned.1',
   ),
   found('damaged-end', 'damage in the last segment', SINGLE, 'commit.1 damage-wal.1 latest.1'),
   found(
