@@ -88,7 +88,11 @@ async function startRestore(
     goalDescription: `${cluster} to be restored`,
     isReached: ({ view: { state, servers } }) => {
       const server = servers.find(({ name }) => name === state.restore?.server);
-      return state.restore?.current?.id === id && server?.report?.restored?.state === 'reached';
+      // The report can still describe the previous recovery target.
+      const restored = server?.report?.restored;
+      return (
+        state.restore?.current?.id === id && restored?.id === id && restored?.state === 'reached'
+      );
     },
     refused: ({ view }) => findRestoreFailure(view, id, target),
   });
