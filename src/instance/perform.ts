@@ -152,7 +152,11 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     });
   },
   stop: async ({ postgres }) => await postgres.stop(),
-  inspect: async ({ postgres }) => await postgres.inspect(),
+  inspect: async (context) => {
+    // The backups matter most when the data directory is unreadable.
+    if (context.state.values.volume.kind === 'tagged') await ensureArchiveOpen(context);
+    await context.postgres.inspect();
+  },
   follow: async (context, { upstream, unreachableAddress }) => {
     if (unreachableAddress !== undefined) context.state.set({ unreachableAddress });
     const isChange = context.state.values.upstream !== null;

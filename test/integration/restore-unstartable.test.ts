@@ -39,7 +39,12 @@ describe('an in-place restore of a primary that cannot start', function () {
 
   it('takes the last commit from pg_wal if the control file is lost', async () => {
     await server.pg1.sql('insert into t values (1)');
+    const before = server.leader.last('pg1')?.bootId;
     await crashAndRemove('global/pg_control');
+    await server.leader.until(
+      'pg1',
+      ({ bootId, backups }) => bootId !== before && backups.length === 1,
+    );
     expect(await restore({ latest: true })).to.equal('1');
   });
 

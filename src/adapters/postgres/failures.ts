@@ -51,7 +51,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     pattern: /could not (locate|find) (a valid|required|the database|redo)|WAL ends before/,
     reason: 'RecoveryImpossible',
-    hint: 'required WAL is missing from the data directory; if this server is a standby, it will be cloned again',
+    hint: 'required WAL is missing from the data directory; if this server is a standby, it will be cloned again; a primary without a standby needs pgswarm restore',
   },
   {
     pattern: /could not load .*pg_hba\.conf/,

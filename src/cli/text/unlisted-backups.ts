@@ -5,7 +5,9 @@ import { type ClusterView } from '../../core/situation';
 /** Explains why the backup list may be incomplete. Null if the servers and the store are known. */
 export function describeUnlistedBackups(view: ClusterView): string | null {
   const names = view.servers
-    .filter(({ lastReport }) => lastReport === null)
+    .filter(
+      ({ lastReport: last }) => last === null || (last.archive === null && last.problem !== null),
+    )
     .map(({ name }) => name);
   if (names.length > 0) {
     return `the operator has not received a backup list from ${names.join(', ')}`;

@@ -32,8 +32,11 @@ export class RetentionComponent implements InstanceComponent {
     supervisor.start(this.#clock);
   }
 
-  follow({ assignment, leaderMs, postgres, offSite, storedOffSite }: AssignmentUpdate): void {
-    const { backups, remote } = this.#dependencies;
+  follow({ assignment, leaderMs, offSite, storedOffSite, ...update }: AssignmentUpdate): void {
+    const { backups, remote, state } = this.#dependencies;
+    // The timeline of a restored copy is not the cluster's until the restore is accepted.
+    const postgres: PostgresReport =
+      state.values.markers.restored === null ? update.postgres : { state: 'unknown' };
     const { settings, copiesOffSite, upgradeFollowUp = {} } = assignment;
     const spec = copiesOffSite === true ? (settings.archive.remote ?? null) : null;
     const clockHistory = this.#clock.observe(leaderMs);
