@@ -3,6 +3,8 @@
  * eligible standby. Each case modifies a healthy three-server cluster and names the rule that must
  * decide.
  */
+import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
+import { recordRestoreRequest } from '../../src/core/transitions/restore';
 import { expect } from 'chai';
 import { explainQueryFailure } from '../../src/adapters/postgres/failures';
 import { CATALOG_LOCKED } from '../../src/core/activity/logins';
@@ -1133,6 +1135,16 @@ describe('decisions across timelines', () => {
     }
   });
 
+  it('are not blocked by a synchronous standby that is still on the previous timeline', () => {
+    const set = { number: 1, names: ['pg2', 'pg3'] };
+    const guaranteed = withState(answered, {
+      sync: { wanted: set, guaranteed: set, barrier: null },
+    });
+    expect(eligibleIn(answering(guaranteed, 'pg3', { ...far, timeline: 2 }))).to.deep.equal([
+      'pg3',
+    ]);
+  });
+
   it('do not let abandoned WAL satisfy failover.maxLag', () => {
     const lagging = answering(answered, 'pg3', { timeline: 2, upstreamLsn: far.receivedLsn });
     expect(eligibleIn(answering(lagging, 'pg2', far))).to.deep.equal([]);
@@ -1169,5 +1181,41 @@ describe('decisions across timelines', () => {
     expect(
       isReplayPending({ ...view, state: { ...view.state, majorUpgrade } }, near.replayedLsn),
     ).to.equal(true);
+  });
+});
+
+describe('a restore that is requested during an election', () => {
+  const order = { target: DRILL_RECOVERY_TARGET, backup: null, by: 'ann', at: answered.now };
+  const state = recordRestoreRequest(answered.state!, order);
+  const broken = {
+    postgres: { state: 'unknown' },
+    problem: { reason: 'ControlDataUnreadable', message: 'lost' },
+  } as const;
+  const requested = withReport(
+    observing(withState(returned(answered, '0/100'), state), { phaseSinceMs: NOW_MS - 60_000 }),
+    'pg1',
+    { ...broken, prospect: { id: state.restore!.wanted!.id, isPossible: true, words: '' } },
+  );
+
+  it('begins in every state in which no standby can be promoted', () => {
+    const states = [
+      null,
+      broken,
+      { postgres: stoppedReport('shut down in recovery') },
+      { postgres: { state: 'starting', recoveryBytes: null } },
+    ] as const;
+    for (const [pg2, pg3] of states.flatMap((one) =>
+      states.map((other) => [one, other] as const),
+    )) {
+      const stuck = withReport(withReport(requested, 'pg2', pg2), 'pg3', pg3);
+      expect([decide(stuck).rule, decide(afterRecord(stuck)).rule]).to.deep.equal([
+        'failover-undo',
+        'restore-begin',
+      ]);
+    }
+  });
+
+  it('does not delay a promotion', () => {
+    expect(decide(requested).rule).to.equal('failover-promote');
   });
 });

@@ -378,21 +378,33 @@ function checkDataLoss(
     sync.guaranteed,
     standbys.map((other) => other.server.name),
   );
-  return quorum.isMet ? checkMostAdvanced(position, standbys, view.state) : quorum.missing;
+  return quorum.isMet ? checkMostAdvanced(candidate, standbys, view.state) : quorum.missing;
 }
 
-/** A standby on another timeline matters only if it may have acknowledged commits. */
+/**
+ * A standby on another timeline matters only if it may have acknowledged commits that the candidate
+ * lacks. If a primary fails right after its promotion, only some of its synchronous standbys have
+ * followed it. The others do not block those, unless they have a higher LSN.
+ */
 function checkMostAdvanced(
-  position: Position,
+  candidate: FailoverCandidate,
   standbys: readonly FailoverCandidate[],
   { sync }: ClusterState,
 ): string | null {
+  const position = positionOf(candidate);
+  const names = sync.guaranteed?.names ?? [];
   let behind = 0;
   for (const other of standbys) {
     const { name } = other.server;
-    const bytes = bytesBehind(position, positionOf(other), { diverged: null, unknown: null });
+    const reported = positionOf(other);
+    const isEarlier =
+      names.includes(candidate.server.name) && reported.timeline < position.timeline;
+    const bytes = bytesBehind(position, isEarlier ? positionAt(position, reported.lsn) : reported, {
+      diverged: null,
+      unknown: null,
+    });
     if (bytes !== null) behind = Math.max(behind, bytes);
-    else if (sync.guaranteed?.names.includes(name) === true) {
+    else if (names.includes(name)) {
       return `the standby is on a different timeline than the synchronous standby ${name} and may be missing commits`;
     }
   }

@@ -47,7 +47,7 @@ const findRoleChange: Finder = ({ change }) => {
       servers: [from, to ?? from],
       cancel:
         phase === 'electing'
-          ? `It cannot be cancelled, and ends when a standby is promoted or ${from} returns.`
+          ? `It cannot be cancelled, and ends when a standby is promoted or ${from} returns or is restored.`
           : MUST_FINISH,
     },
   ];

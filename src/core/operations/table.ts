@@ -159,7 +159,11 @@ export const CONFLICTS: Readonly<Record<RequestKind, Row>> = {
   fileLoad: { ...LOAD, fileLoad: ALLOW },
   restore: {
     ...HALTED,
-    failover: ROLES_CHANGING,
+    failover: except(
+      wait('the restore begins only if no standby can be promoted'),
+      PROMOTING,
+      ROLES_CHANGING,
+    ),
     switchover: queued(ROLES_CHANGING),
     ...cells(ENDS_WORK, 'backup', 'load', 'fileLoad'),
     ...cells(MUST_MATCH_SOURCE, 'import', 'cutover'),

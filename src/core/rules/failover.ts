@@ -126,6 +126,21 @@ function findReturnedPrimaryData({ from, change }: Election): ControlData | null
   return from?.report?.problem === null ? (control ?? null) : null;
 }
 
+/** Whether a requested restore can begin on the old primary, and no standby can take over. */
+function yieldsToRestore(
+  { from, change, evaluation, phaseAgeMs }: Election,
+  { state }: ClusterView,
+): boolean {
+  const { prospect, obeys } = from?.report ?? {};
+  const isFeasible = prospect?.isPossible === true && prospect.id === state.restore?.wanted?.id;
+  return (
+    isFeasible &&
+    obeys?.rollCall === change.id &&
+    evaluation.eligible.length === 0 &&
+    phaseAgeMs > SLOW_CANDIDATE_TIMEOUT_MS
+  );
+}
+
 /**
  * Whether to reinstate the old primary, because no candidate is eligible, intact and has
  * received all of the old primary's WAL.
@@ -133,7 +148,7 @@ function findReturnedPrimaryData({ from, change }: Election): ControlData | null
 function shouldKeepOldPrimary(found: Election, view: ClusterView): boolean {
   const { spec, state } = view;
   const control = findReturnedPrimaryData(found);
-  if (control === null) return false;
+  if (control === null) return yieldsToRestore(found, view);
   // If the user has fenced the old primary and accepted data loss, continue the failover.
   if (isOldPrimaryFenced(found, view) && state.request?.acceptsLoss === true) return false;
   const best = found.evaluation.eligible[0];
@@ -168,7 +183,11 @@ export const failoverRules: readonly Rule[] = [
       if (loss === null) return null;
       const evaluation = evaluateFailoverCandidates(view);
       const { eligible, rejected } = evaluation;
-      return eligible.length > 0 || rejected.some(({ isTransient }) => isTransient)
+      // An election would cancel the restore that is to repair the primary.
+      const isRepairing =
+        view.state.restore?.current === null && view.primary?.report?.problem != null;
+      return eligible.length > 0 ||
+        (!isRepairing && rejected.some(({ isTransient }) => isTransient))
         ? { ...loss, evaluation }
         : null;
     },
@@ -250,7 +269,7 @@ export const failoverRules: readonly Rule[] = [
     id: 'failover-undo',
     section: 'failover',
     about:
-      'Aborts the failover if the old primary returns and no eligible standby has all of its WAL.',
+      'Aborts the failover if the old primary returns and no eligible standby has all of its WAL, or if it is to be restored in place and no standby is eligible.',
     when: (view) => {
       const found = election(view);
       return found !== null && shouldKeepOldPrimary(found, view) ? found : null;
@@ -346,7 +365,7 @@ const isSelfRenewingOutOfReach = (view: ClusterView): boolean =>
 const describeOldPrimary = (found: Election, view: ClusterView): string =>
   isOldPrimaryFenced(found, view)
     ? 'is fenced and remains the primary'
-    : 'has recovered and remains the primary';
+    : `${yieldsToRestore(found, view) ? 'will be restored' : 'has recovered'} and remains the primary`;
 
 /**
  * Records the LSNs used to estimate data loss. If the promotion is proven to be lossless, both
