@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { type RestoreRequest } from '../../src/core/archive/choose-backup';
-import { OperatingError } from '../../src/core/errors';
+import { OperatingError, errorMessage } from '../../src/core/errors';
 import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
 import { type Reason } from '../../src/core/reasons';
-import { planWithRecall } from '../../src/instance/remote/plan-with-recall';
+import { planWithRecall, planWithReplacedWal } from '../../src/instance/remote/plan-with-recall';
 
 type Extent = 'nothing' | 'part' | 'all';
 type Point = RestoreRequest['target']['point'];
@@ -64,5 +64,37 @@ describe('planning a restore with the off-site store', () => {
     expect(await plan({ kind: 'name', name: 'typo' }, 'part', outcomes)).to.equal(
       'TargetNotReached',
     );
+  });
+});
+
+describe('a plan that lacks local WAL', () => {
+  const plan = (code: Reason, hasDamage: boolean, isStored = true): Promise<string> => {
+    let isReplaced = false;
+    return planWithReplacedWal({
+      planLocally: () =>
+        isReplaced
+          ? Promise.resolve('planned')
+          : Promise.reject(new OperatingError('refused', code, 'refused')),
+      hasDamage: () => hasDamage,
+      download: () => {
+        isReplaced = isStored;
+        return isStored ? Promise.resolve() : Promise.reject(new Error('unreachable'));
+      },
+    }).catch(errorMessage);
+  };
+
+  it('takes it from the store, but downloads nothing for a mistyped target', async () => {
+    const plans = [
+      plan('WalMissing', false),
+      plan('TargetNotReached', true),
+      plan('TargetNotReached', false),
+      plan('WalMissing', true, false),
+    ];
+    expect(await Promise.all(plans)).to.deep.equal([
+      'planned',
+      'planned',
+      'refused',
+      'refused. The off-site copy could not supply this WAL: unreachable',
+    ]);
   });
 });

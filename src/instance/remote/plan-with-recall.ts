@@ -49,3 +49,24 @@ export async function planWithRecall<Plan extends RecallablePlan>(
     throw new OperatingError('refused', 'TargetNotReached', message, error);
   }
 }
+
+/** Replaces lost or damaged WAL from the store before a refusal advises giving up commits. */
+export async function planWithReplacedWal<Plan>(ports: {
+  readonly planLocally: () => Promise<Plan>;
+  readonly hasDamage: () => boolean;
+  readonly download: () => Promise<void>;
+}): Promise<Plan> {
+  try {
+    return await ports.planLocally();
+  } catch (error) {
+    const isLost =
+      hasErrorCode(error, 'WalMissing', 'WalDamaged') ||
+      (hasErrorCode(error, 'TargetUnreachable', 'TargetNotReached') && ports.hasDamage());
+    if (!isLost || !(error instanceof OperatingError)) throw error;
+    await ports.download().catch((cause: unknown) => {
+      const message = `${error.message}. The off-site copy could not supply this WAL: ${errorMessage(cause)}`;
+      throw new OperatingError(error.kind, error.code, message, error);
+    });
+    return await ports.planLocally();
+  }
+}

@@ -25,7 +25,7 @@ import { DRILL_RECOVERY_TARGET } from '../../core/restore/scratch-restore';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
 import { ArchiveStore } from '../archive/archive-store';
 import { BackupCatalogue, type BackupPin } from '../backup/catalogue';
-import { planWithRecall, type RecallablePlan } from './plan-with-recall';
+import { planWithRecall, type RecallablePlan, planWithReplacedWal } from './plan-with-recall';
 import { downloadInThread } from './fetch-in-thread';
 import { checkWalSpaceReserve, whileSpaceLasts } from '../backup/disk-space';
 import { isBackupCorrupt } from '../../core/backup/damage';
@@ -35,7 +35,7 @@ import { listPartialSegments, padPartialSegment } from '../archive/open-segment'
 
 export interface OffSiteRecallOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
   readonly cluster: string;
-  readonly archive: Pick<Archive, 'stored' | 'put'>;
+  readonly archive: Pick<Archive, 'stored' | 'put' | 'damaged'>;
   readonly catalogue: () => Promise<BackupCatalogue>;
   readonly log: Log;
 }
@@ -68,9 +68,7 @@ export class OffSiteRecall {
   }
 
   begin(): RecalledFiles {
-    return new RecalledFiles(this.#options, () =>
-      this.spec?.retention !== undefined || this.continuesOffSiteCopy ? this.spec : undefined,
-    );
+    return new RecalledFiles(this.#options, this);
   }
 
   /**
@@ -132,15 +130,17 @@ async function withDownload(
   });
 }
 
+type Destination = Pick<OffSiteRecall, 'spec' | 'continuesOffSiteCopy'>;
+
 /** What one operation has recalled. */
 export class RecalledFiles {
   readonly #options: RecallContext;
-  readonly #spec: () => RemoteArchiveSpec | undefined;
+  readonly #destination: Destination;
   readonly #pins = new Map<string, BackupPin>();
 
-  constructor(options: RecallContext, spec: () => RemoteArchiveSpec | undefined) {
+  constructor(options: RecallContext, destination: Destination) {
     this.#options = options;
-    this.#spec = spec;
+    this.#destination = destination;
   }
 
   /** Runs `planLocally`, and again after a download if the local archive cannot reach the target. */
@@ -149,10 +149,19 @@ export class RecalledFiles {
     work: Work,
     planLocally: () => Promise<Plan>,
   ): Promise<Plan> {
-    const plan = await (this.#spec() === undefined
-      ? planLocally()
+    const { spec, continuesOffSiteCopy } = this.#destination;
+    const planWithRepair = (): Promise<Plan> =>
+      spec === undefined
+        ? planLocally()
+        : planWithReplacedWal({
+            planLocally,
+            hasDamage: () => this.#options.archive.damaged().length > 0,
+            download: () => this.#download(request, false, work),
+          });
+    const plan = await (spec?.retention === undefined && !continuesOffSiteCopy
+      ? planWithRepair()
       : planWithRecall(request, {
-          planLocally,
+          planLocally: planWithRepair,
           download: (stopsAtNextBackup) => this.#download(request, stopsAtNextBackup, work),
           listRecalled: async () => (await this.#options.catalogue()).recalledIds,
         }));
@@ -187,7 +196,7 @@ export class RecalledFiles {
   async #download(request: RestoreRequest, stopsAtNextBackup: boolean, work: Work): Promise<void> {
     const { archive, log } = this.#options;
     const [spec, catalogue, local] = [
-      this.#spec(),
+      this.#destination.spec,
       await this.#options.catalogue(),
       await archive.stored(),
     ];
@@ -260,6 +269,7 @@ export class RecalledFiles {
       await this.#options.archive.put(file, open.path);
     }
     for (const each of iterateSegments(source.inventory)) {
+      if (each.timeline > timeline) continue;
       await move({
         kind: 'segment',
         timeline: each.timeline,
