@@ -3,6 +3,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { lsnToBytes } from '../../src/core/postgres/lsn';
 import { type RestoreJournal } from '../../src/core/restore/in-place';
+import { LOST_TAIL_CAVEAT } from '../../src/instance/restore/lost-tail';
 import { expect } from 'chai';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { CLOCK, RestoringServer } from './support/restoring-server';
@@ -56,6 +57,9 @@ describe('an in-place restore of a primary that cannot start', function () {
       ({ archive }) => lsnToBytes(archive?.window?.points?.latest.lsn ?? '0/0') >= lsn,
     );
     await crashAndRemove('pg_wal');
+    const unproven = await server.ask(server.wish({ time: new Date().toISOString() }));
+    expect(unproven.isPossible, unproven.words).to.equal(false);
+    expect((await server.ask(server.wish({ latest: true }))).words).to.include(LOST_TAIL_CAVEAT);
     expect(await restore({ latest: true })).to.equal('1 2');
   });
 

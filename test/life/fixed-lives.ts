@@ -38,6 +38,13 @@ const found = (name: string, title: string, layout: string, text: string): Fixed
 const SINGLE = '1,18,asynchronous,max-age,plain';
 
 const HUNTS: readonly FixedLife[] = [
+  found('lost-wal', 'the last commit is only off site', SINGLE, 'commit.1 lose-wal.1'),
+  found(
+    'lost-standby-wal',
+    "the last commit is only in a standby's archive",
+    '2,18,asynchronous,none,none',
+    'commit.1 lose-wal.1',
+  ),
   found(
     'open-segment',
     'a restore of a primary that cannot start',

@@ -31,6 +31,7 @@ export const SITUATIONS = [
   'a kill during a large write',
   'a failover from a primary that cannot start',
   'damaged WAL',
+  'an emptied pg_wal',
   'a damaged backup',
   'an accepted upgrade',
   'an undone upgrade',

@@ -48,7 +48,7 @@ const THEMES = {
     suits: ({ servers }) => servers < 3,
     stages: [
       [...BACKUPS, 'full', 'switch', 'fill'],
-      ['unstartable', 'damage-wal', 'damage-backup', 'kill-writing', 'latest'],
+      ['unstartable', 'lose-wal', 'damage-wal', 'damage-backup', 'kill-writing', 'latest'],
       [...CHECKS, 'clone'],
     ],
   },

@@ -2,6 +2,7 @@
  * `pgswarm restore`: performs in-place point-in-time recovery. The restore can be undone until the
  * user accepts the result.
  */
+import { type Reason } from '../../core/reasons';
 import { describeRecoveryTarget } from '../../core/restore/target';
 import {
   type RestoreProgress,
@@ -220,10 +221,24 @@ async function waitForRestoreEnd(
     goalDescription: `${cluster} to accept writes`,
     isReached: ({ view: { state, primary } }) =>
       state.restore === null && hasOutcome(state) && primary?.asPrimary != null,
-    refused: ({ view: { state } }) =>
-      state.restore === null && !hasOutcome(state) ? { reason: 'RestoreDiscarded', message } : null,
+    refused: ({ view: { state, servers } }) => {
+      if (state.restore !== null) return null;
+      if (!hasOutcome(state)) return { reason: 'RestoreDiscarded', message };
+      const problems = servers
+        .flatMap(({ report }) => report?.problem ?? [])
+        .filter(({ reason }) => UNSTARTABLE.includes(reason));
+      const [problem] = problems;
+      return problem === undefined || problems.length < servers.length
+        ? null
+        : {
+            ...problem,
+            message: `the restore was ${outcome}, but no server can start: ${problem.message}`,
+          };
+    },
   });
 }
+
+const UNSTARTABLE: readonly Reason[] = ['RecoveryImpossible', 'ControlDataUnreadable'];
 
 interface RestoreGoal {
   readonly goalDescription: string;

@@ -65,7 +65,7 @@ import {
   type RecoverySourceOptions,
 } from './recovery-source';
 import { RecoveryWindowTracker } from './recovery-window';
-import { archiveUnfinishedSegments } from './remaining-wal';
+import { archiveUnfinishedSegments, refillEmptiedWal } from './remaining-wal';
 import { ArchiveRepairer } from './repair';
 import { WalRestorer, type WalRestorerOptions } from './restorer';
 import { ArchiveScrubber, SCRUB_INTERVAL_MS } from './scrub';
@@ -568,8 +568,8 @@ export class Archive implements WalRetentionPort {
     };
   }
 
-  /** Saves the last WAL of the data directory. PostgreSQL must be stopped. */
-  async putUnfinished(checkpoint: WalEndPosition | null): Promise<void> {
+  /** Saves the last WAL of the data directory. PostgreSQL must be stopped. `fetched` has files from the store. */
+  async putUnfinished(checkpoint: WalEndPosition | null, fetched?: ArchiveStore): Promise<void> {
     if (this.#components === null) throw new Error('the WAL archive has not been opened yet');
     const { store, database } = this.#components;
     const { walDirectory, spoolDirectory } = this.#options;
@@ -585,12 +585,23 @@ export class Archive implements WalRetentionPort {
       walDirectory,
       checkpoint,
       next: last === undefined ? null : { timeline: lineage.timeline, number: last.to + 1 },
-      readPeerCopies: (file) =>
-        this.#peers.readOpenCopies(file, {
-          database,
-          destination: join(spoolDirectory, file.segment),
-        }),
+      readPeerCopies: async (file) =>
+        fetched !== undefined
+          ? [await readOpenCopy(fetched, file)]
+          : await this.#peers.readOpenCopies(file, {
+              database,
+              destination: join(spoolDirectory, file.segment),
+            }),
     });
+  }
+
+  /** Call this after `prepare`, before a standby starts. */
+  async refillEmptiedWal(): Promise<void> {
+    const parts = this.#components;
+    if (parts === null) return;
+    await refillEmptiedWal({ ...parts, walDirectory: this.#options.walDirectory }, (file) =>
+      this.#histories.mayReplay(file, parts.database.segmentBytes),
+    );
   }
 
   /** The local WAL for a restore. A peer's complete segment takes precedence over an open copy. */

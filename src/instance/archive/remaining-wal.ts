@@ -20,9 +20,12 @@ import {
   parseWalSegmentName,
   segmentFile,
   segmentNumberAtLsn,
+  segmentStartLsn,
 } from '../../core/archive/wal-files';
-import { offsetInSegment } from '../../core/postgres/lsn';
+import { offsetInSegment, advanceLsn } from '../../core/postgres/lsn';
+import { along } from '../../core/postgres/position';
 import { type ArchiveStore } from './archive-store';
+import { listPartialSegments } from './open-segment';
 import { type DatabaseSystemIdentity } from './peer-archives';
 import { getOpenSegmentDirectory, openCopyPath } from './salvage';
 import { readOpenCopy } from './stored-wal';
@@ -119,4 +122,46 @@ async function archiveSegment(
     await store.put(file, openCopyPath(store.directory, file));
   }
   return best.length + damagedBytes > 0;
+}
+
+/** Whether `pg_wal` extends to `end`. Otherwise, it cannot show that nothing was committed later. */
+export async function reachesPosition(
+  walDirectory: string,
+  end: WalEndPosition,
+  database: DatabaseSystemIdentity,
+): Promise<boolean> {
+  const { segmentBytes } = database;
+  const segment = { timeline: end.timeline, number: segmentNumberAtLsn(end.lsn, segmentBytes) };
+  const data = await readFile(join(walDirectory, formatSegmentName(segment, segmentBytes))).catch(
+    fallbackIfNotFound(null),
+  );
+  if (data?.length !== segmentBytes) return false;
+  const { writtenBytes } = findSegmentEnd(data, segment, database);
+  return (
+    along(end).compare(
+      advanceLsn(segmentStartLsn(segment.number, segmentBytes), writtenBytes),
+      end.lsn,
+    ) >= 0
+  );
+}
+
+/**
+ * Returns the open segment to a standby whose `pg_wal` has been emptied. `restore_command` supplies
+ * only complete segments, so the standby could otherwise be promoted without its last commits.
+ */
+export async function refillEmptiedWal(
+  {
+    store,
+    database: { segmentBytes },
+    walDirectory,
+  }: Pick<RemainingWalContext, 'store' | 'database' | 'walDirectory'>,
+  mayReplay: (file: WalFile) => boolean,
+): Promise<void> {
+  const names = await readdir(walDirectory);
+  if (names.some((name) => parseWalSegmentName(name, segmentBytes) !== null)) return;
+  const last = (await listPartialSegments(store)).at(-1);
+  if (last === undefined || !mayReplay(last.file)) return;
+  await writeLargeFileDurably(join(walDirectory, last.file.segment), [
+    Buffer.concat([await readFile(last.path)], segmentBytes),
+  ]);
 }

@@ -330,7 +330,7 @@ export class LocalPostgres {
     const { directory, binDirectory, address } = this.#options;
     const fences = this.#fences.count;
     this.#fences.throwIfFencedSince(fences);
-    const delayMs = hasOtherSettings ? 0 : restartDelayMs(this.#crashes);
+    const delayMs = hasOtherSettings || isClientAccessDisabled ? 0 : restartDelayMs(this.#crashes);
     await sleep(delayMs, undefined, { signal: abort });
     await this.#createMissingTablespaceDirectories();
     await killLeftoverProcesses(directory);

@@ -96,7 +96,10 @@ export async function startStandby(
     upstream === null ? null : clearComparisonResult(getRejoinState(state.values.rejoin, upstream));
   state.set({ rejoin: known !== null && hasWalComparisonResult(known) ? known : null });
   // The check needs the archive's timeline histories if the upstream is unreachable.
-  if (isAligned !== true) await openArchive(context);
+  if (isAligned !== true) {
+    await openArchive(context);
+    await context.archive.refillEmptiedWal();
+  }
   if (isAligned !== true && !(await clearStaleWalBeforeStandbyStart(context, upstream, signal))) {
     return;
   }

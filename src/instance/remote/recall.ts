@@ -35,7 +35,7 @@ import { listPartialSegments, padPartialSegment } from '../archive/open-segment'
 
 export interface OffSiteRecallOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
   readonly cluster: string;
-  readonly archive: Pick<Archive, 'stored' | 'put' | 'damaged'>;
+  readonly archive: Pick<Archive, 'stored' | 'put' | 'damaged' | 'putUnfinished'>;
   readonly catalogue: () => Promise<BackupCatalogue>;
   readonly log: Log;
 }
@@ -45,6 +45,8 @@ interface RecallContext extends OffSiteRecallOptions {
 }
 
 interface Work {
+  /** Set if PostgreSQL is stopped, and the store's open segment may be longer than the archive's. */
+  readonly extendsOpenSegment?: true;
   readonly signal: AbortSignal;
   readonly onProgress: (message: string) => void;
 }
@@ -169,6 +171,12 @@ export class RecalledFiles {
     return plan;
   }
 
+  /** Adds any WAL that the store has beyond the end of the local archive. */
+  async fetchLastWal(timeline: number, work: Work): Promise<void> {
+    const request = { target: { ...DRILL_RECOVERY_TARGET, timeline }, backup: null };
+    await this.#download(request, false, { ...work, extendsOpenSegment: true });
+  }
+
   /** Keeps a backup that a different operation has recalled. */
   async #share(id: string): Promise<void> {
     const catalogue = await this.#options.catalogue();
@@ -215,14 +223,14 @@ export class RecalledFiles {
         log.info('Downloaded a backup from the off-site store', { id });
       }
       work.onProgress('adding the downloaded WAL to the archive');
-      await this.#moveWal(directory, local, work.signal);
+      await this.#moveWal(directory, local, work);
     });
   }
 
   async #moveWal(
     volume: string,
     { systemIdentifier, segmentBytes, histories, locate }: WalArchiveReader,
-    signal: AbortSignal,
+    { signal, extendsOpenSegment }: Work,
   ): Promise<void> {
     const source = new ArchiveStore({
       volume,
@@ -276,5 +284,6 @@ export class RecalledFiles {
         segment: formatSegmentName(each, segmentBytes),
       });
     }
+    if (extendsOpenSegment === true) await this.#options.archive.putUnfinished(null, source);
   }
 }

@@ -28,6 +28,7 @@ import { type BackupManager } from '../backup/backups';
 import { requireDiskSpace } from '../backup/disk-space';
 import { estimateBackupChainBytes, requireScratchSpace, unpackBackupChain } from '../backup/unpack';
 import { dataDirectory } from '../volume/volume';
+import { LOST_TAIL_CAVEAT, findUnconfirmedEnd } from './lost-tail';
 import { planRestore, type RestorePlan } from './plan';
 import { type WalSegmentSwitcher } from './wal-switcher';
 import { withWalReader } from './wal-records';
@@ -46,7 +47,7 @@ import { RestorePreparation, type RestorePreparationOptions } from './restore-pr
 export interface RestoreMonitorOptions extends RestorePreparationOptions {
   readonly recall: Pick<OffSiteRecall, 'begin'>;
   readonly log: Log;
-  readonly archive: Pick<Archive, 'contents' | 'fetchForRestore' | 'damaged'>;
+  readonly archive: Pick<Archive, 'contents' | 'fetchForRestore' | 'damaged' | 'database'>;
   /** A scratch directory for WAL segments fetched while searching for the recovery target. */
   readonly scratch: string;
   readonly present: Pick<WalSegmentSwitcher, 'archive'>;
@@ -89,6 +90,8 @@ export class RestoreMonitor implements Worker {
   #requestedLsn: Lsn | null = null;
   /** Set if the target became unreachable after the check, for example because the last WAL is damaged. */
   #refusal: RestoreProgress | null = null;
+  /** A warning if the archive is not known to have the last commit. */
+  #lostTail: string | null = null;
   #checkProgress: string | null = null;
   #feasibility: RestoreFeasibility | null = null;
   #progress: RestoreProgress | null = null;
@@ -200,6 +203,7 @@ export class RestoreMonitor implements Worker {
    * if possible and skipped otherwise. Throws if the target is unreachable.
    */
   async #plan(order: InPlaceRestoreRequest, work: Work): Promise<RestorePlan> {
+    if (this.#cachedPlan?.id !== order.id) this.#lostTail = await this.#recoverLostTail(work);
     for (;;) {
       work.signal.throwIfAborted();
       const plan = await this.#recalled
@@ -212,6 +216,20 @@ export class RestoreMonitor implements Worker {
       }
       this.#cachedPlan = null;
     }
+  }
+
+  async #recoverLostTail(work: Work): Promise<string | null> {
+    const { postgres, restored, volume, archive } = this.#options;
+    if (restored() === null && postgres.report.state === 'primary') return null;
+    const end = await findUnconfirmedEnd(volume, archive);
+    if (end === null) return null;
+    // An earlier attempt has already fetched this WAL.
+    if (restored() !== null) return LOST_TAIL_CAVEAT;
+    return await this.#recalled.fetchLastWal(end.timeline, work).then(
+      () => LOST_TAIL_CAVEAT,
+      (error: unknown) =>
+        `${LOST_TAIL_CAVEAT}. The off-site copy may have them, but could not be read: ${errorMessage(error)}`,
+    );
   }
 
   /**
@@ -246,7 +264,7 @@ export class RestoreMonitor implements Worker {
     if (this.#cachedPlan?.id === id) return this.#cachedPlan.plan;
     // Treat all commits so far as restorable, because any remaining WAL will be archived before the
     // data directory is set aside.
-    const completeUntilMs = Date.now();
+    const completeUntilMs = this.#lostTail === null ? Date.now() : null;
     const plan = await withWalReader(
       { archive, scratch, binDirectory },
       async (records) =>
@@ -254,6 +272,7 @@ export class RestoreMonitor implements Worker {
     );
     // Do not cache a plan that depends on the end of WAL, which is still advancing.
     if (plan.target.point.kind !== 'latest' && !plan.isBehindAll) this.#cachedPlan = { id, plan };
+    else if (this.#lostTail !== null) return { ...plan, caveat: this.#lostTail };
     return plan;
   }
 

@@ -1,14 +1,15 @@
 /** Steps that damage a data directory, WAL or a backup, or that mislead a clock. */
-import { closeSync, openSync, readdirSync, rmdirSync, statSync, writeSync } from 'node:fs';
+import { closeSync, openSync, readdirSync, rmdirSync, rmSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { DAY_MS } from '../../../src/core/retention/tiers';
-import { dataVolumeName } from '../../../src/core/names';
+import { dataVolumeName, archiveVolumeName } from '../../../src/core/names';
 import { type Random } from '../../sim/kernel/random';
+import { untilClaimed } from '../checks/copies';
 import { isInWindow } from '../checks/offers';
 import { findBackupFolder } from '../checks/retention';
 import { claimsWritable } from '../checks/writable';
-import { type Life } from '../life';
+import { WAIT, type Life } from '../life';
 import { CLUSTER, LIST_BUCKET_EVERY_MS } from '../place/place';
 import { mark, untilEverywhere } from './marks';
 import { ordinarily, type Verb } from './verb';
@@ -45,6 +46,38 @@ async function makeUnstartable(life: Life): Promise<void> {
   );
   life.reached.add('a failover from a primary that cannot start');
   await repair(life);
+}
+
+/** Empties `pg_wal` on every server. The last commit survives only in an archive or in the bucket. */
+async function loseWal(life: Life): Promise<void> {
+  const { place, primary, standbys, wanted } = life;
+  const copies = [...wanted.servers, ...(wanted.keys === undefined ? [] : [null])];
+  if (!(await untilClaimed(life, await mark(life), copies))) return;
+  await place.sessions.close();
+  life.say('killing all servers, and emptying their pg_wal');
+  const restarts = await Promise.all(wanted.servers.map((server) => place.swarm.takeDown(server)));
+  const removeFiles = (volume: string, pattern: RegExp): void => {
+    for (const name of readdirSync(volume, { recursive: true, encoding: 'utf8' })) {
+      if (pattern.test(name)) rmSync(join(volume, name));
+    }
+  };
+  for (const server of wanted.servers) removeFiles(dataVolume(life, server), /pg_wal\/\w{24}$/);
+  if (copies.length > 1) {
+    removeFiles(place.swarm.volume(archiveVolumeName(CLUSTER, primary)), /open\/\w{24}$/);
+  }
+  for (const restart of restarts) restart();
+  life.reached.add('an emptied pg_wal');
+  if (standbys.length > 0) {
+    await life.until('a failover', ({ servers }) =>
+      servers.some(({ name, role }) => role === 'primary' && name !== primary),
+    );
+    await life.type('reclone', CLUSTER, primary, '--replace-data', '--yes');
+    return;
+  }
+  await life.until('the outage', (status) => !claimsWritable(status));
+  for (const option of ['--latest', '--accept']) {
+    await life.type('restore', CLUSTER, option, '--yes', ...WAIT);
+  }
 }
 
 /** Recreates the directory in the data directory, and in the one that a restore has set aside. */
@@ -143,6 +176,10 @@ export const DAMAGING: Readonly<Record<string, Verb>> = {
   repair: {
     weight: ({ unstartable, restored }) => (unstartable !== undefined && restored === null ? 2 : 0),
     act: repair,
+  },
+  'lose-wal': {
+    weight: (model) => (model.isDamaged === true ? 0 : ordinarily(2)(model)),
+    act: loseWal,
   },
   'kill-writing': { weight: ordinarily(2), act: killWhileWriting },
   'damage-wal': { weight: ordinarily(3), act: damageWal },
