@@ -49,7 +49,14 @@ describe('an in-place restore of a primary that cannot start', function () {
     expect(await restore({ latest: true })).to.equal('1');
   });
 
-  it('takes it from the archive if pg_wal is lost', async () => {
+  it('ignores the contents of a damaged control file', async () => {
+    await server.pg1.die();
+    writeFileSync(join(server.pg1.volume, 'pgdata/global/pg_control'), 'damaged!', { flag: 'r+' });
+    await server.pg1.start();
+    expect(await restore({ latest: true })).to.equal('1');
+  });
+
+  it('takes the last commit from the archive if pg_wal is lost', async () => {
     await server.pg1.sql('insert into t values (2)');
     const lsn = lsnToBytes(await server.pg1.sql('select pg_current_wal_flush_lsn()'));
     await server.leader.until(

@@ -5,6 +5,7 @@ import { HOT_STANDBY_LIMIT_NAMES, type HotStandbyLimits } from '../../core/postg
 import { normalizeLsn } from '../../core/postgres/lsn';
 import { latestPosition, positionAt } from '../../core/postgres/position';
 import { type ControlData } from '../../core/protocol';
+import { readTextFileIfExists } from './durable-files';
 import { runProgram } from './programs';
 import { readRecordEndLsn } from './wal-record';
 
@@ -88,8 +89,21 @@ export async function readControlFields(
   dataDirectory: string,
   binDirectory: string,
 ): Promise<ControlDataFields> {
-  const text = await runProgram('pg_controldata', ['-D', dataDirectory], { binDirectory });
+  const { text, isValid } = await runPgControldata(dataDirectory, binDirectory);
+  // The checksum of a different major version does not match either. PostgreSQL reports that case.
+  if (!isValid && (await isSameVersion(dataDirectory, binDirectory))) {
+    const message = `${join(dataDirectory, 'global/pg_control')} does not match its checksum`;
+    throw new OperatingError('transient', 'ControlDataUnreadable', message);
+  }
   return parseControlData(text);
+}
+
+async function isSameVersion(dataDirectory: string, binDirectory: string): Promise<boolean> {
+  const program = await runProgram('pg_controldata', ['--version'], { binDirectory });
+  return (
+    /\d+/.exec(program)?.[0] ===
+    (await readTextFileIfExists(join(dataDirectory, 'PG_VERSION')))?.trim()
+  );
 }
 
 /** Whether the checksum of pg_control is valid. A copy taken from a running server may be torn. */
@@ -97,12 +111,19 @@ export async function isControlFileValid(
   dataDirectory: string,
   binDirectory: string,
 ): Promise<boolean> {
+  return (await runPgControldata(dataDirectory, binDirectory)).isValid;
+}
+
+async function runPgControldata(
+  dataDirectory: string,
+  binDirectory: string,
+): Promise<{ readonly text: string; readonly isValid: boolean }> {
   const stderrLines: string[] = [];
   const onLine = (line: string): void => void stderrLines.push(line);
   const text = await runProgram('pg_controldata', ['-D', dataDirectory], { binDirectory, onLine });
   // pg_controldata reports a checksum mismatch only as a warning. Older PostgreSQL versions print
   // the warning to standard output, and newer ones to standard error.
-  return !/CRC checksum/.test(`${text}\n${stderrLines.join('\n')}`);
+  return { text, isValid: !/CRC checksum/.test(`${text}\n${stderrLines.join('\n')}`) };
 }
 
 /**

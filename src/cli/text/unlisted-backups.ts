@@ -6,7 +6,9 @@ import { type ClusterView } from '../../core/situation';
 export function describeUnlistedBackups(view: ClusterView): string | null {
   const names = view.servers
     .filter(
-      ({ lastReport: last }) => last === null || (last.archive === null && last.problem !== null),
+      ({ lastReport: last }) =>
+        last === null ||
+        (last.archive === null && (last.problem !== null || last.volume.kind !== 'tagged')),
     )
     .map(({ name }) => name);
   if (names.length > 0) {

@@ -599,8 +599,9 @@ export class Archive implements WalRetentionPort {
   async refillEmptiedWal(): Promise<void> {
     const parts = this.#components;
     if (parts === null) return;
-    await refillEmptiedWal({ ...parts, walDirectory: this.#options.walDirectory }, (file) =>
-      this.#histories.mayReplay(file, parts.database.segmentBytes),
+    await refillEmptiedWal(
+      { ...parts.database, store: parts.store, walDirectory: this.#options.walDirectory },
+      (file) => this.#histories.mayReplay(file, parts.database.segmentBytes),
     );
   }
 

@@ -21,6 +21,7 @@ import {
   segmentFile,
   segmentNumberAtLsn,
   segmentStartLsn,
+  parseWalFileName,
 } from '../../core/archive/wal-files';
 import { offsetInSegment, advanceLsn } from '../../core/postgres/lsn';
 import { along } from '../../core/postgres/position';
@@ -145,23 +146,29 @@ export async function reachesPosition(
   );
 }
 
+export const isWalEmptied = async (walDirectory: string): Promise<boolean> =>
+  !(await readdir(walDirectory)).some((name) => parseWalFileName(name)?.kind === 'segment');
+
 /**
- * Returns the open segment to a standby whose `pg_wal` has been emptied. `restore_command` supplies
- * only complete segments, so the standby could otherwise be promoted without its last commits.
+ * Copies the open segment into a `pg_wal` that has been emptied, and returns its path. `restore_command`
+ * supplies only complete segments, so a standby could otherwise be promoted without its last commits.
  */
 export async function refillEmptiedWal(
   {
     store,
-    database: { segmentBytes },
+    segmentBytes,
     walDirectory,
-  }: Pick<RemainingWalContext, 'store' | 'database' | 'walDirectory'>,
-  mayReplay: (file: WalFile) => boolean,
-): Promise<void> {
-  const names = await readdir(walDirectory);
-  if (names.some((name) => parseWalSegmentName(name, segmentBytes) !== null)) return;
+  }: {
+    readonly store: Pick<ArchiveStore, 'directory' | 'has'>;
+    readonly segmentBytes: number;
+    readonly walDirectory: string;
+  },
+  isWanted: (file: WalFile) => boolean,
+): Promise<string | null> {
+  if (!(await isWalEmptied(walDirectory))) return null;
   const last = (await listPartialSegments(store)).at(-1);
-  if (last === undefined || !mayReplay(last.file)) return;
-  await writeLargeFileDurably(join(walDirectory, last.file.segment), [
-    Buffer.concat([await readFile(last.path)], segmentBytes),
-  ]);
+  if (last === undefined || !isWanted(last.file)) return null;
+  const path = join(walDirectory, last.file.segment);
+  await writeLargeFileDurably(path, [Buffer.concat([await readFile(last.path)], segmentBytes)]);
+  return path;
 }

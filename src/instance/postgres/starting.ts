@@ -220,7 +220,10 @@ export async function ensureArchiveOpen({
   ).catch((error: unknown) => {
     // A restore must be able to replace a data directory whose control file is lost.
     const { volume } = state.values;
-    if (volume.kind !== 'tagged') throw error;
+    if (volume.kind !== 'tagged') {
+      const message = `could not restore in place: the data volume is ${volume.kind}. Restore this server's archive into a new cluster instead (spec.bootstrap.restore)`;
+      throw new OperatingError('refused', 'NoDatabase', message, error);
+    }
     return { ...volume.tag, segmentBytes: DEFAULT_WAL_SEGMENT_BYTES };
   });
   if (isOpen()) return;

@@ -24,6 +24,7 @@ import { type Lsn } from '../../core/postgres/lsn';
 import { hasReached, positionAt } from '../../core/postgres/position';
 import { type ControlData } from '../../core/protocol';
 import { type Upstream } from '../../core/replication/types';
+import { isWalEmptied } from '../archive/remaining-wal';
 import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';
 import { hasBackupLabel } from '../postgres/data-directory';
@@ -35,6 +36,8 @@ import { recordLosslessRejoin } from './lossless';
 /** The WAL of the stopped local server. */
 export interface LocalWalState extends TimelineHistory, Pick<WalDumpSource, 'walDirectory'> {
   readonly control: ControlData;
+  /** Set for a crashed primary whose `pg_wal` has been emptied. Its last commits are unknown. */
+  readonly hasLostWal?: boolean;
 }
 
 const MISSING_SEGMENT = /requested WAL segment ([0-9A-F]{24})/;
@@ -129,7 +132,17 @@ export async function readLocalWalState({
   const { timeline } = report.control;
   const text =
     (await readTextFileIfExists(join(walDirectory, timelineHistoryFileName(timeline)))) ?? '';
-  return { timeline, history: parseTimelineHistory(text), walDirectory, control: report.control };
+  const hasLostWal =
+    !report.standbySignal &&
+    report.control.clusterState !== 'shut down' &&
+    (await isWalEmptied(walDirectory));
+  return {
+    timeline,
+    history: parseTimelineHistory(text),
+    walDirectory,
+    control: report.control,
+    hasLostWal,
+  };
 }
 
 /** The WAL directory and its segment size. */
@@ -170,14 +183,20 @@ async function extendsPastFork(
     diverged: false,
     unknown: false,
   });
-  if (timeline !== fork.timeline || !isWithinFork) return true;
+  if (timeline !== fork.timeline || !isWithinFork || own.hasLostWal === true) return true;
   if (control.clusterState === 'shut down') return false;
   const source = await createWalDumpSource(context, own, signal);
-  const { ends } = await summarizeDivergedWal(timelineRangesAfterFork(own, fork), {
+  const { ends, isComplete } = await summarizeDivergedWal(timelineRangesAfterFork(own, fork), {
     ...source,
     recordsMax: 1,
   });
-  return ends.length > 0;
+  // A standby may not have reached the fork, but a primary has written the segment that contains it.
+  return (
+    ends.length > 0 ||
+    (!isComplete &&
+      control.clusterState === 'in production' &&
+      !(await hasBackupLabel(dataDirectory(context.environment.dataVolume))))
+  );
 }
 
 /**

@@ -62,7 +62,8 @@ export async function saveDivergedWal(
 ): Promise<WalDivergence | null> {
   const { volume, own, fork, source, term, now } = options;
   const summary = await summarizeDivergedWal(timelineRangesAfterFork(own, fork), source);
-  if (summary.isComplete && summary.commits + summary.prepared === 0) return null;
+  const isComplete = summary.isComplete && own.hasLostWal !== true;
+  if (isComplete && summary.commits + summary.prepared === 0) return null;
   const known = await readLatestDivergence(volume);
   if (known !== null && isSame(known, fork, summary)) return known;
   const ends = [own.control, ...summary.ends].map(({ endLsn }) => positionAt(own, endLsn));
@@ -74,7 +75,7 @@ export async function saveDivergedWal(
     ...range,
     bytes: along(range).bytesBetween(range.fromLsn, range.toLsn),
     transactions: summary.commits,
-    ...(summary.isComplete ? {} : { isIncomplete: true }),
+    ...(isComplete ? {} : { isIncomplete: true }),
     firstCommitAt: summary.firstCommitAt,
     lastCommitAt: summary.lastCommitAt,
     keptIn: join('diverged', name),

@@ -1,6 +1,9 @@
 /** Saves and reports WAL that exists only on this server. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { type ForkPoint, type TimelineHistory } from '../../core/replication/timelines';
 import { type ActionDependencies } from '../action-context';
+import { refillEmptiedWal } from '../archive/remaining-wal';
 import { readLocalWalState, createWalDumpSource } from './compare';
 import { saveDivergedWal } from './diverged-wal';
 import { recordLosslessRejoin } from './lossless';
@@ -17,13 +20,26 @@ export async function preserveDivergedWal(
 ): Promise<void> {
   const { environment, state } = context;
   const own = { ...(await readLocalWalState(context)), ...lineage };
+  const source = await createWalDumpSource(context, own, signal);
+  // The archive deletes its copy of the open segment once this server follows the new timeline.
+  const store = {
+    directory: join(environment.archiveVolume, own.control.systemIdentifier),
+    has: () => false,
+  };
+  const borrowed =
+    own.hasLostWal === true
+      ? await refillEmptiedWal({ ...source, store }, ({ timeline }) => timeline === own.timeline)
+      : null;
   const divergence = await saveDivergedWal({
     volume: environment.dataVolume,
     own,
     fork,
-    source: await createWalDumpSource(context, own, signal),
+    source,
     term: getDivergedTerm(context),
     now: new Date(),
+  }).finally(async () => {
+    // pg_rewind must not take this segment for all WAL since the fork.
+    if (borrowed !== null) await rm(borrowed);
   });
   if (divergence === null) await recordLosslessRejoin(context);
   else state.set({ divergence });

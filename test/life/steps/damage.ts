@@ -71,7 +71,6 @@ async function loseWal(life: Life): Promise<void> {
     await life.until('a failover', ({ servers }) =>
       servers.some(({ name, role }) => role === 'primary' && name !== primary),
     );
-    await life.type('reclone', CLUSTER, primary, '--replace-data', '--yes');
     return;
   }
   await life.until('the outage', (status) => !claimsWritable(status));
