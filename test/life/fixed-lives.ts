@@ -38,6 +38,12 @@ const found = (name: string, title: string, layout: string, text: string): Fixed
 const SINGLE = '1,18,asynchronous,max-age,plain';
 
 const HUNTS: readonly FixedLife[] = [
+  found(
+    'unmeasured-loss',
+    'a former primary returns without WAL',
+    '2,18,asynchronous,none,none',
+    'commit.1 emptied-failover.1',
+  ),
   found('lost-wal', 'the last commit is only off site', SINGLE, 'commit.1 lose-wal.1'),
   found(
     'lost-standby-wal',

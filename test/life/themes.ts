@@ -48,7 +48,15 @@ const THEMES = {
     suits: ({ servers }) => servers < 3,
     stages: [
       [...BACKUPS, 'full', 'switch', 'fill'],
-      ['unstartable', 'lose-wal', 'damage-wal', 'damage-backup', 'kill-writing', 'latest'],
+      [
+        'unstartable',
+        'lose-wal',
+        'emptied-failover',
+        'damage-wal',
+        'damage-backup',
+        'kill-writing',
+        'latest',
+      ],
       [...CHECKS, 'clone'],
     ],
   },
@@ -98,6 +106,7 @@ const NEEDS: Readonly<Record<string, (layout: Layout) => boolean>> = {
   switchover: ({ servers }) => servers > 1,
   // These steps need a commit or an update while a possibly synchronous standby is down.
   failover: ({ servers, durability }) => servers > 1 && durability !== 'required',
+  'emptied-failover': ({ servers, durability }) => servers > 1 && durability === 'asynchronous',
   roll: ({ durability }) => durability !== 'required',
   rekey: ({ store, durability }) => store === 'plain' && durability !== 'required',
   upgrade: ({ version }) => version === 17,

@@ -31,6 +31,8 @@ export function summarizeDataLossForTerms(
 ): Required<Pick<LastRoleChange, 'loss' | 'lostBytes'>> {
   const entries = losses.filter((loss) => terms.includes(loss.term) && isDataLoss(loss));
   if (entries.length === 0) return { loss: 'none', lostBytes: 0 };
-  const isUnknown = entries.some(({ measured }) => measured === null);
+  const isUnknown = entries.some(
+    ({ measured }) => measured === null || (measured.isIncomplete === true && measured.bytes === 0),
+  );
   return { loss: isUnknown ? 'unknown' : 'measured', lostBytes: totalLostBytes(entries) };
 }

@@ -46,7 +46,11 @@ const SEES_PROMOTION_SINCE = 16;
  * Error codes that are not retried. Any other error is treated as a transient network or host
  * failure.
  */
-const PERMANENT_FAILURE_CODES: readonly Reason[] = ['RewindFailed', 'RecoveryFailed'];
+const PERMANENT_FAILURE_CODES: readonly Reason[] = [
+  'RewindFailed',
+  'RecoveryFailed',
+  'RecoveryImpossible',
+];
 
 /**
  * Rewinds the data directory if it has diverged. Cancellation is ignored once the rewind has been

@@ -48,6 +48,15 @@ async function makeUnstartable(life: Life): Promise<void> {
   await repair(life);
 }
 
+function removeFiles(volume: string, pattern: RegExp): void {
+  for (const name of readdirSync(volume, { recursive: true, encoding: 'utf8' })) {
+    if (pattern.test(name)) rmSync(join(volume, name));
+  }
+}
+
+export const emptyWal = (life: Life, server: string): void =>
+  removeFiles(dataVolume(life, server), /pg_wal\/\w{24}$/);
+
 /** Empties `pg_wal` on every server. The last commit survives only in an archive or in the bucket. */
 async function loseWal(life: Life): Promise<void> {
   const { place, primary, standbys, wanted } = life;
@@ -56,12 +65,7 @@ async function loseWal(life: Life): Promise<void> {
   await place.sessions.close();
   life.say('killing all servers, and emptying their pg_wal');
   const restarts = await Promise.all(wanted.servers.map((server) => place.swarm.takeDown(server)));
-  const removeFiles = (volume: string, pattern: RegExp): void => {
-    for (const name of readdirSync(volume, { recursive: true, encoding: 'utf8' })) {
-      if (pattern.test(name)) rmSync(join(volume, name));
-    }
-  };
-  for (const server of wanted.servers) removeFiles(dataVolume(life, server), /pg_wal\/\w{24}$/);
+  for (const server of wanted.servers) emptyWal(life, server);
   if (copies.length > 1) {
     removeFiles(place.swarm.volume(archiveVolumeName(CLUSTER, primary)), /open\/\w{24}$/);
   }

@@ -3,10 +3,11 @@ import { claimsWritable } from '../checks/writable';
 import { Difference, type Life } from '../life';
 import { hasMark } from '../model/marks';
 import { readContents } from '../place/read';
+import { emptyWal } from './damage';
 import { mark } from './marks';
 import { ordinarily, type Verb } from './verb';
 
-async function failover(life: Life, { isLagging }: { readonly isLagging: boolean }): Promise<void> {
+async function failover(life: Life, { isLagging = false, losesWal = false }): Promise<void> {
   const { place, primary } = life;
   if (isLagging) await suspendWalSenders(life);
   const last = await mark(life);
@@ -22,6 +23,7 @@ async function failover(life: Life, { isLagging }: { readonly isLagging: boolean
   if (isLost) life.model = { ...life.model, contents: last.before };
   await mark(life);
   if (isLost) await checkLossReported(life);
+  if (losesWal) emptyWal(life, primary);
   restart();
   await life.until(`${primary} to rejoin`, ({ servers }) =>
     servers.every(({ role, streaming }) => role === 'primary' || streaming),
@@ -46,4 +48,11 @@ async function checkLossReported(life: Life): Promise<void> {
 export const FAILOVERS: Readonly<Record<string, Verb>> = {
   failover: { weight: ordinarily(1), act: (life) => failover(life, { isLagging: false }) },
   'lossy-failover': { weight: ordinarily(1), act: (life) => failover(life, { isLagging: true }) },
+};
+
+export const DAMAGING_FAILOVERS: Readonly<Record<string, Verb>> = {
+  'emptied-failover': {
+    weight: ordinarily(1),
+    act: (life) => failover(life, { isLagging: true, losesWal: true }),
+  },
 };

@@ -6,7 +6,7 @@ import { DAMAGING } from './damage';
 import { UPGRADING } from './major-upgrade';
 import { OFFERED_RESTORES } from './offered-restores';
 import { EDITS } from './edits';
-import { FAILOVERS } from './failovers';
+import { DAMAGING_FAILOVERS, FAILOVERS } from './failovers';
 import { FEEDING } from './feed';
 import { OFF_SITE } from './off-site';
 import { OVERLAPS } from './overlaps';
@@ -37,6 +37,7 @@ export const VERBS: Readonly<Record<string, Verb>> = {
   ...COMMITTING,
   ...HUNTED_BACKUPS,
   ...DAMAGING,
+  ...DAMAGING_FAILOVERS,
   ...OFFERED_RESTORES,
   ...UPGRADING,
   ...REWINDING,
