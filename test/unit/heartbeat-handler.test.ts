@@ -47,7 +47,7 @@ function handedOver(): ClusterSnapshot {
   now = afterRecord(now);
   const { id } = now.state!.change!;
   const obeys = { ...reportOf(now, 'pg1').obeys!, task: 'stop' as const, rollCall: id };
-  const control = { clusterState: 'shut down', endLsn: '0/3000000' };
+  const control = { clusterState: 'shut down', timeline: 1, endLsn: '0/3000000' };
   const stopped = { state: 'stopped', standbySignal: false, control } as never;
   now = withReport(now, 'pg1', { obeys, postgres: stopped });
   now = withReport(now, 'pg2', {
