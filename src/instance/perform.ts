@@ -17,6 +17,7 @@ import {
   getAssignedSettings,
   validateAndWriteSettings,
 } from './postgres/configuration';
+import { requireArchivedWal } from './postgres/crashed-wal';
 import {
   writeHbaFile,
   writeRecoveryConfig,
@@ -109,7 +110,10 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     if (context.state.values.markers.restored !== null) {
       await openArchive(context);
       await prepareRestoredPrimary(context);
-    } else await clearRecoveryTarget(dataDirectory(context.environment.dataVolume));
+    } else {
+      await requireArchivedWal(context);
+      await clearRecoveryTarget(dataDirectory(context.environment.dataVolume));
+    }
     await startPostgres(context, signal);
   },
   'start-standby': async (context, action, signal) => {

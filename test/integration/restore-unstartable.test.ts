@@ -80,6 +80,30 @@ describe('an in-place restore of a primary that cannot start', function () {
     expect(await restore({ time: late })).to.equal('1 2 3');
   });
 
+  for (const kind of ['open', 'complete']) {
+    it(`is required if crash recovery would miss an archived ${kind} segment`, async () => {
+      const { pg1, leader } = server;
+      for (const text of [
+        'checkpoint',
+        'select pg_switch_wal()',
+        `create table lost_${kind} as select 7 as n`,
+      ]) {
+        await pg1.sql(text);
+      }
+      const name = await pg1.sql('select pg_walfile_name(pg_current_wal_lsn())');
+      if (kind === 'complete') await pg1.sql('select pg_switch_wal()');
+      const lsn = lsnToBytes(await pg1.sql('select pg_current_wal_flush_lsn()'));
+      await leader.until(
+        'pg1',
+        ({ archive }) => lsnToBytes(archive?.window?.points?.latest.lsn ?? '0/0') >= lsn,
+      );
+      await crashAndRemove(`pg_wal/${name}`);
+      await leader.until('pg1', ({ problem }) => problem?.message.includes(name) === true);
+      await restore({ latest: true });
+      expect(await server.rows(`table lost_${kind}`)).to.equal('7');
+    });
+  }
+
   it('plans again if an earlier version began the restore', async () => {
     const wish = server.wish({ latest: true });
     await server.restore(wish);
