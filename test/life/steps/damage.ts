@@ -1,5 +1,6 @@
 /** Steps that damage a data directory, WAL or a backup, or that mislead a clock. */
 import { closeSync, openSync, readdirSync, rmdirSync, rmSync, statSync, writeSync } from 'node:fs';
+import { chown, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { DAY_MS } from '../../../src/core/retention/tiers';
@@ -87,8 +88,14 @@ async function loseWal(life: Life): Promise<void> {
 export async function repair(life: Life): Promise<void> {
   const { unstartable, ...model } = life.model;
   if (unstartable === undefined) return;
-  const script = `for d in /var/lib/pgswarm/data/pgdata*/pg_xact; do mkdir -p -m 700 \${d%/*}/${NEEDED_DIRECTORY}; done`;
-  await life.place.swarm.container(unstartable.server).run('sh', '-c', script);
+  // The container may have just been killed, so the volume is changed directly.
+  const volume = dataVolume(life, unstartable.server);
+  for (const name of ['pgdata', 'pgdata.before-restore']) {
+    const owner = statSync(join(volume, name), { throwIfNoEntry: false });
+    if (owner === undefined) continue;
+    await mkdir(join(volume, name, NEEDED_DIRECTORY), { recursive: true, mode: 0o700 });
+    await chown(join(volume, name, NEEDED_DIRECTORY), owner.uid, owner.gid);
+  }
   life.model = model;
 }
 
