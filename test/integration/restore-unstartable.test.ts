@@ -80,6 +80,23 @@ describe('an in-place restore of a primary that cannot start', function () {
     expect(await restore({ time: late })).to.equal('1 2 3');
   });
 
+  it('is not required after a crash with an intact, large open segment', async () => {
+    const { pg1, leader } = server;
+    await pg1.sql('create table large as select generate_series(1, 100000) as n');
+    const lsn = lsnToBytes(await pg1.sql('select pg_current_wal_flush_lsn()'));
+    const { report } = await leader.until(
+      'pg1',
+      ({ archive }) => lsnToBytes(archive?.window?.points?.latest.lsn ?? '0/0') >= lsn,
+    );
+    await pg1.die();
+    await pg1.start();
+    await leader.until(
+      'pg1',
+      ({ bootId, postgres }) => bootId !== report.bootId && postgres.state === 'primary',
+    );
+    expect(await server.rows('select count(*) from large')).to.equal('100000');
+  });
+
   for (const kind of ['open', 'complete']) {
     it(`is required if crash recovery would miss an archived ${kind} segment`, async () => {
       const { pg1, leader } = server;

@@ -2,6 +2,7 @@
  * Crash recovery ends silently at a missing segment. The primary would then write different WAL at
  * positions whose commits its archive and its standbys already have.
  */
+import { createReadStream } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
@@ -20,7 +21,6 @@ import { bytesBehind } from '../../core/postgres/position';
 import { WAL_PAGE_HEADER } from '../../core/postgres/wal-layout';
 import { type ControlData } from '../../core/protocol/postgres-report';
 import { type ActionDependencies } from '../action-context';
-import { readFileRange } from '../archive/copy';
 import { listPartialSegments } from '../archive/open-segment';
 import { dataDirectory } from '../volume/volume';
 import { ensureArchiveOpen } from './starting';
@@ -60,7 +60,10 @@ async function findLostSegment(
   const { segmentBytes } = stored;
   const read = (name: string, from: number, to: number): Promise<Buffer> =>
     buffer(
-      readFileRange(join(dataDirectory(environment.dataVolume), 'pg_wal', name), from, to),
+      createReadStream(join(dataDirectory(environment.dataVolume), 'pg_wal', name), {
+        start: from,
+        end: to - 1,
+      }),
     ).catch(fallbackIfNotFound(Buffer.alloc(0)));
   const first = segmentNumberAtLsn(checkpointLsn, segmentBytes);
   const { addressAt, addressBytes } = WAL_PAGE_HEADER;
