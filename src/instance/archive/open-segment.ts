@@ -191,10 +191,22 @@ export class OpenSegmentCopier {
     if (this.#options.store.has({ kind: 'segment', timeline, segment })) return;
     let isIntact = false;
     try {
-      isIntact = await this.#isIntact(copy);
+      isIntact = (await this.#isIntact(copy)) || (await this.#adoptRewritten(copy));
     } finally {
       if (!isIntact) [this.#copy, this.#end] = [null, null];
     }
+  }
+
+  /** A restore adds the last WAL of a stopped server to the copy. A repair would cut it off again. */
+  async #adoptRewritten(copy: Copy & { readonly end: WalEndPosition }): Promise<boolean> {
+    const path = join(getOpenSegmentDirectory(this.#options.store.directory), copy.name);
+    const found = await stat(path).catch(fallbackIfNotFound(null));
+    if (found === null || found.size <= copy.bytes) return false;
+    const data = await readFile(path);
+    if (crc32(data.subarray(0, copy.bytes)) !== copy.checksum) return false;
+    this.#copy = null;
+    this.#lastCopy = { ...copy, bytes: data.length, checksum: crc32(data), mtimeMs: found.mtimeMs };
+    return true;
   }
 
   /**
@@ -205,6 +217,10 @@ export class OpenSegmentCopier {
     await this.verify();
     const copy = this.#lastCopy;
     if (copy === null || this.#end !== null) return;
+    if (await this.#isIntact(copy, true)) {
+      this.#end = copy.end;
+      return;
+    }
     const { bytes, checksum, end } = copy;
     const { store } = this.#options;
     if (store.has(fileOf(copy)) || store.isInvalid(fileOf(copy))) return;
@@ -216,11 +232,11 @@ export class OpenSegmentCopier {
    * Checks the partial copy for damage. WAL appended to a damaged copy would be reported as
    * archived even though recovery could not replay it.
    */
-  async #isIntact({ name, bytes, checksum, mtimeMs }: Copy): Promise<boolean> {
+  async #isIntact({ name, bytes, checksum, mtimeMs }: Copy, isSuspect = false): Promise<boolean> {
     const path = join(getOpenSegmentDirectory(this.#options.store.directory), name);
     const found = await stat(path).catch(fallbackIfNotFound(null));
     if (found?.size !== bytes || found.mtimeMs !== mtimeMs) return false;
-    if (performance.now() - this.#verifiedAtMs < VERIFY_EVERY_MS) return true;
+    if (!isSuspect && performance.now() - this.#verifiedAtMs < VERIFY_EVERY_MS) return true;
     this.#verifiedAtMs = performance.now();
     return crc32(await readFile(path)) === checksum;
   }
