@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { type DiscardWalOptions, discardWal } from '../../src/instance/retention/discard-wal';
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
@@ -152,6 +153,11 @@ describe('damaged WAL', () => {
           expect(readFileSync(join(root, 'read')).equals(segment)).to.be.true;
         }
         expect(new Set(store.invalidVersions.map(({ hash }) => hash)).size).to.equal(1);
+        const verdicts = [
+          { timeline: FIRST.timeline, below: Infinity },
+        ] as unknown as DiscardWalOptions['verdicts'];
+        await discardWal(store, { ...DATABASE, verdicts, signal: new AbortController().signal });
+        expect(readdirSync(join(store.directory, 'invalid'))).to.deep.equal([]);
       });
       await fc.assert(property, { numRuns: 25, endOnFailure: true });
     });

@@ -50,7 +50,7 @@ import {
   isReadError,
 } from './volume-errors';
 import { damageNoteFile } from '../../core/archive/damaged-wal';
-import { moveDurably, salvageSegment } from './salvage';
+import { moveDurably, salvageSegment, openCopyPath } from './salvage';
 import { SegmentChecker, type SegmentCheckerOptions } from './segment-checker';
 import { type Permitted } from '../../core/retention/permit';
 
@@ -229,6 +229,10 @@ export class ArchiveStore {
     return files.map((stored) => ({ stored, path: this.#pathOf(stored) }));
   }
 
+  get wasOpened(): boolean {
+    return this.#wasOpened;
+  }
+
   has(file: WalFile): boolean {
     return this.#catalogue.find(file).length > 0;
   }
@@ -290,6 +294,13 @@ export class ArchiveStore {
         for (const stored of this.#catalogue.find(file)) {
           await rm(this.#pathOf(stored), { force: true });
           this.#catalogue.remove(stored);
+        }
+        for (const stored of this.#invalid.filter(
+          (each) => formatWalFileName(each.file) === name,
+        )) {
+          await rm(openCopyPath(this.directory, file), { force: true });
+          await rm(this.#invalidPathOf(stored), { force: true });
+          this.#invalid = this.#invalid.filter((each) => each !== stored);
         }
       });
     });

@@ -116,6 +116,7 @@ export class BackupCatalogue {
   >();
   /** Damage records that could not be written to the volume, by backup ID. */
   readonly #unsavedDamage = new Map<string, BackupVerification>();
+  #damageWrite: Promise<unknown> = Promise.resolve();
   readonly #intactAtMs = new Map<string, number>();
   readonly #recalled = new Set<string>();
 
@@ -342,10 +343,13 @@ export class BackupCatalogue {
     const damage = { at, problem: `damaged: ${cause}`, isCorrupt: true } as const;
     this.#unsavedDamage.set(id, damage);
     this.#intactAtMs.delete(id);
-    await writeFileDurably(
-      join(this.folderOf(id), DAMAGED),
-      `${JSON.stringify(withFormatVersion(damage))}\n`,
-    );
+    const write = (): Promise<boolean> =>
+      writeFileDurably(
+        join(this.folderOf(id), DAMAGED),
+        `${JSON.stringify(withFormatVersion(damage))}\n`,
+      );
+    // Two checks can find the same damage, and their writes would share a temporary file.
+    await (this.#damageWrite = this.#damageWrite.then(write, write));
     this.#unsavedDamage.delete(id);
   }
 

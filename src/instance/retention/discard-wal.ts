@@ -18,7 +18,7 @@ export interface DiscardWalOptions {
  * interruption leaves no gap. Returns the number of deleted files.
  */
 export async function discardWal(
-  store: Pick<ArchiveStore, 'inventory' | 'otherFiles' | 'remove'>,
+  store: Pick<ArchiveStore, 'inventory' | 'otherFiles' | 'invalidVersions' | 'remove'>,
   { segmentBytes, verdicts, signal, progress }: DiscardWalOptions,
 ): Promise<number> {
   let count = 0;
@@ -32,7 +32,11 @@ export async function discardWal(
 }
 
 function* iterateExpiredFiles(
-  { inventory, otherFiles }: Pick<ArchiveStore, 'inventory' | 'otherFiles'>,
+  {
+    inventory,
+    otherFiles,
+    invalidVersions,
+  }: Pick<ArchiveStore, 'inventory' | 'otherFiles' | 'invalidVersions'>,
   verdicts: readonly WalRetentionDecision[],
   segmentBytes: number,
 ): Generator<WalFile> {
@@ -49,8 +53,11 @@ function* iterateExpiredFiles(
       segment: formatSegmentName(each, segmentBytes),
     };
   }
-  for (const { file } of otherFiles) {
-    if (file.kind === 'history' || file.kind === 'segment') continue;
+  for (const { file } of [
+    ...invalidVersions,
+    ...otherFiles.filter((each) => each.file.kind !== 'segment'),
+  ]) {
+    if (file.kind === 'history') continue;
     const number = parseWalSegmentName(file.segment, segmentBytes)?.number ?? Infinity;
     if (number < floorOf(file.timeline)) yield file;
   }
