@@ -15,6 +15,7 @@ import { type CliPorts } from '../ports';
 import { assertHasPrimary, submitRequest } from '../submit-request';
 import { parseRecoveryTargetOptions, type RecoveryTargetOptions } from '../restore-target';
 import { requireServer } from '../servers';
+import { describeOmittedLosses } from '../text/data-loss-text';
 import { describeDiscardedRequest, waitForRequest } from '../wait';
 import { cancelOperations } from '../../core/transitions/cancellation';
 
@@ -47,6 +48,7 @@ export async function startRestorePreview(
   const { words } = await waitForPreview(ports, after, request, wait);
   const { output } = ports;
   output.print(`${words}. Cluster ${cluster} is unchanged.`);
+  for (const note of describeOmittedLosses(after.losses, target)) output.print(note);
   output.print(`Inspect: pgswarm psql ${cluster} --preview`);
   const kept = formatDuration(PREVIEW_LIFETIME_MS);
   output.print(

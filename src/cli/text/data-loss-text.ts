@@ -1,9 +1,10 @@
 /** Formats the history of data lost in failovers or discarded by restores. */
 import { type WalDivergence } from '../../core/protocol';
+import { type RestoreTarget } from '../../core/restore/types';
 import { type DataLoss, type LastRoleChange } from '../../core/state';
 import { type ClusterStatus } from '../../core/status';
 import { formatAge, formatByteCount } from './quantity-text';
-import { getDataLossStatus } from '../../core/failover/data-loss';
+import { getDataLossStatus, isDataLoss } from '../../core/failover/data-loss';
 import { describeLostTransactions } from '../../core/transitions/losses';
 
 /** Number of entries to show. Older entries are available with `-o json`. */
@@ -32,6 +33,36 @@ export function formatDataLossHistory(
   const recent = all.filter((loss) => shown.includes(loss));
   const runbook = recent.some(needsReview) ? ['Runbook: docs/runbooks/DataLost.md'] : [];
   return [...recent.map((loss) => formatLoss(loss, now)), ...before, ...runbook];
+}
+
+/** A session that lowers `synchronous_commit` sees commits that no standby has acknowledged. */
+const mayHaveBeenSeen = (loss: DataLoss): boolean =>
+  isDataLoss(loss) || (loss.isGivenUp !== true && (loss.measured?.transactions ?? 0) > 0);
+
+/** Warns if clients may have seen commits at a recovery target that a failover lost afterwards. */
+export function describeOmittedLosses(
+  losses: readonly DataLoss[],
+  { point, timeline }: RestoreTarget,
+): readonly string[] {
+  const isAffected = ({ at, measured }: DataLoss): boolean => {
+    if (measured?.transactions === 0 && measured.isIncomplete !== true) return false;
+    if (typeof timeline === 'number' && point.kind === 'latest') {
+      return timeline === (measured?.timeline ?? timeline);
+    }
+    if (point.kind !== 'time') return false;
+    const first = measured?.isIncomplete === true ? null : (measured?.firstCommitAt ?? null);
+    const targetMs = Date.parse(point.time);
+    return (
+      (first === null || Date.parse(first) <= targetMs) &&
+      (targetMs <= Date.parse(at) || timeline === measured?.timeline)
+    );
+  };
+  return losses
+    .filter((loss) => mayHaveBeenSeen(loss) && isAffected(loss))
+    .map(
+      ({ at, server, measured }) =>
+        `Warning: the restored data may lack commits that the failover at ${at} lost: ${measured === null ? `amount not yet measured on ${server}` : formatMeasuredLoss(server, measured)}. See docs/runbooks/DataLost.md`,
+    );
 }
 
 function formatLoss(loss: DataLoss, now: Date): string {
@@ -66,6 +97,9 @@ export function summarizeDataLoss(change: LastRoleChange): string {
 
 function formatMeasuredLoss(server: string, loss: WalDivergence): string {
   const { bytes, fromLsn, toLsn, keptIn } = loss;
+  if (loss.isIncomplete === true && bytes === 0) {
+    return `amount unknown, because ${server} no longer has its WAL after ${fromLsn}`;
+  }
   const saved = loss.isIncomplete === true ? 'the last part of the' : 'the';
   return `${describeLostTransactions(loss)}, ${formatByteCount(bytes)} (${fromLsn}..${toLsn}); ${saved} discarded WAL is saved in ${keptIn} on ${server}`;
 }
