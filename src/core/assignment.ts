@@ -3,6 +3,7 @@
  * the reported volumes, so they do not change when a different operator becomes the leader. A
  * cascading standby's upstream is chosen based on the server reports (`replication/cascade.ts`).
  */
+import { buildReplacementVolume } from './restore/lost-volume';
 import { nodeAddresses } from './swarm/nodes';
 import { isTransparentEndpoint } from './endpoint/status';
 import { runsProxy } from './swarm/endpoints';
@@ -138,6 +139,7 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
     backup: backupOrder(view, server),
     rehearsal: scratchRestoreOrder(view, server),
     prospect: state.restore?.server === server.name ? state.restore.wanted : null,
+    ...buildReplacementVolume(state, server.name),
     load: loadOrder(view, server),
     ...(state.fileLoads === undefined ? {} : { fileLoads: state.fileLoads.map(({ id }) => id) }),
     reportEveryMs: reportEveryMs(state, server.name),

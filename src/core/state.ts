@@ -239,6 +239,8 @@ export interface ClusterState {
 
 /** An LSN that the primary reached during `term`. It has no meaning in any other term. */
 export interface PrimaryPosition {
+  /** Known only to the leader that observed the position. */
+  readonly timeline?: number;
   readonly term: number;
   readonly lsn: Lsn;
   /** The LSN that each standby has confirmed to the primary. Absent before 0.4.0. */

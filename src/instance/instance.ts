@@ -311,7 +311,7 @@ export class Instance {
     const { reportEveryMs } = assignment;
     const { postgres, others } = this.#runtime;
     postgres.pollIntervalMs = reportEveryMs < URGENT_REPORT_MS ? URGENT_POLL_MS : reportEveryMs;
-    this.#state.assign(assignment, answer.positions);
+    this.#state.assign(assignment, answer.positions, answer.marks?.reached);
     const leaderMs = now === undefined ? null : Date.parse(now);
     const { report } = postgres;
     this.#ledger.accept(answer, report, this.#state.values.volume.kind === 'tagged');

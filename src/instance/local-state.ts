@@ -1,4 +1,5 @@
 /** The instance manager's in-memory state, combined with PostgreSQL's state to build reports. */
+import { type Position } from '../core/postgres/position';
 import {
   PROTOCOL_VERSION,
   type Assignment,
@@ -49,6 +50,8 @@ interface LocalStateValues {
   readonly assignment: Assignment | null;
   /** The flush LSN of each standby, as known to the operator leader. */
   readonly positions: Readonly<Record<string, Lsn>>;
+  /** How far this primary's WAL has reached, as known to the operator leader. */
+  readonly reachedPositions: readonly Position[];
   readonly volume: VolumeReport;
   readonly markers: VolumeMarkers;
   /** The state of the attempt to rejoin the upstream, or null if none has been recorded. */
@@ -200,6 +203,7 @@ export class LocalState {
     this.#values = {
       assignment: null,
       positions: {},
+      reachedPositions: [],
       volume: options.volume,
       markers: options.persisted?.markers ?? EMPTY_VOLUME_MARKERS,
       rejoin: null,
@@ -269,7 +273,11 @@ export class LocalState {
    * Stores a new assignment. Does not call `onChange`, because the caller is responsible for
    * signalling the change.
    */
-  assign(received: Assignment, positions: Readonly<Record<string, Lsn>>): void {
+  assign(
+    received: Assignment,
+    positions: Readonly<Record<string, Lsn>>,
+    reachedPositions: readonly Position[] = [],
+  ): void {
     const before = this.#values.assignment?.settings;
     // Keep the same object for equal settings, because they are compared many times a second.
     const settings = isSame(before, received.settings)
@@ -277,7 +285,13 @@ export class LocalState {
       : received.settings;
     const isSameTask = received.task.kind === this.#values.assignment?.task.kind;
     const walEndLsn = isSameTask ? this.#values.walEndLsn : null;
-    this.#values = { ...this.#values, assignment: { ...received, settings }, positions, walEndLsn };
+    this.#values = {
+      ...this.#values,
+      assignment: { ...received, settings },
+      positions,
+      reachedPositions,
+      walEndLsn,
+    };
   }
 
   /**

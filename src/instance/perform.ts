@@ -17,7 +17,7 @@ import {
   getAssignedSettings,
   validateAndWriteSettings,
 } from './postgres/configuration';
-import { requireArchivedWal } from './postgres/crashed-wal';
+import { requireWrittenWal } from './postgres/crashed-wal';
 import {
   writeHbaFile,
   writeRecoveryConfig,
@@ -47,7 +47,14 @@ import {
 } from './restore/restore-copy';
 import { reconcileRoles } from './postgres/roles';
 import { discardOutdatedData, takeOverSharedData } from './shared-storage/take-over';
-import { openArchive, startPostgres, startStandby, ensureArchiveOpen } from './postgres/starting';
+import {
+  openArchive,
+  startPostgres,
+  startStandby,
+  ensureArchiveOpen,
+  prepareForRestore,
+  selectAssignedVersion,
+} from './postgres/starting';
 import { configureUpstream, detachFromUpstream } from './postgres/upstream';
 import { dataDirectory, recordPrimaryTerm, readVolumeMarkers } from './volume/volume';
 import {
@@ -111,7 +118,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
       await openArchive(context);
       await prepareRestoredPrimary(context);
     } else {
-      await requireArchivedWal(context);
+      await requireWrittenWal(context, signal);
       await clearRecoveryTarget(dataDirectory(context.environment.dataVolume));
     }
     await startPostgres(context, signal);
@@ -225,7 +232,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   restore: async (context, action, signal) => {
     const { environment, machine, state } = context;
     const settings = getAssignedSettings(state);
-    await ensureArchiveOpen(context);
+    await prepareForRestore(context);
     await context.archive.prepare();
     await restoreDataDirectory(context, action, signal, async (directory) => {
       await validateAndWriteSettings({ environment }, directory, renderSettings(settings, machine));
@@ -258,12 +265,6 @@ export async function performAction(
     action,
     signal,
   );
-}
-
-/** Selects the programs with which an empty volume is populated. */
-async function selectAssignedVersion({ programs, state }: ActionContext): Promise<void> {
-  const { version } = getAssignedSettings(state);
-  if (version !== undefined) await programs.select(version);
 }
 
 /** Throws if the operator abandoned the upgrade just as pg_upgrade finished. */

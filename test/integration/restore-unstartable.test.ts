@@ -121,6 +121,24 @@ describe('an in-place restore of a primary that cannot start', function () {
     });
   }
 
+  it('keeps the unarchived commits through two attempts if only a backend has crashed', async () => {
+    const { pg1, leader } = server;
+    await pg1.sql('create table unarchived (n int)');
+    const lsn = lsnToBytes(await pg1.sql('select pg_current_wal_flush_lsn()'));
+    await leader.until(
+      'pg1',
+      ({ archive }) => lsnToBytes(archive?.window?.points?.latest.lsn ?? '0/0') >= lsn,
+    );
+    rmSync(join(pg1.volume, 'pgdata/pg_notify'), { recursive: true });
+    const crash =
+      "do $$ begin insert into unarchived values (8); commit; execute format('copy (select) to program %L', 'kill -9 ' || pg_backend_pid()); end $$";
+    expect(await pg1.sql(crash).catch(() => 'crashed')).to.equal('crashed');
+    await leader.until('pg1', ({ problem }) => problem?.message.includes('pg_notify') === true);
+    await server.restore(server.wish({ latest: true }));
+    await restore({ latest: true });
+    expect(await server.rows('table unarchived')).to.equal('8');
+  });
+
   it('plans again if an earlier version began the restore', async () => {
     const wish = server.wish({ latest: true });
     await server.restore(wish);

@@ -2,8 +2,14 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { type UnreadableWal, findUnreadableWal } from '../../src/adapters/postgres/readable-wal';
+import { advanceLsn } from '../../src/core/postgres/lsn';
 import { expect } from 'chai';
-import { parseWalFileName } from '../../src/core/archive/wal-files';
+import {
+  parseWalFileName,
+  segmentNumberAtLsn,
+  segmentStartLsn,
+} from '../../src/core/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { withFlippedByte } from '../support/wal-segments';
 import { BareServer, signal, until } from './support/bare-server';
@@ -60,6 +66,18 @@ describe('the check of WAL segments', () => {
     await server.quiet();
   }
 
+  const findUnreadable = (from: string, to: string): Promise<UnreadableWal | null> =>
+    findUnreadableWal(
+      { timeline: 1, lsn: from },
+      [
+        { timeline: 1, lsn: to },
+        { timeline: 2, lsn: 'FF/0' },
+      ],
+      { walDirectory: pathOf(''), segmentBytes, binDirectory: findBinDirectory()! },
+    );
+  const redo = (): string => server.sql('select redo_lsn from pg_control_checkpoint()');
+  const flushed = (): string => server.sql('select pg_current_wal_flush_lsn()');
+
   async function archiveAll(): Promise<void> {
     const last = server.sql('select pg_walfile_name(pg_switch_wal())');
     for (const name of readdirSync(pathOf('archive_status')).toSorted()) {
@@ -93,7 +111,10 @@ describe('the check of WAL segments', () => {
   it('accepts record headers and switch records at every distance from a boundary', async () => {
     for (const bytes of [8, 16, 24, 32]) {
       // PostgreSQL can crash if a transaction ends with a switch record that fills its segment.
-      for (const call of [`pg_switch_wal(), ${emit(1)}`, emit(1), emit(9000)]) atEnd(bytes, call);
+      for (const call of [`pg_switch_wal(), ${emit(1)}`, emit(1), emit(9000)]) {
+        atEnd(bytes, call);
+        expect(await findUnreadable(redo(), flushed())).to.equal(null);
+      }
     }
     await archiveAll();
   });
@@ -109,14 +130,40 @@ describe('the check of WAL segments', () => {
       atEnd(left, emit(size));
       server.sql('select txid_current(); create temp table flushed ()');
       const path = pathOf(current());
+      const [from, to] = [redo(), flushed()];
+      const cut = advanceLsn(
+        segmentStartLsn(segmentNumberAtLsn(to, segmentBytes), segmentBytes),
+        kept,
+      );
       await crash();
       writeFileSync(path, readFileSync(path).fill(0, kept));
+      expect(await findUnreadable(from, cut), 'an unfinished record').to.equal(null);
+      expect(await findUnreadable(from, to), 'a lost commit').to.include({ toLsn: to });
       await server.start();
+      expect(await findUnreadable(from, flushed()), 'an overwritten record').to.equal(null);
       await archiveAll();
       // The page starts with an OVERWRITE_CONTRECORD record.
       expect(readFileSync(path)[kept + (kept === 0 ? 40 : 24) + 16]).to.equal(0xd0);
     });
   }
+
+  it('finds the damage at which crash recovery would end, from pg_wal alone', async () => {
+    server.sql('checkpoint; select pg_switch_wal()');
+    server.sql('create table middle ()');
+    const [from, path] = [redo(), pathOf(current())];
+    server.sql('select pg_switch_wal(); create table last ()');
+    const intact = readFileSync(path);
+    for (const damaged of [
+      withFlippedByte(intact, 200),
+      intact.subarray(0, 8192),
+      Buffer.alloc(segmentBytes),
+    ]) {
+      writeFileSync(path, damaged);
+      expect(await findUnreadable(from, from)).not.to.equal(null);
+    }
+    writeFileSync(path, intact);
+    expect(await findUnreadable(from, from)).to.equal(null);
+  });
 
   it('accepts new timelines that start within a segment, twice in one, and at a boundary', async () => {
     for (const call of [emit(1.5 * segmentBytes), emit(20_000), 'pg_switch_wal()']) {

@@ -9,7 +9,11 @@ import { decide } from '../../src/core/decide';
 import { stateRecordName } from '../../src/core/names';
 import { timelineHistoryDirectory } from '../../src/core/postgres/settings';
 import { type HeartbeatResponse } from '../../src/core/protocol';
-import { appendProgressMarker, isProgressMarkerMissing } from '../../src/core/rollback/ledger';
+import {
+  appendProgressMarker,
+  isProgressMarkerMissing,
+  selectProgressMarkersToSend,
+} from '../../src/core/rollback/ledger';
 import {
   type ProgressMarker,
   type RecordTermHistory,
@@ -365,6 +369,18 @@ describe("an instance manager's ledger", () => {
     }
     await new Promise(setImmediate);
     expect(written.map((each) => each.lineage)).to.deep.equal([lineage('a'), lineage('ab')]);
+  });
+
+  it('tells the primary what a standby has received, unless its WAL is foreign', () => {
+    const standby = buildClusterView(running(), running().state!).servers[1]!.asStandby!;
+    const postgres = { ...standby, receiver: null, receivedLsn: '7/100' };
+    const reached = (changes: object): unknown =>
+      selectProgressMarkersToSend(
+        buildClusterView(withReport(running(), 'pg2', { postgres, ...changes }), running().state!),
+        'pg1',
+      ).reached ?? [];
+    expect(reached({})).to.deep.include({ timeline: 1, lsn: '7/100' });
+    expect(reached({ strayLsn: '7/0' })).not.to.deep.include({ timeline: 1, lsn: '7/100' });
   });
 
   it("waits for the standbys' marks only before the primary's first start", () => {

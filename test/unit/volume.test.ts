@@ -6,6 +6,7 @@ import { existsSync, promises as files } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { hasNoDataDirectory } from '../../src/core/restore/lost-volume';
 import { expect } from 'chai';
 import { createSandbox } from 'sinon';
 import {
@@ -42,6 +43,27 @@ describe('a data volume', () => {
   afterEach(async () => {
     sandbox.restore();
     await rm(volume, { recursive: true });
+  });
+
+  for (const names of [['pgdata.new'], []]) {
+    it(`forgets a restore whose copy was never installed, with [${names.join()}]`, async () => {
+      for (const name of names) await mkdir(join(volume, name));
+      await writeFile(join(volume, 'pgswarm.json'), tagText());
+      await writeFile(
+        join(volume, 'restore.json'),
+        JSON.stringify({ id: 'r1', phase: 'restored', hasNoOriginal: true }),
+      );
+      expect(hasNoDataDirectory(await openDataVolume(volume, OWNER))).to.equal(true);
+      expect((await readVolumeMarkers(volume)).restored).to.equal(null);
+    });
+  }
+
+  it('cannot be filled by a restore if it has an earlier copy or a foreign tag', async () => {
+    await writeFile(join(volume, 'pgswarm.json'), tagText({ server: 'pg2' }));
+    expect(hasNoDataDirectory(await openDataVolume(volume, OWNER))).to.equal(false);
+    await writeFile(join(volume, 'pgswarm.json'), tagText());
+    await mkdir(join(volume, 'pgdata.before-restore'));
+    expect(hasNoDataDirectory(await openDataVolume(volume, OWNER))).to.equal(false);
   });
 
   it('stays empty if a second attempt to initialize it is interrupted', async () => {

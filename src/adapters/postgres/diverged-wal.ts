@@ -144,10 +144,10 @@ export function addWalRecordToSummary(
 }
 
 /**
- * Returns the segment numbers of a WAL range in ascending order, excluding preallocated and
- * recycled segments.
+ * Returns the segment numbers of a WAL range in ascending order, excluding preallocated, recycled
+ * and truncated segments.
  */
-async function writtenSegments(
+export async function writtenSegments(
   { timeline, fromLsn, endLsn }: TimelineRange,
   { walDirectory, segmentBytes }: WalDumpSource,
 ): Promise<readonly number[]> {
@@ -157,16 +157,17 @@ async function writtenSegments(
   for (const name of (await readdir(walDirectory)).toSorted()) {
     const segment = parseWalSegmentName(name, segmentBytes);
     if (segment?.timeline !== timeline || segment.number < first || segment.number > last) continue;
-    const address = await firstPageAddress(join(walDirectory, name));
+    const address = await firstPageAddress(join(walDirectory, name), segmentBytes);
     if (address === BigInt(segment.number) * BigInt(segmentBytes)) numbers.push(segment.number);
   }
   return numbers;
 }
 
 /** Reads `xlp_pageaddr` from the segment's first page header. */
-async function firstPageAddress(path: string): Promise<bigint> {
+async function firstPageAddress(path: string, segmentBytes: number): Promise<bigint | null> {
   const file = await open(path, 'r');
   try {
+    if ((await file.stat()).size < segmentBytes) return null;
     const { addressAt, addressBytes } = WAL_PAGE_HEADER;
     const { buffer } = await file.read(Buffer.alloc(addressBytes), 0, addressBytes, addressAt);
     return buffer.readBigUInt64LE();
@@ -196,7 +197,7 @@ function firstReadable(
  * Otherwise pg_waldump reads the segment size from an arbitrary file in the directory, and fails if
  * that file is a preallocated segment.
  */
-function waldumpArguments(
+export function waldumpArguments(
   { timeline, fromLsn, endLsn }: TimelineRange,
   last: number,
   { walDirectory, segmentBytes, recordsMax }: WalDumpSource,

@@ -3,6 +3,7 @@
  * user accepts the result.
  */
 import { type Reason } from '../../core/reasons';
+import { hasNoDataDirectory } from '../../core/restore/lost-volume';
 import { describeRecoveryTarget } from '../../core/restore/target';
 import {
   type RestoreProgress,
@@ -18,6 +19,7 @@ import { loadClusterWithReports } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { assertHasPrimary, submitRequest } from '../submit-request';
 import { parseRecoveryTargetOptions } from '../restore-target';
+import { describeOmittedLosses } from '../text/data-loss-text';
 import { addOperationInProgressHint, waitForCluster, type BlockingProblem } from '../wait';
 import {
   endRestorePreview,
@@ -103,6 +105,7 @@ async function startRestore(
   const { view } = await loadCluster(ports, cluster);
   const restored = view.servers.flatMap(({ report }) => report?.restored ?? []);
   for (const { remark } of restored) if (remark !== undefined) output.print(`Note: ${remark}.`);
+  for (const note of describeOmittedLosses(view.state.losses, target)) output.print(note);
   output.print(`Inspect: ${buildInspectCommand(view.state)}`);
   const incomplete = describeIncompleteImport(view.state, restored[0] ?? { lsn: null });
   output.print(
@@ -179,6 +182,11 @@ async function accept(
   ports.output.print(
     `Restore accepted: ${cluster} is running with the restored data. See: pgswarm status ${cluster}`,
   );
+  for (const { name } of view.servers.filter(({ volume }) => volume?.kind === 'empty')) {
+    ports.output.print(
+      `${name} has no data, and synchronous commits may wait for it. Run: pgswarm reclone ${cluster} ${name}`,
+    );
+  }
   return EXIT_SUCCESS;
 }
 
@@ -201,7 +209,10 @@ async function undo(ports: CliPorts, cluster: string, { wait }: RestoreOptions):
     return EXIT_SUCCESS;
   }
   await waitForRestoreEnd(ports, after, 'undone', wait);
-  ports.output.print(`Restore undone: ${cluster} is running with its previous data.`);
+  const result = hasNoData((await loadCluster(ports, cluster)).view)
+    ? 'has no data, as before the restore'
+    : 'is running with its previous data';
+  ports.output.print(`Restore undone: ${cluster} ${result}.`);
   return EXIT_SUCCESS;
 }
 
@@ -219,8 +230,10 @@ async function waitForRestoreEnd(
   const message = `the restore was not ${outcome}, because the decision was replaced or discarded. See: pgswarm events ${cluster}`;
   await waitForGoal(ports, cluster, seconds, {
     goalDescription: `${cluster} to accept writes`,
-    isReached: ({ view: { state, primary } }) =>
-      state.restore === null && hasOutcome(state) && primary?.asPrimary != null,
+    isReached: ({ view }) =>
+      view.state.restore === null &&
+      hasOutcome(view.state) &&
+      (view.primary?.asPrimary != null || (outcome === 'undone' && hasNoData(view))),
     refused: ({ view: { state, servers } }) => {
       if (state.restore !== null) return null;
       if (!hasOutcome(state)) return { reason: 'RestoreDiscarded', message };
@@ -237,6 +250,9 @@ async function waitForRestoreEnd(
     },
   });
 }
+
+const hasNoData = ({ servers }: LoadedCluster['view']): boolean =>
+  servers.every(({ volume }) => hasNoDataDirectory(volume));
 
 const UNSTARTABLE: readonly Reason[] = ['RecoveryImpossible', 'ControlDataUnreadable'];
 

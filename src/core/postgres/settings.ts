@@ -78,6 +78,8 @@ export function defaultParameters(machine: ServerEnvironment): Parameters {
     // Before crash recovery, sync the file system once instead of syncing each file.
     recovery_init_sync_method: 'syncfs',
     max_slot_wal_keep_size: `${maxSlotWalKeepSizeMb(machine.volumeBytes)}MB`,
+    // pgswarm restarts PostgreSQL itself, after checking that crash recovery can read all WAL.
+    restart_after_crash: 'off',
     max_wal_senders: '16',
     ...changedDefaultLimits(machine.majorVersion),
   };

@@ -76,6 +76,12 @@ export interface Assignment {
    * A planned restore. The server should check whether its archive can reach the recovery target.
    */
   readonly prospect: InPlaceRestoreRequest | null;
+  /** During a restore: what a server needs to know if its volume has lost its data directory. */
+  readonly replacementVolume?: {
+    readonly systemIdentifier: string;
+    readonly volumeId: string;
+    readonly timeline: number;
+  };
   /** A dump to load. It is loaded only once, even if several assignments include it. */
   readonly load?: DumpLoadInstruction | null;
   /** The IDs of the loads of files that are running, if there are any. */

@@ -252,8 +252,8 @@ export type VolumeReport =
   | { readonly kind: 'empty' }
   /** The volume contains a complete data directory created by pgswarm. */
   | { readonly kind: 'tagged'; readonly tag: VolumeTag }
-  /** The volume contains files that pgswarm did not create for this server. */
-  | { readonly kind: 'foreign'; readonly detail: string }
+  /** The volume contains files that pgswarm did not create for this server, or only its own tag. */
+  | { readonly kind: 'foreign'; readonly detail: string; readonly isDataMissing?: true }
   /** The volume is unusable because it has the wrong owner, is read-only or returns I/O errors. */
   | { readonly kind: 'unusable'; readonly detail: string };
 

@@ -52,6 +52,8 @@ export interface RestoreJournal {
   readonly caveat?: string | null;
   /** Whether the recovery target appears to lie after the last WAL record. See `RestorePlan`. */
   readonly isBehindAll?: boolean;
+  /** Set if the volume had no data directory. An undo then empties the volume again. */
+  readonly hasNoOriginal?: true;
 }
 
 type Name = 'data' | 'rubbish' | 'restored' | 'before';

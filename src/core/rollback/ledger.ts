@@ -7,6 +7,7 @@
  * the reported value. If a standby has a value that the primary has no record of, the primary's
  * volume was rolled back.
  */
+import { type Position, along, positionAt } from '../postgres/position';
 import { hasReportGracePeriodElapsed, type ClusterView } from '../situation';
 import { containsTerm, latestTerm, getRecordTermHistory } from './lineage';
 import { type ProgressMarker, type ReplicatedProgressMarkers } from './types';
@@ -54,5 +55,27 @@ export function selectProgressMarkersToSend(
   });
   const isIncomplete =
     !hasReportGracePeriodElapsed(view) && servers.some(({ lastReport }) => lastReport === null);
-  return { witnessed, ...(isIncomplete ? { isIncomplete } : {}) };
+  const reached = listReachedPositions(view);
+  return {
+    witnessed,
+    ...(isIncomplete ? { isIncomplete } : {}),
+    ...(reached.length > 0 ? { reached } : {}),
+  };
+}
+
+/** The standbys may have received more than the primary reported before it crashed. */
+function listReachedPositions({ situation, state, servers }: ClusterView): readonly Position[] {
+  const { term, timeline, lsn } = situation.observation.primaryPosition ?? {};
+  const received = servers.flatMap(({ lastReport }) => {
+    if (lastReport?.obeys?.term !== state.term || lastReport.strayLsn !== undefined) return [];
+    const { postgres, restored } = lastReport;
+    return postgres.state === 'standby' &&
+      restored === null &&
+      postgres.systemIdentifier === state.systemIdentifier
+      ? positionAt(postgres, along(postgres).furthest(postgres.replayedLsn, postgres.receivedLsn))
+      : [];
+  });
+  return term === state.term && timeline !== undefined && lsn !== undefined
+    ? [{ timeline, lsn }, ...received]
+    : received;
 }

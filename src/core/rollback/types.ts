@@ -1,4 +1,5 @@
 /** The histories that reveal a rollback, as they appear in messages and records. */
+import { type Position } from '../postgres/position';
 import { type ConfirmedLsns } from '../replication/types';
 
 export interface TermEntry {
@@ -65,6 +66,8 @@ export interface ReplicatedProgressMarkers {
    * every standby.
    */
   readonly isIncomplete?: true;
+  /** Positions up to which the primary has flushed WAL in this term, sent to the primary. */
+  readonly reached?: readonly Position[];
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Rules for an in-place restore. Its phases are described in `core/restore/types.ts`. */
 import { initialLeaseContract } from '../failover/contract';
+import { hasNoDataDirectory } from '../restore/lost-volume';
 import { describeRecoveryTarget } from '../restore/target';
 import {
   type InPlaceRestoreRequest,
@@ -7,13 +8,14 @@ import {
   type RestoreProgress,
   type RestoreTask,
 } from '../restore/types';
-import { type ServerView, type ClusterView } from '../situation';
+import { type ServerView, type ClusterView, getServerVolumeTag } from '../situation';
 import {
   beginRestore,
   endRestore,
   promoteRestoredServer,
   rejectRestoreRequest,
 } from '../transitions/restore';
+import { recordVolume } from '../transitions/roles';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { hasPersistentDiskFault } from '../servers/disk-health';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
@@ -76,7 +78,8 @@ function attemptWithDecision(
  * restored copy.
  */
 const hasAppliedDecision = ({ server: { report } }: ActiveRestore): boolean =>
-  report?.obeys?.task === 'primary' && report.restored === null;
+  report?.restored === null &&
+  report.obeys?.task === (hasNoDataDirectory(report.volume) ? 'wait' : 'primary');
 
 const progressOf = ({ server, order }: RestoreAttempt): RestoreProgress | null =>
   server.report?.restored?.id === order.id ? server.report.restored : null;
@@ -147,7 +150,13 @@ export const restoreRules: readonly Rule[] = [
     steps: ({ order, server }, view) => {
       const contract = initialLeaseContract(view, server.name);
       const sync = syncStateForNewPrimary(view, server.name);
-      const next = promoteRestoredServer(view.state, { contract, sync }, view.situation.now);
+      const tag = getServerVolumeTag(server);
+      const isReplaced = tag !== null && tag.volumeId !== view.state.volumes[server.name]?.volumeId;
+      const next = promoteRestoredServer(
+        isReplaced ? recordVolume(view.state, tag) : view.state,
+        { contract, sync },
+        view.situation.now,
+      );
       return buildStateUpdateSteps(next, {
         summary: `promote ${server.name}`,
         message: `the restore to ${describeRecoveryTarget(order.target)} was accepted; promoting ${server.name}`,

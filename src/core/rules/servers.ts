@@ -82,6 +82,7 @@ export const serverRules: readonly Rule[] = [
       server.report === null
         ? describeUnresponsiveServer(server, view)
         : (server.report.problem?.message ??
+          findDataVolumeProblem(server, view) ??
           `${server.name} is ${server.report.busy ?? server.report.postgres.state}`),
     condition: ({ report }) => ({
       type: 'Ready',

@@ -1,6 +1,7 @@
 /** Checks that a server has the expected data volume and that the volume has free space. */
 import { isLowOnSpace } from '../disk-space';
 import { type VolumeTag } from '../protocol';
+import { hasNoDataDirectory, isVolumeBeingRestored } from '../restore/lost-volume';
 import { serverDataLocation } from '../spec/volumes';
 import { type ServerView, type ClusterView } from '../situation';
 import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-storage';
@@ -13,6 +14,7 @@ import { chooseDataRepair, findUnrecordedUpgrade } from '../major-upgrade/supers
  */
 export function findDataVolumeProblem(server: ServerView, view: ClusterView): string | null {
   if (getStorageMoveTarget(view.state, server.name) === null) {
+    if (isVolumeBeingRestored(server, view.state)) return null;
     if (chooseDataRepair(server.report, view.state) !== null) return null;
     return findUnrecordedUpgrade(server.report, view.state) ?? findContentProblem(server, view);
   }
@@ -27,12 +29,17 @@ function findContentProblem(server: ServerView, view: ClusterView): string | nul
   const isOutdated = usesSharedStorage(view) && sharedDataOwner(view.state) !== server.name;
   if (isOutdated && (volume?.kind === 'empty' || volume?.kind === 'tagged')) return null;
   const where = `${serverDataLocation(view.spec, server.name)} on ${server.nodeName ?? 'its node'}`;
-  const recloning = `reclone the server if its data is lost: pgswarm reclone ${view.spec.cluster} ${server.name}`;
+  const { cluster } = view.spec;
+  const isRestorable =
+    server.name === view.state.primary && hasNoDataDirectory(volume) && !usesSharedStorage(view);
+  const recloning = isRestorable
+    ? `restore the data if no standby can take over: pgswarm restore ${cluster} --latest`
+    : `reclone the server if its data is lost: pgswarm reclone ${cluster} ${server.name}`;
   if (volume === null) return null;
   switch (volume.kind) {
     case 'unusable':
     case 'foreign':
-      return `could not use the volume ${where}: ${volume.detail}`;
+      return `could not use the volume ${where}: ${volume.detail}${isRestorable ? `. Put the directory back, or ${recloning}` : ''}`;
     case 'empty':
       return known === undefined
         ? null

@@ -358,6 +358,10 @@ export class Archive implements WalRetentionPort {
     };
   }
 
+  get unlistedPeers(): readonly string[] {
+    return this.#peers.unlisted;
+  }
+
   get isPaused(): boolean {
     return this.#components !== null && this.#components.archiver.state.pausedForMs !== null;
   }
@@ -534,7 +538,7 @@ export class Archive implements WalRetentionPort {
   // ── for peers ────────────────────────────────────────────────────────────────────────────
 
   walInventory(): ArchivedWalInventory | null {
-    if (this.#components === null) return null;
+    if (this.#components?.store.wasOpened !== true) return null;
     const { systemIdentifier } = this.#components.database;
     return {
       systemIdentifier,
@@ -573,6 +577,7 @@ export class Archive implements WalRetentionPort {
     if (this.#components === null) throw new Error('the WAL archive has not been opened yet');
     const { store, database } = this.#components;
     const { walDirectory, spoolDirectory } = this.#options;
+    await this.#peers.refresh(database);
     const lineage = newestTimelineHistory(this.#histories.all);
     const inventory = mergeSegmentInventories(
       store.inventory,
@@ -645,14 +650,28 @@ export class Archive implements WalRetentionPort {
     throw new OperatingError('transient', 'PeerSilent', message);
   }
 
-  /** Opens a WAL source for recovering a copy of the data directory. */
+  /** Opens a WAL source for a copy of the data directory. `fetchLost` is called if no server has a planned segment. */
   async recoverySource(
     options: Omit<RecoverySourceOptions, 'store' | 'fetchFromPeer'>,
+    fetchLost?: () => Promise<void>,
   ): Promise<RecoverySource> {
     const parts = this.#components;
     if (parts === null) throw new Error('the WAL archive has not been opened yet');
     const fetchFromPeer = this.#createPeerFetcher(parts.database);
-    return await openRecoverySource({ ...options, store: this.#restorable(parts), fetchFromPeer });
+    const local = this.#restorable(parts);
+    const get: typeof local.get = async (file, path) => {
+      if (await local.get(file, path)) return true;
+      if (
+        fetchLost === undefined ||
+        file.kind !== 'segment' ||
+        this.#peers.has(file, parts.database)
+      ) {
+        return false;
+      }
+      await fetchLost();
+      return await local.get(file, path);
+    };
+    return await openRecoverySource({ ...options, store: { ...local, get }, fetchFromPeer });
   }
 
   async open(name: string, systemIdentifier: string): Promise<ArchivedFile | null> {

@@ -97,6 +97,11 @@ export class PeerArchives {
     return errors;
   }
 
+  /** The peers whose archives have not been listed. */
+  get unlisted(): readonly string[] {
+    return this.#names.filter((name) => !this.#walInventories.has(name));
+  }
+
   get hasPeers(): boolean {
     return this.#names.length > 0;
   }

@@ -53,7 +53,7 @@ export async function describeStoredWal(
 }
 
 export const listOpenSegmentEnds = async (
-  store: ArchiveStore,
+  store: Pick<ArchiveStore, 'directory' | 'has'>,
   segmentBytes: number,
 ): Promise<readonly TimestampedWalPosition[]> =>
   (await listPartialSegments(store)).flatMap(({ file, bytes, atMs }) => {

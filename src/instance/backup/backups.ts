@@ -434,6 +434,11 @@ export class BackupManager {
     await peerBackups.copy((id) => this.#mayCopy && wanted.has(id), run);
   }
 
+  /** False until shortly after the archive has been opened. No backup is copied before then. */
+  get hasPolicy(): boolean {
+    return this.#retention.hasPolicy;
+  }
+
   get #mayCopy(): boolean {
     return this.#retention.hasPolicy && !this.#isBackupRunning && !this.#options.wal.isPaused;
   }

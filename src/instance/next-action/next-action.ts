@@ -9,6 +9,7 @@
  */
 import { type ServerProblem, type AssignedTask, type VolumeTag } from '../../core/protocol';
 import { type Upstream } from '../../core/replication/types';
+import { hasNoDataDirectory } from '../../core/restore/lost-volume';
 import { type InPlaceRestoreRequest } from '../../core/restore/types';
 import { type InstanceAction } from './action';
 import { planPrimaryActions } from './primary-actions';
@@ -49,6 +50,7 @@ const EMPTY_VOLUME_TASKS: readonly AssignedTask['kind'][] = [
 
 function findBlockingProblem({ task, volume, markers }: LocalServerState): ServerProblem | null {
   if (task === null || task.kind === 'wait' || task.kind === 'stop') return null;
+  if (task.kind === 'restored' && hasNoDataDirectory(volume)) return null;
   if (volume.kind === 'foreign' || volume.kind === 'unusable') {
     const message = `the data volume cannot be used: ${volume.detail}`;
     return { reason: volume.kind === 'foreign' ? 'VolumeForeign' : 'VolumeUnusable', message };
@@ -192,7 +194,7 @@ function planRestoreActions(
   { id, ...order }: InPlaceRestoreRequest,
 ): readonly InstanceAction[] {
   const { postgres, markers, isClientAccessDisabled } = facts;
-  const isDataPresent = markers.restored === id;
+  const isDataPresent = markers.restored === id && facts.volume.kind === 'tagged';
   switch (postgres.state) {
     case 'stopped':
       if (isDataPresent && facts.unreachedRestoreId === id) return [];

@@ -616,6 +616,9 @@ export class LocalPostgres {
     // such exits in a row do not trigger the backoff.
     if (this.#isStopRequested) {
       if (exit.code === 0 && this.#readyAtMs !== Infinity) this.#crashes = 0;
+    } else if (this.#messages.awaitsRestart && this.#readyAtMs !== Infinity) {
+      this.#crashes = 0;
+      this.#reportEndedSessions();
     } else if (!this.lacksDirectory) this.#recordCrash(exit);
     try {
       await this.inspect();
@@ -681,6 +684,11 @@ export class LocalPostgres {
     void this.#reportCrash('Crashed', `exited unexpectedly: ${detail}`);
   }
 
+  #reportEndedSessions(): void {
+    const detail = this.#messages.takeCrash() ?? 'a server process crashed';
+    void this.#reportCrash('SessionsEnded', `terminated all sessions: ${detail}`);
+  }
+
   async #reportCrash(reason: 'Crashed' | 'SessionsEnded', message: string): Promise<void> {
     const cause = KILLED.test(message)
       ? await this.#memory
@@ -697,8 +705,7 @@ export class LocalPostgres {
     this.subscriptionErrors.add(entry, nowMs);
     this.incidents.add(entry, nowMs);
     if (isCrashRestartMessage(entry)) {
-      const detail = this.#messages.takeCrash() ?? 'a server process crashed';
-      void this.#reportCrash('SessionsEnded', `terminated all sessions: ${detail}`);
+      this.#reportEndedSessions();
       this.#options.holdSubscriptions?.().catch((error: unknown) => {
         this.#options.log.warn('Could not suspend the subscriptions', {
           error: errorMessage(error),

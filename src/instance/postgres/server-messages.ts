@@ -27,15 +27,21 @@ const CRASH = 'terminating any other active server processes';
 /** Logged when the postmaster restarts all child processes after a crash. */
 const CRASH_RESTART_MESSAGE = 'all server processes terminated; reinitializing';
 
+/** Logged instead if the restart is left to pgswarm. */
+const CRASH_SHUTDOWN = /^shutting down because "?restart_after_crash"? is off/;
+
 export const isCrashRestartMessage = ({ message }: LogEntry): boolean =>
   message === CRASH_RESTART_MESSAGE;
 
 export class FailureLogCollector {
+  /** Whether the postmaster exits only because one of its children has crashed. */
+  awaitsRestart = false;
   #sinceStart: string[] = [];
   #exit: string | null = null;
   #crash: string | null = null;
 
   clear(): void {
+    this.awaitsRestart = false;
     this.#sinceStart = [];
     this.#exit = null;
     this.#crash = null;
@@ -43,6 +49,7 @@ export class FailureLogCollector {
 
   add({ level, message, fields }: LogEntry): void {
     if (EXIT.test(message)) this.#exit = message;
+    this.awaitsRestart ||= CRASH_SHUTDOWN.test(message);
     if (message === CRASH) this.#crash = this.#exit;
     if (IGNORED_BACKENDS.includes(fields['backend'] ?? '')) return;
     if (!FAILURES.includes(level) && !CAUSE_PATTERN.test(message)) return;

@@ -1,8 +1,9 @@
 /** Starts PostgreSQL, as a standby or as a primary. */
 import { join } from 'node:path';
+import { pathExists } from '../../adapters/files/missing';
 import { readControlFields } from '../../adapters/postgres/control-data';
 import { createTablespaceDirectories } from '../../adapters/postgres/tablespaces';
-import { writeFileDurably } from '../../adapters/postgres/durable-files';
+import { writeFileDurably, createDirectoryDurably } from '../../adapters/postgres/durable-files';
 import {
   fetchUpstreamHistoryFile,
   listUpstreamTablespaces,
@@ -11,7 +12,12 @@ import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { renderSynchronousStandbyNames } from '../../core/replication/sync';
 import { type Upstream } from '../../core/replication/types';
-import { applyAssignedSettings, startWithPreviousSettings } from './configuration';
+import { hasNoDataDirectory } from '../../core/restore/lost-volume';
+import {
+  applyAssignedSettings,
+  startWithPreviousSettings,
+  getAssignedSettings,
+} from './configuration';
 import {
   saveFallbackSettings,
   hasStandbySignal,
@@ -30,7 +36,7 @@ import {
 } from '../rejoin/rejoin-method';
 import { clearStaleTimelineWal, clearStaleWalBeforeStandbyStart } from '../rejoin/local-wal-check';
 import { configureUpstream } from './upstream';
-import { dataDirectory } from '../volume/volume';
+import { dataDirectory, spoolDirectoryPath } from '../volume/volume';
 
 /** How often to check whether a starting standby is stuck before reaching a consistent state. */
 const STUCK_POLL_MS = 200;
@@ -219,14 +225,37 @@ export async function ensureArchiveOpen({
     binDirectory,
   ).catch((error: unknown) => {
     // A restore must be able to replace a data directory whose control file is lost.
-    const { volume } = state.values;
-    if (volume.kind !== 'tagged') {
-      const message = `could not restore in place: the data volume is ${volume.kind}. Restore this server's archive into a new cluster instead (spec.bootstrap.restore)`;
+    const { volume, assignment } = state.values;
+    const replacement = hasNoDataDirectory(volume) ? assignment?.replacementVolume : undefined;
+    const known = volume.kind === 'tagged' ? volume.tag : replacement;
+    if (known === undefined) {
+      const message = `could not restore in place: ${'detail' in volume ? volume.detail : 'the data volume is empty'}. Empty the volume, or restore this server's archive into a new cluster (spec.bootstrap.restore)`;
       throw new OperatingError('refused', 'NoDatabase', message, error);
     }
-    return { ...volume.tag, segmentBytes: DEFAULT_WAL_SEGMENT_BYTES };
+    return { ...known, segmentBytes: DEFAULT_WAL_SEGMENT_BYTES };
   });
   if (isOpen()) return;
   archive.use({ systemIdentifier, segmentBytes: Number(segmentBytes) });
   backups.use(systemIdentifier);
+}
+
+/** Selects the programs with which an empty volume is populated. */
+export async function selectAssignedVersion({
+  programs,
+  state,
+}: ActionDependencies<'programs' | 'state'>): Promise<void> {
+  const { version } = getAssignedSettings(state);
+  if (version !== undefined) await programs.select(version);
+}
+
+/** A broken data directory may not say which programs and which archive a restore needs. */
+export async function prepareForRestore(
+  context: ActionDependencies<'archive' | 'backups' | 'environment' | 'programs' | 'state'>,
+): Promise<void> {
+  const { dataVolume } = context.environment;
+  if (!(await pathExists(join(dataDirectory(dataVolume), 'PG_VERSION')))) {
+    await selectAssignedVersion(context);
+  }
+  await createDirectoryDurably(spoolDirectoryPath(dataVolume));
+  await ensureArchiveOpen(context);
 }

@@ -29,6 +29,7 @@ import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';
 import { hasBackupLabel } from '../postgres/data-directory';
 import { dataDirectory, recordWalMismatchLsn, readVolumeMarkers } from '../volume/volume';
+import { findLostWal, isCrashedPrimary } from './lost-wal';
 import { applyComparisonResult, getRejoinState, type UpstreamComparison } from './rejoin-method';
 import { findWalMismatchBeforeLsn, type UpstreamContext } from './stray-wal';
 import { recordLosslessRejoin } from './lossless';
@@ -36,7 +37,7 @@ import { recordLosslessRejoin } from './lossless';
 /** The WAL of the stopped local server. */
 export interface LocalWalState extends TimelineHistory, Pick<WalDumpSource, 'walDirectory'> {
   readonly control: ControlData;
-  /** Set for a crashed primary whose `pg_wal` has been emptied. Its last commits are unknown. */
+  /** Set for a crashed primary whose `pg_wal` is incomplete. Its last commits are unknown. */
   readonly hasLostWal?: boolean;
 }
 
@@ -132,10 +133,7 @@ export async function readLocalWalState({
   const { timeline } = report.control;
   const text =
     (await readTextFileIfExists(join(walDirectory, timelineHistoryFileName(timeline)))) ?? '';
-  const hasLostWal =
-    !report.standbySignal &&
-    report.control.clusterState !== 'shut down' &&
-    (await isWalEmptied(walDirectory));
+  const hasLostWal = isCrashedPrimary(report) && (await isWalEmptied(walDirectory));
   return {
     timeline,
     history: parseTimelineHistory(text),
@@ -173,7 +171,7 @@ export async function createWalDumpSource(
  * only for a primary that was shut down cleanly.
  */
 async function extendsPastFork(
-  context: ActionDependencies<'environment'>,
+  context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres'>,
   own: LocalWalState,
   fork: ForkPoint,
   signal: AbortSignal,
@@ -193,6 +191,7 @@ async function extendsPastFork(
   // A standby may not have reached the fork, but a primary has written the segment that contains it.
   return (
     ends.length > 0 ||
+    (await findLostWal(context, { own, source, after: positionAt(fork, fork.endLsn) })) !== null ||
     (!isComplete &&
       control.clusterState === 'in production' &&
       !(await hasBackupLabel(dataDirectory(context.environment.dataVolume))))

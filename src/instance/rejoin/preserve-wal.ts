@@ -1,19 +1,21 @@
 /** Saves and reports WAL that exists only on this server. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { positionAt } from '../../core/postgres/position';
 import { type ForkPoint, type TimelineHistory } from '../../core/replication/timelines';
 import { type ActionDependencies } from '../action-context';
 import { refillEmptiedWal } from '../archive/remaining-wal';
 import { readLocalWalState, createWalDumpSource } from './compare';
 import { saveDivergedWal } from './diverged-wal';
 import { recordLosslessRejoin } from './lossless';
+import { findLostWal } from './lost-wal';
 
 /**
  * Durably saves the WAL written after the timeline fork. The data directory must not be overwritten
  * until this function returns. `lineage` replaces the timeline that the control file names.
  */
 export async function preserveDivergedWal(
-  context: ActionDependencies<'environment' | 'postgres' | 'state'>,
+  context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
   fork: ForkPoint,
   signal: AbortSignal,
   lineage?: TimelineHistory,
@@ -21,6 +23,9 @@ export async function preserveDivergedWal(
   const { environment, state } = context;
   const own = { ...(await readLocalWalState(context)), ...lineage };
   const source = await createWalDumpSource(context, own, signal);
+  const hasLostWal =
+    own.hasLostWal === true ||
+    (await findLostWal(context, { own, source, after: positionAt(fork, fork.endLsn) })) !== null;
   // The archive deletes its copy of the open segment once this server follows the new timeline.
   const store = {
     directory: join(environment.archiveVolume, own.control.systemIdentifier),
@@ -32,7 +37,7 @@ export async function preserveDivergedWal(
       : null;
   const divergence = await saveDivergedWal({
     volume: environment.dataVolume,
-    own,
+    own: { ...own, hasLostWal },
     fork,
     source,
     term: getDivergedTerm(context),

@@ -17,6 +17,7 @@ import {
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Reason } from '../../core/reasons';
 import { type Upstream } from '../../core/replication/types';
+import { requireWalForRewind } from '../postgres/crashed-wal';
 import {
   MANAGED_CONFIG_FILES,
   removeStalePidFile,
@@ -75,6 +76,7 @@ export async function rewindToUpstream(
     state.set({ rejoin: { ...getRejoinState(state.values.rejoin, upstream), comparison } });
     if (comparison.kind !== 'diverged') return;
     await preserveDivergedWal(context, comparison.fork, signal);
+    await requireWalForRewind(context, comparison.fork, signal);
     await requireSpaceToRewind(context, upstream);
     const checkpoint = checkpointUpstream(context, upstream, signal);
     await ensureCleanShutdown(context);

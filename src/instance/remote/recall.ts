@@ -35,7 +35,7 @@ import { listPartialSegments, padPartialSegment } from '../archive/open-segment'
 
 export interface OffSiteRecallOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
   readonly cluster: string;
-  readonly archive: Pick<Archive, 'stored' | 'put' | 'damaged' | 'putUnfinished'>;
+  readonly archive: Pick<Archive, 'stored' | 'put' | 'damaged' | 'putUnfinished' | 'contents'>;
   readonly catalogue: () => Promise<BackupCatalogue>;
   readonly log: Log;
 }
@@ -45,8 +45,10 @@ interface RecallContext extends OffSiteRecallOptions {
 }
 
 interface Work {
-  /** Set if PostgreSQL is stopped, and the store's open segment may be longer than the archive's. */
-  readonly extendsOpenSegment?: true;
+  /** The cluster's timeline, if PostgreSQL is stopped and the store may have more of it than the archive. */
+  readonly extendsTimeline?: number;
+  /** Set if the archive volume may have been lost together with the data. */
+  readonly mayLackBackups?: boolean;
   readonly signal: AbortSignal;
   readonly onProgress: (message: string) => void;
 }
@@ -160,7 +162,9 @@ export class RecalledFiles {
             hasDamage: () => this.#options.archive.damaged().length > 0,
             download: () => this.#download(request, false, work),
           });
-    const plan = await (spec?.retention === undefined && !continuesOffSiteCopy
+    const plan = await (spec?.retention === undefined &&
+    !continuesOffSiteCopy &&
+    work.mayLackBackups !== true
       ? planWithRepair()
       : planWithRecall(request, {
           planLocally: planWithRepair,
@@ -174,7 +178,11 @@ export class RecalledFiles {
   /** Adds any WAL that the store has beyond the end of the local archive. */
   async fetchLastWal(timeline: number, work: Work): Promise<void> {
     const request = { target: { ...DRILL_RECOVERY_TARGET, timeline }, backup: null };
-    await this.#download(request, false, { ...work, extendsOpenSegment: true });
+    await this.#download(request, false, { ...work, extendsTimeline: timeline });
+  }
+
+  async fetchLostWal(request: RestoreRequest, work: Work): Promise<void> {
+    await this.#download(request, false, work);
   }
 
   /** Keeps a backup that a different operation has recalled. */
@@ -230,7 +238,7 @@ export class RecalledFiles {
   async #moveWal(
     volume: string,
     { systemIdentifier, segmentBytes, histories, locate }: WalArchiveReader,
-    { signal, extendsOpenSegment }: Work,
+    { signal, extendsTimeline }: Work,
   ): Promise<void> {
     const source = new ArchiveStore({
       volume,
@@ -257,6 +265,10 @@ export class RecalledFiles {
       const downloaded = source.locate(file);
       if (downloaded !== null) await rm(downloaded.path);
     };
+    for (const { file } of source.historyFiles()) {
+      if (file.timeline <= (extendsTimeline ?? 0) && locate(file) === null) await move(file);
+    }
+    if (extendsTimeline !== undefined) await this.#options.archive.contents();
     // A recovered cluster lacks the history files of abandoned timelines. A later timeline belongs to
     // a different cluster.
     const lineage = newestTimelineHistory(histories());
@@ -284,6 +296,6 @@ export class RecalledFiles {
         segment: formatSegmentName(each, segmentBytes),
       });
     }
-    if (extendsOpenSegment === true) await this.#options.archive.putUnfinished(null, source);
+    if (extendsTimeline !== undefined) await this.#options.archive.putUnfinished(null, source);
   }
 }

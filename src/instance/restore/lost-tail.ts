@@ -1,20 +1,33 @@
 /** Handles an in-place restore of a primary that has lost the end of its `pg_wal`. */
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { pathExists } from '../../adapters/files/missing';
 import { type WalEndPosition } from '../../core/archive/archive-lag';
+import { OperatingError } from '../../core/errors';
+import {
+  type Position,
+  latestPosition,
+  positionAt,
+  hasReached,
+} from '../../core/postgres/position';
 import { newestTimelineHistory } from '../../core/replication/timelines';
 import { RESTORE_FILE_NAMES } from '../../core/restore/in-place';
-import { listTimelineWal } from '../../core/restore/replay-range';
+import { formatAcceptDataLossHint } from '../../core/restore/later-wal';
+import { listTimelineWal, type ReplayRange } from '../../core/restore/replay-range';
+import { describeRecoveryTarget } from '../../core/restore/target';
 import { type Archive } from '../archive/archive';
 import { reachesPosition } from '../archive/remaining-wal';
+import { type BackupManager } from '../backup/backups';
+import { type RestorePlan } from './plan';
 
 /**
- * Returns the end of the archive if the original data directory, which must be stopped, does not reach
- * it. Later commits may then exist elsewhere, or be lost.
+ * Returns the known end of the WAL if the original data directory, which must be stopped, does not
+ * reach it. Later commits may then exist elsewhere, or be lost.
  */
 export async function findUnconfirmedEnd(
   volume: string,
   archive: Pick<Archive, 'contents' | 'database'>,
+  reached: readonly Position[],
 ): Promise<WalEndPosition | null> {
   const contents = await archive.contents();
   if (contents === null || archive.database === null) return null;
@@ -22,9 +35,9 @@ export async function findUnconfirmedEnd(
     newestTimelineHistory(contents.histories),
     contents,
   );
-  const { before, data } = RESTORE_FILE_NAMES;
-  const original = (await pathExists(join(volume, before))) ? before : data;
-  const end = { timeline, lsn };
+  const { before, data, note } = RESTORE_FILE_NAMES;
+  const original = (await pathExists(join(volume, note))) ? before : data;
+  const end = latestPosition({ timeline, lsn }, ...reached);
   return (await reachesPosition(join(volume, original, 'pg_wal'), end, archive.database))
     ? null
     : end;
@@ -32,3 +45,51 @@ export async function findUnconfirmedEnd(
 
 export const LOST_TAIL_CAVEAT =
   "the primary's pg_wal does not show where the WAL ended, so any commits that had not been archived are missing";
+
+/** A stopped server opens its archive only when it learns of the restore. */
+const PEER_WAIT_MS = 8000;
+const PEER_POLL_MS = 500;
+
+/** Waits for the archives of the other servers, and returns a warning that names the missing ones. */
+export async function awaitPeerArchives(
+  archive: Pick<Archive, 'contents' | 'unlistedPeers'>,
+  backups: Pick<BackupManager, 'hasPolicy'>,
+  signal: AbortSignal,
+): Promise<string> {
+  const deadlineMs = performance.now() + PEER_WAIT_MS;
+  while (
+    (archive.unlistedPeers.length > 0 || !backups.hasPolicy) &&
+    performance.now() < deadlineMs
+  ) {
+    await sleep(PEER_POLL_MS, undefined, { signal });
+    await archive.contents();
+  }
+  const names = archive.unlistedPeers.join(', ');
+  return names === ''
+    ? LOST_TAIL_CAVEAT
+    : `${LOST_TAIL_CAVEAT}. The archives of these servers may have them, but could not be read: ${names}`;
+}
+
+export function describeKnownLoss(wal: ReplayRange, reached: readonly Position[]): string {
+  const end = positionAt(wal, wal.endLsn);
+  const { lsn } = latestPosition(
+    end,
+    ...reached.filter(({ timeline }) => timeline === wal.timeline),
+  );
+  return lsn === end.lsn ? '' : `. The WAL from ${end.lsn} to at least ${lsn} is known to be lost`;
+}
+
+/** Throws if a plan for all WAL ends before a position that the previous attempt has read. */
+export function requireWalOfEarlierAttempt(
+  { target, expected }: Pick<RestorePlan, 'target' | 'expected'>,
+  earlier: Position | undefined,
+): void {
+  if (
+    target.point.kind === 'lsn' ||
+    hasReached(expected, earlier ?? null, { diverged: true, unknown: true })
+  ) {
+    return;
+  }
+  const message = `could not restore to ${describeRecoveryTarget(target)}: the archive now ends at ${expected.lsn}, before WAL that the previous attempt had read. Undo the restore and begin it again. ${formatAcceptDataLossHint(expected)}`;
+  throw new OperatingError('refused', 'WalMissing', message);
+}

@@ -4,11 +4,13 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { pathExists } from '../../adapters/files/missing';
 import {
   readControlDataWithEndLsn,
   readHotStandbyLimits,
 } from '../../adapters/postgres/control-data';
 import { writeFileDurably } from '../../adapters/postgres/durable-files';
+import { moveTablespacesIntoDataDirectory } from '../../adapters/postgres/tablespaces';
 import {
   formatSegmentName,
   parseWalFileName,
@@ -41,6 +43,9 @@ import {
   dataDirectory,
   readVolumeMarkers,
   spoolDirectoryPath,
+  commitStagingDirectory,
+  discardDataDirectory,
+  readVolumeStatus,
 } from '../volume/volume';
 import {
   acceptRestore,
@@ -70,10 +75,16 @@ export async function restoreDataDirectory(
   signal: AbortSignal,
   configure: ConfigWriter,
 ): Promise<void> {
-  const { environment, state, postgres, restoreMonitor } = context;
+  const { environment, state, restoreMonitor } = context;
   const { dataVolume } = environment;
   const onProgress = (message: string): void => state.set({ busy: `restoring: ${message}` });
   try {
+    if (
+      state.values.volume.kind === 'tagged' &&
+      (await readRestoreState(dataVolume))?.hasNoOriginal === true
+    ) {
+      await discardRestoredData(context);
+    }
     if (state.values.markers.restored === null) {
       onProgress('archiving the remaining WAL');
       await archiveRemainingWal(context);
@@ -94,7 +105,7 @@ export async function restoreDataDirectory(
     signal.throwIfAborted();
     const { id, at: startedAt } = order;
     const { backup, caveat, isBehindAll } = plan;
-    await restoreInPlace(dataVolume, {
+    await installCopy(context, {
       id,
       backup,
       startedAt,
@@ -103,14 +114,46 @@ export async function restoreDataDirectory(
       isBehindAll,
       ...recordReplay(plan),
     });
-    state.set({ markers: await readVolumeMarkers(dataVolume), upstream: null, rejoin: null });
-    await postgres.inspect();
+    await inspectVolume(context);
   } catch (error) {
     await removeStagingDirectory(dataVolume);
     throw error;
   } finally {
     state.set({ busy: null });
   }
+}
+
+async function installCopy(
+  { environment, state }: ActionDependencies<'environment' | 'state'>,
+  journal: Omit<RestoreJournal, 'phase'>,
+): Promise<void> {
+  const { dataVolume, cluster, server } = environment;
+  if (await pathExists(dataDirectory(dataVolume))) {
+    await restoreInPlace(dataVolume, journal);
+    return;
+  }
+  const replacement = state.values.assignment?.replacementVolume;
+  if (replacement === undefined) {
+    throw new Error('could not restore: the operator has assigned no volume ID');
+  }
+  const { systemIdentifier, volumeId } = replacement;
+  // The journal comes first, so that the copy is never mistaken for the cluster's data.
+  await writeRestoreJournal(dataVolume, { ...journal, phase: 'restored', hasNoOriginal: true });
+  await commitStagingDirectory(dataVolume, { cluster, server, systemIdentifier, volumeId });
+}
+
+async function inspectVolume({
+  environment,
+  postgres,
+  state,
+}: ActionDependencies<'environment' | 'postgres' | 'state'>): Promise<void> {
+  state.set({
+    volume: await readVolumeStatus(environment.dataVolume, environment),
+    markers: await readVolumeMarkers(environment.dataVolume),
+    upstream: null,
+    rejoin: null,
+  });
+  await postgres.inspect();
 }
 
 /** The timeline histories are omitted, because their size grows quadratically. */
@@ -146,14 +189,12 @@ async function settingsOfCopy(
 export async function discardRestoredData(
   context: ActionDependencies<'environment' | 'postgres' | 'state'>,
 ): Promise<void> {
-  const { environment, state, postgres } = context;
-  await rollBackRestore(environment.dataVolume);
-  state.set({
-    markers: await readVolumeMarkers(environment.dataVolume),
-    upstream: null,
-    rejoin: null,
-  });
-  await postgres.inspect();
+  const { dataVolume } = context.environment;
+  if ((await readRestoreState(dataVolume))?.hasNoOriginal === true) {
+    await moveTablespacesIntoDataDirectory(dataDirectory(dataVolume));
+    await discardDataDirectory(dataVolume);
+  } else await rollBackRestore(dataVolume);
+  await inspectVolume(context);
 }
 
 /**
@@ -182,15 +223,18 @@ export async function startRestoredServer(
   if (stored.replay === undefined) await writeRestoreJournal(dataVolume, journal);
   // The volume's own spool directory is emptied whenever PostgreSQL starts.
   const spoolDirectory = join(dataDirectory(dataVolume), 'pgsql_tmp_wal');
-  const source = await archive.recoverySource({
-    ...walSocketOf(machine),
-    wal: { ...replay.wal, histories: (await archive.contents())?.histories ?? {} },
-    spoolDirectory,
-    prepare: (_, name) => {
-      restoreMonitor.recordRequest(name, replay.wal.segmentBytes);
-      return Promise.resolve();
+  const source = await archive.recoverySource(
+    {
+      ...walSocketOf(machine),
+      wal: { ...replay.wal, histories: (await archive.contents())?.histories ?? {} },
+      spoolDirectory,
+      prepare: (_, name) => {
+        restoreMonitor.recordRequest(name, replay.wal.segmentBytes);
+        return Promise.resolve();
+      },
     },
-  });
+    () => restoreMonitor.fetchLostWal(journal, signal),
+  );
   await recoverCopy(context, journal, signal, start).finally(() => source.close());
 }
 

@@ -11,8 +11,13 @@ import { parseWalSegmentName, segmentStartLsn } from '../../core/archive/wal-fil
 import { describeCorruptBackup } from '../../core/backup/damage';
 import { errorMessage, OperatingError, hasErrorCode } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
+import { type Position } from '../../core/postgres/position';
 import { type PostgresReport, type Report, type Assignment } from '../../core/protocol';
-import { parseTimelineHistory, timelineHistoryFileName } from '../../core/replication/timelines';
+import {
+  parseTimelineHistory,
+  timelineHistoryFileName,
+  newestTimelineHistory,
+} from '../../core/replication/timelines';
 import { RESTORE_REFUSALS } from '../../core/restore/bootstrap';
 import { RESTORE_FILE_NAMES, type RestoreJournal } from '../../core/restore/in-place';
 import { type RecoveryResult, evaluateRecovery } from '../../core/restore/recovery';
@@ -28,7 +33,13 @@ import { type BackupManager } from '../backup/backups';
 import { requireDiskSpace } from '../backup/disk-space';
 import { estimateBackupChainBytes, requireScratchSpace, unpackBackupChain } from '../backup/unpack';
 import { dataDirectory } from '../volume/volume';
-import { LOST_TAIL_CAVEAT, findUnconfirmedEnd } from './lost-tail';
+import {
+  LOST_TAIL_CAVEAT,
+  findUnconfirmedEnd,
+  awaitPeerArchives,
+  describeKnownLoss,
+  requireWalOfEarlierAttempt,
+} from './lost-tail';
 import { planRestore, type RestorePlan } from './plan';
 import { type WalSegmentSwitcher } from './wal-switcher';
 import { withWalReader } from './wal-records';
@@ -47,13 +58,21 @@ import { RestorePreparation, type RestorePreparationOptions } from './restore-pr
 export interface RestoreMonitorOptions extends RestorePreparationOptions {
   readonly recall: Pick<OffSiteRecall, 'begin'>;
   readonly log: Log;
-  readonly archive: Pick<Archive, 'contents' | 'fetchForRestore' | 'damaged' | 'database'>;
+  readonly archive: Pick<
+    Archive,
+    'contents' | 'fetchForRestore' | 'damaged' | 'database' | 'unlistedPeers'
+  >;
   /** A scratch directory for WAL segments fetched while searching for the recovery target. */
   readonly scratch: string;
   readonly present: Pick<WalSegmentSwitcher, 'archive'>;
-  readonly backups: Pick<BackupManager, 'catalogue' | 'runWorkersOnce' | 'ensureIntact'>;
+  readonly backups: Pick<
+    BackupManager,
+    'catalogue' | 'runWorkersOnce' | 'ensureIntact' | 'hasPolicy'
+  >;
   /** Opens the archive if PostgreSQL has not been started in this container yet. */
   readonly ensureArchiveOpen: () => Promise<void>;
+  /** How far the primary's WAL has reached according to the operator. */
+  readonly reachedPositions: () => readonly Position[];
   readonly archiveRemainingWal: () => Promise<void>;
   readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
   /** Whether PostgreSQL is about to run as the primary, and has not failed to start. */
@@ -78,6 +97,7 @@ export class RestoreMonitor implements Worker {
   readonly intervalMs = WATCH_EVERY_MS;
   readonly maxBackoffMs = WATCH_EVERY_MS;
   readonly #options: RestoreMonitorOptions;
+  #isArchiveOffered = false;
   #requestedId: string | null = null;
   #checkAbort: AbortController | null = null;
   readonly #preparation: RestorePreparation;
@@ -138,7 +158,23 @@ export class RestoreMonitor implements Worker {
     );
   }
 
-  follow({ prospect, task }: Pick<Assignment, 'prospect' | 'task'>): void {
+  /** Replaces WAL whose loss is first noticed during replay. Without it, the restore fails at its end. */
+  async fetchLostWal(journal: RestoreJournal, signal: AbortSignal): Promise<void> {
+    await this.#inTurn(() =>
+      this.#recalled.fetchLostWal(journal, { signal, onProgress: () => undefined }),
+    ).catch((error: unknown) =>
+      this.#options.log.warn('Could not fetch lost WAL from the off-site store', {
+        error: errorMessage(error),
+      }),
+    );
+  }
+
+  follow({
+    prospect,
+    task,
+    replacementVolume,
+  }: Pick<Assignment, 'prospect' | 'task' | 'replacementVolume'>): void {
+    this.#offerArchive(replacementVolume !== undefined);
     this.#requestFeasibilityCheck(prospect);
     if (task.kind !== 'restored' || task.order.id !== this.#refusal?.id) this.#refusal = null;
     const isRestoring = prospect !== null || task.kind === 'restored';
@@ -154,6 +190,18 @@ export class RestoreMonitor implements Worker {
           error: errorMessage(error),
         }),
     );
+  }
+
+  /** The archive of a server that cannot run may have WAL that another server's restore needs. */
+  #offerArchive(isNeeded: boolean): void {
+    const { archive, ensureArchiveOpen, log } = this.#options;
+    if (isNeeded && !this.#isArchiveOffered && archive.database === null) {
+      this.#inTurn(() => ensureArchiveOpen().then(() => archive.contents())).catch(
+        (error: unknown) =>
+          log.warn('Could not open the archive for a restore', { error: errorMessage(error) }),
+      );
+    }
+    this.#isArchiveOffered = isNeeded;
   }
 
   async #inTurn<T>(step: () => Promise<T>): Promise<T> {
@@ -207,7 +255,9 @@ export class RestoreMonitor implements Worker {
     for (;;) {
       work.signal.throwIfAborted();
       const plan = await this.#recalled
-        .plan(order, work, () => this.#choose(order))
+        .plan(order, { ...work, mayLackBackups: this.#lostTail !== null }, () =>
+          this.#choose(order),
+        )
         .catch(async (error: unknown) => {
           throw await this.#withDamage(error);
         });
@@ -221,15 +271,24 @@ export class RestoreMonitor implements Worker {
   async #recoverLostTail(work: Work): Promise<string | null> {
     const { postgres, restored, volume, archive } = this.#options;
     if (restored() === null && postgres.report.state === 'primary') return null;
-    const end = await findUnconfirmedEnd(volume, archive);
+    const end = await findUnconfirmedEnd(volume, archive, this.#options.reachedPositions());
     if (end === null) return null;
     // An earlier attempt has already fetched this WAL.
     if (restored() !== null) return LOST_TAIL_CAVEAT;
-    return await this.#recalled.fetchLastWal(end.timeline, work).then(
-      () => LOST_TAIL_CAVEAT,
+    const warning = await awaitPeerArchives(archive, this.#options.backups, work.signal);
+    const caveat = await this.#recalled.fetchLastWal(end.timeline, work).then(
+      () => warning,
       (error: unknown) =>
-        `${LOST_TAIL_CAVEAT}. The off-site copy may have them, but could not be read: ${errorMessage(error)}`,
+        `${warning}. The off-site copy may have them, but could not be read: ${errorMessage(error)}`,
     );
+    // The restore would otherwise end on an earlier timeline, and reuse the ID of a later one.
+    if (
+      newestTimelineHistory((await archive.contents())?.histories ?? {}).timeline >= end.timeline
+    ) {
+      return caveat;
+    }
+    const message = `could not restore in place: no available archive has the cluster's timeline ${end.timeline}, and ${caveat}. Restore into a new cluster instead (spec.bootstrap.restore)`;
+    throw new OperatingError('refused', 'WalMissing', message);
   }
 
   /**
@@ -271,8 +330,17 @@ export class RestoreMonitor implements Worker {
         await planRestore({ target, backup }, { archive, catalogue, records, completeUntilMs }),
     );
     // Do not cache a plan that depends on the end of WAL, which is still advancing.
-    if (plan.target.point.kind !== 'latest' && !plan.isBehindAll) this.#cachedPlan = { id, plan };
-    else if (this.#lostTail !== null) return { ...plan, caveat: this.#lostTail };
+    if (plan.target.point.kind !== 'latest' && !plan.isBehindAll) {
+      this.#cachedPlan = { id, plan };
+      return plan;
+    }
+    requireWalOfEarlierAttempt(plan, (await readRestoreState(volume))?.replay?.expected);
+    if (this.#lostTail !== null) {
+      return {
+        ...plan,
+        caveat: this.#lostTail + describeKnownLoss(plan.wal, this.#options.reachedPositions()),
+      };
+    }
     return plan;
   }
 

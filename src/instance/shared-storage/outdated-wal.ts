@@ -24,7 +24,7 @@ import { dataDirectory, divergedWalDirectory } from '../volume/volume';
  * after a crash.
  */
 export async function preserveOutdatedWal(
-  context: ActionDependencies<'environment' | 'log' | 'postgres' | 'state'>,
+  context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
   holder: string,
   signal: AbortSignal,
 ): Promise<void> {

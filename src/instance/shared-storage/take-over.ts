@@ -63,7 +63,7 @@ async function offerToArchive(folder: string): Promise<void> {
 }
 
 export async function discardOutdatedData(
-  context: ActionDependencies<'environment' | 'log' | 'postgres' | 'state'>,
+  context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
   { holder }: Extract<InstanceAction, { kind: 'discard-data' }>,
   signal: AbortSignal,
 ): Promise<void> {

@@ -50,6 +50,7 @@ import { unsupportedFormatReason, withFormatVersion } from '../../core/format-ve
 import { type Lsn } from '../../core/postgres/lsn';
 import { type VolumeReport, type VolumeTag } from '../../core/protocol';
 import { isDirectorySwapPhase, RESTORE_FILE_NAMES } from '../../core/restore/in-place';
+import { hasNoDataDirectory } from '../../core/restore/lost-volume';
 import { readRestoreState, resumeInterruptedRestore } from '../restore/in-place';
 import { UPGRADE_FILE_NAMES } from '../../core/major-upgrade/journal';
 import { type KeptDataReport } from '../../core/major-upgrade/protocol';
@@ -179,6 +180,9 @@ export async function openDataVolume(volume: string, owner: VolumeOwner): Promis
     if (report.kind === 'tagged') await syncDirectory(volume);
     if (report.kind === 'tagged' && names.includes(DATA)) await syncDirectory(join(volume, DATA));
     if (report.kind === 'empty' && names.includes(UNFINISHED)) await clearUnfinished(volume);
+    if (hasNoDataDirectory(report) && (await readRestoreState(volume))?.hasNoOriginal === true) {
+      await remove(volume, RESTORE_FILE_NAMES.note);
+    }
     if (report.kind === 'tagged' && names.includes(NEXT)) await swapIn(volume);
     if (report.kind === 'tagged') await resumeInterruptedRestore(volume);
     if (report.kind === 'tagged') await resumeUpgradeSteps(volume);
@@ -215,7 +219,12 @@ export async function readVolumeStatus(volume: string, owner: VolumeOwner): Prom
     const isUnfinished = names.includes(UNFINISHED) && !names.includes(OLD);
     if (rest.length === 0 || isUnfinished) return { kind: 'empty' };
     const detail = `the volume contains ${rest.join(' and ')}, but the data directory ${DATA} is missing`;
-    return { kind: 'foreign', detail };
+    const isOwn =
+      classifyByTag(await readTextFileIfExists(join(volume, TAG)), owner).kind === 'tagged';
+    const hasCopy = [OLD, RESTORE_FILE_NAMES.before, RESTORE_FILE_NAMES.restored].some((name) =>
+      names.includes(name),
+    );
+    return { kind: 'foreign', detail, ...(isOwn && !hasCopy ? { isDataMissing: true } : {}) };
   } catch (error) {
     return { kind: 'unusable', detail: errorMessage(error) };
   }
@@ -333,7 +342,7 @@ export async function commitReclone(volume: string, requestId: string | null): P
   await remove(volume, UNFINISHED);
 }
 
-/** Deletes the local data after another server has taken over. PostgreSQL must be stopped. */
+/** Deletes an outdated or unwanted data directory. PostgreSQL must be stopped. */
 export async function discardDataDirectory(volume: string): Promise<void> {
   for (const name of [UNFINISHED, OLD]) await remove(volume, name);
   // Keep the files needed to report data loss: either the diverged WAL or the marker showing that
@@ -405,6 +414,7 @@ async function removeTree(path: string, signal?: AbortSignal): Promise<void> {
 
 async function clearUnfinished(volume: string): Promise<void> {
   await rm(join(volume, TAG), { force: true });
+  await rm(join(volume, RESTORE_FILE_NAMES.note), { force: true });
   await syncDirectory(volume);
   await removeLargeTree(join(volume, UNFINISHED));
   await syncDirectory(volume);

@@ -15,7 +15,7 @@ import { ScratchRestoreRunner } from '../restore/scratch-restores';
 import { WalSegmentSwitcher } from '../restore/wal-switcher';
 import { RestoreMonitor } from '../restore/restore-monitor';
 import { dataDirectory, spoolDirectoryPath } from '../volume/volume';
-import { ensureArchiveOpen } from '../postgres/starting';
+import { prepareForRestore } from '../postgres/starting';
 import { OffSiteRecall } from '../remote/recall';
 import { type BaseDependencies } from './dependencies';
 
@@ -133,8 +133,15 @@ export function connectArchives(
     log,
     recall,
     freeSpace: () => scratchRestores.close('a restore needs the disk space'),
-    ensureArchiveOpen: async () =>
-      await ensureArchiveOpen({ archive, backups, environment, state }),
+    ensureArchiveOpen: async () => await prepareForRestore({ ...dependencies, state }),
+    reachedPositions: () => {
+      const { assignment, reachedPositions } = state.values;
+      const timeline = assignment?.replacementVolume?.timeline ?? 1;
+      return [
+        { timeline, lsn: '0/0' },
+        ...reachedPositions.filter((each) => each.timeline === timeline),
+      ];
+    },
     postgres,
     archiveRemainingWal: () => archiveRemainingWal({ archive, environment, postgres }),
     isStarting: () =>
