@@ -44,6 +44,25 @@ const HUNTS: readonly FixedLife[] = [
     '2,18,asynchronous,none,none',
     'commit.1 emptied-failover.1',
   ),
+  found(
+    'lost-tail',
+    'crash recovery would miss a commit that is only off site',
+    SINGLE,
+    'lose-tail.1',
+  ),
+  found(
+    'lost-synchronous-tail',
+    'crash recovery would miss a synchronous commit',
+    '2,18,required,none,none',
+    'lose-tail.2 lose-tail.1 lose-tail.5',
+  ),
+  found(
+    'lost-data',
+    'a single server loses its volumes',
+    SINGLE,
+    'lose-data.1 lose-data.2 lose-data.7',
+  ),
+  found('lost-pair-data', 'both servers lose their data', '2,18,required,none,none', 'lose-data.7'),
   found('lost-wal', 'the last commit is only off site', SINGLE, 'commit.1 lose-wal.1'),
   found(
     'lost-standby-wal',

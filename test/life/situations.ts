@@ -32,6 +32,8 @@ export const SITUATIONS = [
   'a failover from a primary that cannot start',
   'damaged WAL',
   'an emptied pg_wal',
+  'a lost end of pg_wal',
+  'a lost data volume',
   'a damaged backup',
   'an accepted upgrade',
   'an undone upgrade',

@@ -51,6 +51,8 @@ const THEMES = {
       [
         'unstartable',
         'lose-wal',
+        'lose-tail',
+        'lose-data',
         'emptied-failover',
         'damage-wal',
         'damage-backup',

@@ -1,10 +1,21 @@
 /** Steps that damage a data directory, WAL or a backup, or that mislead a clock. */
-import { closeSync, openSync, readdirSync, rmdirSync, rmSync, statSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  openSync,
+  readdirSync,
+  rmdirSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeSync,
+} from 'node:fs';
 import { chown, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { type Report } from '../../../src/core/protocol/report';
 import { DAY_MS } from '../../../src/core/retention/tiers';
 import { dataVolumeName, archiveVolumeName } from '../../../src/core/names';
+import { type ClusterStatus } from '../../../src/core/status';
 import { type Random } from '../../sim/kernel/random';
 import { untilClaimed } from '../checks/copies';
 import { isInWindow } from '../checks/offers';
@@ -29,22 +40,27 @@ function overwrite(path: string, position: number): void {
 }
 
 /** A single server stays down until it is repaired or restored. Otherwise, a standby takes over. */
-async function makeUnstartable(life: Life): Promise<void> {
+async function makeUnstartable(life: Life, random: Random): Promise<void> {
   const { place, primary } = life;
-  const { lsn } = await untilEverywhere(life, await mark(life));
+  let { lsn } = await untilEverywhere(life, await mark(life));
   const isArchived = (): boolean => isInWindow(life, primary, lsn);
   await life.reaches('the last commit to be archived', isArchived, ARCHIVED_WITHIN_MS);
-  await place.sessions.close();
-  life.say(`removing ${NEEDED_DIRECTORY} on ${primary}, and killing its container`);
+  // This commit is usually only in pg_wal.
+  ({ lsn } = await untilEverywhere(life, await mark(life)));
+  const isBackend = random.fork('victim').chance(0.5);
+  life.say(
+    `removing ${NEEDED_DIRECTORY} on ${primary}, and killing ${isBackend ? 'a backend' : 'its container'}`,
+  );
   rmdirSync(join(dataVolume(life, primary), 'pgdata', NEEDED_DIRECTORY));
-  (await place.swarm.takeDown(primary))();
+  await (
+    await (isBackend ? crashBackend(life) : place.swarm.takeDown(primary))
+  )();
+  await place.sessions.close();
   await life.until('the outage', (status) => !claimsWritable(status) || status.primary !== primary);
   life.model = { ...life.model, unstartable: { server: primary, lsn } };
   if (life.standbys.length === 0) return;
   // With required durability, writes may wait until the server is repaired.
-  await life.until('a failover', ({ servers }) =>
-    servers.some(({ name, role }) => role === 'primary' && name !== primary),
-  );
+  await life.until('a failover', (status) => hasFailedOver(status, primary));
   life.reached.add('a failover from a primary that cannot start');
   await repair(life);
 }
@@ -58,10 +74,104 @@ function removeFiles(volume: string, pattern: RegExp): void {
 export const emptyWal = (life: Life, server: string): void =>
   removeFiles(dataVolume(life, server), /pg_wal\/\w{24}$/);
 
+const hasFailedOver = ({ servers }: ClusterStatus, from: string): boolean =>
+  servers.some(({ name, role }) => role === 'primary' && name !== from);
+
+async function restoreLatest(life: Life, ...options: readonly string[]): Promise<void> {
+  for (const option of ['--latest', ...options, '--accept']) {
+    await life.type('restore', CLUSTER, option, '--yes', ...WAIT);
+  }
+}
+
+const listCopies = ({ wanted }: Life): readonly (string | null)[] => [
+  ...wanted.servers,
+  ...(wanted.keys === undefined ? [] : [null]),
+];
+
+/** The postmaster notices the crash only when the returned function is called. */
+async function crashBackend({ place, primary }: Life): Promise<() => Promise<unknown>> {
+  const run = (text: string): Promise<unknown> =>
+    place.swarm.container(primary).run('sh', '-c', text);
+  const [writer] = await place.probes.query(
+    primary,
+    'app',
+    "select pid, split_part(pg_read_file('postmaster.pid'), chr(10), 1) as parent from pg_stat_activity where backend_type = 'background writer'",
+  );
+  await run(`kill -STOP ${String(writer!['parent'])}; kill -KILL ${String(writer!['pid'])}`);
+  return () => run(`kill -CONT ${String(writer!['parent'])}`);
+}
+
+/** Crash recovery finds its checkpoint, but would end silently before the last commit. */
+async function loseTail(life: Life, random: Random): Promise<void> {
+  const { place, primary, standbys } = life;
+  for (const text of ['checkpoint', 'select pg_switch_wal()']) await life.sql('app', text);
+  const last = await mark(life);
+  if (!(await untilClaimed(life, last, listCopies(life)))) return;
+  const [at] = await life.sql(
+    'app',
+    `select * from pg_walfile_name_offset('${last.lsn}'::pg_lsn - 16)`,
+  );
+  const path = join(dataVolume(life, primary), 'pgdata/pg_wal', String(at!['file_name']));
+  await place.sessions.close();
+  const isBackend = random.fork('victim').chance(0.5);
+  const restart = await (isBackend ? crashBackend(life) : place.swarm.takeDown(primary));
+  const { size } = statSync(path);
+  const fault = random.pick(['removing', 'truncating', 'zeroing']);
+  life.say(`${fault} ${path}`);
+  if (fault === 'removing') rmSync(path);
+  else truncateSync(path, fault === 'zeroing' ? 0 : Number(at!['file_offset']));
+  if (fault === 'zeroing') truncateSync(path, size);
+  if (!isBackend && listCopies(life).length > 1) {
+    removeFiles(place.swarm.volume(archiveVolumeName(CLUSTER, primary)), /open\/\w{24}$/);
+  }
+  const report = (): Report | undefined =>
+    place.reportsSince(0).find(({ server }) => server === primary);
+  const lastCrash = (): string | undefined => report()?.interruptions?.at(-1)?.id;
+  const before = lastCrash();
+  await restart();
+  life.reached.add('a lost end of pg_wal');
+  const isRunning = (): boolean => report()?.postgres.state === 'primary';
+  await life.until(
+    'a start, a refusal or a failover',
+    (status) =>
+      hasFailedOver(status, primary) ||
+      (lastCrash() !== before &&
+        (isRunning() || (standbys.length === 0 && report()?.problem != null))),
+  );
+  if (standbys.length === 0 && !isRunning()) await restoreLatest(life);
+}
+
+/** Every server loses its data. The last commit may survive only on a standby or in the bucket. */
+async function loseData(life: Life, random: Random): Promise<void> {
+  const { place, primary, standbys, wanted } = life;
+  if (!(await untilClaimed(life, await mark(life), listCopies(life)))) return;
+  await place.sessions.close();
+  const restarts = await Promise.all(wanted.servers.map((server) => place.swarm.takeDown(server)));
+  const contents = (volume: string): string[] =>
+    readdirSync(volume).map((name) => join(volume, name));
+  const data = dataVolume(life, primary);
+  const archive = place.swarm.volume(archiveVolumeName(CLUSTER, primary));
+  const losesArchive = listCopies(life).length > 1 && random.chance(0.4);
+  const lost = [
+    ...(random.chance(0.3) ? [join(data, 'pgdata')] : contents(data)),
+    ...(losesArchive ? contents(archive) : []),
+    ...standbys.flatMap((server) => contents(dataVolume(life, server))),
+  ];
+  if (standbys.length > 0) removeFiles(archive, /open\/\w{24}$/);
+  life.say(`removing ${lost.join(' ')}`);
+  for (const path of lost) rmSync(path, { recursive: true });
+  if (losesArchive) life.model = { ...life.model, isDamaged: true };
+  for (const restart of restarts) restart();
+  life.reached.add('a lost data volume');
+  await life.until('the outage', (status) => !claimsWritable(status));
+  await restoreLatest(life, ...random.pick([[], ['--latest'], ['--undo', '--latest']]));
+  for (const server of standbys) await life.type('reclone', CLUSTER, server, '--yes');
+}
+
 /** Empties `pg_wal` on every server. The last commit survives only in an archive or in the bucket. */
 async function loseWal(life: Life): Promise<void> {
   const { place, primary, standbys, wanted } = life;
-  const copies = [...wanted.servers, ...(wanted.keys === undefined ? [] : [null])];
+  const copies = listCopies(life);
   if (!(await untilClaimed(life, await mark(life), copies))) return;
   await place.sessions.close();
   life.say('killing all servers, and emptying their pg_wal');
@@ -73,15 +183,11 @@ async function loseWal(life: Life): Promise<void> {
   for (const restart of restarts) restart();
   life.reached.add('an emptied pg_wal');
   if (standbys.length > 0) {
-    await life.until('a failover', ({ servers }) =>
-      servers.some(({ name, role }) => role === 'primary' && name !== primary),
-    );
+    await life.until('a failover', (status) => hasFailedOver(status, primary));
     return;
   }
   await life.until('the outage', (status) => !claimsWritable(status));
-  for (const option of ['--latest', '--accept']) {
-    await life.type('restore', CLUSTER, option, '--yes', ...WAIT);
-  }
+  await restoreLatest(life);
 }
 
 /** Recreates the directory in the data directory, and in the one that a restore has set aside. */
@@ -181,16 +287,18 @@ async function jumpClock(life: Life, random: Random, server: string | null): Pro
   if (server !== null) life.reached.add('a wrong clock on a server');
 }
 
+const unlessDamaged: Verb['weight'] = (model) =>
+  model.isDamaged === true ? 0 : ordinarily(2)(model);
+
 export const DAMAGING: Readonly<Record<string, Verb>> = {
   unstartable: { weight: ordinarily(4), act: makeUnstartable },
   repair: {
     weight: ({ unstartable, restored }) => (unstartable !== undefined && restored === null ? 2 : 0),
     act: repair,
   },
-  'lose-wal': {
-    weight: (model) => (model.isDamaged === true ? 0 : ordinarily(2)(model)),
-    act: loseWal,
-  },
+  'lose-wal': { weight: unlessDamaged, act: loseWal },
+  'lose-tail': { weight: unlessDamaged, act: loseTail },
+  'lose-data': { weight: unlessDamaged, act: loseData },
   'kill-writing': { weight: ordinarily(2), act: killWhileWriting },
   'damage-wal': { weight: ordinarily(3), act: damageWal },
   'damage-backup': { weight: ordinarily(1), act: damageBackup },
