@@ -72,11 +72,10 @@ export async function awaitPeerArchives(
 
 export function describeKnownLoss(wal: ReplayRange, reached: readonly Position[]): string {
   const end = positionAt(wal, wal.endLsn);
-  const { lsn } = latestPosition(
-    end,
-    ...reached.filter(({ timeline }) => timeline === wal.timeline),
-  );
-  return lsn === end.lsn ? '' : `. The WAL from ${end.lsn} to at least ${lsn} is known to be lost`;
+  const known = latestPosition(end, ...reached.filter(({ timeline }) => timeline === wal.timeline));
+  return known === end
+    ? ''
+    : `. The WAL from ${end.lsn} to at least ${known.lsn} is known to be lost`;
 }
 
 /** Throws if a plan for all WAL ends before a position that the previous attempt has read. */
