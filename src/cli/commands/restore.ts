@@ -237,11 +237,14 @@ async function waitForRestoreEnd(
     refused: ({ view: { state, servers } }) => {
       if (state.restore !== null) return null;
       if (!hasOutcome(state)) return { reason: 'RestoreDiscarded', message };
-      const problems = servers
+      const usable = servers.filter(
+        ({ name, volume }) => !state.fenced.includes(name) && !hasNoDataDirectory(volume),
+      );
+      const problems = usable
         .flatMap(({ report }) => report?.problem ?? [])
         .filter(({ reason }) => UNSTARTABLE.includes(reason));
       const [problem] = problems;
-      return problem === undefined || problems.length < servers.length
+      return problem === undefined || problems.length < usable.length
         ? null
         : {
             ...problem,

@@ -1,6 +1,5 @@
 /** The histories that reveal a rollback, as they appear in messages and records. */
-import { type Position } from '../postgres/position';
-import { type ConfirmedLsns } from '../replication/types';
+import { type ConfirmedLsns, type WalPosition } from '../replication/types';
 
 export interface TermEntry {
   readonly term: number;
@@ -67,7 +66,7 @@ export interface ReplicatedProgressMarkers {
    */
   readonly isIncomplete?: true;
   /** Positions up to which the primary has flushed WAL in this term, sent to the primary. */
-  readonly reached?: readonly Position[];
+  readonly reached?: readonly WalPosition[];
 }
 
 /**

@@ -229,10 +229,6 @@ export class ArchiveStore {
     return files.map((stored) => ({ stored, path: this.#pathOf(stored) }));
   }
 
-  get wasOpened(): boolean {
-    return this.#wasOpened;
-  }
-
   has(file: WalFile): boolean {
     return this.#catalogue.find(file).length > 0;
   }

@@ -538,7 +538,7 @@ export class Archive implements WalRetentionPort {
   // ── for peers ────────────────────────────────────────────────────────────────────────────
 
   walInventory(): ArchivedWalInventory | null {
-    if (this.#components?.store.wasOpened !== true) return null;
+    if (this.#components === null || !this.#histories.wasRead) return null;
     const { systemIdentifier } = this.#components.database;
     return {
       systemIdentifier,
@@ -624,6 +624,11 @@ export class Archive implements WalRetentionPort {
   /** Segments that failed verification and have not been replaced. */
   damaged(): SegmentInventory {
     return this.#components?.store.losses.segments('damaged') ?? [];
+  }
+
+  /** Whether a segment is known to be damaged or missing. */
+  get lacksWal(): boolean {
+    return this.#gap !== null || (this.#components?.store.losses.segments().length ?? 0) > 0;
   }
 
   /** Like `fetchFile`, but also returns an open segment, padded with zeros. */

@@ -65,6 +65,11 @@ export class TimelineHistoryCache {
     this.#options = options;
   }
 
+  /** Until then, the archive seems to have only the first timeline. */
+  get wasRead(): boolean {
+    return this.#scannedRevision !== null;
+  }
+
   get own(): TimelineHistoryFiles {
     return this.#own;
   }

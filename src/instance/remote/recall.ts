@@ -35,7 +35,7 @@ import { listPartialSegments, padPartialSegment } from '../archive/open-segment'
 
 export interface OffSiteRecallOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
   readonly cluster: string;
-  readonly archive: Pick<Archive, 'stored' | 'put' | 'damaged' | 'putUnfinished' | 'contents'>;
+  readonly archive: Pick<Archive, 'stored' | 'put' | 'lacksWal' | 'putUnfinished' | 'contents'>;
   readonly catalogue: () => Promise<BackupCatalogue>;
   readonly log: Log;
 }
@@ -159,7 +159,7 @@ export class RecalledFiles {
         ? planLocally()
         : planWithReplacedWal({
             planLocally,
-            hasDamage: () => this.#options.archive.damaged().length > 0,
+            hasDamage: () => this.#options.archive.lacksWal,
             download: () => this.#download(request, false, work),
           });
     const plan = await (spec?.retention === undefined &&
