@@ -1,6 +1,6 @@
 /**
  * `npm run bench:archive-lag`: measures the delay between a commit and its arrival in the archive,
- * compared with `pg_receivewal --synchronous`, under light and maximum write load.
+ * compared with `pg_receivewal --synchronous`, under light and maximum write load, and under pgbench.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -149,6 +149,15 @@ async function main({ samples }: { readonly samples: number }): Promise<void> {
     await step('measuring under maximum load', async () => await measure('maximum'));
     isOver = true;
     await Promise.all(writers);
+    await step('measuring under pgbench', async () => {
+      const pgbench = (...more: string[]): ChildProcess =>
+        spawn(join(binDirectory, 'pgbench'), [...address, ...more], { uid, gid, stdio: 'ignore' });
+      await once(pgbench('--initialize', '--scale=10'), 'exit');
+      const load = pgbench(`--client=${WRITERS}`, '--protocol=prepared', '--time=86400');
+      children.push(load);
+      await measure('pgbench');
+      if (load.exitCode !== null) throw new Error('pgbench exited during the measurement');
+    });
     console.log(table(['milliseconds', 'load', 'MB/s', 'n', 'median', 'min', 'max'], rows));
   } finally {
     for (const each of clients) await each.end().catch(() => undefined);
