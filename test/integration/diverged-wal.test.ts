@@ -7,7 +7,6 @@ import {
   type DivergedWalSummary,
 } from '../../src/adapters/postgres/diverged-wal';
 import { formatSegmentName } from '../../src/core/archive/wal-files';
-import { errorMessage } from '../../src/core/errors';
 import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 
@@ -77,8 +76,10 @@ describe('counting the commits beyond a timeline fork', () => {
     expect(await read()).to.include({ commits: 1, isComplete: false });
   });
 
-  it('fails if a segment cannot be read', async () => {
-    truncateSync(join(walDirectory, segments[0]!), 100);
-    expect(await read().catch(errorMessage)).to.include('could not read WAL');
-  });
+  for (const index of [0, -1]) {
+    it(`reports an incomplete count if the ${index === 0 ? 'first' : 'last'} segment is truncated`, async () => {
+      truncateSync(join(walDirectory, segments.at(index)!), 100);
+      expect(await read()).to.include({ commits: segments.length - 1, isComplete: false });
+    });
+  }
 });

@@ -85,7 +85,9 @@ export async function summarizeDivergedWal(
 ): Promise<DivergedWalSummary> {
   let summary = EMPTY_SUMMARY;
   for (const range of ranges) {
-    const numbers = await writtenSegments(range, source);
+    const numbers = await writtenSegments(range, source, () => {
+      summary = { ...summary, isComplete: false };
+    });
     const fromLsn = firstReadable(range, numbers, source.segmentBytes);
     if (fromLsn !== range.fromLsn) summary = { ...summary, isComplete: false };
     const last = numbers.at(-1);
@@ -150,6 +152,7 @@ export function addWalRecordToSummary(
 export async function writtenSegments(
   { timeline, fromLsn, endLsn }: TimelineRange,
   { walDirectory, segmentBytes }: WalDumpSource,
+  onTruncated?: () => void,
 ): Promise<readonly number[]> {
   const first = segmentNumberAtLsn(fromLsn, segmentBytes);
   const last = endLsn === null ? Infinity : segmentNumberBeforeLsn(endLsn, segmentBytes);
@@ -158,12 +161,13 @@ export async function writtenSegments(
     const segment = parseWalSegmentName(name, segmentBytes);
     if (segment?.timeline !== timeline || segment.number < first || segment.number > last) continue;
     const address = await firstPageAddress(join(walDirectory, name), segmentBytes);
+    if (address === null) onTruncated?.();
     if (address === BigInt(segment.number) * BigInt(segmentBytes)) numbers.push(segment.number);
   }
   return numbers;
 }
 
-/** Reads `xlp_pageaddr` from the segment's first page header. */
+/** Reads `xlp_pageaddr` from the segment's first page header. Returns null if the file is truncated. */
 async function firstPageAddress(path: string, segmentBytes: number): Promise<bigint | null> {
   const file = await open(path, 'r');
   try {
