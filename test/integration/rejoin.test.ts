@@ -368,7 +368,7 @@ describe('a rejoining server', function () {
     await servers[name].start();
     const atMs = performance.now();
     const { report } = await until(name, ({ busy }) => /^cloning from/.test(busy ?? ''));
-    expect(report.busy).to.match(/has already removed WAL segment [0-9A-F]{24}/);
+    expect(report.busy, report.busy!).to.match(/has already removed WAL segment [0-9A-F]{24}/);
     await settled(name, 'reclone, measured from startup', atMs);
     await sameRows(name);
     leader.assign(name, { kind: 'stop', because: 'test' });

@@ -135,7 +135,9 @@ describe('an in-place restore of a primary that cannot start', function () {
     expect(await pg1.sql(crash).catch(() => 'crashed')).to.equal('crashed');
     await leader.until('pg1', ({ problem }) => problem?.message.includes('pg_notify') === true);
     await server.restore(server.wish({ latest: true }));
-    await restore({ latest: true });
+    const again = server.wish({ latest: true });
+    await server.restore(again);
+    await server.accept(again);
     expect(await server.rows('table unarchived')).to.equal('8');
   });
 
