@@ -115,9 +115,11 @@ const upgraded = (): ClusterSnapshot => afterRecord(started());
 
 function undoing(primaryIsDead = false): ClusterSnapshot {
   const situation = upgraded();
-  return afterRecord(
+  const begun = afterRecord(
     withState(situation, requestUpgradeUndo(situation.state!, { by: 'ann', primaryIsDead })),
   );
+  const { rollCall } = assignmentOf(begun, 'pg2');
+  return withReport(begun, 'pg2', { obeys: { ...reportOf(begun, 'pg2').obeys!, rollCall } });
 }
 
 describe('a declared major upgrade', () => {
@@ -503,6 +505,12 @@ describe('undoing an upgrade', () => {
     expect(undone.state).to.include({ primary: 'pg2', systemIdentifier: OLD, postgresVersion: 17 });
     // The new data is not touched until the old version accepts writes.
     expect(assignmentOf(undone, 'pg1').task).to.not.have.property('upgrade');
+  });
+
+  it('waits until the server with the old data has answered this request', () => {
+    const situation = withReport(undoing(true), 'pg1', null);
+    const obeys = { ...reportOf(situation, 'pg2').obeys!, rollCall: null };
+    expect(decide(withReport(situation, 'pg2', { obeys })).steps).to.deep.equal([]);
   });
 
   it('requires --primary-is-dead for an unreachable primary', () => {

@@ -220,6 +220,8 @@ export const majorUpgradeRules: readonly Rule[] = [
       const task = findInPhase(view, 'undoing');
       const target = chooseUndoTarget(view);
       if (task === null || target === null) return null;
+      // An earlier report may be the last one of a server that has just failed.
+      if (target.report?.obeys?.rollCall !== task.undo?.id) return null;
       return hasNewVersionStopped(task, view) ? { ...task, target } : null;
     },
     because: ({ target, from }) => `${target.name} has the data of PostgreSQL ${from}`,
