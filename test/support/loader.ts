@@ -11,13 +11,13 @@ export const LOADER: readonly string[] = ['--require', join(__dirname, 'typescri
 const IS_BENCHMARK = /\/test\/bench\//.test(process.argv[1] ?? '');
 
 /**
- * Like `LOADER`, for a short-lived server. It saves CPU time at the expense of memory and peak
- * speed. Use it together with `SERVER_VARIABLES`.
+ * Like `LOADER`, for a short-lived server. It saves CPU time at the expense of memory. The optimizing
+ * compiler stays on, because WAL checksums need it. Use it together with `SERVER_VARIABLES`.
  */
 export const SERVER_LOADER: readonly string[] = IS_BENCHMARK
   ? LOADER
   : [
-      ...['--no-opt', '--no-memory-reducer', '--single-threaded-gc', '--no-flush-bytecode'],
+      ...['--no-memory-reducer', '--single-threaded-gc', '--no-flush-bytecode'],
       ...[...LOADER, '--require', join(__dirname, 'code-cache.cjs')],
     ];
 

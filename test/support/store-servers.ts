@@ -46,8 +46,7 @@ export async function startSftpServer(
   ] as const) {
     execFileSync(
       join(BUILD, 'openssh/bin/ssh-keygen'),
-      // Servers in tests run without the optimizing compiler, which makes each round of bcrypt slow.
-      ['-q', '-a', '1', '-t', type, '-N', passphrase, '-f', name],
+      ['-q', '-t', type, '-N', passphrase, '-f', name],
       { cwd, uid, gid },
     );
   }

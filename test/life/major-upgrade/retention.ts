@@ -244,7 +244,7 @@ async function storedDamage(life: UpgradeLife): Promise<void> {
   await patiently(() => expect(names('/000000010000000000000002')).to.deep.equal([]));
 
   life.say('raising keep, which must not report the expired WAL as lost');
-  await life.apply({ more: withRetention({ keep: 9, daily: 1 }) });
+  await life.apply({ more: withRetention({ keep: 9, monthly: 1 }) });
   await life.until('the new policy', ({ backups }) =>
     /9 newest.*without later WAL/.test(backups[0]?.retention ?? ''),
   );
@@ -285,7 +285,7 @@ async function storedDamage(life: UpgradeLife): Promise<void> {
   await backUp(life);
   await backUp(life);
   const newest = place.status()!.backups.at(-1)!.id;
-  await life.apply({ more: withRetention({ keep: 1, daily: 1 }) });
+  await life.apply({ more: withRetention({ keep: 1, monthly: 1 }) });
   await patiently(() =>
     expect(place.status()!.backups.map(({ id }) => id)).to.deep.equal([first, second, newest]),
   );
@@ -311,7 +311,7 @@ export const RETENTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
     run: earlierCopy,
   },
   'stored-damage': {
-    wanted: { ...PAIR, keys: [1], more: withRetention({ keep: 1, daily: 1 }) },
+    wanted: { ...PAIR, keys: [1], more: withRetention({ keep: 1, monthly: 1 }) },
     run: storedDamage,
   },
   successor: { wanted: { ...PAIR, servers: ['pg1'], keys: [1] }, run: successor },
