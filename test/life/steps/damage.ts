@@ -53,7 +53,7 @@ async function makeUnstartable(life: Life, random: Random): Promise<void> {
   );
   rmdirSync(join(dataVolume(life, primary), 'pgdata', NEEDED_DIRECTORY));
   await (
-    await (isBackend ? crashBackend(life) : place.swarm.takeDown(primary))
+    await crashPrimary(life, isBackend)
   )();
   await place.sessions.close();
   await life.until('the outage', (status) => !claimsWritable(status) || status.primary !== primary);
@@ -88,6 +88,13 @@ const listCopies = ({ wanted }: Life): readonly (string | null)[] => [
   ...(wanted.keys === undefined ? [] : [null]),
 ];
 
+/** Returns a function that lets the recovery begin. */
+async function crashPrimary(life: Life, isBackend: boolean): Promise<() => Promise<unknown>> {
+  if (isBackend) return await crashBackend(life);
+  const restart = await life.place.swarm.takeDown(life.primary);
+  return () => Promise.resolve().then(restart);
+}
+
 /** The postmaster notices the crash only when the returned function is called. */
 async function crashBackend({ place, primary }: Life): Promise<() => Promise<unknown>> {
   const run = (text: string): Promise<unknown> =>
@@ -114,7 +121,7 @@ async function loseTail(life: Life, random: Random): Promise<void> {
   const path = join(dataVolume(life, primary), 'pgdata/pg_wal', String(at!['file_name']));
   await place.sessions.close();
   const isBackend = random.fork('victim').chance(0.5);
-  const restart = await (isBackend ? crashBackend(life) : place.swarm.takeDown(primary));
+  const restart = await crashPrimary(life, isBackend);
   const { size } = statSync(path);
   const fault = random.pick(['removing', 'truncating', 'zeroing']);
   life.say(`${fault} ${path}`);
