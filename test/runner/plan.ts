@@ -33,7 +33,7 @@ const LIFE_WIDTH = 3;
 
 /** The integration files of `npm test`, slowest first. They need only Debian's packages. */
 const CORE = words(`
-  restore-in-place backup watchdog instance archive diverged-wal hba-lines time-zones
+  restore-in-place backup instance archive diverged-wal hba-lines time-zones
 `);
 
 /** These start first, so that no long file is left running alone at the end. */
@@ -139,6 +139,9 @@ const LINTERS: Queue = {
 
 const checks = (): Part => ({ name: 'check', queues: [LINTERS, { jobs: [fastTestsJob()] }] });
 
+/** This file measures how soon killed processes have exited, which other jobs would delay. */
+const watchdog = (): Part => ({ name: 'watchdog', queues: [{ jobs: integration(['watchdog']) }] });
+
 function randomSeeds(first: number, last: number): Job {
   const job = simulationJob('random');
   const seeds = { PGSWARM_SIM_FROM: String(first), PGSWARM_SIM_SEEDS: String(last - first + 1) };
@@ -174,7 +177,7 @@ const swarms = (name: string, [first, second]: readonly [Jobs, Jobs]): Part => (
 
 function everything(): readonly Part[] {
   const others = filesIn('integration').filter(
-    (name) => !SLOWEST.includes(name) && !SWARM_ADAPTERS.includes(name),
+    (name) => ![...SLOWEST, ...SWARM_ADAPTERS, 'watchdog'].includes(name),
   );
   return [
     checks(),
@@ -186,6 +189,7 @@ function everything(): readonly Part[] {
       name: 'integration',
       queues: [{ jobs: integration([...SLOWEST, ...others]), width: INTEGRATION_WIDTH }],
     },
+    watchdog(),
     // The simulation has the lowest priority, and would exceed its time limit beside a long part.
     { name: 'simulation', queues: [simulation()] },
     { name: 'versions', queues: [{ jobs: otherVersions(), width: INTEGRATION_WIDTH }] },
@@ -223,6 +227,7 @@ export const SUITES = {
   core: (): readonly Part[] => [
     checks(),
     { name: 'integration', queues: [{ jobs: integration(CORE), width: INTEGRATION_WIDTH }] },
+    watchdog(),
     { name: 'swarm', queues: [{ lab: 'test', jobs: e2e('story') }, coreSimulation()] },
   ],
   all: everything,
