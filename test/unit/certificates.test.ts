@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { X509Certificate } from 'node:crypto';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -40,6 +40,16 @@ describe('cluster certificates', () => {
     expect(leaf.checkIP('192.0.2.1')).to.equal('192.0.2.1');
     expect(leaf.checkHost('n2.example.com')).to.equal(undefined);
     expect(statSync(key).mode & 0o777).to.equal(0o600);
+  });
+
+  it('match the key for a server that starts during a renewal', async () => {
+    const before = new X509Certificate(readFileSync((await make('a', 'pg1')).certificate));
+    const { certificate, key } = await make('a', 'pg1', 'n1');
+    const after = new X509Certificate(readFileSync(certificate));
+    const privateKey = createPrivateKey(readFileSync(key));
+    expect(after.checkHost('n1')).to.equal('n1');
+    expect(after.checkPrivateKey(privateKey)).to.equal(true);
+    expect(before.checkPrivateKey(privateKey)).to.equal(true);
   });
 
   it('are valid for a client whose clock is slow', async () => {

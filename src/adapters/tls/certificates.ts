@@ -13,6 +13,7 @@ import {
 import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
+import { pathExists } from '../files/missing';
 import { runProgram } from '../postgres/programs';
 
 export interface TlsFiles {
@@ -54,19 +55,25 @@ export const tlsFilePaths = (directory: string): TlsFiles => ({
   authority: join(directory, 'ca.crt'),
 });
 
-/** Generates a new key and certificate. Each file is replaced atomically. */
+/**
+ * Issues a certificate, and generates its key if there is none. A renewal keeps the key, because a
+ * server that is starting could otherwise read the old certificate and the new key.
+ */
 export async function generateKeyAndCertificate(options: CertificateOptions): Promise<TlsFiles> {
   const { directory, names } = options;
   const files = tlsFilePaths(directory);
   const part = (name: string): string => join(directory, `${name}.new`);
   await writeAuthority(options);
-  const { privateKey } = generateKeyPairSync('ec', { namedCurve: CURVE });
-  await writeSecret(part('key'), privateKey.export({ type: 'sec1', format: 'pem' }));
+  if (!(await pathExists(files.key))) {
+    const { privateKey } = generateKeyPairSync('ec', { namedCurve: CURVE });
+    await writeSecret(part('key'), privateKey.export({ type: 'sec1', format: 'pem' }));
+    await rename(part('key'), files.key);
+  }
   const start = new Date(Date.now() - BACKDATING_MS).toISOString().replaceAll(/[-:T]|\.\d+/g, '');
   await issue(directory, {
     subject: names[0] ?? '',
     names,
-    key: part('key'),
+    key: files.key,
     serial: toSerial(randomBytes(SERIAL_BYTES)),
     signing: [
       ...['-startdate', start, '-days', String(CERTIFICATE_VALIDITY_DAYS)],
@@ -74,7 +81,6 @@ export async function generateKeyAndCertificate(options: CertificateOptions): Pr
     ],
     output: part('certificate'),
   });
-  await rename(part('key'), files.key);
   await rename(part('certificate'), files.certificate);
   await rm(part('ca.key'));
   return files;
