@@ -2,7 +2,8 @@
  * Selects the PostgreSQL programs in an image that contains several major versions. All components
  * run them through one symbolic link, so the version can change without restarting the container.
  */
-import { readdir, rename, rm, symlink } from 'node:fs/promises';
+import { randomUUID } from 'node:crypto';
+import { readdir, rename, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfNotFound, pathExists } from '../../adapters/files/missing';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
@@ -56,8 +57,8 @@ export class InstalledPrograms {
   /** Does nothing if the version is not installed. PostgreSQL then reports the mismatch. */
   async select(version: number): Promise<void> {
     if (this.versions.length < 2 || !this.versions.includes(version)) return;
-    const temporary = `${this.binDirectory}.new`;
-    await rm(temporary, { force: true });
+    // A restore and the archive can select a version at the same time.
+    const temporary = `${this.binDirectory}.${randomUUID()}`;
     await symlink(this.directoryOf(version), temporary);
     await rename(temporary, this.binDirectory);
     this.#version = version;
