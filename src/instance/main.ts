@@ -3,7 +3,6 @@ import { randomUUID } from 'node:crypto';
 import { type Server } from 'node:http';
 import { ControlClient } from '../adapters/control/client';
 import { createPeerServer } from '../adapters/control/peer-server';
-import { type VolumeReport } from '../core/protocol';
 import { startHealthServer } from './health-server';
 import { Instance } from './instance';
 import { isVolumeRejected, createVolumeCheckWorker } from './volume/startup';
@@ -19,7 +18,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   const { environment, keys, peers, metrics, ownAddress, supervisor, log } = base;
   const { cluster, server, operators, operatorPort } = environment;
   const dependencies = { ...base, ...(await openArchives(base)) };
-  const instance = new Instance({
+  const instance: Instance = new Instance({
     identity: { cluster, server, bootId: randomUUID() },
     taskId: environment.taskId,
     volume,
@@ -34,14 +33,20 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
     log,
     ownAddress: (subnet) => ownAddress.getAddress(subnet),
     onInterruption: (reason) => metrics.interrupted(reason),
-    assemble: (state, onChange) => assembleRuntime(dependencies, state, onChange),
+    assemble: (state, onChange) => {
+      if (isVolumeRejected(volume)) {
+        const exit = (): void => instance.terminate();
+        supervisor.start(createVolumeCheckWorker(environment, log, state, exit));
+      }
+      return assembleRuntime(dependencies, state, onChange);
+    },
   });
   metrics.show(() => instance.health());
   const servers = [
     servePeers(dependencies, instance),
     await startHealthServer(environment.httpPort, () => instance.health(), metrics.exposition, log),
   ];
-  await runUntilShutdown(instance, volume, base);
+  await runUntilShutdown(instance, base);
   await dependencies.archive.finish();
   for (const each of servers) {
     each.closeAllConnections();
@@ -84,19 +89,12 @@ function servePeers(
  * Runs until a shutdown signal arrives or a rejected volume becomes usable. In the latter case, the
  * process must exit so that the entrypoint runs again.
  */
-async function runUntilShutdown(
-  instance: Instance,
-  volume: VolumeReport,
-  { environment, supervisor, log }: BaseDependencies,
-): Promise<void> {
+async function runUntilShutdown(instance: Instance, { log }: BaseDependencies): Promise<void> {
   const terminate = (signal: NodeJS.Signals): void => {
     log.info('Received a shutdown signal; stopping PostgreSQL', { signal });
     instance.terminate();
   };
   process.on('SIGTERM', terminate).on('SIGINT', terminate);
-  if (isVolumeRejected(volume)) {
-    supervisor.start(createVolumeCheckWorker(environment, log, () => instance.terminate()));
-  }
   await instance.run();
   process.off('SIGTERM', terminate).off('SIGINT', terminate);
 }

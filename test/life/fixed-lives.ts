@@ -62,6 +62,12 @@ const HUNTS: readonly FixedLife[] = [
     SINGLE,
     'lose-data.1 lose-data.2 lose-data.7',
   ),
+  found(
+    'lost-directory',
+    'only the data directory is lost',
+    '1,17,asynchronous,keep-2,tiers,summaries',
+    'traffic.3525 increment.1273 lose-data.5401',
+  ),
   found('lost-pair-data', 'both servers lose their data', '2,18,required,none,none', 'lose-data.7'),
   found('lost-wal', 'the last commit is only off site', SINGLE, 'commit.1 lose-wal.1'),
   found(

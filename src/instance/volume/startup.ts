@@ -5,7 +5,8 @@
 import { access, constants } from 'node:fs/promises';
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
-import { type VolumeReport } from '../../core/protocol';
+import { type Assignment, type VolumeReport } from '../../core/protocol';
+import { hasNoDataDirectory } from '../../core/restore/lost-volume';
 import { type InstanceEnvironment } from '../environment';
 import { type PersistedVolumeState } from '../local-state';
 import { readLatestDivergence } from '../rejoin/diverged-wal';
@@ -61,6 +62,16 @@ export async function inspectDataVolume(
   }
 }
 
+interface VolumeUse {
+  readonly volume: VolumeReport;
+  readonly assignment: Pick<Assignment, 'replacementVolume'> | null;
+}
+
+/** A restore into a volume without a data directory looks like a repair, but holds the lock. */
+const isAwaitingRepair = ({ volume, assignment }: VolumeUse): boolean =>
+  isVolumeRejected(volume) &&
+  !(hasNoDataDirectory(volume) && assignment?.replacementVolume !== undefined);
+
 /**
  * Calls `exit` once a rejected volume has been repaired, because only the entrypoint of a new
  * container can lock the volume. The check is read-only, since this process might not hold the
@@ -69,6 +80,7 @@ export async function inspectDataVolume(
 export function createVolumeCheckWorker(
   environment: InstanceEnvironment,
   log: Log,
+  state: { readonly values: VolumeUse },
   exit: () => void,
 ): Worker {
   const { dataVolume, sharedFolder, usesHostPath } = environment;
@@ -77,6 +89,7 @@ export function createVolumeCheckWorker(
     name: 'volume-check',
     intervalMs: RECHECK_EVERY_MS,
     maxBackoffMs: RECHECK_EVERY_MS,
+    isEnabled: () => isAwaitingRepair(state.values),
     // Delay the first check, so that the reason for rejecting the volume reaches the operator
     // before the container exits.
     isDue: () => performance.now() - startedAtMs >= RECHECK_EVERY_MS / 2,
@@ -89,6 +102,7 @@ export function createVolumeCheckWorker(
       await access(dataVolume, constants.W_OK);
       if (isVolumeRejected(await readVolumeStatus(dataVolume, environment))) return;
       await readVolumeMarkers(dataVolume);
+      if (!isAwaitingRepair(state.values)) return;
       log.info('The data volume is now available; exiting so that a new container can lock it');
       exit();
     },

@@ -16,6 +16,7 @@ import { ParameterLimitsMonitor } from '../postgres/limits-monitor';
 import { WalConsistencyMonitor } from '../postgres/wal-consistency-monitor';
 import { allowSuperuserLogins } from '../postgres/configuration';
 import { WalSummarizerController } from '../postgres/wal-summarizer';
+import { hasNoDataDirectory } from '../../core/restore/lost-volume';
 import { isVolumeRejected } from '../volume/startup';
 import { dataDirectory, probeFilePath } from '../volume/volume';
 import { isDiskHung } from '../../core/servers/disk-health';
@@ -54,7 +55,8 @@ export function wirePostgres(
     log,
     onChange,
   });
-  if (!isVolumeRejected(state.values.volume)) supervisor.start(diskHealth);
+  const { volume } = state.values;
+  if (!isVolumeRejected(volume) || hasNoDataDirectory(volume)) supervisor.start(diskHealth);
   const postgres = createPostgres(dependencies, state, diskHealth, onChange);
   certificate.startRenewal(supervisor, async () => await postgres.reload());
   dependencies.superusers.setHbaUpdater(async () => {
