@@ -59,6 +59,7 @@ export class RouteWatcher {
   #pendingRequest: AbortController | null = null;
   #retryMs = RETRY_MS;
   #address: string | null = null;
+  #workingAddress: string | null = null;
   /** Whether the in-flight request reported that this endpoint has finished draining. */
   #reportedDrained = false;
   /** Called to stop waiting for open transactions. */
@@ -124,11 +125,23 @@ export class RouteWatcher {
     this.#onDrained = null;
   }
 
+  /**
+   * Swarm's DNS can lose the name of a running task for hours. The last working address is safe to try,
+   * because requests are signed and name their recipient.
+   */
+  async #resolve(name: string): Promise<string | null> {
+    const addresses = await queryDns(name, DNS_TIMEOUT_MS).catch((error: unknown) => {
+      if (this.#workingAddress === null) throw error;
+      return [];
+    });
+    return addresses[0] ?? this.#workingAddress;
+  }
+
   async #poll(): Promise<EndpointRouteResponse> {
     const { cluster, server, exchange, peerPort, endpoint, isDrained } = this.#options;
     this.#pendingRequest = new AbortController();
     const { signal } = this.#pendingRequest;
-    this.#address ??= (await queryDns(serverHostName(cluster, server), DNS_TIMEOUT_MS))[0] ?? null;
+    this.#address ??= await this.#resolve(serverHostName(cluster, server));
     if (this.#address === null) {
       throw new OperatingError(
         'transient',
@@ -154,7 +167,10 @@ export class RouteWatcher {
         signal,
       },
     );
-    if (answer.status === 200) return JSON.parse(answer.body) as EndpointRouteResponse;
+    if (answer.status === 200) {
+      this.#workingAddress = this.#address;
+      return JSON.parse(answer.body) as EndpointRouteResponse;
+    }
     throw new OperatingError(
       'transient',
       'NotAnswered',
