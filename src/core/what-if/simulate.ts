@@ -56,7 +56,7 @@ export function simulateFailure(
       decisions.push({ rule: decision.rule, because: decision.because, does });
     }
     if (now.nowMs >= endMs || isOver(situation, now)) return { decisions, end: now, decision };
-    now = advanceTime(afterInstances(afterDecision(now, decision), lost), lost);
+    now = advanceTime(afterInstances(afterDecision(now, decision), lost));
   }
 }
 
@@ -135,14 +135,14 @@ function afterDecision(before: ClusterSnapshot, { steps }: Decision): ClusterSna
 }
 
 /**
- * Advances the simulation by one tick. The surviving servers send new reports, and their lease
+ * Advances the simulation by one tick. The reporting servers send new reports, and their lease
  * extension timers count down.
  */
-function advanceTime(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnapshot {
+function advanceTime(situation: ClusterSnapshot): ClusterSnapshot {
   const { observation } = situation;
   const nowMs = situation.nowMs + TICK_MS;
   const reports = Object.entries(observation.reports).map(([server, received]) => {
-    if (lost.servers.includes(server)) return [server, received];
+    if (situation.nowMs - received.seenAtMs > REPORT_MAX_AGE_MS) return [server, received];
     const { promiseLeftMs } = received.report;
     const leftMs = promiseLeftMs === null ? null : Math.max(0, promiseLeftMs - TICK_MS);
     return [server, { report: { ...received.report, promiseLeftMs: leftMs }, seenAtMs: nowMs }];

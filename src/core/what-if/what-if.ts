@@ -82,15 +82,17 @@ export interface PredictedDataLoss {
 export function predictFailureImpact(
   situation: ClusterSnapshot,
   state: ClusterState,
-  lost: FailureTargets,
+  named: FailureTargets,
   operatorPlacement: OperatorPlacement,
 ): FailurePrediction {
+  const silent = buildClusterView(situation, state).servers.filter(({ report }) => report === null);
+  const lost = { ...named, servers: [...named.servers, ...silent.map(({ name }) => name)] };
   const nodes = situation.observation.swarm?.nodes ?? [];
   const gone = nodes.filter(({ id }) => lost.nodes.includes(id));
   const managers = computeManagerQuorum(nodes, lost.nodes);
-  const simulation = managers.haveQuorum ? simulateFailure(situation, lost) : null;
+  const simulation = managers.haveQuorum ? simulateFailure(situation, named) : null;
   const place = {
-    lost,
+    lost: named,
     primary: state.primary,
     managers,
     isSwarmLeaderLost: gone.some(({ isSwarmLeader }) => isSwarmLeader === true),
@@ -105,7 +107,7 @@ export function predictFailureImpact(
       ? predictFailover(simulation, end, { state, managers, fault: classifyFault(place) })
       : predictSurvivingPrimary(end, { state, managers, lost, fault: classifyFault(place) })),
     story: simulation?.decisions ?? [],
-    candidates: isPrimaryLost ? evaluateSurvivors(situation, state, lost) : [],
+    candidates: isPrimaryLost ? evaluateSurvivors(situation, state, named) : [],
   };
 }
 
