@@ -72,9 +72,13 @@ export const hasSameSystem = (one: ServerView, other: ServerView): boolean =>
 
 /** WAL positions are comparable only within one database system. Otherwise, the later term wins. */
 function hasNewerData(one: PositionedServer, other: PositionedServer): boolean {
-  return hasSameSystem(one.server, other.server)
-    ? isPositionAhead(one.position, other.position)
-    : highestKnownTerm(one.server) > highestKnownTerm(other.server);
+  if (!hasSameSystem(one.server, other.server)) {
+    return highestKnownTerm(one.server) > highestKnownTerm(other.server);
+  }
+  // A primary wins a tie with its standby, because it also has the unlogged tables.
+  return one.position.wasPrimary && !other.position.wasPrimary
+    ? !isPositionAhead(other.position, one.position)
+    : isPositionAhead(one.position, other.position);
 }
 
 interface PositionedServer {
